@@ -8,8 +8,8 @@
 
 namespace {
 
-// Ends the program only if nobody reads its output any more, as in `dunlin tail | head`. OpenSSL
-// raises the same signal when a server has hung up, and that must become an error message.
+// Ends the program only if nobody reads its output any more, as in `dunlin reading tail | head`.
+// OpenSSL raises the same signal when a server has hung up, and that must become an error message.
 void on_broken_pipe(int) {
   const int error = errno;
   pollfd output{STDOUT_FILENO, 0, 0};

@@ -182,7 +182,7 @@ Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command
     return Answer();
   }
   if (name == "diagnose") {
-    return Answer(outcome("done", "read it with: dunlin results " + command.id + " --output",
+    return Answer(outcome("done", "read it with: dunlin command list " + command.id + " --output",
                           diagnosis_of(device_)));
   }
   if (name == "restart-input") {

@@ -97,7 +97,7 @@ std::string download_obstacle(std::uint64_t bytes, bool begun, const node::NodeR
   const std::uint64_t cost = bytes + bytes / 8;
   if (!spare || (begun ? bytes : cost) <= *spare) return "";
   return "the download needs about " + count_of(cost, "byte") + ", but the budget can spare " +
-         std::to_string(*spare) + "; consent with `dunlin run " + report.self.to_string() +
+         std::to_string(*spare) + "; consent with `dunlin command run " + report.self.to_string() +
          " allow " + std::to_string((cost - *spare + cost / 16 + kMarginBytes) / 1000) + "kB`";
 }
 

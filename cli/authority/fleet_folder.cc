@@ -108,7 +108,8 @@ Result<void> refuse_older_fleet(const std::string& folder) {
           folder +
               " was written by an older version of Dunlin, which this program neither reads"
               " nor changes. Run `dunlin fleet init` in another folder. To carry the readings"
-              " over, run `dunlin export` with the old program and `dunlin import` with this one"
+              " over, run `dunlin reading export` with the old program and `dunlin reading import` "
+              "with this one"
               " (docs/guides/operate.md)"};
 }
 

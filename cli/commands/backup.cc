@@ -1,4 +1,4 @@
-// The commands `snapshot` and `log` (docs/guides/operate.md).
+// The commands `snapshot`, `node export` and `node import` (docs/guides/operate.md).
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -38,7 +38,8 @@ Result<int> save_snapshot(const NodeArguments& args) {
               args.file.c_str());
   if (lost.places > 0) {
     std::printf(
-        "It lacks readings that damage had destroyed in %s; see `dunlin gaps`. Keep your older "
+        "It lacks readings that damage had destroyed in %s; see `dunlin fleet gaps`. Keep your "
+        "older "
         "backups.\n",
         count_of(lost.places, "place").c_str());
   }
@@ -48,7 +49,7 @@ Result<int> save_snapshot(const NodeArguments& args) {
 Result<int> restore_snapshot(const NodeArguments& args) {
   DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(args.file, args.node.data_dir));
   if (!sound)
-    std::puts("The snapshot is damaged. The program will repair it; then see `dunlin gaps`.");
+    std::puts("The snapshot is damaged. The program will repair it; then see `dunlin fleet gaps`.");
   std::printf("Restored %s. You can start the program now.\n", args.node.data_dir.c_str());
   return kOk;
 }
@@ -144,7 +145,7 @@ Result<storage::Connection> open_export(const std::string& path) {
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_VIEW, 0, nullptr);
   const Result<std::int64_t> id = db.query_integer("PRAGMA application_id");
   if (!id.ok() || *id != kSegmentsFormat.application_id)
-    return {Errc::malformed, path + " is damaged, or `dunlin log export` did not make it"};
+    return {Errc::malformed, path + " is damaged, or `dunlin node export` did not make it"};
   DUNLIN_TRY(storage::read_version(db, path, kSegmentsFormat));
   return db;
 }
@@ -201,24 +202,21 @@ Result<int> import_segments(const NodeArguments& args) {
 }  // namespace
 
 void add_backup_commands(CLI::App& app, Command& chosen) {
-  CLI::App& snapshot =
-      *app.add_subcommand("snapshot", "Back up a node, or restore it")->require_subcommand(1);
+  CLI::App& snapshot = noun(app, "snapshot");
   NodeCommand(snapshot, chosen, "save", "Copy the key and the data of a node, which may be running",
               save_snapshot, Needs::files)
       .with("folder", &NodeArguments::file, "New folder for the snapshot");
   NodeCommand(snapshot, chosen, "restore", "Fill an empty data directory from a snapshot",
               restore_snapshot, Needs::files)
       .with("folder", &NodeArguments::file, "Folder of the snapshot");
-  CLI::App& logs =
-      *app.add_subcommand("log", "Carry readings and tables to a gateway without a network")
-           ->require_subcommand(1);
-  NodeCommand(logs, chosen, "export", "Write all segments of a node into a file", export_segments,
-              Needs::files)
+  CLI::App& node = noun(app, "node");
+  NodeCommand(node, chosen, "export",
+              "Write the logs of a node into a file. Carry it to a gateway if there is no network",
+              export_segments, Needs::files)
       .with("file", &NodeArguments::file, "New file");
-  NodeCommand(logs, chosen, "import",
-              "Let the running gateway verify and store the segments of a file", import_segments,
-              Needs::files)
-      .with("file", &NodeArguments::file, "File that `dunlin log export` wrote");
+  NodeCommand(node, chosen, "import", "Let the running gateway verify and store the logs of a file",
+              import_segments, Needs::files)
+      .with("file", &NodeArguments::file, "File that `dunlin node export` wrote");
 }
 
 }  // namespace dunlin::cli

@@ -13,6 +13,30 @@ namespace dunlin::cli {
 
 namespace {
 
+constexpr std::pair<const char*, const char*> kNouns[] = {
+    {"reading", "Append, tail, import, export, delete or fetch readings"},
+    {"stream", "List or rename the streams of readings"},
+    {"correction", "List, undo or purge corrections of readings"},
+    {"retention", "Choose how long the gateways keep readings"},
+    {"table", "Migrate, import and watch replicated tables"},
+    {"kv", "Share keys and values with the whole fleet"},
+    {"rule", "Watch readings, send alerts and switch outputs"},
+    {"sink", "Check the sinks, which copy readings to other systems"},
+    {"fleet", "Show lag and gaps, and manage the fleet's authority"},
+    {"device", "List, add, replace or revoke devices"},
+    {"label", "Group devices for settings, rules, commands and rollouts"},
+    {"setting", "Change and compare the settings of devices"},
+    {"command", "Run a command on devices, and see the results"},
+    {"rollout", "Update the software of devices"},
+    {"image", "Make and use disk images for devices"},
+    {"node", "Maintain the agent or gateway on this machine"},
+    {"snapshot", "Back up a node, or restore it"},
+    {"user", "Manage the accounts with which people sign in"},
+    {"token",
+     "Let programs read or write over HTTP. For a device that joins a fleet, use `dunlin fleet "
+     "token`"},
+    {"context", "Store the gateways on other machines, and choose one"}};
+
 // Catches all exceptions. The JSON library throws them for answers with an unexpected shape, and
 // for arguments that are not UTF-8.
 Result<int> run_chosen(const Command& chosen) try {
@@ -56,30 +80,23 @@ Result<void> refuse_empty_values(const CLI::App& command) {
 
 std::unique_ptr<CLI::App> make_parser(Command& chosen) {
   auto app = std::make_unique<CLI::App>(
-      "Watch and manage a Dunlin fleet, and read and write its data. The program finds the gateway "
-      "or agent on this machine by itself",
-      "dunlin");
+      "Watch and manage a Dunlin fleet, and read and write its data", "dunlin");
   app->require_subcommand(1);
   app->set_help_flag("-h,--help", "Print this help");
   const std::string version = std::string("dunlin ") + kVersion + " (" + kRevision + ")";
   app->set_version_flag("--version", version, "Print the version");
+  for (const auto& [name, help] : kNouns) app->add_subcommand(name, help)->require_subcommand(1);
   for (const auto add : {add_status_commands,     add_doctor_command,      add_console_command,
                          add_reading_commands,    add_export_command,      add_import_command,
                          add_correction_commands, add_retention_commands,  add_table_commands,
                          add_schema_commands,     add_key_value_commands,  add_settings_commands,
-                         add_rule_commands,       add_run_commands,        add_link_commands,
-                         add_update_command,      add_sink_commands,       add_server_commands,
+                         add_rule_commands,       add_update_command,      add_link_commands,
+                         add_run_commands,        add_sink_commands,       add_server_commands,
                          add_fleet_commands,      add_device_commands,     add_enrol_commands,
                          add_user_commands,       add_token_commands,      add_image_commands,
                          add_backup_commands,     add_quarantine_commands, add_context_commands,
                          add_shell_commands})
     add(*app, chosen);
-  app->add_subcommand("version", "Print the version")->callback([&chosen, version] {
-    chosen = [version] {
-      std::puts(version.c_str());
-      return kOk;
-    };
-  });
   return app;
 }
 

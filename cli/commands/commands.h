@@ -53,6 +53,10 @@ void add_update_command(CLI::App& app, Command& chosen);
 void add_backup_commands(CLI::App& app, Command& chosen);
 
 // Helpers for all commands.
+// Returns the parent of the verbs of a noun, such as `dunlin reading`. commands.cc lists the nouns.
+inline CLI::App& noun(CLI::App& app, const std::string& name) {
+  return *app.get_subcommand(name);
+}
 // Saves the contexts with `name` as the current one, and tells the user.
 Result<int> make_current(Contexts contexts, const std::string& name);
 std::string day_of(UtcMicros time);  // returns a date such as "2026-11-22"

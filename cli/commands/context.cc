@@ -70,9 +70,7 @@ Result<int> make_current(Contexts contexts, const std::string& name) {
 
 void add_context_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<ContextOptions>();
-  CLI::App* const group =
-      app.add_subcommand("context", "Store the gateways on other machines, and choose one")
-          ->require_subcommand(1);
+  CLI::App* const group = &noun(app, "context");
   const auto add = [&](const char* name, const char* help,
                        Result<int> (*run)(const ContextOptions&)) {
     CLI::App* const command = group->add_subcommand(name, help);

@@ -127,7 +127,8 @@ class ImportedEntries final : public query::RowSink {
 Result<int> delete_import(const NodeArguments& args, CorrectionOptions options) {
   const std::optional<std::int64_t> id = number_from<std::int64_t>(options.import, 16);
   if (!id)
-    return {Errc::invalid_argument, "--import takes the id that `dunlin import` has printed"};
+    return {Errc::invalid_argument,
+            "--import takes the id that `dunlin reading import` has printed"};
   DUNLIN_ASSIGN(const RowSource node, open_rows(args.node));
   ImportedEntries found;
   const Result<void> read = node(ImportedEntries::sql(), {*id}, found);
@@ -277,7 +278,7 @@ Result<int> purge_correction(const NodeArguments& args, const CorrectionOptions&
                        [&](const SqlValues& row) { return row.at(0) == SqlValue(options.id); });
   if (chosen.rows.empty())
     return {Errc::not_found,
-            "there is no correction " + options.id + "; `dunlin corrections list` has the ids"};
+            "there is no correction " + options.id + "; `dunlin correction list` has the ids"};
   if (!options.yes) DUNLIN_TRY(daemon::print_result(chosen, "text"));
   DUNLIN_ASSIGN(
       const bool agreed,
@@ -311,7 +312,7 @@ void add_preview_options(NodeCommand& command, CorrectionOptions& options) {
 void add_delete_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<CorrectionOptions>();
   NodeCommand command =
-      correcting(app, chosen, "delete",
+      correcting(noun(app, "reading"), chosen, "delete",
                  "Delete readings, some of their values, or a whole import. The command counts "
                  "them and asks first, and you can undo it",
                  options, delete_readings);
@@ -353,7 +354,7 @@ void add_delete_command(CLI::App& app, Command& chosen) {
 void add_rename_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<CorrectionOptions>();
   NodeCommand command =
-      correcting(app, chosen, "rename",
+      correcting(noun(app, "stream"), chosen, "rename",
                  "Rename a stream, a field or the value of a tag. This also holds for later "
                  "readings. If the new name exists, both histories become one",
                  options, rename_readings);
@@ -382,7 +383,7 @@ void print_correction(const json& correction, bool dry_run, const std::string& f
     text += ", and " + count_of(hours, "hour") + " of which only summaries remain";
   text += ".";
   if (!dry_run)
-    text += " To undo it, run: dunlin corrections undo " + correction.at("id").get<std::string>();
+    text += " To undo it, run: dunlin correction undo " + correction.at("id").get<std::string>();
   if (const json warning = correction.value("warning", json()); warning.is_string())
     text += "\nWarning: " + query::printable(warning.get<std::string>());
   daemon::print_line(text);
@@ -391,14 +392,12 @@ void print_correction(const json& correction, bool dry_run, const std::string& f
 void add_correction_commands(CLI::App& app, Command& chosen) {
   add_delete_command(app, chosen);
   add_rename_command(app, chosen);
-  CLI::App& group =
-      *app.add_subcommand("corrections", "List the corrections of readings, and undo or purge them")
-           ->require_subcommand(1);
+  CLI::App& group = noun(app, "correction");
   NodeCommand(group, chosen, "list", "List the corrections with their author, time and reason",
               list_corrections)
       .with_format();
   const auto options = std::make_shared<CorrectionOptions>();
-  const char* const id = "Id of the correction, from `dunlin corrections list`";
+  const char* const id = "Id of the correction, from `dunlin correction list`";
   correcting(group, chosen, "undo", "Undo a correction, so that the former values appear again",
              options, undo_correction)
       .app->add_option("id", options->id, id)

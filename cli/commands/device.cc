@@ -712,10 +712,7 @@ void add_replace_command(CLI::App& device, Command& chosen) {
 
 void add_device_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<DeviceOptions>();
-  CLI::App* device =
-      app.add_subcommand("device",
-                         "Manage the members of the fleet. `dunlin fleet show` lists them")
-          ->require_subcommand(1);
+  CLI::App* device = &noun(app, "device");
   const auto subcommand = [&](const char* name, const char* help,
                               Result<int> (*run)(const DeviceOptions&)) {
     CLI::App* const made = device->add_subcommand(name, help);

@@ -258,7 +258,7 @@ class Examination {
                  "Check the clock. Then run `dunlin device readmit` on the server, or renew the "
                  "node's bundle.");
     if (valid.until < utc_now() + 21 * kUtcDay)
-      return say("certificate", "warning", period, "Run `dunlin renew`.");
+      return say("certificate", "warning", period, "Run `dunlin node renew`.");
     say("certificate", "ok", period);
   }
 

@@ -8,36 +8,36 @@ namespace {
 constexpr const char* kExamples = R"shell(
 dunlin status
 dunlin status --url http://127.0.0.1:7380 --json
-dunlin nodes
-dunlin nodes down -o csv
-dunlin lag
-dunlin gaps --json
+dunlin device list
+dunlin device list down -o csv
+dunlin fleet lag
+dunlin fleet gaps --json
 dunlin doctor
 dunlin doctor --config agent.toml
 dunlin console
 dunlin console --browser-url https://home.example.org/dunlin
-dunlin streams
-dunlin tail air
-dunlin tail --json -n 0
-dunlin append air temperature=21.5 door=open
-dunlin export air --from 7d --every 1h > air.csv
-dunlin export air --from 2026-11-01 --to 2026-12-01 --device pond --format jsonl
-dunlin export air --from 2026-11-22 --to 2026-11-23 --wait-complete=2h > air.csv
-dunlin export air --format line --compression gzip > air.lp.gz
-dunlin import readings.csv --stream air --timezone Europe/Berlin
-dunlin import influx-export.lp.gz
-dunlin import bucket.csv --database home
-dunlin import sensors.csv --table sensors
-dunlin delete air --where 'temperature > 100' --field temperature --reason 'power cut'
-dunlin delete air --tag room=cellar --from 2026-11-01 --to 2026-11-02 --dry-run
-dunlin delete 'car*' --yes
-dunlin delete --import 3f9a2c41d07be65
-dunlin rename air climate
-dunlin rename air --field temp temperature
-dunlin rename air --tag room=kitchn kitchen
-dunlin corrections list
-dunlin corrections undo 1a1f2c3d4e5f60 --reason 'the sensor was right'
-dunlin corrections purge 1a1f2c3d4e5f60
+dunlin stream list
+dunlin reading tail air
+dunlin reading tail --json -n 0
+dunlin reading append air temperature=21.5 door=open
+dunlin reading export air --from 7d --every 1h > air.csv
+dunlin reading export air --from 2026-11-01 --to 2026-12-01 --device pond --format jsonl
+dunlin reading export air --from 2026-11-22 --to 2026-11-23 --wait-complete=2h > air.csv
+dunlin reading export air --format line --compression gzip > air.lp.gz
+dunlin reading import readings.csv --stream air --timezone Europe/Berlin
+dunlin reading import influx-export.lp.gz
+dunlin reading import bucket.csv --database home
+dunlin table import sensors sensors.csv
+dunlin reading delete air --where 'temperature > 100' --field temperature --reason 'power cut'
+dunlin reading delete air --tag room=cellar --from 2026-11-01 --to 2026-11-02 --dry-run
+dunlin reading delete 'car*' --yes
+dunlin reading delete --import 3f9a2c41d07be65
+dunlin stream rename air climate
+dunlin stream rename air --field temp temperature
+dunlin stream rename air --tag room=kitchn kitchen
+dunlin correction list
+dunlin correction undo 1a1f2c3d4e5f60 --reason 'the sensor was right'
+dunlin correction purge 1a1f2c3d4e5f60
 dunlin retention list
 dunlin retention set 'volt*' --raw 90d --hourly forever
 dunlin retention set '*' --database telegraf --raw 7d --hourly 365d --dry-run
@@ -45,26 +45,26 @@ dunlin retention remove 'volt*'
 dunlin sql "UPDATE air SET temperature = temperature - 0.5 WHERE room = 'hall'" --reason offset
 dunlin sql "SELECT name, value FROM latest('air', 'temperature')"
 dunlin sql --wait-complete --format csv < report.sql
-dunlin history stock fuse
-dunlin outbox
-dunlin watch stock
-dunlin events
-dunlin migrate migrations --dry-run
-dunlin migrate migrations --yes --wait gateways=2
-dunlin schema > schema.sql
-dunlin put config/interval 10s --wait gateways=1
-dunlin get config/interval
-dunlin del config/interval
-dunlin keys config/
-dunlin set greenhouse-7 input.host.interval=10s
-dunlin set --cell north track.samples.flush_interval=1min log.level=
-dunlin set pump input.meter.register.power.address=14
-dunlin config pump
+dunlin table history stock fuse
+dunlin table outbox
+dunlin table watch stock
+dunlin node watch
+dunlin table migrate migrations --dry-run
+dunlin table migrate migrations --yes --wait gateways=2
+dunlin table schema > schema.sql
+dunlin kv put config/interval 10s --wait gateways=1
+dunlin kv get config/interval
+dunlin kv delete config/interval
+dunlin kv list config/
+dunlin setting set greenhouse-7 input.host.interval=10s
+dunlin setting set --cell north track.samples.flush_interval=1min log.level=
+dunlin setting set pump input.meter.register.power.address=14
+dunlin setting show pump
 dunlin label add pump,well freezers
 dunlin label remove well freezers
 dunlin label list
-dunlin diff
-dunlin diff greenhouse-7
+dunlin setting diff
+dunlin setting diff greenhouse-7
 dunlin rule add warm "freezer.temperature > -15 for 10m" --notify ops --switch siren
 dunlin rule add left "freezer.temperature{unit=left} > -15" --notify ops
 dunlin rule add silent "freezer missing for 10m" --notify ops,mail --cell north
@@ -78,17 +78,19 @@ dunlin rule list
 dunlin sink list
 dunlin sink check warehouse --from 7d
 dunlin sink replay warehouse --from 2026-01-01
-dunlin run greenhouse-7 restart-input modbus --expires 1h
-dunlin run --cell north diagnose
-dunlin run pump-3 allow 2MB
-dunlin fetch pump-3 --from 3h --to 2h
-dunlin free 2h
-dunlin results 1a1f2c3d4e5f60 --output
-dunlin update new.img.xz --cell north --first 5% --from old.img.xz
-dunlin update dunlin-agent-arm64.tar.xz shed
-dunlin rollout
-dunlin rollout 1a1f2c3d4e5f60 --pause
-dunlin rollout 1a1f2c3d4e5f60 --stop
+dunlin command run greenhouse-7 restart-input modbus --expires 1h
+dunlin command run --cell north diagnose
+dunlin command run pump-3 allow 2MB
+dunlin reading fetch pump-3 --from 3h --to 2h
+dunlin node unmetered 2h
+dunlin command list 1a1f2c3d4e5f60 --output
+dunlin rollout start new.img.xz --cell north --first 5% --from old.img.xz
+dunlin rollout start dunlin-agent-arm64.tar.xz shed
+dunlin rollout list
+dunlin rollout list 1a1f2c3d4e5f60
+dunlin rollout pause 1a1f2c3d4e5f60
+dunlin rollout resume 1a1f2c3d4e5f60
+dunlin rollout stop 1a1f2c3d4e5f60
 dunlin server
 dunlin server --host fleet.example.org --dir /srv/dunlin
 dunlin server backup /backup/monday
@@ -114,7 +116,7 @@ dunlin device replace greenhouse-7 spare-3
 dunlin device replace greenhouse-7 --undo
 dunlin join TOKEN
 dunlin join --token-file token --name greenhouse-7 --dir greenhouse
-dunlin renew --now
+dunlin node renew --now
 dunlin user add ada --role operator
 dunlin user list
 dunlin user set ada --role administrator
@@ -130,25 +132,25 @@ dunlin image inspect pond.img.xz
 dunlin image run pond.img.xz
 dunlin snapshot save /backup/monday
 dunlin snapshot restore /backup/monday
-dunlin log export /media/stick/island.dunlin
-dunlin log import /media/stick/island.dunlin
-dunlin quarantine list
-dunlin quarantine release 17
-dunlin quarantine discard --all
+dunlin node export /media/stick/island.dunlin
+dunlin node import /media/stick/island.dunlin
+dunlin node quarantine list
+dunlin node quarantine release 17
+dunlin node quarantine discard --all
 dunlin context add north https://gate.example.org:7443 --bundle ada.bundle
 dunlin context use north
 dunlin context list
 dunlin context remove north
 dunlin completion bash > ~/.bash_completion
 dunlin manual /usr/local/share/man/man1
-dunlin version
 )shell";
 
 }  // namespace
 
 Words examples_of(const CLI::App& command) {
   if (command.get_parent() == nullptr)
-    return {"dunlin status", "dunlin tail", "dunlin export air --from 7d --every 1h > air.csv"};
+    return {"dunlin status", "dunlin reading tail",
+            "dunlin reading export air --from 7d --every 1h > air.csv"};
   Words found;
   std::istringstream lines(kExamples);
   for (std::string line; std::getline(lines, line);) {

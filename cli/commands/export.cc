@@ -106,7 +106,7 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
 void add_export_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ExportOptions>();
   NodeCommand exporting =
-      NodeCommand(app, chosen, "export",
+      NodeCommand(noun(app, "reading"), chosen, "export",
                   "Print the readings of a stream, or their aggregates, for other "
                   "programs. The rows are sorted by device and time",
                   [options](const NodeArguments& args) { return export_readings(*options, args); })

@@ -167,8 +167,7 @@ Result<int> token(const FleetOptions& args) {
 
 void add_fleet_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<FleetOptions>();
-  CLI::App* fleet =
-      app.add_subcommand("fleet", "Manage the fleet's authority")->require_subcommand(1);
+  CLI::App* fleet = &noun(app, "fleet");
   const auto add = [&](const char* name, const char* what,
                        Result<int> (*run)(const FleetOptions&)) {
     CLI::App* command = fleet->add_subcommand(name, what);

@@ -147,7 +147,8 @@ Words candidates(const CLI::App& command, const std::string& before, const std::
   const std::string name = full_name(command);
   if (typed.starts_with('-')) return option_names(command);
   if (before == "--format")
-    return name == "dunlin export" ? Words{"csv", "jsonl", "line"} : Words{"text", "csv", "json"};
+    return name == "dunlin reading export" ? Words{"csv", "jsonl", "line"}
+                                           : Words{"text", "csv", "json"};
   if (name == "dunlin completion") return keys_of(kCompletionScripts);
   if (before != "--context" && name != "dunlin context use" && name != "dunlin context remove")
     return subcommand_names(command);

@@ -80,8 +80,7 @@ Result<int> run(const ImageOptions& args) {
 
 void add_image_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<ImageOptions>();
-  CLI::App* image =
-      app.add_subcommand("image", "Make and use disk images for devices")->require_subcommand(1);
+  CLI::App* image = &noun(app, "image");
 
   CLI::App* command = image->add_subcommand("build", "Build an image for a device class");
   image::BuildOptions& options = args->build;

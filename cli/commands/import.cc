@@ -331,7 +331,7 @@ class ImportTarget {
     if (includes_known_)
       std::puts("This token may not read, so readings that the node had already count as stored.");
     if (!marked_) return;
-    std::printf("To undo this import, run%s: dunlin delete --import %s\n",
+    std::printf("To undo this import, run%s: dunlin reading delete --import %s\n",
                 is_agent_ ? " on a gateway" : "", id_.c_str());
     if (is_agent_ && !stored_)
       std::puts("If a gateway has deleted these readings, add --force to store them again.");
@@ -583,19 +583,14 @@ void add_import_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ImportOptions>();
   const auto lines = std::make_shared<LineArguments>();
   const auto run = [options, lines](const NodeArguments& args) {
-    return args.table.empty() ? import_file(args, *options, *lines) : import_rows(args, *options);
+    return import_file(args, *options, *lines);
   };
-  NodeCommand command(app, chosen, "import",
-                      "Import readings from a file, or rows of a table. It reads CSV, line "
+  NodeCommand command(noun(app, "reading"), chosen, "import",
+                      "Import readings from a file. It reads CSV, line "
                       "protocol, and the exports of InfluxDB and of Dunlin, also with gzip or "
                       "zstd. The same import again resumes, and doubles nothing",
                       run, Needs::nothing);
-  command.with("file", &NodeArguments::file, "File to import, or - for readings on standard input")
-      .with("--table", &NodeArguments::table,
-            "Insert or update rows of this table; create it if it is missing")
-      .with_wait();
-  CLI::Option* const table = command.app->get_option("--table");
-  command.app->get_option("--wait")->needs(table);
+  command.with("file", &NodeArguments::file, "File to import, or - for standard input");
   for (const auto& [name, help] : kReadingOptions) {
     std::string key = name + 2;
     std::ranges::replace(key, '-', '_');
@@ -608,35 +603,30 @@ void add_import_command(CLI::App& app, Command& chosen) {
         options->keys[key] = value;
       }
     };
-    command.app->add_option(name)->description(help)->each(add)->take_all()->excludes(table)->group(
-        "Readings in CSV");
+    command.app->add_option(name)->description(help)->each(add)->take_all()->group("For CSV");
   }
-  command.app
-      ->add_option("--database", options->database,
-                   "Store points of this database or bucket, whichever the file names")
-      ->excludes(table)
-      ->group("Readings");
-  command.app
-      ->add_option("--default-policy", lines->default_policy,
-                   "Make this retention policy of the file the default one")
-      ->excludes(table)
-      ->group("Readings");
+  command.app->add_option("--database", options->database,
+                          "Store points of this database or bucket, whichever the file names");
+  command.app->add_option("--default-policy", lines->default_policy,
+                          "Make this retention policy of the file the default one");
   command.app
       ->add_option("--precision", lines->precision,
                    "Read the times of line protocol as s, ms, us or ns (default: ns)")
-      ->check(CLI::IsMember({"s", "ms", "us", "ns"}))
-      ->excludes(table)
-      ->group("Readings");
-  command.app->add_flag("--again", lines->again, "Also send what an earlier import has sent")
-      ->excludes(table)
-      ->group("Readings");
-  command.app
-      ->add_flag("--force", lines->force,
-                 "Also store readings that the node has, after a gateway has deleted them")
-      ->excludes(table)
-      ->group("Readings");
+      ->check(CLI::IsMember({"s", "ms", "us", "ns"}));
+  command.app->add_flag("--again", lines->again, "Also send what an earlier import has sent");
+  command.app->add_flag("--force", lines->force,
+                        "Also store readings that the node has, after a gateway has deleted them");
   command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing");
   command.app->add_flag("--yes", options->yes, "Do not ask for confirmation before storing CSV");
+
+  NodeCommand rows(
+      noun(app, "table"), chosen, "import", "Insert or update rows from a CSV file",
+      [options](const NodeArguments& args) { return import_rows(args, *options); }, Needs::nothing);
+  rows.with("table", &NodeArguments::table, "Name of the table, which may be new")
+      .with("file", &NodeArguments::file, "CSV file whose first line names the columns")
+      .with_wait();
+  rows.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing");
+  rows.app->add_flag("--yes", options->yes, "Do not ask before creating the table");
 }
 
 }  // namespace dunlin::cli

@@ -486,8 +486,10 @@ void add_enrol_commands(CLI::App& app, Command& chosen) {
   command->callback([&chosen, args] { chosen = [args] { return Joining(*args).run(); }; });
 
   const auto renewal = std::make_shared<RenewOptions>();
-  command = app.add_subcommand(
-      "renew", "Renew the certificate of this node. A running node does that by itself");
+  command =
+      noun(app, "node")
+          .add_subcommand("renew",
+                          "Renew the certificate of this node. A running node does that by itself");
   command->add_option("--data-dir", renewal->data_dir,
                       "Data directory of the node (default: /var/lib/dunlin-agent)");
   command->add_option("--gateway", renewal->gateway,

@@ -33,7 +33,7 @@ Result<int> print_value(const NodeArguments& args) {
   if (!value && ::isatty(STDERR_FILENO) != 0)
     return {Errc::not_found,
             "the key " + args.key +
-                " has no value; see `dunlin keys`, or `dunlin nodes` for the fleet"};
+                " has no value; see `dunlin kv list`, or `dunlin device list` for the fleet"};
   if (!value) return kFailure;
   if (args.format != "text") {
     const SqlValue cell =
@@ -74,18 +74,19 @@ Result<int> print_keys(const NodeArguments& args) {
 
 void add_key_value_commands(CLI::App& app, Command& chosen) {
   constexpr const char* kKey = "Key, such as config/interval";
-  NodeCommand(app, chosen, "put", "Set the value of a key in the whole fleet", put_value)
+  NodeCommand(noun(app, "kv"), chosen, "put", "Set the value of a key in the whole fleet",
+              put_value)
       .with("key", &NodeArguments::key, kKey)
       .with_text("value", "Value (default: standard input)")
       .with_wait();
-  NodeCommand(app, chosen, "get", "Print the value of a key; exit with 1 if there is none",
-              print_value)
+  NodeCommand(noun(app, "kv"), chosen, "get",
+              "Print the value of a key; exit with 1 if there is none", print_value)
       .with("key", &NodeArguments::key, kKey)
       .with_format();
-  NodeCommand(app, chosen, "del", "Delete a key in the whole fleet", delete_key)
+  NodeCommand(noun(app, "kv"), chosen, "delete", "Delete a key in the whole fleet", delete_key)
       .with("key", &NodeArguments::key, kKey)
       .with_wait();
-  NodeCommand(app, chosen, "keys", "List the keys that have a value", print_keys)
+  NodeCommand(noun(app, "kv"), chosen, "list", "List the keys that have a value", print_keys)
       .with_text("prefix", "List only keys that begin like this, such as config/")
       .with_format();
 }

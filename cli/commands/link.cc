@@ -51,7 +51,7 @@ Result<int> follow_fetch(const NodeArguments& args, const std::string& question,
   if (const json& contact = order.at("contact_by_us"); !contact.is_null()) {
     say("The device is asleep, and gets the order by " + utc_second_text(contact) + ".");
     if (contact.get<UtcMicros>() > utc_now() + timeout.count()) {
-      say("`dunlin results " + id + "` shows its answer.");
+      say("`dunlin command list " + id + "` shows its answer.");
       return kOk;
     }
   }
@@ -126,7 +126,7 @@ void add_link_commands(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<FetchOptions>();
   CLI::App* const fetch =
       NodeCommand(
-          app, chosen, "fetch",
+          noun(app, "reading"), chosen, "fetch",
           "Fetch the raw readings that a device with a budget has withheld. The command first says "
           "what they cost",
           [options](const NodeArguments& args) { return fetch_readings(args, *options); },
@@ -144,7 +144,7 @@ void add_link_commands(CLI::App& app, Command& chosen) {
   fetch->add_option("--timeout", options->timeout,
                     "Wait this long for the readings, and then exit with 3 (default: 5min)");
 
-  NodeCommand(app, chosen, "free",
+  NodeCommand(noun(app, "node"), chosen, "unmetered",
               "Mark the link of this machine's agent as free. The agent then sends everything, and "
               "counts no bytes",
               mark_link_free, Needs::agent)

@@ -102,7 +102,8 @@ Result<int> discard(const QuarantineOptions& args) {
 void add_quarantine_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<QuarantineOptions>();
   CLI::App* group =
-      app.add_subcommand("quarantine", "Manage segments that the gateway on this machine refused")
+      noun(app, "node")
+          .add_subcommand("quarantine", "Manage segments that the gateway on this machine refused")
           ->require_subcommand(1);
   const auto add = [&](const char* name, const char* what,
                        Result<int> (*run)(const QuarantineOptions&)) {
@@ -118,7 +119,7 @@ void add_quarantine_commands(CLI::App& app, Command& chosen) {
        {add("release",
             "Let the gateway check segments again; invalid ones return to the quarantine", release),
         add("discard", "Delete segments", discard)}) {
-    command->add_option("id", args->ids, "Ids from `dunlin quarantine list`");
+    command->add_option("id", args->ids, "Ids from `dunlin node quarantine list`");
     command->add_flag("--all", args->all, "All segments");
   }
 }

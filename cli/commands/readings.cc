@@ -146,7 +146,7 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
       if (warned.insert(parsed.at("missed").get<std::string>()).second)
         std::fprintf(
             stderr,
-            "Some readings of %s were gone before they could be shown. See `dunlin gaps`.\n",
+            "Some readings of %s were gone before they could be shown. See `dunlin fleet gaps`.\n",
             query::printable(parsed.at("missed")).c_str());
     } else if (!line.empty() && shown->extract(parsed).empty()) {
       print(line);
@@ -216,7 +216,7 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
 }  // namespace
 
 void add_reading_commands(CLI::App& app, Command& chosen) {
-  NodeCommand(app, chosen, "streams",
+  NodeCommand(noun(app, "stream"), chosen, "list",
               "List the streams with their tags, fields, units and kinds. A gateway adds their "
               "size and retention",
               print_streams)
@@ -224,7 +224,8 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
 
   const auto tail = std::make_shared<TailOptions>();
   CLI::App* command =
-      NodeCommand(app, chosen, "tail", "Print the newest readings, and then each one as it arrives",
+      NodeCommand(noun(app, "reading"), chosen, "tail",
+                  "Print the newest readings, and then each one as it arrives",
                   [tail](const NodeArguments& args) { return tail_readings(*tail, args); })
           .with_text("stream", "Name of the stream (default: all streams)")
           .with_json()
@@ -240,7 +241,7 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
 
   const auto reading = std::make_shared<AppendOptions>();
   command = NodeCommand(
-                app, chosen, "append",
+                noun(app, "reading"), chosen, "append",
                 "Add one reading to this machine's agent, or else to its gateway. The command "
                 "returns when "
                 "the reading is on the disk",

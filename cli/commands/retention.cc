@@ -70,8 +70,7 @@ Result<int> change_retention(const NodeArguments& args, const RetentionOptions& 
 }  // namespace
 
 void add_retention_commands(CLI::App& app, Command& chosen) {
-  CLI::App& group = *app.add_subcommand("retention", "Choose how long the gateways keep readings")
-                         ->require_subcommand(1);
+  CLI::App& group = noun(app, "retention");
   NodeCommand(group, chosen, "list", "List the rules of the fleet, and those of this gateway",
               list_retention)
       .with_format();

@@ -266,8 +266,7 @@ void add_silence_commands(CLI::App& rule, Command& chosen,
 
 void add_rule_commands(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<RuleArguments>();
-  CLI::App& rule = *app.add_subcommand("rule", "Watch readings, send alerts and switch outputs")
-                        ->require_subcommand(1);
+  CLI::App& rule = noun(app, "rule");
   const NodeCommand add(
       rule, chosen, "add",
       "Add a rule, or replace the rule with this name. It applies to all devices by default",

@@ -1,4 +1,4 @@
-// The commands run, results and rollout (docs/guides/manage.md).
+// The commands of `dunlin command`, and those that control a rollout (docs/guides/manage.md).
 #include <cstdio>
 
 #include "cli/commands/scope.h"
@@ -15,7 +15,7 @@ struct RunArguments {
   ScopeArguments scope;
   std::vector<std::string> words;
   std::string expires = "1h";
-  bool output = false, stop = false, pause = false, resume = false;
+  bool output = false;
 };
 
 bool has_ended(const SqlValues& result) {
@@ -47,7 +47,8 @@ Result<int> follow_results(const NodeArguments& args, const std::string& id, Dur
     }
     if (!output_ended(last ? 0 : 200) && !last) continue;
     if (!text) DUNLIN_TRY(print_devices(results, args.format));
-    if (!complete) std::fprintf(stderr, "`dunlin results %s` shows later results.\n", id.c_str());
+    if (!complete)
+      std::fprintf(stderr, "`dunlin command list %s` shows later results.\n", id.c_str());
     return code_of(results);
   }
 }
@@ -114,19 +115,14 @@ Result<int> print_results(const NodeArguments& args, const RunArguments& given) 
     return kOk;
   }
   if (commands.rows.empty())
-    return {Errc::not_found, "no command has the id " + *args.text + "; see `dunlin results`"};
+    return {Errc::not_found, "no command has the id " + *args.text + "; see `dunlin command list`"};
   DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + id));
   if (given.output && std::ranges::any_of(results.rows, has_ended)) return print_output(args, id);
   DUNLIN_TRY(print_devices(results, args.format));
   return code_of(results);
 }
 
-Result<int> print_rollout(const NodeArguments& args, const RunArguments& given) {
-  if (given.stop || given.pause || given.resume) {
-    const std::string action = given.stop ? "stop" : given.pause ? "pause" : "resume";
-    if (!args.text) return {Errc::invalid_argument, "name the rollout to " + action + " by its id"};
-    DUNLIN_TRY(call_gateway(args, "POST", "/v1/rollouts/" + action, {{"id", *args.text}}));
-  }
+Result<int> print_rollout(const NodeArguments& args) {
   DUNLIN_ASSIGN(
       const SqlResult table,
       ask_gateway(args, "/v1/rollouts" + (args.text ? "?id=" + client::escaped(*args.text) : "")));
@@ -140,7 +136,7 @@ void add_run_commands(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<RunArguments>();
   const auto add = [&](const char* name, const char* help, auto function) {
     const auto run = [=](const NodeArguments& args) { return function(args, *given); };
-    return NodeCommand(app, chosen, name, help, run, Needs::gateway).with_format();
+    return NodeCommand(noun(app, "command"), chosen, name, help, run, Needs::gateway).with_format();
   };
   NodeCommand run = add("run",
                         "Run a command on devices, at most once. The commands are restart-input "
@@ -158,21 +154,29 @@ void add_run_commands(CLI::App& app, Command& chosen) {
                       "A device that is off for longer does not run the command (default: 1h)");
   run.with("--timeout", &NodeArguments::timeout, "Wait this long for results (default: 30s)");
 
-  add("results", "List the latest commands, or the results of one", print_results)
+  add("list", "List the latest commands, or the results of one", print_results)
       .with_text("id", "Id of the command")
       .app->add_flag("--output", given->output, "Print the output of programs and diagnoses");
-  CLI::App* const rollout =
-      add("rollout", "List the rollouts of updates, or the devices of one", print_rollout)
-          .with_text("id", "Id of the rollout")
-          .app;
-  CLI::Option* const pause = rollout->add_flag(
-      "--pause", given->pause, "Let no further device begin the update until --resume");
-  CLI::Option* const resume =
-      rollout->add_flag("--resume", given->resume, "Go on after --pause")->excludes(pause);
-  rollout
-      ->add_flag("--stop", given->stop, "End the rollout for good; devices abandon their downloads")
-      ->excludes(pause)
-      ->excludes(resume);
+
+  CLI::App& rollout = noun(app, "rollout");
+  NodeCommand(rollout, chosen, "list", "List the rollouts, or the devices of one", print_rollout,
+              Needs::gateway)
+      .with_text("id", "Id of the rollout")
+      .with_format();
+  const auto control = [&](const std::string& verb, const char* help) {
+    const auto change = [verb](const NodeArguments& args) -> Result<int> {
+      DUNLIN_TRY(call_gateway(args, "POST", "/v1/rollouts/" + verb, {{"id", *args.text}}));
+      return print_rollout(args);
+    };
+    NodeCommand(rollout, chosen, verb.c_str(), help, change, Needs::gateway)
+        .with_text("id", "Id of the rollout")
+        .with_format()
+        .app->get_option("id")
+        ->required();
+  };
+  control("pause", "Let no further device begin the update");
+  control("resume", "Continue a paused rollout");
+  control("stop", "End a rollout for good. Devices abandon their downloads");
 }
 
 }  // namespace dunlin::cli

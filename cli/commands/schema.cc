@@ -223,7 +223,7 @@ Result<int> print_schema(const NodeArguments& args) {
 
 void add_schema_commands(CLI::App& app, Command& chosen) {
   const auto yes = std::make_shared<bool>(false);
-  NodeCommand command(app, chosen, "migrate",
+  NodeCommand command(noun(app, "table"), chosen, "migrate",
                       "Apply numbered SQL files to the tables. Each file runs once for the whole "
                       "fleet, as one transaction. The command shows a plan first",
                       [yes](const NodeArguments& args) { return migrate(args, *yes); });
@@ -232,8 +232,8 @@ void add_schema_commands(CLI::App& app, Command& chosen) {
   command.app->add_flag("--dry-run", command.arguments->dry_run,
                         "Show the plan, and write nothing");
   command.app->add_flag("--yes", *yes, "Do not ask for confirmation");
-  NodeCommand(app, chosen, "schema", "Print the schema of the tables, and devices that are behind",
-              print_schema)
+  NodeCommand(noun(app, "table"), chosen, "schema",
+              "Print the schema of the tables, and devices that are behind", print_schema)
       .with_json();
 }
 

@@ -86,7 +86,7 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const s
                                    (hint.empty() ? config::did_you_mean(name, known) : hint)};
     if (found.size() > before + 1)
       return {Errc::invalid_argument,
-              "several devices are called " + name + "; use an id from `dunlin nodes`"};
+              "several devices are called " + name + "; use an id from `dunlin device list`"};
   }
   if (found.empty()) return {Errc::invalid_argument, "name a device"};
   return found;

@@ -55,7 +55,7 @@ Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/settings", request));
   print_settings_warnings(answer);
   note_empty_scope(args, given.scope);
-  std::puts("Saved. `dunlin diff` shows whether the devices have it.");
+  std::puts("Saved. `dunlin setting diff` shows whether the devices have it.");
   return kOk;
 }
 
@@ -129,9 +129,7 @@ Result<int> print_labels(const NodeArguments& args) {
 }
 
 void add_label_commands(CLI::App& app, Command& chosen) {
-  CLI::App* const group =
-      app.add_subcommand("label", "Group devices for settings, rules, commands and updates");
-  group->require_subcommand(1);
+  CLI::App* const group = &noun(app, "label");
   const auto labels = std::make_shared<std::vector<std::string>>();
   for (const bool attached : {true, false}) {
     NodeCommand change(
@@ -154,7 +152,7 @@ void add_label_commands(CLI::App& app, Command& chosen) {
 void add_settings_commands(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<SettingsArguments>();
   const NodeCommand set(
-      app, chosen, "set",
+      noun(app, "setting"), chosen, "set",
       "Change settings of devices. The narrowest scope wins: device, label, cell, class, fleet",
       [given](const NodeArguments& args) { return set_settings(args, *given); });
   set.app
@@ -166,7 +164,7 @@ void add_settings_commands(CLI::App& app, Command& chosen) {
   set.app->add_flag("--force", given->force, "Save the settings even if they seem to be wrong");
 
   NodeCommand diff(
-      app, chosen, "diff",
+      noun(app, "setting"), chosen, "diff",
       "Compare the settings that devices should have with those that they report. "
       "Exits with 1 if they differ",
       [given](const NodeArguments& args) { return print_diff(args, *given); }, Needs::gateway);
@@ -174,8 +172,9 @@ void add_settings_commands(CLI::App& app, Command& chosen) {
   diff.app->add_flag("--all", given->all, "Also list the settings that do not differ");
   given->scope.add_to(*diff.app);
 
-  NodeCommand(app, chosen, "config", "Show the whole configuration of a device, without secrets",
-              print_configuration, Needs::gateway)
+  NodeCommand(noun(app, "setting"), chosen, "show",
+              "Show the whole configuration of a device, without secrets", print_configuration,
+              Needs::gateway)
       .with("device", &NodeArguments::key, "The name of the device")
       .with_format();
   add_label_commands(app, chosen);

@@ -134,8 +134,7 @@ Result<int> replay_sink(const NodeArguments& args, SinkArguments given) {
 void add_sink_commands(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<SinkArguments>();
   const char* const name = "Name of the [[sink]]; not needed if the gateway has only one";
-  CLI::App& sink =
-      *app.add_subcommand("sink", "Show and check the sinks of a gateway")->require_subcommand(1);
+  CLI::App& sink = noun(app, "sink");
   NodeCommand(sink, chosen, "list", "List the sinks, and how many log entries each has to send",
               list_sinks, Needs::gateway)
       .with_format();

@@ -53,13 +53,14 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
     return "; to correct readings, run the statement on a gateway";
   if ((error.code == Errc::invalid_argument || error.reason == table::kNoTables) &&
       names_stream(sql, R"(^\s*insert\s+into)", node))
-    return "; add readings with `dunlin append` or `dunlin import`";
+    return "; add readings with `dunlin reading append` or `dunlin reading import`";
   if (error.reason == query::kNoSuchTable) {
     const std::string name = text_of(nlohmann::json::parse(error.payload, nullptr, false), "name");
     const bool prefixed = name.starts_with("stream_");
     const std::string meant = config::nearest(name.substr(prefixed ? 7 : 0), streams_of(node));
     if (meant.empty())
-      return "; `dunlin streams` lists the streams, and each is a table; `dunlin schema` lists the "
+      return "; `dunlin stream list` lists the streams, and each is a table; `dunlin table schema` "
+             "lists the "
              "other tables";
     // A stream with this very name has only the table with the prefix.
     const std::string table = (prefixed || meant == name ? "stream_" : "") + meant;
@@ -76,15 +77,15 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
            "air('latest')";
   if (error.reason == query::kNoSuchColumn && has_pattern(sql, R"(\bname\b)") &&
       reads_readings(sql, node))
-    return "; a device's name is in the column device, and `dunlin streams` lists the tags and "
+    return "; a device's name is in the column device, and `dunlin stream list` lists the tags and "
            "fields";
   if ((error.reason == query::kNoSuchColumn || error.reason == query::kNoSuchStream) &&
       reads_readings(sql, node))
-    return "; `dunlin streams` lists the exact names of tags and fields";
+    return "; `dunlin stream list` lists the exact names of tags and fields";
   if (error.code == Errc::invalid_argument && has_pattern(sql, R"(\bon\s+conflict\s*\()"))
     return "; here ON CONFLICT can name only the primary key, not a UNIQUE column";
   if (has_pattern(sql, R"(^\s*(pragma|analyze|vacuum)\b[^;]*;?\s*$)"))
-    return "; Dunlin maintains its files itself, and `dunlin schema` shows tables and their "
+    return "; Dunlin maintains its files itself, and `dunlin table schema` shows tables and their "
            "version";
   return "";
 }

@@ -174,8 +174,8 @@ void add_status_commands(CLI::App& app, Command& chosen) {
   NodeCommand(app, chosen, "status", "Show how the fleet is doing, and what needs attention",
               print_status)
       .with_json();
-  const auto add = [&](const char* name, const char* help, SqlResult (*rows_of)(const json&),
-                       const char* if_empty) {
+  const auto add = [&](CLI::App& parent, const char* verb, const char* name, const char* help,
+                       SqlResult (*rows_of)(const json&), const char* if_empty) {
     const auto run = [=](const NodeArguments& args) -> Result<int> {
       DUNLIN_ASSIGN(json report, report_of(args, name));
       if (args.text) keep_nodes(*args.text, report.at("nodes").get_ref<json::array_t&>());
@@ -198,18 +198,19 @@ void add_status_commands(CLI::App& app, Command& chosen) {
       DUNLIN_TRY(print_gone(report, args.format));
       return kOk;
     };
-    return NodeCommand(app, chosen, name, help, run).with_format();
+    return NodeCommand(parent, chosen, verb, help, run).with_format();
   };
-  add("nodes",
-      "List the agents and gateways. `missing` counts the log entries of a node that have not "
+  add(noun(app, "device"), "list", "nodes",
+      "List the devices and gateways that have reported. `dunlin fleet show` lists all members. "
+      "`missing` counts the log entries of a node that have not "
       "arrived yet. The megabytes are those of its link in this month",
       node_rows, "No node matches.")
       .with_text("which", "List only the nodes with this name, cell, role or state");
-  add("lag",
+  add(noun(app, "fleet"), "lag", "lag",
       "Show how far each cell is behind. A row gives the most log entries that are missing of one "
       "node, and the longest wait for one",
       lag_rows, "No other node has reported yet.");
-  add("gaps",
+  add(noun(app, "fleet"), "gaps", "gaps",
       "List the log entries that have not arrived yet, and the readings that are gone. The node "
       "fetches the entries by itself",
       gap_rows, "No entries are missing.");

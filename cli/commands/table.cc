@@ -71,8 +71,8 @@ Result<int> query_as_of(const NodeArguments& args, const std::string& sql) {
   DUNLIN_TRY(find_node(args.named, Needs::files));
   const bool number = args.as_of.find_first_not_of("0123456789") == std::string::npos;
   DUNLIN_ASSIGN(const UtcMicros time, time_from(args.as_of));
-  // The user may have copied the time from `dunlin history`, which prints only milliseconds. So
-  // include all changes up to the end of that millisecond.
+  // The user may have copied the time from `dunlin table history`, which prints only milliseconds.
+  // So include all changes up to the end of that millisecond.
   const UtcMicros until = time + (number ? 0 : 999);
   std::error_code ignored;
   std::string folder = std::filesystem::temp_directory_path(ignored) / "dunlin-XXXXXX";
@@ -230,20 +230,21 @@ void add_table_commands(CLI::App& app, Command& chosen) {
   add_wait_complete(sql);
   sql.app->add_flag("--dry-run", sql.arguments->dry_run,
                     "Show what would change, and write nothing");
-  NodeCommand(app, chosen, "history", "List the writes to a row, with author and time",
-              print_history, Needs::files)
+  NodeCommand(noun(app, "table"), chosen, "history",
+              "List the writes to a row, with author and time", print_history, Needs::files)
       .with("table", &NodeArguments::table, "Name of the table")
       .with("key", &NodeArguments::key,
             "Primary key of the row; for several columns, such as 'van, 7'")
       .with_format();
-  NodeCommand(app, chosen, "outbox", "List the writes that no gateway holds yet", print_outbox,
-              Needs::files)
+  NodeCommand(noun(app, "table"), chosen, "outbox", "List the writes that no gateway holds yet",
+              print_outbox, Needs::files)
       .with_format();
-  NodeCommand(app, chosen, "watch", "Print each change of a table as a line of JSON", watch_table)
+  NodeCommand(noun(app, "table"), chosen, "watch", "Print each change of a table as a line of JSON",
+              watch_table)
       .with("table", &NodeArguments::table, "Name of the table")
       .with("--after", &NodeArguments::cursor, "Begin after the event with this id");
-  NodeCommand(app, chosen, "events", "Print events of peers and tables as lines of JSON",
-              print_events);
+  NodeCommand(noun(app, "node"), chosen, "watch",
+              "Print events of peers and tables as lines of JSON", print_events);
 }
 
 }  // namespace dunlin::cli

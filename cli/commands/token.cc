@@ -63,10 +63,7 @@ Result<int> revoke_access_token(const NodeArguments& args) {
 
 void add_token_commands(CLI::App& app, Command& chosen) {
   const auto rights = std::make_shared<TokenRights>();
-  CLI::App& tokens = *app.add_subcommand("token",
-                                         "Let programs read or write over HTTP. For a device "
-                                         "that joins a fleet, use `dunlin fleet token`")
-                          ->require_subcommand(1);
+  CLI::App& tokens = noun(app, "token");
   CLI::App* const add =
       NodeCommand(tokens, chosen, "add",
                   "Make a token for this gateway or agent, and print it. It is shown only once",

@@ -99,7 +99,7 @@ Result<int> roll_out(const NodeArguments& args, const UpdateArguments& given) {
   std::printf("rollout %s\nVersion %s for %s. A device downloads ", id.c_str(),
               query::printable(files.version).c_str(), query::printable(files.target).c_str());
   if (published.patch_bytes) std::printf("%.2f to ", megabytes(*published.patch_bytes));
-  std::printf("%s%.2f MB.\n`dunlin rollout %s` shows the progress.\n",
+  std::printf("%s%.2f MB.\n`dunlin rollout list %s` shows the progress.\n",
               published.patch_bytes ? "" : "up to ", megabytes(published.whole_bytes), id.c_str());
   return kOk;
 }
@@ -109,7 +109,7 @@ Result<int> roll_out(const NodeArguments& args, const UpdateArguments& given) {
 void add_update_command(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<UpdateArguments>();
   NodeCommand command(
-      app, chosen, "update",
+      noun(app, "rollout"), chosen, "start",
       "Sign a new image or archive, and roll it out. A device keeps the new version only if it "
       "works, and otherwise returns to the old one",
       [given](const NodeArguments& args) { return roll_out(args, *given); }, Needs::gateway);

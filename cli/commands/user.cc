@@ -148,8 +148,7 @@ Result<nlohmann::json> add_credential(const NodeClient& node, const std::string&
 
 void add_user_commands(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<AccountOptions>();
-  CLI::App& users = *app.add_subcommand("user", "Manage the accounts with which people sign in")
-                         ->require_subcommand(1);
+  CLI::App& users = noun(app, "user");
   CLI::App* const add =
       NodeCommand(users, chosen, "add", "Make an account, by default for a viewer",
                   [options](const NodeArguments& args) { return add_account(args, *options); })

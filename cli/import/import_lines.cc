@@ -23,8 +23,8 @@ Result<std::string> line_value_of(const nlohmann::ordered_json& value) {
   return value.is_null() ? "" : value.dump() + (value.is_number_integer() ? "i" : "");
 }
 
-// Converts a line of `dunlin export --format jsonl` to that of `--format line`. Returns false if
-// the line has no value.
+// Converts a line of `dunlin reading export --format jsonl` to that of `--format line`. Returns
+// false if the line has no value.
 Result<bool> convert_json_line(std::string_view text, std::string& line) try {
   if (text.find_first_not_of(" \t\r") == text.npos) return false;
   // Refuse deep nesting first, because copying such a value would recurse.
@@ -64,7 +64,7 @@ Result<bool> convert_json_line(std::string_view text, std::string& line) try {
   line += " " + std::to_string(time);
   return separator == ',';
 } catch (const nlohmann::json::exception&) {
-  return {Errc::malformed, "the line is not one of `dunlin export --format jsonl`"};
+  return {Errc::malformed, "the line is not one of `dunlin reading export --format jsonl`"};
 }
 
 class LineImport {

@@ -11,7 +11,7 @@
 namespace dunlin::cli {
 
 // `line_protocol` includes the output of `influx_inspect export`, and `json_lines` is that of
-// `dunlin export`.
+// `dunlin reading export`.
 enum class FileFormat { csv, line_protocol, annotated_csv, json_lines };
 // Recognises a format by the first bytes of a file.
 FileFormat format_of_file(std::string_view start);

@@ -220,8 +220,8 @@ Result<bool> agrees() {
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
 }
 
-// Makes tags of the device and the database in a file of `dunlin export`, and adds --database.
-// Returns whether the file begins like an export.
+// Makes tags of the device and the database in a file of `dunlin reading export`, and adds
+// --database. Returns whether the file begins like an export.
 Result<bool> add_known_tags(ImportOptions& wanted) {
   std::ifstream file(wanted.file);
   std::string header;

@@ -29,8 +29,8 @@ struct ImportOptions {
 using StoreNew = std::function<Result<std::size_t>(const StreamSchema& schema, Rows rows,
                                                    const std::vector<std::uint32_t>& copies)>;
 // Shows what a CSV file has, asks for confirmation, and passes the file's readings to `store`. In a
-// file of `dunlin export`, the device and `_db` are tags. Returns `malformed` after storing the
-// rest if some rows or values are invalid.
+// file of `dunlin reading export`, the device and `_db` are tags. Returns `malformed` after storing
+// the rest if some rows or values are invalid.
 Result<void> import_readings(ImportOptions options, const StoreNew& store);
 
 }  // namespace dunlin::cli

@@ -104,7 +104,7 @@ Result<std::unique_ptr<InputFile>> InputFile::open(const std::string& path) {
   }
   if (const std::string unpacker = unpacker_for(start); !unpacker.empty()) {
     return {Errc::invalid_argument, "this command unpacks only gzip and zstd, so use a pipe: " +
-                                        unpacker + " " + path + " | dunlin import -"};
+                                        unpacker + " " + path + " | dunlin reading import -"};
   }
   if (start.starts_with(kGzipMagic) || start.starts_with(kZstdMagic))
     input->decoder_ = std::make_unique<Decoder>(start.starts_with(kZstdMagic));

@@ -113,7 +113,7 @@ Result<void> drop_sessions(const std::string& path) {
 Result<void> copy_back(const ServerPaths& paths, const std::string& folder) {
   DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder + "/gateway", paths.gateway));
   if (!sound)
-    std::puts("The backup is damaged. The gateway will repair it; then see `dunlin gaps`.");
+    std::puts("The backup is damaged. The gateway will repair it; then see `dunlin fleet gaps`.");
   DUNLIN_TRY(copy_settings(folder, paths.config));
   return copy_authority(folder + "/authority", paths.authority);
 }
@@ -125,7 +125,8 @@ Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
   if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
   DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway"));
   if (lost.places > 0)
-    std::fputs("Damage has cost readings; see `dunlin gaps`. Keep your older backups.\n", stderr);
+    std::fputs("Damage has cost readings; see `dunlin fleet gaps`. Keep your older backups.\n",
+               stderr);
   DUNLIN_TRY(drop_sessions(folder / "gateway" / kAccountsFile));
   DUNLIN_TRY(copy_settings(paths.config, folder));
   DUNLIN_ASSIGN(const Fleet locked, Fleet::open(paths.authority));

@@ -395,7 +395,7 @@ Result<void> PlanWriter::pause_rollout(const std::string& id, bool paused) const
   const std::string reason = text_in(found.rows[0][0]);
   if (reason.empty()) return {};
   return {Errc::invalid_argument, "the rollout has stopped for good (" + reason +
-                                      "); start a new one with `dunlin update`"};
+                                      "); start a new one with `dunlin rollout start`"};
 }
 
 Result<void> PlanWriter::replace_board(const NodeId& old_node, const NodeId& new_node,

@@ -49,7 +49,7 @@ Result<FetchOrder> parse_fetch_argument(const std::string& text) {
   for (std::string word; valid && words >> word;)
     valid = ++ranges <= kFetchRangesMax && read_fetch_range(word, order);
   if (valid && ranges > 0) return order;
-  return {Errc::invalid_argument, "use `dunlin fetch` to ask for withheld readings"};
+  return {Errc::invalid_argument, "use `dunlin reading fetch` to ask for withheld readings"};
 }
 
 Result<Duration> parse_free_argument(const std::string& text) {

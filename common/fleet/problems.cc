@@ -27,9 +27,10 @@ bool has_rows_for(const Plan& plan, const std::string& scope, UtcMicros now) {
 
 std::optional<Problem> settings_problem(const std::string& state, const std::string& detail) {
   if (state != "refused" && state != "reverted") return std::nullopt;
-  return Problem{Problem::Severity::warning, "settings_refused",
-                 "The device has " + state + " its new settings: " + shown_detail(detail),
-                 "Run `dunlin diff` to see the settings, and correct or remove the wrong one."};
+  return Problem{
+      Problem::Severity::warning, "settings_refused",
+      "The device has " + state + " its new settings: " + shown_detail(detail),
+      "Run `dunlin setting diff` to see the settings, and correct or remove the wrong one."};
 }
 
 Problem signer_problem() {
@@ -74,16 +75,17 @@ std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const Rollo
     return Problem{Problem::Severity::notice, "rollout_paused",
                    "The rollout " + rollout.update.rollout + " of version " + rollout.version +
                        " was " + rollout.paused + ".",
-                   "No further device updates until you run `dunlin rollout " +
-                       rollout.update.rollout + " --resume`."};
+                   "No further device updates until you run `dunlin rollout resume " +
+                       rollout.update.rollout + "`."};
   if (rollout.stopped.empty()) return std::nullopt;
   const auto failed = step.counts.find(Phase::failed);
   const bool fails = failed != step.counts.end() && failed->second > 0;
-  return Problem{fails ? Problem::Severity::warning : Problem::Severity::notice, "rollout_stopped",
-                 "The rollout " + rollout.update.rollout + " of version " + rollout.version +
-                     " has stopped: " + rollout.stopped,
-                 "Start a new rollout with `dunlin update`, or delete this one's row from the "
-                 "table fleet_rollouts."};
+  return Problem{
+      fails ? Problem::Severity::warning : Problem::Severity::notice, "rollout_stopped",
+      "The rollout " + rollout.update.rollout + " of version " + rollout.version +
+          " has stopped: " + rollout.stopped,
+      "Start a new rollout with `dunlin rollout start`, or delete this one's row from the "
+      "table fleet_rollouts."};
 }
 
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now) {
@@ -113,7 +115,7 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
       problems.push_back({Problem::Severity::warning, "update_failed",
                           "The update to version " + rollout->version +
                               " has failed: " + shown_detail(progress.detail),
-                          "Remove the cause, and run `dunlin update` again."});
+                          "Remove the cause, and run `dunlin rollout start` again."});
     if (progress.over_budget && rollout->stopped.empty())
       problems.push_back(
           {Problem::Severity::notice, "update_over_budget",

@@ -81,7 +81,7 @@ std::vector<Problem> report_former_keys(const storage::LogStore::Contents& conte
       problems = {{Problem::Severity::notice, "former_key",
                    "The device cannot send the readings that it took as node " + node.to_string() +
                        ", which had not joined.",
-                   "If you need them, run `dunlin export` on the device."}};
+                   "If you need them, run `dunlin reading export` on the device."}};
     }
     log::warn("former_key",
               {{"node", node.to_string()},
@@ -118,10 +118,11 @@ std::vector<Problem> report_copy(const std::string& data_dir, const security::Bo
   if (!board.waits)
     return {{Problem::Severity::notice, "device_copied", cause + ", as a new device.",
              "If it takes the original's place, run `dunlin device replace`."}};
-  return {{Problem::Severity::critical, "device_copied",
-           cause + ". It records, but sends nothing until it is approved.",
-           "Run `dunlin renew` here and `dunlin device approve` on the server, or join with a new "
-           "token."}};
+  return {
+      {Problem::Severity::critical, "device_copied",
+       cause + ". It records, but sends nothing until it is approved.",
+       "Run `dunlin node renew` here and `dunlin device approve` on the server, or join with a new "
+       "token."}};
 }
 
 std::string boot_id() {
@@ -245,7 +246,7 @@ std::vector<Problem> problems_of(const std::optional<storage::LogStore::Salvage>
   if (!salvage) return {};
   return {{Problem::Severity::warning, "database_damaged",
            "The database was damaged, and the node has salvaged it: " + salvage->reason,
-           "Check the disk, and run `dunlin gaps`. This warning ends at the next start."}};
+           "Check the disk, and run `dunlin fleet gaps`. This warning ends at the next start."}};
 }
 
 storage::LogStore::Options file_options(const DatabaseOptions& options, const std::string& path) {
@@ -469,8 +470,11 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   origin.boot_id = boot_id();
   DUNLIN_ASSIGN(origin.boot, store.note_boot(origin.boot_id));
   // After an error, the status errs on the safe side: it may call an imported stream silent.
-  if (auto imported = node::imported_streams(impl->path, self); imported.ok())
+  if (auto imported = node::imported_streams(impl->path, self); imported.ok()) {
     origin.imported_streams = *std::move(imported);
+  } else {
+    log::warn("imported_streams_not_read", {{"error", imported.error().message()}});
+  }
   if (board.waits) {
     options.broker_url.clear();
     // The request for approval needs the modem, and reports if there is no connection.

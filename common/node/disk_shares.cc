@@ -8,7 +8,7 @@ ProblemList::Excess excess_of_writer(const Writer& writer, const NodeId& self, s
   const std::string device = "the node " + writer.node.to_string();
   ProblemList::Excess out{device, std::move(thing),
                           "If the readings are junk, revoke their writer. Then delete and purge "
-                          "them with `dunlin delete " +
+                          "them with `dunlin reading delete " +
                               std::string(writer.token.empty() ? "--device" : "--token") +
                               "`. Otherwise make room."};
   if (writer.node != self) out.node = writer.node;

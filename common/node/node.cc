@@ -562,12 +562,14 @@ void Node::note_protocol(const Received& message) {
   if (refused && other_protocols_.size() < kListedMax) {
     other_protocols_.emplace(
         peer,
-        Problem{Problem::Severity::warning, "other_protocol",
-                "The node " + foreign_text(hello->name) + " (" + peer.to_string() +
-                    ") speaks protocol " + std::to_string(hello->version) + " instead of " +
-                    std::to_string(kProtocolVersion) + ", so no data is exchanged with it.",
-                "Run the same version on both nodes. `dunlin export` with the old program and "
-                "`dunlin import` with the new one carry readings over (docs/guides/operate.md)."});
+        Problem{
+            Problem::Severity::warning, "other_protocol",
+            "The node " + foreign_text(hello->name) + " (" + peer.to_string() +
+                ") speaks protocol " + std::to_string(hello->version) + " instead of " +
+                std::to_string(kProtocolVersion) + ", so no data is exchanged with it.",
+            "Run the same version on both nodes. `dunlin reading export` with the old program and "
+            "`dunlin reading import` with the new one carry readings over "
+            "(docs/guides/operate.md)."});
   }
   std::vector<Problem> listed;
   for (const auto& each : other_protocols_) listed.push_back(each.second);
@@ -908,12 +910,13 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
   const std::optional<Event> event = event_for(notice);
   if (event && on_event_) on_event_(*event);
   if (notice.kind == Notice::Kind::fork && options_.replica.former_nodes.contains(notice.node)) {
-    problems_.set("former_branch",
-                  {Problem::Severity::warning, "former_key",
-                   "The card cannot deliver entries of its original, which was restored or "
-                   "revoked. It keeps the readings, but not the changes of tables.",
-                   "If the gateway lacks them, run `dunlin export` on the device and `dunlin "
-                   "import` on the gateway, and repeat the changes."});
+    problems_.set(
+        "former_branch",
+        {Problem::Severity::warning, "former_key",
+         "The card cannot deliver entries of its original, which was restored or "
+         "revoked. It keeps the readings, but not the changes of tables.",
+         "If the gateway lacks them, run `dunlin reading export` on the device and `dunlin "
+         "reading import` on the gateway, and repeat the changes."});
   }
   if (notice.kind == Notice::Kind::former_backlog_settled) return problems_.clear("former_backlog");
   if (notice.kind == Notice::Kind::former_backlog_late) {

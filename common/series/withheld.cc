@@ -66,7 +66,7 @@ std::string ReadSet::Withheld::note() const {
     text += " The answer lacks withheld readings of " + listed_devices(lacking) + ".";
   if (corrected) text += " Corrections have made some of their summaries unusable.";
   if (cut_seconds > 0 || !lacking.empty())
-    text += " `dunlin fetch` gets the raw readings that a device still has.";
+    text += " `dunlin reading fetch` gets the raw readings that a device still has.";
   return text.empty() ? text : text.substr(1);
 }
 

@@ -15,8 +15,9 @@ Error other_version(const std::string& path, std::int64_t version, const FileFor
   return {Errc::unsupported,
           path + " was written by an older" + found +
               ", which this program neither reads nor changes. To carry the readings over, run"
-              " `dunlin export` with the old program, start this one in an empty data directory,"
-              " and run `dunlin import` (docs/guides/operate.md)"};
+              " `dunlin reading export` with the old program, start this one in an empty data "
+              "directory,"
+              " and run `dunlin reading import` (docs/guides/operate.md)"};
 }
 
 std::int64_t header_number(std::string_view header, std::size_t offset) {

@@ -98,7 +98,7 @@ const char* sandbox_refusal(Sandbox::Access access, const Sandbox::Action& actio
            (is_listed(kReadablePragmas, name) && action.second == nullptr)))
         return nullptr;
       return "a write has no PRAGMA but foreign_keys; `SELECT * FROM orphans` replaces "
-             "foreign_key_check, and `dunlin migrate` replaces user_version";
+             "foreign_key_check, and `dunlin table migrate` replaces user_version";
     case SQLITE_TRANSACTION:
     case SQLITE_SAVEPOINT:
       return "a write is one transaction already; leave out ROLLBACK and SAVEPOINT, or try "

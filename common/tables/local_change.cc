@@ -56,7 +56,7 @@ Result<void> LocalChange::read(Recorder::Rows recorded) {
     DUNLIN_TRY(read_row(std::move(row), place.second));
     if (rows_.size() > kChangeRowsMax)
       return {Errc::too_large,
-              "the write changes more than 1000 rows; split it, use `dunlin import --table`, or "
+              "the write changes more than 1000 rows; split it, use `dunlin table import`, or "
               "fill a new column: ADD COLUMN "
               "and UPDATE in one script take any number of rows"};
   }

@@ -524,7 +524,8 @@ std::vector<Problem> Copier::problems() const {
              ", has less than this gateway's rules keep, because other rules of retention have "
              "applied to it.",
          unasked_.empty()
-             ? "It cannot fetch the rest. Compare `dunlin gaps` on the gateways before you retire "
+             ? "It cannot fetch the rest. Compare `dunlin fleet gaps` on the gateways before you "
+               "retire "
                "one. A shorter rule ends this notice."
              : "Keep " + foreign_text(*unasked_.begin()) +
                    " running, with the right to manage, so that it can send what it has."});

@@ -116,7 +116,7 @@ Bytes copy_statement(const NodeId& recipient, ByteView body) {
   Bytes statement;
   CborWriter out(statement);
   out.array(3);
-  out.text("dunlin history");
+  out.text("dunlin table history");
   out.bytes(recipient.bytes);
   out.bytes(body);
   return statement;

@@ -216,10 +216,10 @@ std::vector<Problem> Scrubber::problems(UtcMicros utc) const {
          "Check or replace the disk. To end this warning, remove " + path_ + ".damaged-*."});
   }
   if (gaps_ > 0 && (has_evidence || utc - kLossShown.count() < last_loss_)) {
-    all.push_back({has_evidence ? Problem::Severity::warning : Problem::Severity::notice,
-                   "readings_damaged",
-                   "Damage on the disk has destroyed readings in " + count_of(gaps_, "place") + ".",
-                   "`dunlin gaps` lists them. An older backup may still have them.", last_loss_});
+    all.push_back(
+        {has_evidence ? Problem::Severity::warning : Problem::Severity::notice, "readings_damaged",
+         "Damage on the disk has destroyed readings in " + count_of(gaps_, "place") + ".",
+         "`dunlin fleet gaps` lists them. An older backup may still have them.", last_loss_});
   }
   return all;
 }

@@ -122,7 +122,7 @@ std::vector<Problem> FleetView::problems(const Moment& now) const {
     all.push_back({Problem::Severity::warning, "not_managed",
                    "New settings, rules and commands do not reach the device: " +
                        (refuses ? foreign_text(received->report.detail, 300) : unsent.at(node)),
-                   "Run `dunlin diff` to see what waits.", 0, node});
+                   "Run `dunlin setting diff` to see what waits.", 0, node});
   }
   return all;
 }

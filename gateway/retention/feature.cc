@@ -34,7 +34,7 @@ void add_idle_rules(const RetentionRules& rules, const std::set<std::string>& st
     out.push_back({local ? warning : notice, "retention_unmatched",
                    std::string(local ? "The [[stream]] " : "The rule of retention for ") +
                        foreign_text(rule.streams) + " matches no stream, so it protects none.",
-                   "Compare `dunlin retention list` with `dunlin streams`."});
+                   "Compare `dunlin retention list` with `dunlin stream list`."});
   }
   const RetentionRules by_name{rules.rules};
   for (const RetentionRules::Rename& rename : rules.renames) {

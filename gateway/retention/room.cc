@@ -66,7 +66,7 @@ std::optional<double> Room::days_left(const Use& use) const {
 std::vector<Problem> Room::problems(Instant now, UtcMicros utc, const Use& use) const {
   using enum Problem::Severity;
   const std::string advice =
-      "Raise `max_bytes`, or keep less with `dunlin retention set`. `dunlin streams` has the "
+      "Raise `max_bytes`, or keep less with `dunlin retention set`. `dunlin stream list` has the "
       "sizes.";
   std::vector<Problem> all;
   const std::optional<double> days = days_left(use);

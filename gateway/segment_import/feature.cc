@@ -1,4 +1,4 @@
-// POST /v1/segments, through which `dunlin log import` delivers segments without the broker.
+// POST /v1/segments, through which `dunlin node import` delivers segments without the broker.
 #include "gateway/feature.h"
 #include "common/node/local_socket.h"
 #include "common/node/node.h"

@@ -168,7 +168,8 @@ void Sinks::add_status(feature::Status& status) const {
       out.push_back(
           {notice, "sink_lost",
            subject + " lacks readings that were damaged, missing or expired before it sent them.",
-           "`dunlin sink check` names the devices, and `dunlin gaps` the cause. If that is size, "
+           "`dunlin sink check` names the devices, and `dunlin fleet gaps` the cause. If that is "
+           "size, "
            "raise `max_bytes` in [storage]. If the readings are back, run `dunlin sink replay "
            "--again`."});
   }

@@ -19,14 +19,14 @@ double anonymous_bytes(test::Member& member) {
   return 1024 * std::atof(status.c_str() + status.find(line) + line.size());
 }
 
-// Runs `dunlin set`, and returns the milliseconds until the device runs with the setting.
+// Runs `dunlin setting set`, and returns the milliseconds until the device runs with the setting.
 Result<double> time_a_setting(test::Member& gateway, test::Member& agent, const std::string& text) {
   const auto reports = [&](const char* state) {
     return agent.sql_integer("SELECT count(*) FROM \"stream_@reports\" WHERE state = '" +
                              std::string(state) + "' AND instr(data, '" + text + "')") > 0;
   };
   const Instant begin = steady_now();
-  const test::Member::Printed printed = gateway.dunlin({"set", agent.name(), text});
+  const test::Member::Printed printed = gateway.dunlin({"setting", "set", agent.name(), text});
   if (printed.code != 0 || !test::eventually([&] { return reports("trying"); }))
     return {Errc::timeout, "the setting did not arrive: " + printed.text};
   const std::chrono::duration<double, std::milli> took = steady_now() - begin;

@@ -144,7 +144,7 @@ scenario('a paused rollout reaches no device until it is resumed', async (fleet,
   await Promise.all([late.stop(), away.stop()]);
   await connected(1);
   const page = await browser.open(`${gateway.url}#/rollouts`);
-  await shows(page, '.copyable code', /^dunlin update/);
+  await shows(page, '.copyable code', /^dunlin rollout start/);
   const { id } = await post(gateway.port, '/v1/rollouts', { scope: 'fleet', version: '9.0',
     manifest: 'ab'.repeat(32), first_percent: 100, failures_percent: 100 });
   const counts = (failed) => shows(page, '.rollout-legend li',
@@ -160,19 +160,19 @@ scenario('a paused rollout reaches no device until it is resumed', async (fleet,
   await late.start();
   await connected(2);
   // The command arrives in the same message as an update would.
-  fleet.dunlin('run', 'late', 'flush', '--data-dir', 'gateway');
+  fleet.dunlin('command', 'run', 'late', 'flush', '--data-dir', 'gateway');
   assert.deepEqual((await rowsOf(gateway, `v1/rollouts?id=${id}`)).map((row) => row.why).slice(1),
     ['the rollout is paused', 'the rollout is paused']);
   await click(page, 'Resume');
   await confirm(page, 'Resume the rollout');
   await counts(2);
 
-  assert.match(fleet.dunlin('rollout', id, '--pause', '--data-dir', 'gateway'), /away.*is paused/);
+  assert.match(fleet.dunlin('rollout', 'pause', id, '--data-dir', 'gateway'), /away.*is paused/);
   await click(page, 'Stop');
   await shows(page, 'dialog li', ['1 device will not get this version.']);
   await confirm(page, 'Stop the rollout');
   await shows(page, '.rollout-summary .badge', ['Stopped']);
-  assert.throws(() => fleet.dunlin('rollout', id, '--resume', '--data-dir', 'gateway'), /for good/);
+  assert.throws(() => fleet.dunlin('rollout', 'resume', id, '--data-dir', 'gateway'), /for good/);
   assert.deepEqual(await gateway.sql('SELECT stopped, requested_by FROM fleet_rollouts'),
     [['stopped by anonymous', 'anonymous']]);
 });

@@ -33,7 +33,7 @@ scenario('the timeline tells each story once, across restarts', async (fleet, br
   await recorded(gateway, 'device appeared');
   dunlin('rule', 'add', 'flood', 'water.level > 9');
   dunlin('rule', 'add', 'flood', 'water.level > 5');
-  dunlin('set', 'pond', 'log.level=loud', '--force');
+  dunlin('setting', 'set', 'pond', 'log.level=loud', '--force');
   await send(gateway, 'POST', 'v1/commands', { scopes: ['fleet'], name: 'no-such-program' });
   await pond.say('water,basin=left level=6');
   await recorded(gateway, 'alert fired flood');
@@ -44,15 +44,15 @@ scenario('the timeline tells each story once, across restarts', async (fleet, br
   await recorded(gateway, 'problem began input_failing');
   const { advice } = (await gateway.get('v1/status')).problems
     .find(({ code }) => code === 'input_failing');
-  assert.match(advice, /`dunlin run pond diagnose`/);
-  assert.match(dunlin('run', 'pond', 'diagnose'), /# problems\n.*missing.csv/);
+  assert.match(advice, /`dunlin command run pond diagnose`/);
+  assert.match(dunlin('command', 'run', 'pond', 'diagnose'), /# problems\n.*missing.csv/);
 
   await gateway.stop();
   await gateway.start();
   await pond.say('water,basin=left level=1');
   await recorded(gateway, 'alert ended flood');
   assert.equal((await timeline(gateway, 'text=input_failing')).length, 1);
-  dunlin('set', 'pond', 'log.level=');
+  dunlin('setting', 'set', 'pond', 'log.level=');
   dunlin('rule', 'remove', 'flood');
   await pond.stop();
   await recorded(gateway, 'device offline');
@@ -182,11 +182,11 @@ scenario('Events shows a fork that arrives in a file', async (fleet, browser) =>
     await pond.say(`water level=${level}`);
     await holds(pond, 2);
     await pond.stop();
-    fleet.dunlin('log', 'export', `stick-${level}`, '--data-dir', 'pond');
+    fleet.dunlin('node', 'export', `stick-${level}`, '--data-dir', 'pond');
   }
-  fleet.dunlin('log', 'import', 'stick-2', '--data-dir', 'gateway');
+  fleet.dunlin('node', 'import', 'stick-2', '--data-dir', 'gateway');
   try {
-    fleet.dunlin('log', 'import', 'stick-3', '--data-dir', 'gateway');
+    fleet.dunlin('node', 'import', 'stick-3', '--data-dir', 'gateway');
   } catch {}  // the command fails if this branch loses, which depends on its hash
   await shows(page, '[aria-label=Forks] td', /^pond\n[\da-f]{16}\/1\n2\n/);
 });

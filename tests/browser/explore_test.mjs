@@ -262,7 +262,7 @@ scenario('a chart shows summaries, and fetches their raw readings', async (fleet
       `water level=${Math.floor(Math.random() * 2 ** 50)}i ${start + (first + n) * 1000}`));
     await eventually(async () =>
       (await pump.sql('SELECT count(*) FROM water'))[0][0] === first + 1500);
-    await eventually(() => fleet.dunlin('run', 'pump', 'flush', '--config', 'gateway.toml'));
+    await eventually(() => fleet.dunlin('command', 'run', 'pump', 'flush', '--config', 'gateway.toml'));
   }
   const counted = "SELECT sum(count) FROM series('water', 'level', '1d')";
   await eventually(async () => (await gateway.sql(counted))[0][0] === 3000);

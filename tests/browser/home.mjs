@@ -98,7 +98,7 @@ export async function startHome(fleet) {
         'http://localhost/v1/sql', '-d', JSON.stringify(
           { sql: "SELECT stream, tags ->> 'sensor', field, value, time FROM latest('*')" })));
       fs.writeFileSync(`${fleet.folder}/past.lp`, `${rows.flatMap(pastOf).join('\n')}\n`);
-      home.dunlin('import', 'past.lp', '--precision', 'ms');
+      home.dunlin('reading', 'import', 'past.lp', '--precision', 'ms');
     },
   });
 }

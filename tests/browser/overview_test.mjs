@@ -142,7 +142,7 @@ scenario('imported history is not silent, but a sensor that died is', async (fle
   const ago = (hours) => Date.now() - hours * HOUR;
   await gateway.write([`air,room=died t=1 ${ago(50)}`]);
   fs.writeFileSync(`${fleet.folder}/old.csv`, `time,room,t\n${ago(60)},died,2\n${ago(40)},old,3\n`);
-  gateway.dunlin('import', 'old.csv', '--stream', 'air', '--tag', 'room', '--yes');
+  gateway.dunlin('reading', 'import', 'old.csv', '--stream', 'air', '--tag', 'room', '--yes');
   const page = await browser.open(gateway.url);
   await shows(page, '.sensor-group :is(h2, h3)', ['Needs attention ', 'died', 'Imported history ', 'old']);
   await shows(page, 'h1', ['2 sensors; 1 silent']);

@@ -68,8 +68,8 @@ TEST(Files, HaveEachReadingOnceAfterKillsAndARestore) {
 class FilesSink : public FedByGateway {
  protected:
   std::string exported(const std::string& options) const {
-    return folder_.sh(built_program("dunlin") + " export air --data-dir " + gateway_->data_dir() +
-                      " " + options);
+    return folder_.sh(built_program("dunlin") + " reading export air --data-dir " +
+                      gateway_->data_dir() + " " + options);
   }
   FileFolder folder_;
 };

@@ -118,7 +118,8 @@ class HistoryByTag : public FedByGateway {
                           "+AND+time<now()+GROUP+BY+time(100000001m)")
                     .body,
                 HasSubstr(",300]]"));
-    EXPECT_THAT(gateway_->dunlin({"export", "air", "--every", "1m"}).text, HasSubstr("south,"));
+    EXPECT_THAT(gateway_->dunlin({"reading", "export", "air", "--every", "1m"}).text,
+                HasSubstr("south,"));
     EXPECT_THAT(gateway_->dunlin({"sql", sql}).text, HasSubstr("300"));
     EXPECT_THAT(warnings_in(gateway_->get_json("/v1/series?stream=air&bucket=1m&values=median")),
                 HasSubstr("Retention has"));

@@ -61,9 +61,9 @@ sed -i 's|^step() { |&cat /data/agent/update/request; |' root/usr/lib/dunlin/upd
   std::string roll_out(int number, const std::string& rollback_after = "10m") {
     const std::string output = folder_.file("dunlin.log");
     std::filesystem::remove(output);
-    EXPECT_TRUE(fleet({"update", version(number), "--cell", "default", "--from", version(1),
-                       "--healthy-for", "2s", "--rollback-after", rollback_after, "--data-dir",
-                       gateway_->data_dir()}));
+    EXPECT_TRUE(fleet({"rollout", "start", version(number), "--cell", "default", "--from",
+                       version(1), "--healthy-for", "2s", "--rollback-after", rollback_after,
+                       "--data-dir", gateway_->data_dir()}));
     return text_of(output).substr(8, 14);
   }
   // Returns the state and the detail of the device's latest report about a rollout.
@@ -136,8 +136,8 @@ TEST_P(Update, GoodVersionsAreKeptAfterOneBootEach) {
   EXPECT_EQ(on_console("event=started"), 2U) << explain();
   const std::int64_t updated = print_gap("an update", 0);
 
-  EXPECT_TRUE(
-      dunlin({"run", "device", "reboot", "--timeout", "4m", "--data-dir", gateway_->data_dir()}))
+  EXPECT_TRUE(dunlin({"command", "run", "device", "reboot", "--timeout", "4m", "--data-dir",
+                      gateway_->data_dir()}))
       << explain();
   ASSERT_TRUE(samples(2));
   EXPECT_EQ(on_console("asks for a reboot"), 2U);
@@ -208,8 +208,9 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
     }
     const std::size_t from = phase.text == set.text ? machine_->console().size() : boot_began;
     if (phase.text == set.text) {
-      ASSERT_TRUE(dunlin({"set", "device", "input.host.interval=" + std::to_string(cut + 2) + "s",
-                          "--data-dir", gateway_->data_dir()}));
+      ASSERT_TRUE(dunlin({"setting", "set", "device",
+                          "input.host.interval=" + std::to_string(cut + 2) + "s", "--data-dir",
+                          gateway_->data_dir()}));
     }
     ASSERT_TRUE(in_time([&] {
       return machine_->console().find(phase.text, from) != std::string::npos || has_ended(rollout);
@@ -228,7 +229,8 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
   ASSERT_TRUE(in_time([&] { return has_ended(rollout); })) << explain();
   ASSERT_TRUE(ends(roll_out(2), "kept"));
   ASSERT_TRUE(samples(2));
-  EXPECT_EQ(gateway_->dunlin({"diff"}).code, 0) << gateway_->dunlin({"diff"}).text;
+  EXPECT_EQ(gateway_->dunlin({"setting", "diff"}).code, 0)
+      << gateway_->dunlin({"setting", "diff"}).text;
   EXPECT_EQ(epochs(), 1);
 }
 

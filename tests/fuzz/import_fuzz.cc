@@ -1,4 +1,5 @@
-// Fuzzes the readers of `dunlin import`. Whatever they send must be whole lines that split again.
+// Fuzzes the readers of `dunlin reading import`. Whatever they send must be whole lines that split
+// again.
 #include <sys/mman.h>
 #include <unistd.h>
 

@@ -27,7 +27,7 @@ three_greenhouses() {
   for n in 1 2 3; do
     save "node = {name = 'greenhouse-$n', data_dir = '/srv/$n'}" /srv/$n.toml
     inside systemd-run --unit greenhouse-$n --service-type notify dunlin-agent run --config /srv/$n.toml
-    inside dunlin append air temperature=14.$n --config /srv/$n.toml
+    inside dunlin reading append air temperature=14.$n --config /srv/$n.toml
   done
   arrives air greenhouse-2
   inside systemctl stop greenhouse-2

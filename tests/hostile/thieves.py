@@ -423,6 +423,6 @@ class WriteToken(Token):
 
     def recover(self, fleet):
         super().recover(fleet)
-        fleet.gate.dunlin("delete", "--token", self.name, "--yes")
+        fleet.gate.dunlin("reading", "delete", "--token", self.name, "--yes")
         for [correction] in fleet.gate.sql("SELECT id FROM fleet_corrections"):
-            fleet.gate.dunlin("corrections", "purge", correction, "--yes")
+            fleet.gate.dunlin("correction", "purge", correction, "--yes")

@@ -40,19 +40,22 @@ class CommandLine : public Membership {
 };
 
 TEST_F(CommandLine, ShowsTheFleetAndWhatNeedsAttention) {
-  EXPECT_TRUE(
-      prints("dunlin nodes", "\nagent    agent    north  up .*\ngateway  gateway  north  up "));
-  EXPECT_TRUE(prints("dunlin lag", "\nnorth +1 +0 "));
-  EXPECT_TRUE(prints("dunlin gaps", "No entries are missing"));
-  for (const std::string name : {"status", "nodes", "lag", "gaps"})
-    EXPECT_EQ(sh("dunlin " + name + " --json | jq keys"),
+  EXPECT_TRUE(prints("dunlin device list",
+                     "\nagent    agent    north  up .*\ngateway  gateway  north  up "));
+  EXPECT_TRUE(prints("dunlin fleet lag", "\nnorth +1 +0 "));
+  EXPECT_TRUE(prints("dunlin fleet gaps", "No entries are missing"));
+  for (const auto& [name, command] : std::map<std::string, std::string>{{"status", "status"},
+                                                                        {"nodes", "device list"},
+                                                                        {"lag", "fleet lag"},
+                                                                        {"gaps", "fleet gaps"}})
+    EXPECT_EQ(sh("dunlin " + command + " --json | jq keys"),
               sh("curl -s " + http() + "/v1/" + name + " | jq keys"));
-  EXPECT_EQ(sh("dunlin nodes agent -o json | jq -r .nodes[].name"), "agent\n");
+  EXPECT_EQ(sh("dunlin device list agent -o json | jq -r .nodes[].name"), "agent\n");
   EXPECT_THAT(sh("dunlin device add d --cell nort"), HasSubstr(R"(did you mean "north")"));
-  EXPECT_EQ(sh("dunlin nodes down"), "No node matches.\n");
+  EXPECT_EQ(sh("dunlin device list down"), "No node matches.\n");
   agent_.kill();
   EXPECT_TRUE(prints("dunlin status", "^0 of 1 device.*needs attention.*warning +agent .*offline"));
-  EXPECT_THAT(sh("dunlin append air t=1"),
+  EXPECT_THAT(sh("dunlin reading append air t=1"),
               ContainsRegex("is not running; .*dunlin doctor.*exit 1"));
 }
 
@@ -85,7 +88,7 @@ TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
     sql 'SELECT requested_by FROM fleet_settings')sh"),
             "200 204 401 ada\n");
   EXPECT_EQ(sh(setup + R"sh(sql "UPDATE fleet_settings SET requested_by = 'eve'" >/dev/null
-    SUDO_USER=eve dunlin set --config boss.toml --fleet log.level=debug >/dev/null
+    SUDO_USER=eve dunlin setting set --config boss.toml --fleet log.level=debug >/dev/null
     sql 'SELECT DISTINCT requested_by FROM fleet_settings')sh"),
             me);
   EXPECT_EQ(sh(setup + R"sh(sql "INSERT INTO fleet_rollouts(id) VALUES('r')" >/dev/null
@@ -128,7 +131,7 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
       query "$w" SHOW+DATABASES; query "$w" CREATE+DATABASE+home
       status $https/ping; status $https/metrics; status -u ":$r" $https/metrics)sh"),
             "200 403 401 200 200 204 401 200 ");
-  EXPECT_THAT(sh(setup + "DUNLIN_TOKEN=$w dunlin import lines --precision s --url $http"),
+  EXPECT_THAT(sh(setup + "DUNLIN_TOKEN=$w dunlin reading import lines --precision s --url $http"),
               HasSubstr("5000 readings were stored"));
   EXPECT_EQ(sh(setup + R"sh(dunlin token revoke mast; url=$http; write "p=$w")sh"),
             "Revoked the token mast.\n401 ");
@@ -138,9 +141,9 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
 }
 
 TEST_F(CommandLine, TrustsNoRevokedGateway) {
-  EXPECT_THAT(sh("dunlin lag --url " + https()), Not(HasSubstr("exit ")));
+  EXPECT_THAT(sh("dunlin fleet lag --url " + https()), Not(HasSubstr("exit ")));
   sh("dunlin device revoke gateway");
-  EXPECT_THAT(sh("dunlin lag --url " + https()), HasSubstr("is revoked"));
+  EXPECT_THAT(sh("dunlin fleet lag --url " + https()), HasSubstr("is revoked"));
 }
 
 TEST_F(CommandLine, AGatewayCannotPoseAsTheBroker) {
@@ -163,19 +166,21 @@ TEST_F(CommandLine, AGatewayCannotPoseAsTheBroker) {
 
 TEST_F(CommandLine, TextsOfDevicesControlNeitherTerminalNorSpreadsheet) {
   ASSERT_EQ(
-      sh(R"(dunlin append air $'a=\e]0;x\a' $'b=\xc2\x9b2J' 'c==1+2' d=-3 --time 2026-01-01)"), "");
+      sh(R"(dunlin reading append air $'a=\e]0;x\a' $'b=\xc2\x9b2J' 'c==1+2' d=-3 --time 2026-01-01)"),
+      "");
   for (const std::string command :
-       {"export air", "export air -o line", "export air --json", "tail air --count 1 --json",
-        "sql \"SELECT * FROM samples\" -o csv", "sql \"SELECT * FROM samples\" --json"}) {
+       {"reading export air", "reading export air -o line", "reading export air --json",
+        "reading tail air --count 1 --json", "sql \"SELECT * FROM samples\" -o csv",
+        "sql \"SELECT * FROM samples\" --json"}) {
     const std::string shown =
         sh("script -qc 'dunlin " + command + " --config agent.toml' /dev/null");
     EXPECT_THAT(shown, HasSubstr("\\u001b]0;x")) << command;
     EXPECT_THAT(shown, Not(ContainsRegex("\x1b|\xc2\x9b"))) << command;
   }
-  const std::string file = sh("dunlin export air --config agent.toml | tee air.csv");
+  const std::string file = sh("dunlin reading export air --config agent.toml | tee air.csv");
   EXPECT_THAT(file, HasSubstr(",\"\x1b]0;x\a\",\xc2\x9b"
                               "2J,'=1+2,-3\r\n"));
-  EXPECT_EQ(sh(R"(dunlin import air.csv --yes --stream copy >/dev/null
+  EXPECT_EQ(sh(R"(dunlin reading import air.csv --yes --stream copy >/dev/null
     dunlin sql --config agent.toml --json "SELECT c, d FROM stream_copy" | jq -c .rows)"),
             "[[\"=1+2\",-3]]\n");
 }
@@ -183,7 +188,7 @@ TEST_F(CommandLine, TextsOfDevicesControlNeitherTerminalNorSpreadsheet) {
 TEST_F(CommandLine, UsesNoFleetThatAnotherUserCouldHaveMade) {
   EXPECT_THAT(sh("chmod o+w .; dunlin fleet show"), HasSubstr("add --dir fleet"));
   EXPECT_THAT(sh("dunlin device add d"), HasSubstr("add --dir fleet"));
-  EXPECT_THAT(sh("dunlin lag --url " + https()), HasSubstr("add --dir fleet"));
+  EXPECT_THAT(sh("dunlin fleet lag --url " + https()), HasSubstr("add --dir fleet"));
   EXPECT_THAT(sh("dunlin fleet show --dir fleet"), Not(HasSubstr("exit ")));
 }
 
@@ -191,71 +196,74 @@ TEST_F(CommandLine, UsesColoursAndProgressOnlyOnATerminal) {
   EXPECT_THAT(sh("script -qc 'dunlin status' /dev/null"), HasSubstr("\x1b["));
   EXPECT_THAT(sh("dunlin status; NO_COLOR=1 script -qc 'dunlin status' /dev/null"),
               Not(HasSubstr("\x1b")));
-  EXPECT_THAT(sh("script -qc 'dunlin put a b --wait gateways=5 --timeout 6s' /dev/null"),
+  EXPECT_THAT(sh("script -qc 'dunlin kv put a b --wait gateways=5 --timeout 6s' /dev/null"),
               HasSubstr("Still working after 2 s"));
 }
 
 TEST_F(CommandLine, AnAppendedReadingSurvivesACrashAndIsExported) {
-  EXPECT_EQ(sh(R"(dunlin append air t=21.5 'note=a "b", c' n=3 ok=true --time '2026-01-01 10:00' &&
-                  dunlin append air t=22.5 --time '2026-01-01 10:30' &&
-                  dunlin append air t=-1 --time 2026-01-02 && dunlin append soil t=7)"),
-            "");
+  EXPECT_EQ(
+      sh(R"(dunlin reading append air t=21.5 'note=a "b", c' n=3 ok=true --time '2026-01-01 10:00' &&
+                  dunlin reading append air t=22.5 --time '2026-01-01 10:30' &&
+                  dunlin reading append air t=-1 --time 2026-01-02 && dunlin reading append soil t=7)"),
+      "");
   agent_.kill();
   DUNLIN_ASSERT_OK(agent_.start());
   ASSERT_TRUE(
       prints(R"sh(echo "SELECT stream, value FROM latest('*', 't')" | dunlin sql --format csv)sh",
              "air,-1.*soil,7"));
-  ASSERT_TRUE(prints("dunlin export air | wc -l", "^4"));
-  EXPECT_EQ(sh("dunlin export air --from '2026-01-01 10:30' --to 2026-01-02 | tr -d '\\r'"),
+  ASSERT_TRUE(prints("dunlin reading export air | wc -l", "^4"));
+  EXPECT_EQ(sh("dunlin reading export air --from '2026-01-01 10:30' --to 2026-01-02 | tr -d '\\r'"),
             "time,name,t,note,n,ok\n2026-01-01T10:30:00.000000Z,agent,22.5,,,\n");
-  EXPECT_EQ(sh("dunlin export air --to '2026-01-01 10:01' --format line"),
+  EXPECT_EQ(sh("dunlin reading export air --to '2026-01-01 10:01' --format line"),
             R"(air,name=agent t=21.5,note="a \"b\", c",n=3i,ok=true 1767261600000000000)"
             "\n");
-  EXPECT_EQ(sh("dunlin export air --device agent --every 1h --format jsonl | jq '.fields.t + 0'"),
-            "22\n-1\n");
-  EXPECT_THAT(sh("dunlin export air --timezone +01:00 --from '2026-01-01 11:30' | sed -n 2p"),
-              HasSubstr("2026-01-01 11:30:00,agent,22.5"));
-  EXPECT_THAT(sh("dunlin export ari"), HasSubstr(R"(did you mean "air")"));
-  EXPECT_THAT(sh("dunlin export air >/dev/full"), ContainsRegex("No space left.*exit 1"));
-  EXPECT_THAT(sh("dunlin append own t=7 --config gateway.toml &&"
-                 " dunlin export own --config gateway.toml"),
+  EXPECT_EQ(
+      sh("dunlin reading export air --device agent --every 1h --format jsonl | jq '.fields.t + 0'"),
+      "22\n-1\n");
+  EXPECT_THAT(
+      sh("dunlin reading export air --timezone +01:00 --from '2026-01-01 11:30' | sed -n 2p"),
+      HasSubstr("2026-01-01 11:30:00,agent,22.5"));
+  EXPECT_THAT(sh("dunlin reading export ari"), HasSubstr(R"(did you mean "air")"));
+  EXPECT_THAT(sh("dunlin reading export air >/dev/full"), ContainsRegex("No space left.*exit 1"));
+  EXPECT_THAT(sh("dunlin reading append own t=7 --config gateway.toml &&"
+                 " dunlin reading export own --config gateway.toml"),
               HasSubstr(",gateway,7"));
 }
 
 TEST_F(CommandLine, TailPrintsStoredAndNewReadingsAsExportDoes) {
-  sh("dunlin append air t=1.5 --time 1h");
-  ASSERT_TRUE(prints("dunlin export air", "1\\.5"));
-  EXPECT_EQ(sh(R"(dunlin tail air --json --count 3 | {
+  sh("dunlin reading append air t=1.5 --time 1h");
+  ASSERT_TRUE(prints("dunlin reading export air", "1\\.5"));
+  EXPECT_EQ(sh(R"(dunlin reading tail air --json --count 3 | {
       read -r first; echo "$first"
-      dunlin append soil t=0; dunlin append air t=2.5 --time 2m; dunlin append air t=3.5 --time 1m
-      cat; } | sort >tailed; dunlin export air --json | diff - tailed; wc -l <tailed)"),
+      dunlin reading append soil t=0; dunlin reading append air t=2.5 --time 2m; dunlin reading append air t=3.5 --time 1m
+      cat; } | sort >tailed; dunlin reading export air --json | diff - tailed; wc -l <tailed)"),
             "3\n");
 }
 
 TEST_F(CommandLine, TailAndExportSelectByTagAndAnExportImportsAgain) {
-  sh(R"(dunlin append air t=1 --tag room=hall --time 2026-01-01
-        dunlin append air t=2 --tag 'room=a, b' --time 2026-01-02)");
-  ASSERT_TRUE(prints("dunlin export air | wc -l", "^3"));
-  EXPECT_EQ(sh("dunlin export air --tag 'room=a, b' -o line --url " + http()),
+  sh(R"(dunlin reading append air t=1 --tag room=hall --time 2026-01-01
+        dunlin reading append air t=2 --tag 'room=a, b' --time 2026-01-02)");
+  ASSERT_TRUE(prints("dunlin reading export air | wc -l", "^3"));
+  EXPECT_EQ(sh("dunlin reading export air --tag 'room=a, b' -o line --url " + http()),
             "air,name=agent,room=a\\,\\ b t=2i 1767312000000000000\n");
-  EXPECT_EQ(sh(R"(dunlin export air >air.csv
-      dunlin import air.csv --yes --stream copy --tag room >/dev/null
-      dunlin export copy --config agent.toml --json | jq -c '[.tags.room, .fields.t]')"),
+  EXPECT_EQ(sh(R"(dunlin reading export air >air.csv
+      dunlin reading import air.csv --yes --stream copy --tag room >/dev/null
+      dunlin reading export copy --config agent.toml --json | jq -c '[.tags.room, .fields.t]')"),
             "[\"hall\",1]\n[\"a, b\",2]\n");
-  EXPECT_EQ(sh(R"(dunlin tail air --tag room=hall --count 2 | {
+  EXPECT_EQ(sh(R"(dunlin reading tail air --tag room=hall --count 2 | {
       read -r first; echo "$first"
-      dunlin append air t=3 --tag room=shed; dunlin append air t=4 --tag room=hall
+      dunlin reading append air t=3 --tag room=shed; dunlin reading append air t=4 --tag room=hall
       cat; } | cut -d ' ' -f 3-)"),
             "agent  air,room=hall  t=1\nagent  air,room=hall  t=4\n");
 }
 
 TEST_F(CommandLine, ImportsOnceAndExportsMoreThanOneAnswerHolds) {
   sh(R"(seq 25000 | awk 'BEGIN { print "time,n" } { print 1767225600 + $1 "," $1 }' >big.csv)");
-  EXPECT_THAT(sh("dunlin import big.csv --yes"), HasSubstr("25000 readings were stored"));
-  EXPECT_THAT(sh("dunlin import big.csv --yes"), HasSubstr("25000 were already there"));
+  EXPECT_THAT(sh("dunlin reading import big.csv --yes"), HasSubstr("25000 readings were stored"));
+  EXPECT_THAT(sh("dunlin reading import big.csv --yes"), HasSubstr("25000 were already there"));
   ASSERT_TRUE(prints("dunlin sql 'SELECT count(*) FROM stream_big'", "25000"));
   for (const std::string& how : {std::string(), "--url " + http(), "--every 1s --url " + https()})
-    EXPECT_EQ(sh("dunlin export big " + how +
+    EXPECT_EQ(sh("dunlin reading export big " + how +
                  " | awk -F, 'NR > 1 { print $3 + 0 }' | cmp - <(seq 25000)"),
               "")
         << how;
@@ -296,18 +304,18 @@ TEST_F(CommandLine, FindsANodeByOptionThenEnvironmentThenContext) {
   EXPECT_EQ(answers("dunlin status"), gateway);
   EXPECT_EQ(answers("DUNLIN_DIR=" + agent_.data_dir() + " dunlin status"), agent);
   EXPECT_THAT(sh("dunlin --context nort status"), HasSubstr(R"(did you mean "north")"));
-  EXPECT_EQ(sh("dunlin append air t=1"), "") << "the context must not hide the local agent";
-  ASSERT_TRUE(prints("dunlin export air", ",agent,1"));
+  EXPECT_EQ(sh("dunlin reading append air t=1"), "") << "the context must not hide the local agent";
+  ASSERT_TRUE(prints("dunlin reading export air", ",agent,1"));
   EXPECT_THAT(sh("dunlin device revoke agent"), HasSubstr("on " + https() + " stay valid"));
 }
 
 TEST_F(CommandLine, AContextHasTheRightsOfItsCertificate) {
   sh("dunlin device add ada --reader --cell north --backbone; dunlin context add boss " + https());
-  EXPECT_EQ(sh("dunlin put colour red --wait gateways=1"), "");
+  EXPECT_EQ(sh("dunlin kv put colour red --wait gateways=1"), "");
   EXPECT_THAT(sh("dunlin context add ada " + https() + " --bundle ada.bundle"),
               HasSubstr("now use"));
-  EXPECT_THAT(sh("dunlin put colour blue"), HasSubstr("exit 1"));
-  EXPECT_EQ(sh("dunlin get colour"), "red");
+  EXPECT_THAT(sh("dunlin kv put colour blue"), HasSubstr("exit 1"));
+  EXPECT_EQ(sh("dunlin kv get colour"), "red");
   EXPECT_THAT(sh("dunlin context add a " + https() + " --bundle a.bundle"), HasSubstr("exit 1"));
   EXPECT_THAT(sh("dunlin fleet init other --dir other --broker localhost; dunlin context add b "
                  "--dir other " +
@@ -358,7 +366,7 @@ TEST_F(CommandLine, DoctorNamesEachFaultAndItsCure) {
 
 TEST_F(CommandLine, ImportKeepsEqualRowsOfAFileAndContinuesAnEarlierImport) {
   sh(R"(seq 3000 | awk 'BEGIN { print "time,n" } { print 1767225600 + $1 % 2 "," $1 % 3 }' >all.csv; head -n 1501 all.csv >half.csv)");
-  const std::string import = "dunlin import --stream pulses --yes ";
+  const std::string import = "dunlin reading import --stream pulses --yes ";
   EXPECT_THAT(sh(import + "half.csv"), HasSubstr("1500 readings were stored, and 0 were"));
   EXPECT_THAT(sh(import + "all.csv"), HasSubstr("1500 readings were stored, and 1500 were"));
   EXPECT_THAT(sh(import + "all.csv"), HasSubstr("\n0 readings were stored"));
@@ -377,7 +385,7 @@ TEST_F(CommandLine, RefusesAConfigurationThatAnybodyCouldHavePlanted) {
 
 TEST_F(CommandLine, AnAgentRefusesTheModuleOfAnotherVersion) {
   agent_.stop();
-  sh(R"sh(mkdir -p bin lib/dunlin; cp "$0/dunlin-agent" bin; version=$(dunlin version | cut -d ' ' -f 2)
+  sh(R"sh(mkdir -p bin lib/dunlin; cp "$0/dunlin-agent" bin; version=$(dunlin --version | cut -d ' ' -f 2)
       perl -pe "s/\Q$version/${version//[0-9]/9}/g" <"$0/../lib/dunlin/dunlin-agent-http.so" >lib/dunlin/dunlin-agent-http.so)sh");
   const auto old = ChildProcess::start({.program = folder_.file("bin/dunlin-agent"),
                                         .args = {"run", "--config", agent_.config()},
@@ -399,7 +407,7 @@ TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
 }
 
 TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
-  sh("dunlin append air t=1");
+  sh("dunlin reading append air t=1");
   const auto sql = [&](const std::string& text) {
     return sh("dunlin sql --config agent.toml <" + folder_.write("query.sql", text));
   };

@@ -81,7 +81,7 @@ TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
   const std::string silent = "1 of 2 devices. pond is silent since " + utc_second_text(last);
   EXPECT_THAT(asks(count).text, HasSubstr(silent));
   EXPECT_THAT(asks("SELECT * FROM latest('air')").text, HasSubstr(silent));
-  EXPECT_THAT(gateway.dunlin({"export", "air"}).text, HasSubstr(silent));
+  EXPECT_THAT(gateway.dunlin({"reading", "export", "air"}).text, HasSubstr(silent));
   EXPECT_THAT(gateway.get("/query?db=any&q=SELECT+t+FROM+air").body, HasSubstr(silent));
   const client::NodeClient node(client::socket_transport(gateway.data_dir() + "/dunlin.sock", ""),
                                 "");
@@ -96,7 +96,7 @@ TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
       gateway.run("dunlin", {"sql", "--url", url, count, "--wait-complete=200ms"});
   EXPECT_THAT(remote.text, HasSubstr(silent));
   EXPECT_EQ(remote.code, 3);
-  EXPECT_EQ(gateway.dunlin({"export", "air", "--wait-complete=200ms"}).code, 3);
+  EXPECT_EQ(gateway.dunlin({"reading", "export", "air", "--wait-complete=200ms"}).code, 3);
 
   // Other streams, other devices and the past are not affected.
   for (const std::string& sql :

@@ -46,11 +46,13 @@ TEST(Corrections, SurviveAPartitionARestoreAndANewGateway) {
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(pond.say("air t=1i\nair t=127i\n"));
   ASSERT_TRUE(comes_to_have(first, "1 127") && comes_to_have(second, "1 127"));
-  const std::vector<std::string> deletion{"delete", "air", "--where", "t > 100", "--yes"};
+  const std::vector<std::string> deletion{"reading", "delete",  "air",
+                                          "--where", "t > 100", "--yes"};
   EXPECT_THAT(second.dunlin(deletion).text, HasSubstr("manage"));
   EXPECT_THAT(pond.dunlin(deletion).text, HasSubstr("on a gateway"));
   EXPECT_THAT(pond.dunlin({"sql", "DELETE FROM air"}).text, HasSubstr("on a gateway"));
-  EXPECT_THAT(first.dunlin({"delete", "air"}).text, HasSubstr("would affect 2 readings"));
+  EXPECT_THAT(first.dunlin({"reading", "delete", "air"}).text,
+              HasSubstr("would affect 2 readings"));
   const std::string backup = fleet.folder().file("backup");
   ASSERT_EQ(second.dunlin({"snapshot", "save", backup}).code, 0);
 
@@ -77,13 +79,13 @@ TEST(Corrections, SurviveAPartitionARestoreAndANewGateway) {
   Member& third = fleet.add_gateway({.name = "third"});
   DUNLIN_ASSERT_OK(fleet.start());
   EXPECT_TRUE(comes_to_have(second, "1 2 129") && comes_to_have(third, "1 2 129"));
-  EXPECT_THAT(third.dunlin({"export", "air", "--original"}).text, HasSubstr(",128"));
+  EXPECT_THAT(third.dunlin({"reading", "export", "air", "--original"}).text, HasSubstr(",128"));
 
-  const std::string id = word_after(made.text, "dunlin corrections undo ");
-  EXPECT_NE(third.dunlin({"corrections", "undo", id}).code, 0);
-  EXPECT_TRUE(desk.does({"corrections", "undo", id, "--reason", "it was hot"}));
+  const std::string id = word_after(made.text, "dunlin correction undo ");
+  EXPECT_NE(third.dunlin({"correction", "undo", id}).code, 0);
+  EXPECT_TRUE(desk.does({"correction", "undo", id, "--reason", "it was hot"}));
   EXPECT_TRUE(comes_to_have(third, "1 2 127 128 129"));
-  EXPECT_THAT(third.dunlin({"corrections", "list"}).text, HasSubstr("it was hot"));
+  EXPECT_THAT(third.dunlin({"correction", "list"}).text, HasSubstr("it was hot"));
 }
 
 TEST(Corrections, UndoExactlyAResumedImportOfAnAgent) {
@@ -99,7 +101,7 @@ TEST(Corrections, UndoExactlyAResumedImportOfAnAgent) {
              std::to_string((utc_now() + (i - kRows / 2) * 1'000'000) * 1000) + "\n";
   // The first attempt ends after its first batch, in a damaged part of the compressed data.
   fleet.folder().write("air.lp", lines);
-  const std::string import = " | dunlin import --data-dir " + pond.data_dir() + " - ";
+  const std::string import = " | dunlin reading import --data-dir " + pond.data_dir() + " - ";
   const auto sh = std::bind_front(run_shell, std::cref(fleet.folder()));
   std::int64_t live = 0;
   std::jthread sensor([&](const std::stop_token& stop) {
@@ -109,7 +111,7 @@ TEST(Corrections, UndoExactlyAResumedImportOfAnAgent) {
   EXPECT_THAT(cut, HasSubstr("exit 1"));
   const std::string resumed = sh("gzip <air.lp" + import);
   sensor = {};
-  const std::string id = word_after(resumed, "on a gateway: dunlin delete --import ");
+  const std::string id = word_after(resumed, "on a gateway: dunlin reading delete --import ");
   const auto has = [&](std::int64_t imported) {
     return after_replication([&] {
       return gateway.sql_integer("SELECT count(*) FROM air WHERE t = -1") == imported &&
@@ -119,7 +121,7 @@ TEST(Corrections, UndoExactlyAResumedImportOfAnAgent) {
   ASSERT_TRUE(has(kRows)) << cut << resumed;
   EXPECT_THAT(resumed, Not(HasSubstr(" 0 were already there")));
 
-  EXPECT_THAT(gateway.dunlin({"delete", "--import", id, "--yes"}).text,
+  EXPECT_THAT(gateway.dunlin({"reading", "delete", "--import", id, "--yes"}).text,
               HasSubstr("affects 4000 readings"));
   EXPECT_TRUE(has(0));
   EXPECT_THAT(sh("gzip <air.lp" + import), HasSubstr("add --force"));
@@ -142,10 +144,10 @@ TEST_F(LoneGateway, ImportsAFileAgainAfterItsUndo) {
   folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
   folder_.write("old.lp", "soil t=5i 1700000000000000000\n");
   folder_.write("soil.lp", "soil t=3i 1700000000000000000\nsoil t=4i 1700000001000000000\n");
-  sh("dunlin import --database home old.lp");
+  sh("dunlin reading import --database home old.lp");
   for (const auto& [stream, import, with, without] :
-       {std::tuple("air", "dunlin import air.csv --yes", "1 2", ""),
-        std::tuple("soil", "dunlin import soil.lp --database home", "3 4", "5")}) {
+       {std::tuple("air", "dunlin reading import air.csv --yes", "1 2", ""),
+        std::tuple("soil", "dunlin reading import soil.lp --database home", "3 4", "5")}) {
     const std::string undo = word_after(sh(import), "To undo this import, run: ");
     EXPECT_EQ(values_at(gateway_, stream), with);
     EXPECT_THAT(sh(undo + " --yes"), HasSubstr("affects 2 readings"));
@@ -156,76 +158,80 @@ TEST_F(LoneGateway, ImportsAFileAgainAfterItsUndo) {
 }
 
 TEST_F(LoneGateway, KnowsAnImportedFileAgainAfterItsReadingsWereChanged) {
-  const std::string import = "dunlin import rooms.csv --tag room --yes";
+  const std::string import = "dunlin reading import rooms.csv --tag room --yes";
   sh("printf '%s\\n' time,room,t '2026-03-01 08:00,a,1' '2026-03-01 08:00,b,2' > rooms.csv");
   sh(import);
-  for (const char* change : {"rename rooms --tag room=a z --yes",
-                             "sql 'UPDATE rooms SET t = t + 5'", "rename rooms house --yes"}) {
+  for (const char* change :
+       {"stream rename rooms --tag room=a z --yes", "sql 'UPDATE rooms SET t = t + 5'",
+        "stream rename rooms house --yes"}) {
     sh(std::string("dunlin ") + change);
     EXPECT_THAT(sh(import), HasSubstr("2 were already there")) << change;
   }
-  EXPECT_THAT(sh("dunlin delete house --where '' --yes 2>&1 || true"), HasSubstr("is empty"));
+  EXPECT_THAT(sh("dunlin reading delete house --where '' --yes 2>&1 || true"),
+              HasSubstr("is empty"));
   sh("dunlin sql \"INSERT INTO fleet_corrections(id, action) VALUES ('typed', 'erase')\"");
   EXPECT_THAT(sh("dunlin status || true"), HasSubstr("cannot read the correction"));
 }
 
 TEST_F(LoneGateway, UndoesAnImportWhoseStreamWasRenamed) {
   folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
-  sh("echo 'climate t=7i 1700000000000000000' | dunlin import -");
-  const std::string undo = word_after(sh("dunlin import air.csv --yes"), "import, run: ");
+  sh("echo 'climate t=7i 1700000000000000000' | dunlin reading import -");
+  const std::string undo = word_after(sh("dunlin reading import air.csv --yes"), "import, run: ");
   sh("dunlin rule add hot 'air.t > 50'");
-  EXPECT_THAT(sh("dunlin rename air room --yes 2>&1"), HasSubstr("Check hot: air.t > 50"));
-  sh("dunlin rename room climate --yes");
+  EXPECT_THAT(sh("dunlin stream rename air room --yes 2>&1"), HasSubstr("Check hot: air.t > 50"));
+  sh("dunlin stream rename room climate --yes");
   const std::string undone = sh(undo + " --yes");
   EXPECT_THAT(undone, HasSubstr("affects 2 readings"));
   EXPECT_EQ(values_at(gateway_, "climate"), "7");
 
-  sh("dunlin corrections undo " + word_after(undone, "corrections undo "));
-  EXPECT_THAT(sh("dunlin corrections list"), testing::ContainsRegex("undone.* 20[0-9][0-9]-"));
+  sh("dunlin correction undo " + word_after(undone, "correction undo "));
+  EXPECT_THAT(sh("dunlin correction list"), testing::ContainsRegex("undone.* 20[0-9][0-9]-"));
 }
 
 TEST_F(LoneGateway, PurgesAnUndoneImport) {
   folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
-  const std::string undo = word_after(sh("dunlin import air.csv --yes"), "import, run: ");
+  const std::string undo = word_after(sh("dunlin reading import air.csv --yes"), "import, run: ");
   const std::string purge =
-      "dunlin corrections purge " + word_after(sh(undo + " --yes"), "corrections undo ");
+      "dunlin correction purge " + word_after(sh(undo + " --yes"), "correction undo ");
   EXPECT_THAT(sh(purge + " </dev/null"), HasSubstr("use --yes"));
   EXPECT_THAT(sh(purge + " --yes"), Not(HasSubstr("exit")));
-  EXPECT_TRUE(eventually(
-      [&] { return sh("dunlin export air --original").find("2026") == std::string::npos; }));
+  EXPECT_TRUE(eventually([&] {
+    return sh("dunlin reading export air --original").find("2026") == std::string::npos;
+  }));
 }
 
 TEST_F(LoneGateway, RenamesUpdatesAndDropsStreams) {
   sh(R"(printf '%s 1700000000000000000\n' 'air,room=kitchn temp=1i' 'air,room=hall temp=2i' \
-          'car'{1..12}' p=1' | dunlin import -
-        dunlin rename air --tag room=kitchn kitchen --yes
-        dunlin rename air --field temp t --yes
-        dunlin rename air climate --yes)");
+          'car'{1..12}' p=1' | dunlin reading import -
+        dunlin stream rename air --tag room=kitchn kitchen --yes
+        dunlin stream rename air --field temp t --yes
+        dunlin stream rename air climate --yes)");
   const std::string update = "dunlin sql \"UPDATE climate SET t = t * 10 WHERE room = 'kitchen'\"";
   EXPECT_THAT(sh(update + " --dry-run"), HasSubstr("would affect 1 reading"));
-  EXPECT_THAT(sh(update + " --reason 'a & b'"), HasSubstr("dunlin corrections undo "));
+  EXPECT_THAT(sh(update + " --reason 'a & b'"), HasSubstr("dunlin correction undo "));
   EXPECT_EQ(values_at(gateway_, "climate"), "2 10");
-  EXPECT_THAT(sh("dunlin corrections list"), HasSubstr("a & b"));
+  EXPECT_THAT(sh("dunlin correction list"), HasSubstr("a & b"));
   EXPECT_EQ(sh("dunlin sql --original -o csv 'SELECT sum(temp) AS t FROM air' | tr -d '\\r'"),
             "t\n3\n");
 
   const auto lists = [&] {
-    return sh("dunlin streams") + gateway_.get("/query?db=any&q=SHOW+MEASUREMENTS").body +
+    return sh("dunlin stream list") + gateway_.get("/query?db=any&q=SHOW+MEASUREMENTS").body +
            gateway_.get("/query?db=any&q=SHOW+SERIES").body +
            gateway_.get("/query?db=any&q=SHOW+FIELD+KEYS").body;
   };
-  EXPECT_THAT(sh("dunlin delete 'car*' --yes; dunlin delete climate --tag room=hall --yes"),
-              Not(HasSubstr("exit")));
+  EXPECT_THAT(
+      sh("dunlin reading delete 'car*' --yes; dunlin reading delete climate --tag room=hall --yes"),
+      Not(HasSubstr("exit")));
   EXPECT_THAT(lists(),
               testing::AllOf(HasSubstr("kitchen"), Not(HasSubstr("car")), Not(HasSubstr("hall"))));
-  sh("dunlin append car9 p=2");
+  sh("dunlin reading append car9 p=2");
   EXPECT_THAT(lists(), testing::AllOf(HasSubstr("car9"), Not(HasSubstr("car1"))));
 }
 
 TEST_F(LoneGateway, InfluxQlDeletesOnlyPointsAndNeedsTheRightToWrite) {
-  sh(R"(echo 'air t=1i 1700000000000000000' | dunlin import -
-        echo 'air t=2i 1700000000000000000' | dunlin import - --database one
-        echo 'air t=3i 1700000000000000000' | dunlin import - --database two)");
+  sh(R"(echo 'air t=1i 1700000000000000000' | dunlin reading import -
+        echo 'air t=2i 1700000000000000000' | dunlin reading import - --database one
+        echo 'air t=3i 1700000000000000000' | dunlin reading import - --database two)");
   const std::string drop = "/query?db=one&q=DROP+MEASUREMENT+air";
   std::string token = sh("dunlin token add both --read --write 2>/dev/null");
   token.pop_back();
@@ -254,7 +260,7 @@ TEST_F(LoneGateway, OneCommandCleansADyingBattery) {
   if (data == nullptr) GTEST_SKIP() << "DUNLIN_DATA does not point to a folder of data sets";
   EXPECT_THAT(sh("xz -dc '" + std::string(data) + R"(/intel_lab/mote1_full_43047rows.csv.xz' |
       awk -F, '{print (NR == 1 ? "time" : $2 " " $3) "," $6 "," $9}' > mote.csv
-      dunlin import mote.csv --yes)"),
+      dunlin reading import mote.csv --yes)"),
               HasSubstr("43047 readings were stored"));
   const std::string expected = sh(R"(awk -F, 'NR > 1 && $3 >= 2.35 {
         day = substr($1, 1, 10); n[day]++; sum[day] += $2; if ($2 > max[day]) max[day] = $2}
@@ -277,7 +283,7 @@ TEST_F(LoneGateway, OneCommandCleansADyingBattery) {
       [&] { return gateway_.sql_integer("SELECT sum(readings) FROM history_ranges") > 0; },
       std::chrono::seconds(90)));
   EXPECT_THAT(chart(), HasSubstr(" 122.153\n"));
-  sh("dunlin delete mote --where 'voltage < 2.35' --field temp --yes");
+  sh("dunlin reading delete mote --where 'voltage < 2.35' --field temp --yes");
   EXPECT_EQ(chart(), expected);
 }
 

@@ -33,7 +33,7 @@ class Desk {
   }
   // Asks for a command without waiting for its result, and returns its id.
   std::string asks(Words words) const {
-    words.insert(words.begin(), {"run", "--timeout", "0"});
+    words.insert(words.begin(), {"command", "run", "--timeout", "0"});
     std::string text;
     eventually([&] { return (text = gateway.dunlin(words).text).starts_with("command "); });
     return text.substr(8, 14);

@@ -138,7 +138,8 @@ TEST_F(Enrolment, ADeviceWithoutAClockEnrolsAndConnects) {
   DUNLIN_ASSERT_OK(dazed.start());
   ASSERT_TRUE(dazed.say("pond level=1i\n"));
   EXPECT_TRUE(test::eventually([&] { return front_->readings(dazed.node()) == 1; })) << dazed.log();
-  EXPECT_EQ(run({"renew", "--data-dir", data("dazed")}, said(), past), 0) << read_file(said());
+  EXPECT_EQ(run({"node", "renew", "--data-dir", data("dazed")}, said(), past), 0)
+      << read_file(said());
 }
 
 TEST_F(Enrolment, DeviceTrustsOnlyTheAuthorityOfItsToken) {
@@ -236,11 +237,13 @@ TEST_F(Enrolment, ARenewedCertificateCountsWithoutARestart) {
   ASSERT_TRUE(test::eventually([&] { return !brief.events("broker_connected").empty(); }));
   const std::string file = brief.data_dir() + "/node.crt";
   const std::string first = read_file(file);
-  ASSERT_EQ(run({"renew", "--data-dir", brief.data_dir(), "--gateway", gateway_}, said()), 0)
+  ASSERT_EQ(run({"node", "renew", "--data-dir", brief.data_dir(), "--gateway", gateway_}, said()),
+            0)
       << read_file(said());
   const std::string renewed = read_file(file);
   EXPECT_NE(first, renewed);
-  EXPECT_EQ(run({"renew", "--data-dir", brief.data_dir(), "--gateway", gateway_}, said()), 0);
+  EXPECT_EQ(run({"node", "renew", "--data-dir", brief.data_dir(), "--gateway", gateway_}, said()),
+            0);
   EXPECT_NE(read_file(said()).find("no need to renew yet"), std::string::npos) << read_file(said());
   EXPECT_EQ(read_file(file), renewed);
 

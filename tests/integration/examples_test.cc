@@ -61,7 +61,7 @@ TEST(Examples, ASensorProgramEmbedsTheLibrary) {
   DUNLIN_OPEN_FLEET(fleet, {});
   const test::Member& gateway = fleet.add_gateway();
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_EQ(gateway.dunlin({"put", "calibration/probe", "0.25"}).code, 0);
+  ASSERT_EQ(gateway.dunlin({"kv", "put", "calibration/probe", "0.25"}).code, 0);
   const std::string data_dir = fleet.folder().file("probe");
   auto sensor = test::ChildProcess::start({.program = test::built_program("example-sensor"),
                                            .args = {data_dir, fleet.broker().url()},

@@ -31,8 +31,8 @@ TEST(Help, EachCommandHasASentenceAndAValidExample) {
 
 TEST(Help, OptionsOfOneNameMayTakeDifferentValues) {
   const test::TempDir home;
-  EXPECT_THAT(run_shell(home, "dunlin export --help"), HasSubstr("--from TIME"));
-  EXPECT_THAT(run_shell(home, "dunlin update --help"), HasSubstr("--from FILE"));
+  EXPECT_THAT(run_shell(home, "dunlin reading export --help"), HasSubstr("--from TIME"));
+  EXPECT_THAT(run_shell(home, "dunlin rollout start --help"), HasSubstr("--from FILE"));
   EXPECT_THAT(run_shell(home, "dunlin device add --help"), HasSubstr("--list FILE"));
 }
 
@@ -40,8 +40,10 @@ TEST(Help, SuggestsWhatTheUserMeant) {
   const test::TempDir home;
   EXPECT_THAT(run_shell(home, "dunlin stauts"), HasSubstr(R"(did you mean "status"?)"));
   EXPECT_THAT(run_shell(home, "dunlin device revoek"), HasSubstr(R"(did you mean "revoke"?)"));
-  EXPECT_THAT(run_shell(home, "dunlin export air --form 1d"), HasSubstr(R"(mean "--from"?)"));
-  EXPECT_THAT(run_shell(home, "dunlin append air"), testing::ContainsRegex("Example: .*exit 2"));
+  EXPECT_THAT(run_shell(home, "dunlin reading export air --form 1d"),
+              HasSubstr(R"(mean "--from"?)"));
+  EXPECT_THAT(run_shell(home, "dunlin reading append air"),
+              testing::ContainsRegex("Example: .*exit 2"));
   for (const std::string program : {"dunlin", "dunlin-agent", "dunlin-gateway"})
     EXPECT_THAT(run_shell(home, program + " --version"),
                 testing::ContainsRegex("^" + program + " [0-9]"));
@@ -57,7 +59,7 @@ TEST(Help, ManualPagesHaveTheSameTextAndNoWarnings) {
 TEST(Help, ThreeShellsCompleteCommands) {
   const test::TempDir home;
   EXPECT_EQ(run_shell(home, R"(source <(dunlin completion bash)
-      COMP_WORDS=(dunlin export --f) COMP_CWORD=2
+      COMP_WORDS=(dunlin reading export --f) COMP_CWORD=2
       _dunlin; echo "${COMPREPLY[@]}")"),
             "--from --fill --format\n");
   EXPECT_THAT(

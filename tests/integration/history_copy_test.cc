@@ -102,7 +102,7 @@ TEST(HistoryCopy, FillsNewGatewaysOnlyFromOneThatManages) {
            first.sql_integer("SELECT sum(readings) FROM segments") < 2500;
   };
   ASSERT_TRUE(eventually(is_truncated, kLong)) << first.log();
-  EXPECT_THAT(first.dunlin({"log", "export", fleet.folder().file("stick")}).text,
+  EXPECT_THAT(first.dunlin({"node", "export", fleet.folder().file("stick")}).text,
               testing::HasSubstr("The file lacks"));
 
   // A restored card writes other entries with numbers that the gateway has truncated.

@@ -1,4 +1,4 @@
-// Runs `dunlin import` and `dunlin export` in a shell, with real programs.
+// Runs `dunlin reading import` and `dunlin reading export` in a shell, with real programs.
 #include "tests/integration/shell.h"
 
 namespace dunlin {
@@ -30,7 +30,7 @@ air,room=hall n=2i 1700000000000000000
   folder.write("given.lp", lines);
   const auto sh = [&](const std::string& script) { return run_shell(folder, script); };
   for (const std::string name : {"from", "pond"})
-    ASSERT_THAT(sh("dunlin import given.lp --config " + name + ".toml"),
+    ASSERT_THAT(sh("dunlin reading import given.lp --config " + name + ".toml"),
                 HasSubstr("7 readings were stored"));
   const auto rows = [&](const test::Member& node, const std::string& device) {
     return sh("dunlin sql --json --config " + node.config() + " 'SELECT " + device +
@@ -40,7 +40,7 @@ air,room=hall n=2i 1700000000000000000
   ASSERT_TRUE(
       test::after_replication([&] { return from.sql_integer("SELECT count(*) FROM air") == 14; }));
   ASSERT_THAT(rows(from, "device"), HasSubstr("-9007199254740993"));
-  EXPECT_THAT(sh("dunlin export air -o line --config from.toml"),
+  EXPECT_THAT(sh("dunlin reading export air -o line --config from.toml"),
               testing::AllOf(HasSubstr(" 1700000000000000001\n"),
                              HasSubstr(" -1000000000000000001\n"), Not(HasSubstr("_ns"))));
 
@@ -49,21 +49,21 @@ air,room=hall n=2i 1700000000000000000
       SCOPED_TRACE(format + " " + compression);
       test::Member to(folder, {.name = format + compression, .gateway = true});
       DUNLIN_ASSERT_OK(to.start());
-      const std::string import = "dunlin import --config " + to.config() +
+      const std::string import = "dunlin reading import --config " + to.config() +
                                  (format == "csv" ? " --stream air --tag room --yes " : " ");
-      EXPECT_THAT(sh("dunlin export air --config from.toml -o " + format + " --compression " +
-                     compression + " | tee file | " + import + "-"),
+      EXPECT_THAT(sh("dunlin reading export air --config from.toml -o " + format +
+                     " --compression " + compression + " | tee file | " + import + "-"),
                   ContainsRegex("14 readings were stored, and 0 were already there\n$"));
       EXPECT_THAT(sh(import + "file"), HasSubstr("and 14 were already there"));
       EXPECT_THAT(sh("rm -rf .local; " + import + "file"), Not(HasSubstr("exit ")));
       EXPECT_EQ(rows(to, "name"), rows(from, "device"));
       // With a tag called `name`, an export takes another way through SQL.
-      EXPECT_THAT(sh("dunlin export air -o line --config " + to.config()),
+      EXPECT_THAT(sh("dunlin reading export air -o line --config " + to.config()),
                   HasSubstr(" 1700000000000000001\n"));
     }
   }
   EXPECT_THAT(sh(R"(printf 'time,name,_db,room,t\n2024-01-01,a,b,c,1\n2024-01-01,a,b,d,2\n' >two.csv
-                    dunlin import two.csv --yes --config from.toml)"),
+                    dunlin reading import two.csv --yes --config from.toml)"),
               ContainsRegex("would replace each other.*exit 2"));
 }
 
@@ -77,8 +77,9 @@ TEST(ImportCommand, HistoryCannotFallSilent) {
   };
   folder.write("old.lp", "ended t=1 1700000000000000000\ngoes_on t=1 1700000000000000000\n");
   curl("/write?db=home -d 'goes_on t=2'");
-  ASSERT_THAT(run_shell(folder, "dunlin import old.lp --database home --config gateway.toml"),
-              HasSubstr("2 readings were stored"));
+  ASSERT_THAT(
+      run_shell(folder, "dunlin reading import old.lp --database home --config gateway.toml"),
+      HasSubstr("2 readings were stored"));
   const auto watches_live_stream =
       testing::AllOf(HasSubstr(R"("goes_on","silent_seconds")"), Not(HasSubstr(R"("ended")")));
   EXPECT_THAT(curl("/v1/nodes"), watches_live_stream);
@@ -93,7 +94,7 @@ TEST(ImportCommand, ShowsProgressAndNamesBadLines) {
   DUNLIN_ASSERT_OK(gateway.start());
   const auto sh = [&](const std::string& script) { return run_shell(folder, script); };
   sh(R"(for field in a b; do seq 5000 | sed "s/.*/% $field=& &/"; echo '% a=oops 1'; done >old.lp)");
-  const std::string import = "dunlin import old.lp --precision s --database home";
+  const std::string import = "dunlin reading import old.lp --precision s --database home";
   EXPECT_THAT(sh(import + " --dry-run"), HasSubstr("Nothing was stored"));
   const std::string shown = sh("script -eqc '" + import + "' /dev/null");
   EXPECT_THAT(shown, ContainsRegex("\\[#+\\.*\\] [0-9]+%  [0-9]+ values"));
@@ -103,9 +104,10 @@ TEST(ImportCommand, ShowsProgressAndNamesBadLines) {
 
   // Equal plain readings all count, however many they are.
   sh("yes 'pulse n=1i 1700000000000000000' | head -n 5000 >pulses.lp");
-  EXPECT_THAT(sh("dunlin import pulses.lp"), HasSubstr("5000 readings were stored"));
-  EXPECT_THAT(sh("dunlin import pulses.lp --again"), HasSubstr("\n0 readings were stored"));
-  EXPECT_THAT(sh("dunlin import pulses.lp --tag a"), ContainsRegex("options for CSV.*exit 2"));
+  EXPECT_THAT(sh("dunlin reading import pulses.lp"), HasSubstr("5000 readings were stored"));
+  EXPECT_THAT(sh("dunlin reading import pulses.lp --again"), HasSubstr("\n0 readings were stored"));
+  EXPECT_THAT(sh("dunlin reading import pulses.lp --tag a"),
+              ContainsRegex("options for CSV.*exit 2"));
 }
 
 TEST(ImportCommand, StopsBeforeAnAgentDropsHistoryAndResumes) {
@@ -118,7 +120,7 @@ TEST(ImportCommand, StopsBeforeAnAgentDropsHistoryAndResumes) {
   DUNLIN_ASSERT_OK(agent.start());
   const auto sh = [&](const std::string& script) { return run_shell(folder, script); };
   sh(R"(head -c 9000000 /dev/urandom | base64 -w 4000 | awk '{ print "m v=\"" $0 "\" " NR }' >m.lp)");
-  const std::string import = "dunlin import m.lp --precision s --database home";
+  const std::string import = "dunlin reading import m.lp --precision s --database home";
   EXPECT_THAT(sh(import), ContainsRegex("half of the agent's log.*continues there.*exit 1"));
   DUNLIN_ASSERT_OK(gateway.start());
   EXPECT_TRUE(test::after_replication([&] { return !sh(import).ends_with("exit 1"); }));

@@ -61,24 +61,25 @@ TEST(Settings, ReachTheirScopeAndTheNarrowestWins) {
   fleet.add_agent("classed", {.cells = {"south"}, .device_class = "pi", .more = kSlowHost});
   const Member& plain = fleet.add_agent("plain", {.cells = {"south"}, .more = claims_class});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"set", "own", "input.host.interval=50ms"}));
-  ASSERT_TRUE(desk.does({"set", "--cell", "north", "input.host.interval=2h"}));
-  ASSERT_TRUE(desk.does({"set", "--class", "pi", "input.host.interval=3h"}));
-  ASSERT_TRUE(desk.does({"set", "--fleet", "input.host.interval=4h"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "own", "input.host.interval=50ms"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "--cell", "north", "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "--class", "pi", "input.host.interval=3h"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "--fleet", "input.host.interval=4h"}));
   for (const char* row : {"own,input.host.interval,50ms,50ms,device:own,applied",
                           "celled,input.host.interval,2h,2h,cell:north,applied",
                           "classed,input.host.interval,3h,3h,class:pi,applied",
                           "plain,input.host.interval,4h,4h,fleet,applied"})
-    ASSERT_TRUE(desk.sees({"diff", "--all"}, row));
+    ASSERT_TRUE(desk.sees({"setting", "diff", "--all"}, row));
   EXPECT_TRUE(eventually([&] { return host_readings(desk.gateway, "own") > 10; }));
-  EXPECT_EQ(desk.gateway.dunlin({"diff"}).code, 0);
+  EXPECT_EQ(desk.gateway.dunlin({"setting", "diff"}).code, 0);
   EXPECT_TRUE(eventually(
       [&] { return desk.gateway.dunlin({"status"}).text.find("--class") != std::string::npos; }));
   EXPECT_EQ(plain.events("started").size(), 1U) << "a change of an input reopens nothing";
   EXPECT_FALSE(std::filesystem::exists(plain.data_dir() + "/tables.db"));
 
-  ASSERT_TRUE(desk.does({"set", "own", "input.host.interval="}));
-  EXPECT_TRUE(desk.sees({"diff", "own"}, "own,input.host.interval,2h,2h,cell:north,applied"));
+  ASSERT_TRUE(desk.does({"setting", "set", "own", "input.host.interval="}));
+  EXPECT_TRUE(
+      desk.sees({"setting", "diff", "own"}, "own,input.host.interval,2h,2h,cell:north,applied"));
 }
 
 TEST(Settings, ALabelIsAScopeForRegistersRulesAndCommands) {
@@ -91,29 +92,29 @@ TEST(Settings, ALabelIsAScopeForRegistersRulesAndCommands) {
                "'\nregister = [{field = 'power', address = 1}]\n" + marking("login", "hunter2")});
   fleet.add_agent("well", {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.sees({"nodes"}, "well,agent,default,up"));
+  ASSERT_TRUE(desk.sees({"device", "list"}, "well,agent,default,up"));
   ASSERT_TRUE(desk.does({"label", "add", "pump", "meters"}));
   const auto set = [&](const std::string& setting) {
-    return desk.gateway.dunlin({"set", "--label", "meters", setting}).text;
+    return desk.gateway.dunlin({"setting", "set", "--label", "meters", setting}).text;
   };
   const std::string key = "input.modbus.register.";
   EXPECT_THAT(set(key + "power.adress=7"), HasSubstr("did you mean \"address\""));
-  ASSERT_TRUE(desk.sees({"config", "pump"}, key + "power.address,1,/"));
+  ASSERT_TRUE(desk.sees({"setting", "show", "pump"}, key + "power.address,1,/"));
   EXPECT_THAT(set(key + "powr.address=7"), HasSubstr("did you mean \"power\""));
   EXPECT_EQ(desk.gateway.sql_integer("SELECT count(*) FROM fleet_settings"), 0);
   EXPECT_EQ(desk.gateway.sql_integer(
                 "SELECT count(*) FROM 'stream_@reports' WHERE data GLOB '*hunter2*'"),
             0);
 
-  ASSERT_TRUE(desk.does({"set", "--label", "meters", key + "power.address=7",
+  ASSERT_TRUE(desk.does({"setting", "set", "--label", "meters", key + "power.address=7",
                          "input.modbus.clean.power.scale=0.5", key + "energy.field=energy",
                          key + "energy.address=2", key + "energy.type=u32"}));
   ASSERT_TRUE(desk.does({"rule", "add", "high", "modbus.energy > 1", "--label", "meters"}));
   const Words latest{"sql", "SELECT power, energy FROM modbus ORDER BY time DESC LIMIT 1"};
   ASSERT_TRUE(desk.sees(latest, "503.5," + std::to_string(1002 << 16 | 1003)));
-  EXPECT_TRUE(desk.sees({"config", "pump"}, "power.address,7,setting for label:meters"));
+  EXPECT_TRUE(desk.sees({"setting", "show", "pump"}, "power.address,7,setting for label:meters"));
   EXPECT_TRUE(desk.sees({"sql", "SELECT name, state FROM 'stream_@reports'"}, "pump,firing"));
-  EXPECT_THAT(desk.gateway.dunlin({"run", "--label", "meters", "flush"}).text,
+  EXPECT_THAT(desk.gateway.dunlin({"command", "run", "--label", "meters", "flush"}).text,
               HasSubstr("pump  done"));
   EXPECT_EQ(desk.gateway.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE name = 'well'"),
             0);
@@ -123,10 +124,10 @@ TEST(Settings, ALabelIsAScopeForRegistersRulesAndCommands) {
   EXPECT_EQ(desk.gateway.sql_integer(
                 "SELECT count(*) FROM 'stream_@reports' WHERE kind = 'configuration'"),
             1);
-  EXPECT_THAT(desk.gateway.dunlin({"set", "--fleet", "input.host.interval=2h"}).text,
+  EXPECT_THAT(desk.gateway.dunlin({"setting", "set", "--fleet", "input.host.interval=2h"}).text,
               HasSubstr("Warning: 1 device in fleet"));
 
-  ASSERT_TRUE(desk.does({"set", "--label", "empty", "input.modbus.interval=2h"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "--label", "empty", "input.modbus.interval=2h"}));
   EXPECT_THAT(desk.gateway.dunlin({"label", "add", "well", "empty"}).text,
               HasSubstr("no [[input]] is called modbus"));
   const std::string labelled = "SELECT count(*) FROM fleet_labels WHERE label = 'empty'";
@@ -144,7 +145,7 @@ TEST(Settings, SetTheCleaningStepsOfAnInput) {
       {.more = "[[input]]\ntype = 'exec'\ninterval = '200ms'\ncommand = ['echo', "
                "'{\"up\": {\"air\": {\"t 1\": \"215\"}, \"spike\": 127, \"gone\": -2}}']\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"set", "pump", "input.exec.root=up", "input.exec.missing=-1,-2",
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.exec.root=up", "input.exec.missing=-1,-2",
                          "input.exec.where=spike > 0 or spike < -5",
                          "input.exec.clean.spike.max=85", "input.exec.clean.\"air.t 1\".scale=0.1",
                          "input.exec.clean.\"air.t 1\".rename=t"}));
@@ -154,11 +155,11 @@ TEST(Settings, SetTheCleaningStepsOfAnInput) {
   EXPECT_EQ(tried.code, 0);
   EXPECT_THAT(tried.text, HasSubstr("exec  t=21.5\n"));
   EXPECT_THAT(tried.text, HasSubstr("spike = 127 is above max = 85"));
-  ASSERT_TRUE(desk.does(
-      {"set", "pump", "input.exec.clean.\"air.t 1\".deadband=0.5", "input.exec.pause_max=20m"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.exec.clean.\"air.t 1\".deadband=0.5",
+                         "input.exec.pause_max=20m"}));
   EXPECT_TRUE(eventually(
       [&] { return pump.metric("dunlin_input_readings_filtered_total{input=\"exec\"}") > 0; }));
-  EXPECT_NE(desk.gateway.dunlin({"set", "pump", "input.exec.\"command\"=id"}).code, 0);
+  EXPECT_NE(desk.gateway.dunlin({"setting", "set", "pump", "input.exec.\"command\"=id"}).code, 0);
 }
 
 TEST(Settings, WaitForADeviceThatIsOffAndSurviveItsRestart) {
@@ -166,16 +167,16 @@ TEST(Settings, WaitForADeviceThatIsOffAndSurviveItsRestart) {
   Desk desk(fleet);
   Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.sees({"nodes"}, "pump,agent,default,up"));
+  ASSERT_TRUE(desk.sees({"device", "list"}, "pump,agent,default,up"));
   pump.kill();
-  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=50ms"}));
-  ASSERT_TRUE(desk.sees({"diff"}, "waiting,the device is not connected"));
-  EXPECT_EQ(desk.gateway.dunlin({"diff"}).code, 1);
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.host.interval=50ms"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff"}, "waiting,the device is not connected"));
+  EXPECT_EQ(desk.gateway.dunlin({"setting", "diff"}).code, 1);
   // The broker loses its retained messages, so the gateway has to publish the state again.
   fleet.broker().kill();
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   DUNLIN_ASSERT_OK(pump.start());
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "50ms,50ms,device:pump,applied"));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "50ms,50ms,device:pump,applied"));
 
   fleet.broker().kill();
   pump.kill();
@@ -190,25 +191,25 @@ TEST(Settings, AWrongSettingIsRefusedWithTheReason) {
   fleet.add_agent("pump", {.more = kSlowHost});
   fleet.add_agent("hermit", {.more = "[manage]\nenabled = false\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"set", "pump,hermit", "input.host.interval=2h"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
-  EXPECT_TRUE(desk.sees({"diff", "hermit"}, "disables [manage]"));
-  EXPECT_THAT(desk.gateway.dunlin({"set", "pump", "input.host.interval=soon"}).text,
+  ASSERT_TRUE(desk.does({"setting", "set", "pump,hermit", "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "2h,2h,device:pump,applied"));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "hermit"}, "disables [manage]"));
+  EXPECT_THAT(desk.gateway.dunlin({"setting", "set", "pump", "input.host.interval=soon"}).text,
               HasSubstr("should be a duration"));
-  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=soon", "--force"}));
-  EXPECT_TRUE(desk.sees({"diff", "pump"}, "soon,2h,device:pump,refused"));
-  EXPECT_TRUE(desk.sees({"diff", "pump"}, "should be a duration"));
-  EXPECT_THAT(desk.gateway.dunlin({"set", "pmup", "log.level=warn"}).text,
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.host.interval=soon", "--force"}));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "soon,2h,device:pump,refused"));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "should be a duration"));
+  EXPECT_THAT(desk.gateway.dunlin({"setting", "set", "pmup", "log.level=warn"}).text,
               HasSubstr("did you mean \"pump\""));
-  EXPECT_THAT(desk.gateway.dunlin({"set", "--cell", "defualt", "log.level=warn"}).text,
+  EXPECT_THAT(desk.gateway.dunlin({"setting", "set", "--cell", "defualt", "log.level=warn"}).text,
               HasSubstr("did you mean \"cell:default\""));
-  EXPECT_TRUE(desk.sees({"diff"}, "cell:defualt,unused"));
+  EXPECT_TRUE(desk.sees({"setting", "diff"}, "cell:defualt,unused"));
   // The device does not rely on the command line's check.
-  EXPECT_EQ(desk.gateway.dunlin({"set", "pump", "input.x.command=sh"}).code, 2);
+  EXPECT_EQ(desk.gateway.dunlin({"setting", "set", "pump", "input.x.command=sh"}).code, 2);
   ASSERT_TRUE(desk.does({"sql",
                          "INSERT INTO fleet_settings(scope, key, value)"
                          " VALUES('fleet', 'input.x.command', 'sh')"}));
-  EXPECT_TRUE(desk.sees({"diff", "pump"}, "may name a program"));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "may name a program"));
 }
 
 TEST(Settings, LeaveTheDiffWhenTheirLastRowIsDeleted) {
@@ -220,9 +221,9 @@ TEST(Settings, LeaveTheDiffWhenTheirLastRowIsDeleted) {
   ASSERT_TRUE(desk.does({"sql",
                          "INSERT INTO fleet_settings(scope, key, value)"
                          " VALUES('fleet', 'input.host.interval', '2h')"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,fleet,applied"));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "2h,2h,fleet,applied"));
   ASSERT_TRUE(desk.does({"sql", "DELETE FROM fleet_settings"}));
-  EXPECT_TRUE(desk.does({"diff"}));
+  EXPECT_TRUE(desk.does({"setting", "diff"}));
 }
 
 TEST(Settings, TheCommandLineWaitsWhileTheDatabaseReopens) {
@@ -234,7 +235,8 @@ TEST(Settings, TheCommandLineWaitsWhileTheDatabaseReopens) {
     for (int i = 0; i < 3; ++i) EXPECT_TRUE(pump.reload().ok());
     done = true;
   });
-  while (!done) EXPECT_THAT(pump.dunlin({"nodes"}).text, testing::Not(HasSubstr("not running")));
+  while (!done)
+    EXPECT_THAT(pump.dunlin({"device", "list"}).text, testing::Not(HasSubstr("not running")));
 }
 
 // The socket refuses connections, as it does for a moment after a node has created it.
@@ -248,7 +250,7 @@ TEST(Settings, TheCommandLineWaitsUntilTheSocketListens) {
     std::filesystem::last_write_time(folder, std::chrono::file_clock::now());
   };
   touch();
-  const std::jthread asks([&] { EXPECT_EQ(pump.dunlin({"nodes"}).code, 0); });
+  const std::jthread asks([&] { EXPECT_EQ(pump.dunlin({"device", "list"}).code, 0); });
   for (int i = 0; i < 10; ++i, touch()) EXPECT_NE(pump.command({"healthcheck"}).code, 0);
   DUNLIN_ASSERT_OK(pump.start());
 }
@@ -265,8 +267,8 @@ TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
       ++(pump.say("air n=" + std::to_string(said) + "i\n", timeout) ? said : failed);
   });
   for (const std::string size : {"40MiB", "50MiB", "60MiB"}) {
-    ASSERT_TRUE(desk.does({"set", "pump", "storage.max_bytes=" + size}));
-    ASSERT_TRUE(desk.sees({"diff", "pump"}, size + "," + size + ",device:pump,applied"));
+    ASSERT_TRUE(desk.does({"setting", "set", "pump", "storage.max_bytes=" + size}));
+    ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, size + "," + size + ",device:pump,applied"));
   }
   sensor = {};
   EXPECT_EQ(failed, 0);
@@ -280,9 +282,9 @@ TEST(Settings, TheLogChangesWithoutAReconnectAlsoInModules) {
   const Desk desk(fleet);
   const Member& pump = fleet.add_agent("pump");
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_EQ(pump.dunlin({"nodes"}).code, 0);  // loads the HTTP module
-  ASSERT_TRUE(desk.does({"set", "pump", "log.format=logfmt"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "logfmt,logfmt,device:pump,applied"));
+  ASSERT_EQ(pump.dunlin({"device", "list"}).code, 0);  // loads the HTTP module
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "log.format=logfmt"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "logfmt,logfmt,device:pump,applied"));
   EXPECT_NE(over_socket(pump, "/v1/sign-in", R"({"name":"a","password":"wrong"})"), "");
   EXPECT_THAT(pump.log(), HasSubstr("event=http_refused"));
   EXPECT_THAT(pump.log(), testing::Not(HasSubstr("event=started")));
@@ -307,7 +309,7 @@ TEST(Plan, ItsEndpointsCheckTheirInputAndRecordTheUser) {
     EXPECT_THAT(over_socket(desk.gateway, "/v1/" + path, body), HasSubstr(said)) << said;
   EXPECT_EQ(over_socket(desk.gateway, "/v1/commands", R"({"scopes":["fleet"],"name":"flush"})"),
             "");
-  EXPECT_TRUE(desk.sees({"results"}, "flush,fleet," + user_at_host(::getuid())));
+  EXPECT_TRUE(desk.sees({"command", "list"}, "flush,fleet," + user_at_host(::getuid())));
 }
 
 TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
@@ -315,12 +317,13 @@ TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
   const Desk desk(fleet);
   Member& pump = fleet.add_agent("pump", {.more = "[manage]\nrollback_after = '8s'\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  const Words cut{"set", "pump", "broker.url=mqtts://127.0.0.1:1"};
+  const Words cut{"setting", "set", "pump", "broker.url=mqtts://127.0.0.1:1"};
   ASSERT_TRUE(desk.does(cut));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "reverted,no gateway answered within 8 s")) << pump.log();
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "reverted,no gateway answered within 8 s"))
+      << pump.log();
 
-  ASSERT_TRUE(desk.does({"set", "pump", "log.level=debug"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "correct or remove them"));
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "log.level=debug"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "correct or remove them"));
   EXPECT_EQ(pump.events("started").size(), 3U);
 
   // The same setting gets another trial, and an agent that keeps crashing ends that trial, too.
@@ -330,7 +333,7 @@ TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
     pump.kill();
     DUNLIN_ASSERT_OK(pump.start());
   }
-  EXPECT_TRUE(desk.sees({"diff", "pump"}, "reverted,the agent restarted three times"));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "reverted,the agent restarted three times"));
 }
 
 TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
@@ -338,16 +341,16 @@ TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
   const Desk desk(fleet);
   Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(
-      desk.does({"set", "pump", "broker.url=" + fleet.broker().url(), "input.host.interval=2h"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
+  ASSERT_TRUE(desk.does(
+      {"setting", "set", "pump", "broker.url=" + fleet.broker().url(), "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "2h,2h,device:pump,applied"));
   pump.stop();
   pump.configure([](Member::Options& own) {
     own.more = "";
     own.broker_url = "mqtt://127.0.0.1:1";
   });
   DUNLIN_ASSERT_OK(pump.start());
-  EXPECT_TRUE(desk.sees({"diff", "pump"}, "no [[input]] is called host"));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "no [[input]] is called host"));
 }
 
 TEST(Settings, NeedTheRightAndCannotBeForgedOrReplayed) {
@@ -356,15 +359,16 @@ TEST(Settings, NeedTheRightAndCannotBeForgedOrReplayed) {
   const Member& other = fleet.add_gateway({.name = "other"});
   const Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  EXPECT_THAT(other.dunlin({"set", "--fleet", "log.level=debug"}).text, HasSubstr("--manage"));
+  EXPECT_THAT(other.dunlin({"setting", "set", "--fleet", "log.level=debug"}).text,
+              HasSubstr("--manage"));
   EXPECT_THAT(other.dunlin({"sql", "CREATE UNIQUE INDEX one ON fleet_settings(value)"}).text,
               HasSubstr("built in"));
   const std::string stored = pump.data_dir() + "/desired";
-  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=2h"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "2h,2h,device:pump,applied"));
   const std::string old = content_of(stored);
-  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=3h"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "3h,3h,device:pump,applied"));
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.host.interval=3h"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "3h,3h,device:pump,applied"));
   desk.gateway.stop();
   const std::string present = content_of(stored);
   std::string forged = present;
@@ -394,8 +398,10 @@ TEST(Settings, CrossCellsAndComeFromTheOperatorsAgent) {
       fleet.add_agent("laptop", {.of_operator = true, .cells = {"north"}, .more = "[tables]\n"});
   const Member& pump = fleet.add_agent("pump", {.cells = {"south"}, .more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  EXPECT_THAT(laptop.dunlin({"set", "--fleet", "log.levle=warn"}).text, HasSubstr("did you mean"));
-  EXPECT_EQ(laptop.dunlin({"set", "--cell", "south", "input.host.interval=50ms"}).code, 0);
+  EXPECT_THAT(laptop.dunlin({"setting", "set", "--fleet", "log.levle=warn"}).text,
+              HasSubstr("did you mean"));
+  EXPECT_EQ(laptop.dunlin({"setting", "set", "--cell", "south", "input.host.interval=50ms"}).code,
+            0);
   EXPECT_TRUE(test::after_replication([&] { return host_readings(pump, "pump") > 10; }))
       << south.log();
 }
@@ -409,8 +415,8 @@ TEST(Commands, RunOnManyDevicesAndLogTheRequesterAndTheResult) {
                        marking("slow", marks, "sleep 1000") + "timeout = '200ms'\n"});
   fleet.add_agent("pond", {.more = marking("check", marks, "echo dry >&2; exit 3")});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"run", "pump,pond", "flush"}));
-  const Member::Printed checked = desk.gateway.dunlin({"run", "--fleet", "check"});
+  ASSERT_TRUE(desk.does({"command", "run", "pump,pond", "flush"}));
+  const Member::Printed checked = desk.gateway.dunlin({"command", "run", "--fleet", "check"});
   EXPECT_EQ(checked.code, 1);
   EXPECT_THAT(checked.text, testing::ContainsRegex("pump +done +fine"));
   EXPECT_THAT(checked.text, testing::ContainsRegex("pond +failed .*3: dry"));
@@ -419,10 +425,10 @@ TEST(Commands, RunOnManyDevicesAndLogTheRequesterAndTheResult) {
       "pump,done,1"));
 
   ASSERT_TRUE(eventually([&] { return host_readings(pump, "pump") == 1; }));
-  EXPECT_EQ(desk.gateway.dunlin({"run", "pump", "restart-input", "host"}).code, 0);
+  EXPECT_EQ(desk.gateway.dunlin({"command", "run", "pump", "restart-input", "host"}).code, 0);
   EXPECT_TRUE(eventually([&] { return host_readings(pump, "pump") == 2; }));
   const auto result = [&](Words words) {
-    words.insert(words.begin(), {"run", "pump"});
+    words.insert(words.begin(), {"command", "run", "pump"});
     return desk.gateway.dunlin(words).text;
   };
   EXPECT_THAT(result({"restart-input", "hots"}), HasSubstr("did you mean \"host\""));
@@ -430,8 +436,8 @@ TEST(Commands, RunOnManyDevicesAndLogTheRequesterAndTheResult) {
   EXPECT_THAT(result({"slow"}), HasSubstr("did not end in time"));
   EXPECT_THAT(result({"reboot"}), HasSubstr("add a [[program]] named reboot"));
   const std::string diagnosis = result({"diagnose"}).substr(8, 14);
-  EXPECT_THAT(desk.gateway.dunlin({"results", diagnosis}).text, HasSubstr("--output"));
-  EXPECT_THAT(desk.gateway.dunlin({"results", diagnosis, "--output"}).text,
+  EXPECT_THAT(desk.gateway.dunlin({"command", "list", diagnosis}).text, HasSubstr("--output"));
+  EXPECT_THAT(desk.gateway.dunlin({"command", "list", diagnosis, "--output"}).text,
               testing::AllOf(HasSubstr("input host: running"), HasSubstr("did not end in time")));
   EXPECT_THAT(result({"restart"}), HasSubstr("the agent has started again"));
   EXPECT_EQ(pump.events("started").size(), 2U);
@@ -447,21 +453,21 @@ TEST(Commands, DoNotRunTwiceOrWaitForSlowOnes) {
   fleet.add_agent("pond");
   DUNLIN_ASSERT_OK(fleet.start());
   const std::string slow = desk.asks({"pump", "slow"});
-  ASSERT_TRUE(desk.sees({"results", slow}, "pump,running"));
+  ASSERT_TRUE(desk.sees({"command", "list", slow}, "pump,running"));
   ASSERT_TRUE(eventually([&] { return content_of(marks) == "ran\n"; }));
   pump.kill();
   DUNLIN_ASSERT_OK(pump.start());
-  EXPECT_TRUE(desk.sees({"results", slow}, "pump,interrupted"));
+  EXPECT_TRUE(desk.sees({"command", "list", slow}, "pump,interrupted"));
 
   const std::string again = desk.asks({"pump", "slow"});
-  ASSERT_TRUE(desk.sees({"results", again}, "pump,running"));
+  ASSERT_TRUE(desk.sees({"command", "list", again}, "pump,running"));
   ASSERT_TRUE(eventually([&] { return content_of(marks) == "ran\nran\n"; }));
-  EXPECT_TRUE(desk.does({"run", "pump,pond", "flush"}));
+  EXPECT_TRUE(desk.does({"command", "run", "pump,pond", "flush"}));
   pump.kill();
   std::ofstream(pump.data_dir() + "/commands") << "damaged";
   DUNLIN_ASSERT_OK(pump.start());
-  EXPECT_TRUE(desk.sees({"results", again}, "lost its list of commands"));
-  EXPECT_TRUE(desk.does({"run", "pump", "flush"}));
+  EXPECT_TRUE(desk.sees({"command", "list", again}, "lost its list of commands"));
+  EXPECT_TRUE(desk.does({"command", "run", "pump", "flush"}));
   EXPECT_EQ(content_of(marks), "ran\nran\n");
 }
 
@@ -478,7 +484,7 @@ void expect_that_an_expired_command_does_not_run(const std::string& clock) {
                                .environment = {"LD_PRELOAD=" + faketime, "FAKETIME=" + clock,
                                                "FAKETIME_DONT_FAKE_MONOTONIC=1"}});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"run", "pump", "flush"}));
+  ASSERT_TRUE(desk.does({"command", "run", "pump", "flush"}));
   pump.stop();
   const std::string id = desk.asks({"pump", "mark", "--expires", "5s"});
   const std::string topic = "dunlin/v1/default/default/desired/" + pump.node();
@@ -491,7 +497,7 @@ void expect_that_an_expired_command_does_not_run(const std::string& clock) {
                        .output_file = kept});
     return content_of(kept).find(id) != std::string::npos;
   }));
-  ASSERT_TRUE(desk.sees({"results", id}, "pump,expired"));
+  ASSERT_TRUE(desk.sees({"command", "list", id}, "pump,expired"));
 
   // The broker still shows the message from before the expiry, and no gateway tells the time.
   desk.gateway.stop();
@@ -502,7 +508,7 @@ void expect_that_an_expired_command_does_not_run(const std::string& clock) {
   ASSERT_TRUE(
       eventually([&] { return content_of(pump.data_dir() + "/desired") == content_of(kept); }));
   DUNLIN_ASSERT_OK(desk.gateway.start());
-  EXPECT_TRUE(desk.does({"run", "pump", "flush"}));
+  EXPECT_TRUE(desk.does({"command", "run", "pump", "flush"}));
   EXPECT_EQ(content_of(marks), "");
 }
 

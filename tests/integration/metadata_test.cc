@@ -32,7 +32,7 @@ TEST(FieldMetadata, FollowsRenamesAndSurvivesJunk) {
   for (const char* wrong : {R"("kind":"gauge")", R"("label":"a\nb")", R"("states":{"1":2})",
                             R"("position":-1)", R"("lable":"x")"})
     EXPECT_EQ(describe(R"("stream":"plug","field":"e",)" + std::string(wrong)), 400) << wrong;
-  EXPECT_THAT(gateway.dunlin({"streams"}).text, testing::ContainsRegex("kWh +counter"));
+  EXPECT_THAT(gateway.dunlin({"stream", "list"}).text, testing::ContainsRegex("kWh +counter"));
   EXPECT_THAT(gateway.get("/v1/series?stream=plug&values=auto").body,
               testing::ContainsRegex(R"("e",3.*"increase".*"p",6.*"mean")"));
   EXPECT_TRUE(comes("/v1/timeline?kind=metadata", "unit kWh; kind counter"));

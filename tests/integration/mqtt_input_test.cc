@@ -90,8 +90,8 @@ TEST(Reload, LeavesUnchangedInputsRunning) {
     return pump.sql_integer("SELECT count(*) FROM stream_" + id);
   };
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"set", "pump", "input.set.interval=2h"}));
-  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.set.interval=2h"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "2h,2h,device:pump,applied"));
   ASSERT_TRUE(test::eventually([&] { return starts("set") == 2; }));
   for (const int edits : {1, 2}) {
     pump.configure([&](test::Member::Options& options) {

@@ -45,11 +45,11 @@ TEST_F(OlderFiles, ALogIsRefusedAlsoAfterACrash) {
     make("log.db", storage::kLogFormat, crashed);
     for (const std::string command :
          {"dunlin-agent run", "dunlin-gateway run", "dunlin-gateway check", "dunlin-agent inspect",
-          "dunlin sql 'SELECT 1'", "dunlin export air", "dunlin status", "dunlin doctor",
-          "dunlin quarantine list", "dunlin snapshot save copy", "dunlin log export copy"})
+          "dunlin sql 'SELECT 1'", "dunlin reading export air", "dunlin status", "dunlin doctor",
+          "dunlin node quarantine list", "dunlin snapshot save copy", "dunlin node export copy"})
       expect_refusal(command + " --config node.toml");
     expect_refusal("dunlin snapshot restore old --data-dir .");
-    expect_refusal("dunlin renew --data-dir old");
+    expect_refusal("dunlin node renew --data-dir old");
     expect_refusal("dunlin device add pond --cell north --dir old");
     expect_refusal("dunlin fleet init farm --broker localhost --dir old");
     const std::string before = listing();
@@ -65,7 +65,7 @@ TEST_F(OlderFiles, OtherDatabasesAreRefusedWithoutTheirLog) {
   make("sinks/a/progress.db", storage::kProgressFormat, true);
   expect_refusal("dunlin-gateway run --config node.toml");
   make("segments", storage::kSegmentsFormat, false);
-  expect_refusal("dunlin log import old/segments --data-dir .");
+  expect_refusal("dunlin node import old/segments --data-dir .");
 }
 
 }  // namespace

@@ -105,7 +105,8 @@ TEST(OneProcess, KeepsAndPacksItsOwnReadingsAndAwaitsNobody) {
   const nlohmann::json nodes = gateway.get_json("/v1/nodes?node=" + gateway.node());
   for (const auto& log : nodes.at("nodes").at(0).at("logs")) EXPECT_EQ(log["unacked_entries"], 0);
   EXPECT_THAT(gateway.dunlin({"status"}).text, HasSubstr("1 device reports; nothing needs"));
-  EXPECT_THAT(gateway.dunlin({"tail", "-n", "1", "--count", "1"}).text, HasSubstr("n=2019"));
+  EXPECT_THAT(gateway.dunlin({"reading", "tail", "-n", "1", "--count", "1"}).text,
+              HasSubstr("n=2019"));
   const std::string backup = folder.file("backup");
   const Member::Printed saved = gateway.dunlin({"snapshot", "save", backup});
   EXPECT_EQ(saved.code, 0) << saved.text;
@@ -118,8 +119,8 @@ TEST(OneProcess, OnlyABrokenOutputEndsACommandWithoutAMessage) {
   DUNLIN_ASSERT_OK(gateway.start());
   ASSERT_TRUE(gateway.say(rooms(0, 5000)));
   ASSERT_TRUE(has_rooms(gateway, 5000));
-  const std::string begin = "mkfifo out; dunlin export climate --data-dir " + gateway.data_dir() +
-                            " >out & exec 3<out; rm out; read -r <&3; ";
+  const std::string begin = "mkfifo out; dunlin reading export climate --data-dir " +
+                            gateway.data_dir() + " >out & exec 3<out; rm out; read -r <&3; ";
   EXPECT_EQ(run_shell(folder, begin + "kill -PIPE $!; wc -l <&3; wait $!"), "5000\n");
   EXPECT_EQ(run_shell(folder, begin + "exec 3<&-; wait $!"), "exit 141");
 }
@@ -187,7 +188,7 @@ TEST(OneProcess, RulesAndSinksSeeItsOwnReadings) {
 void live_alone(Member& home) {
   DUNLIN_ASSERT_OK(home.start());
   ASSERT_TRUE(home.say(rooms(0, 500)));
-  ASSERT_EQ(home.dunlin({"put", "owner", "ada"}).code, 0);
+  ASSERT_EQ(home.dunlin({"kv", "put", "owner", "ada"}).code, 0);
   ASSERT_EQ(home.dunlin({"sql", "CREATE TABLE plants(name TEXT PRIMARY KEY)"}).code, 0);
   ASSERT_EQ(home.stop(), 0);
   DUNLIN_ASSERT_OK(home.start());
@@ -209,7 +210,7 @@ void expect_one_fleet(Member& home, Member& second, Member& agent) {
       return eventually([&] { return gateway->dunlin(args).text.find(text) != std::string::npos; });
     };
     EXPECT_TRUE(has_rooms(*gateway, 1010)) << gateway->log();
-    EXPECT_TRUE(prints({"get", "owner"}, "ada")) << gateway->name();
+    EXPECT_TRUE(prints({"kv", "get", "owner"}, "ada")) << gateway->name();
     EXPECT_TRUE(prints({"sql", "SELECT name FROM plants"}, "fern")) << gateway->name();
     EXPECT_TRUE(eventually([&] {
       (void)agent.say("freezer t=-5\n");

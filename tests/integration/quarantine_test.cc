@@ -19,7 +19,7 @@ using test::Member;
 class QuarantineCommand : public testing::Test {
  protected:
   int dunlin(const Member& gateway, std::vector<std::string> args) {
-    args.insert(args.begin(), "quarantine");
+    args.insert(args.begin(), {"node", "quarantine"});
     args.insert(args.end(), {"--data-dir", gateway.data_dir()});
     std::filesystem::remove(said_);
     return test::run_program({.program = test::built_program("dunlin"),

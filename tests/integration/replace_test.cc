@@ -33,8 +33,8 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(stores_old_reading(old, gateway, 1) && stores_old_reading(spare, gateway, 2));
   // The spare gets its setting first. A gateway waits a minute before it sends older settings.
-  ASSERT_TRUE(desk.does({"set", "spare", "log.format=json"}));
-  ASSERT_TRUE(desk.does({"set", "pond", "log.level=debug"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "spare", "log.format=json"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "pond", "log.level=debug"}));
   ASSERT_TRUE(desk.does({"sql",
                          "INSERT INTO fleet_rules(name, condition, scope, notify) VALUES"
                          "('silent', 'air missing for 1s', 'device:" +
@@ -57,10 +57,12 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
                         device + "2"));
   EXPECT_TRUE(
       desk.sees({"sql", "SELECT node, name, count(*), value FROM latest('air')"}, device + "1,2"));
-  EXPECT_THAT(gateway.dunlin({"export", "air", "--device", "pond"}).text,
+  EXPECT_THAT(gateway.dunlin({"reading", "export", "air", "--device", "pond"}).text,
               testing::ContainsRegex("pond,1.*pond,2"));
-  EXPECT_TRUE(desk.sees({"diff", "pond"}, "pond,log.level,debug,debug,device:pond,applied"));
-  EXPECT_THAT(gateway.dunlin({"diff", "pond"}).text, testing::Not(HasSubstr("device:spare")));
+  EXPECT_TRUE(
+      desk.sees({"setting", "diff", "pond"}, "pond,log.level,debug,debug,device:pond,applied"));
+  EXPECT_THAT(gateway.dunlin({"setting", "diff", "pond"}).text,
+              testing::Not(HasSubstr("device:spare")));
   // The rule now watches the new board, and no longer the broken one.
   ASSERT_TRUE(eventually([&] { return webhook.alerts().size() == 3; })) << webhook.heard();
   std::map<std::string, std::string> states;

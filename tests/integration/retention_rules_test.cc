@@ -52,13 +52,15 @@ TEST(RetentionCommand, PreviewsExpiresAndSparesARenamedStream) {
   EXPECT_THAT(gateway.dunlin({"retention", "list"}).text, HasSubstr("no rules"));
 
   EXPECT_THAT(set("volt*", "1s", "--yes"), HasSubstr("is set"));
-  ASSERT_EQ(gateway.dunlin({"rename", "energy", "volt_hours", "--yes"}).code, 0);
+  ASSERT_EQ(gateway.dunlin({"stream", "rename", "energy", "volt_hours", "--yes"}).code, 0);
   ASSERT_EQ(write_points(gateway, "volts v=4"), 204);
   EXPECT_TRUE(comes_to_count(gateway, "volts", 0));
   EXPECT_TRUE(comes_to_answer(gateway, "/v1/status", "retention_renamed"));
   EXPECT_TRUE(comes_to_count(gateway, "volt_hours", 1));
-  EXPECT_THAT(gateway.dunlin({"streams"}).text, HasSubstr("raw 1s (strict), hourly forever"));
-  EXPECT_THAT(gateway.dunlin({"gaps"}).text, testing::ContainsRegex("volts .* 3 +age +rollups"));
+  EXPECT_THAT(gateway.dunlin({"stream", "list"}).text,
+              HasSubstr("raw 1s (strict), hourly forever"));
+  EXPECT_THAT(gateway.dunlin({"fleet", "gaps"}).text,
+              testing::ContainsRegex("volts .* 3 +age +rollups"));
   EXPECT_TRUE(comes_to_answer(gateway, "/metrics", "dunlin_rolled_up_readings{reason=\"age\"} 3"));
 
   EXPECT_THAT(set("volt*", "1s", "--yes"), HasSubstr("volt_hours"));
@@ -117,7 +119,7 @@ TEST(RetentionPolicies, KeepTheirPointsApartAndNeedAnOperator) {
     const std::string file = folder.write(
         "old.lp",
         "# DML\n# CONTEXT-DATABASE:old\n# CONTEXT-RETENTION-POLICY:" + policy + "\nm v=7 0\n");
-    return gateway.dunlin({"import", file, "--default-policy", policy}).text;
+    return gateway.dunlin({"reading", "import", file, "--default-policy", policy}).text;
   };
   ask("CREATE RETENTION POLICY week ON old DURATION 7d DEFAULT");
   EXPECT_THAT(import("week"), HasSubstr("1 reading was stored"));

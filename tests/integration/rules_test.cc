@@ -88,7 +88,7 @@ TEST(Rules, NotifyByWebhookMailAndMqttDespiteASlowChannel) {
                            "\r\nSubject: FIRING warm on pond\r\n", "\r\n\r\nFIRING warm on pond: "})
     EXPECT_THAT(mail.dialogue(), HasSubstr(part));
 
-  ASSERT_EQ(agent.dunlin({"append", "freezer", "temperature=-18.5"}).code, 0);
+  ASSERT_EQ(agent.dunlin({"reading", "append", "freezer", "temperature=-18.5"}).code, 0);
   DUNLIN_HEARS(webhook, "warm firing on pond; warm ok on pond; ");
   EXPECT_EQ(webhook.alerts()[1]["episode"], firing["episode"]);
   EXPECT_EQ(webhook.alerts()[1]["value"], "-18.5");
@@ -356,7 +356,7 @@ TEST(Rules, AGatewayEvaluatesTheFirstReadingsOfANewDevice) {
   ASSERT_TRUE(eventually([&] { return desk.gateway.events("broker_connected").size() == 1; }));
   fleet.broker().stop();
   DUNLIN_ASSERT_OK(agent.start());
-  ASSERT_EQ(agent.dunlin({"append", "freezer", "temperature=3"}).code, 0);
+  ASSERT_EQ(agent.dunlin({"reading", "append", "freezer", "temperature=3"}).code, 0);
   ASSERT_EQ(agent.stop(), 0);
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   ASSERT_TRUE(eventually([&] { return desk.gateway.events("broker_connected").size() == 2; }));
@@ -446,7 +446,7 @@ TEST(Rules, TheListSaysWhatIsWrong) {
                               "pond: the last reading cannot be compared", "broken,0"})
     EXPECT_TRUE(desk.sees({"rule", "list"}, problem));
   EXPECT_THAT(desk.gateway.dunlin({"rule", "list"}).text, HasSubstr("\nd: compare with <"));
-  EXPECT_THAT(desk.gateway.dunlin({"set", "pond", "output.fan.line=5"}).text,
+  EXPECT_THAT(desk.gateway.dunlin({"setting", "set", "pond", "output.fan.line=5"}).text,
               HasSubstr("cannot set"));
   EXPECT_EQ(desk.gateway.dunlin({"rule", "remove", "e"}).code, 1);
   ASSERT_TRUE(desk.sees({"sql", "SELECT count(*) FROM stream_air"}, "1"));

@@ -69,8 +69,9 @@ TEST(Series, APackedGatewaySurvivesKillsAndFillsANewOne) {
   ASSERT_TRUE(test::after_replication([&] { return gateway.readings() == 20'000; }));
   EXPECT_EQ(wrong_answer(gateway, plain), "");
   EXPECT_EQ(wrong_answer(agent, plain), "");
-  EXPECT_NE(agent.dunlin({"append", "air", "room=room7", "t=1"}).text.find("room is a tag"),
-            std::string::npos);
+  EXPECT_NE(
+      agent.dunlin({"reading", "append", "air", "room=room7", "t=1"}).text.find("room is a tag"),
+      std::string::npos);
 
   // The series are the first thing that compaction writes.
   ASSERT_TRUE(test::eventually([&] { return count("history_series") > 0; }));

@@ -23,7 +23,7 @@ TEST(Status, ListsAlarmsRefusedSettingsAndFailingInputs) {
       "pond", {.more = "[[input]]\ntype = 'csv'\nid = 'logger'\nfile = '/no/such.csv'\n"});
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.t > -15"}));
-  ASSERT_TRUE(desk.does({"set", "pond", "log.level=loud", "--force"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "pond", "log.level=loud", "--force"}));
   for (const test::Member* const member : {&desk.gateway, &pond})
     ASSERT_TRUE(status_says(*member, "has refused its new settings"));
   ASSERT_TRUE(pond.say("freezer t=-9\n"));
@@ -33,13 +33,13 @@ TEST(Status, ListsAlarmsRefusedSettingsAndFailingInputs) {
     EXPECT_TRUE(status_says(*member, "/no/such.csv"));
   }
   for (const std::string& listing :
-       {desk.gateway.dunlin({"streams"}).text, desk.gateway.get("/v1/nodes").body,
-        desk.gateway.get("/metrics").body, pond.dunlin({"tail", "--count", "1"}).text,
+       {desk.gateway.dunlin({"stream", "list"}).text, desk.gateway.get("/v1/nodes").body,
+        desk.gateway.get("/metrics").body, pond.dunlin({"reading", "tail", "--count", "1"}).text,
         pond.dunlin({"sql", "SELECT * FROM latest('*')"}).text})
     EXPECT_THAT(listing, testing::Not(testing::HasSubstr("@reports")));
 
   ASSERT_TRUE(pond.say("freezer t=-20\n"));
-  ASSERT_TRUE(desk.does({"set", "pond", "log.level="}));
+  ASSERT_TRUE(desk.does({"setting", "set", "pond", "log.level="}));
   for (const test::Member* const member : {&desk.gateway, &pond}) {
     EXPECT_TRUE(status_says(*member, "The rule warm fires", false));
     EXPECT_TRUE(status_says(*member, "has refused", false));

@@ -108,23 +108,24 @@ TEST(SharedTables, AnAgentPutsAKeyThatTheFleetReads) {
   const Tables tables(fleet);
   DUNLIN_ASSERT_OK(fleet.start());
   const auto get = [](const Member& member, const std::string& key) {
-    return member.dunlin({"get", key});
+    return member.dunlin({"kv", "get", key});
   };
-  EXPECT_EQ(tables.van.dunlin({"put", "config/interval", "-10s"}).code, 0);
-  EXPECT_EQ(tables.van.dunlin({"put", "other", "1"}).code, 0);
+  EXPECT_EQ(tables.van.dunlin({"kv", "put", "config/interval", "-10s"}).code, 0);
+  EXPECT_EQ(tables.van.dunlin({"kv", "put", "other", "1"}).code, 0);
   EXPECT_EQ(get(tables.van, "config/interval").text, "-10s");
   // A later write may arrive before an earlier one.
-  EXPECT_TRUE(after_replication(
-      [&] { return tables.north.dunlin({"keys"}).text == "config/interval\nother\n"; }));
+  EXPECT_TRUE(after_replication([&] {
+    return tables.north.dunlin({"kv", "list"}).text == "config/interval\nother\n";
+  }));
   EXPECT_EQ(get(tables.north, "other").text, "1");
   EXPECT_EQ(get(tables.north, "config/interval").text, "-10s");
-  EXPECT_EQ(tables.north.dunlin({"keys", "config/"}).text, "config/interval\n");
+  EXPECT_EQ(tables.north.dunlin({"kv", "list", "config/"}).text, "config/interval\n");
   EXPECT_EQ(test::http_get(tables.north.http_port(), "/v1/kv/other")->body, "1");
 
-  EXPECT_EQ(tables.north.dunlin({"del", "config/interval"}).code, 0);
+  EXPECT_EQ(tables.north.dunlin({"kv", "delete", "config/interval"}).code, 0);
   EXPECT_TRUE(after_replication([&] { return get(tables.van, "config/interval").code == 1; }));
   EXPECT_EQ(get(tables.van, "config/interval").text, "");
-  EXPECT_EQ(tables.van.dunlin({"keys", "--json"}).text,
+  EXPECT_EQ(tables.van.dunlin({"kv", "list", "--json"}).text,
             "{\"columns\":[\"key\"],\"rows\":[[\"other\"]],\"truncated\":false}\n");
   EXPECT_NE(get(tables.pump, "other").text.find("keeps no tables"), std::string::npos);
 }
@@ -150,10 +151,10 @@ TEST(SharedTables, ProgramsFollowTheChangesOfOtherNodes) {
       return all.find(text) != std::string::npos;
     });
   };
-  auto watch =
-      test::ChildProcess::start({.program = test::built_program("dunlin"),
-                                 .args = {"watch", "stock", "--data-dir", tables.north.data_dir()},
-                                 .output_file = output});
+  auto watch = test::ChildProcess::start(
+      {.program = test::built_program("dunlin"),
+       .args = {"table", "watch", "stock", "--data-dir", tables.north.data_dir()},
+       .output_file = output});
   ASSERT_TRUE(watch.ok());
   ASSERT_TRUE(printed("reset"));
 
@@ -179,21 +180,22 @@ TEST(SharedTables, AWriteWaitsForGatewaysOrStaysInTheOutbox) {
     ASSERT_TRUE(after_replication([&] { return gateway->events("peer_up").size() >= 2; }));
   ASSERT_TRUE(after_replication([&] { return van.events("tables_caught_up").size() >= 2; }));
   for (const Member* const writer : {&van, &first}) {
-    EXPECT_EQ(writer->dunlin({"put", writer->name(), "1", "--wait", "gateways=2"}).code, 0);
+    EXPECT_EQ(writer->dunlin({"kv", "put", writer->name(), "1", "--wait", "gateways=2"}).code, 0);
     for (const auto& gateway : fleet.gateways())
       EXPECT_EQ(
           gateway->sql_integer("SELECT sum(segments) FROM logs WHERE track = 2 AND node = x'" +
                                writer->node() + "'"),
           1);
   }
-  const auto outbox = [&] { return van.dunlin({"outbox", "--format", "csv"}).text; };
+  const auto outbox = [&] { return van.dunlin({"table", "outbox", "--format", "csv"}).text; };
   const std::string empty = outbox();
   EXPECT_THAT(empty, testing::MatchesRegex("time,table,key,change\r?\n"));
-  EXPECT_EQ(van.dunlin({"put", "typo", "1", "--wait", "2"}).code, 2);
-  EXPECT_EQ(van.dunlin({"get", "typo"}).code, 1);
+  EXPECT_EQ(van.dunlin({"kv", "put", "typo", "1", "--wait", "2"}).code, 2);
+  EXPECT_EQ(van.dunlin({"kv", "get", "typo"}).code, 1);
 
   fleet.broker().kill();
-  const auto late = van.dunlin({"put", "late", "1", "--wait", "gateways=1", "--timeout", "50ms"});
+  const auto late =
+      van.dunlin({"kv", "put", "late", "1", "--wait", "gateways=1", "--timeout", "50ms"});
   EXPECT_EQ(late.code, 1);
   EXPECT_THAT(late.text, HasSubstr("do not repeat it; 0 of 1 gateways"));
   EXPECT_THAT(outbox(), HasSubstr(",kv,late,value = 1"));
@@ -300,16 +302,16 @@ TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
   Tables tables(fleet);
   fleet.broker().kill();
   DUNLIN_ASSERT_OK(fleet.start());
-  EXPECT_EQ(tables.van.dunlin({"put", "from/van", "1"}).code, 0);
-  EXPECT_EQ(tables.south.dunlin({"put", "from/south", "1"}).code, 0);
+  EXPECT_EQ(tables.van.dunlin({"kv", "put", "from/van", "1"}).code, 0);
+  EXPECT_EQ(tables.south.dunlin({"kv", "put", "from/south", "1"}).code, 0);
   ASSERT_TRUE(tables.van.say("air t=1i\n"));
   ASSERT_TRUE(after_replication([&] { return tables.van.readings() == 1; }));
   const std::string stick = fleet.folder().file("stick");
   const auto fill_stick = [&](const Member& from) {
     std::filesystem::remove(stick);
-    EXPECT_THAT(from.dunlin({"log", "export", stick}).text, HasSubstr(" exported"));
+    EXPECT_THAT(from.dunlin({"node", "export", stick}).text, HasSubstr(" exported"));
   };
-  const auto bring = [&](const Member& to) { return to.dunlin({"log", "import", stick}).text; };
+  const auto bring = [&](const Member& to) { return to.dunlin({"node", "import", stick}).text; };
   fill_stick(tables.van);
   DUNLIN_ASSERT_OK(
       storage::Connection::open(stick, SQLITE_OPEN_READWRITE)
@@ -322,8 +324,9 @@ TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
   EXPECT_THAT(bring(tables.van), HasSubstr("only a gateway"));
   EXPECT_THAT(bring(tables.north), HasSubstr(", 0 refused"));
   EXPECT_THAT(bring(tables.north), testing::StartsWith("0 segments stored"));
-  EXPECT_TRUE(after_replication(
-      [&] { return tables.north.dunlin({"keys"}).text == "from/south\nfrom/van\n"; }));
+  EXPECT_TRUE(after_replication([&] {
+    return tables.north.dunlin({"kv", "list"}).text == "from/south\nfrom/van\n";
+  }));
   EXPECT_EQ(tables.north.readings(), 1);
 
   DUNLIN_FLEET(strangers);
@@ -343,23 +346,23 @@ TEST(SharedTables, TheCommandLineImportsRowsAndShowsTheirPast) {
     out << "\xef\xbb\xbfid,name\r\n1,\"a \"\"nut\"\",\nsmall\"\r\n2,\n3,\"\"\n";
     for (int id = 4; id <= 2500; ++id) out << id << "," << std::string(100, 'x') << "\n";
   }
-  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "parts"}).text, "2500 rows imported\n");
+  EXPECT_EQ(gateway.dunlin({"table", "import", "parts", file}).text, "2500 rows imported\n");
   EXPECT_EQ(gateway.sql("SELECT name FROM parts LIMIT 3").rows,
             (std::vector<SqlValues>{{"a \"nut\",\nsmall"}, {SqlValue()}, {""}}));
   const std::string then = std::to_string(gateway.sql_integer("SELECT now()"));
   std::ofstream(file, std::ios::app) << "2501,good\nseven,bad\n2503,good\n";
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts"}).text,
+  EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file}).text,
               HasSubstr("row 2502 after the header"));
   EXPECT_THAT(gateway.dunlin({"sql", "--dry-run", "DELETE FROM parts WHERE id = 7"}).text,
               HasSubstr("deleted"));
   std::ofstream(file) << "key,value\n1,10\n2,0.5\n3,007\n4,\"10\"\n";
-  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "kv"}).code, 0);
+  EXPECT_EQ(gateway.dunlin({"table", "import", "kv", file}).code, 0);
   EXPECT_EQ(gateway.sql("SELECT value FROM kv").rows,
             (std::vector<SqlValues>{{std::int64_t{10}}, {0.5}, {"007"}, {"10"}}));
   const std::string count = "SELECT count(*) FROM parts";
   EXPECT_THAT(gateway.dunlin({"sql", count}).text, HasSubstr("2501"));
   EXPECT_THAT(gateway.dunlin({"sql", count, "--as-of", then}).text, HasSubstr("2500"));
-  EXPECT_THAT(gateway.dunlin({"history", "parts", "2501"}).text,
+  EXPECT_THAT(gateway.dunlin({"table", "history", "parts", "2501"}).text,
               HasSubstr(gateway.node() + "  name = good"));
 }
 
@@ -369,22 +372,22 @@ TEST(SharedTables, AnImportCreatesAMissingTableAfterAPreview) {
   DUNLIN_ASSERT_OK(fleet.start());
   const std::string file = fleet.folder().file("parts.csv");
   std::ofstream(file) << "amount,id,unit price,note\n3,12,1.50,\n3,007,2,new\n";
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts", "--dry-run"}).text,
+  EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file, "--dry-run"}).text,
               HasSubstr("\"id\" TEXT PRIMARY KEY,\n  \"amount\" INTEGER,\n  \"unit_price\" REAL,"));
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts"}).text, HasSubstr("use --yes"));
+  EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file}).text, HasSubstr("use --yes"));
   EXPECT_NE(gateway.dunlin({"sql", "SELECT * FROM parts"}).code, 0);
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts", "--yes"}).text,
+  EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file, "--yes"}).text,
               HasSubstr("2 rows imported"));
-  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "parts"}).text, "2 rows imported\n");
+  EXPECT_EQ(gateway.dunlin({"table", "import", "parts", file}).text, "2 rows imported\n");
   EXPECT_EQ(gateway.sql("SELECT id, unit_price FROM parts ORDER BY id").rows,
             (std::vector<SqlValues>{{"007", 2.0}, {"12", 1.5}}));
 
   std::ofstream(file) << "id,note\n1,a\n1,b";
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "notes", "--yes"}).text,
+  EXPECT_THAT(gateway.dunlin({"table", "import", "notes", file, "--yes"}).text,
               HasSubstr("row_id INTEGER PRIMARY KEY"));
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM notes"), 2);
   std::ofstream(file) << "id,note\n1,a\n2\n";
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "bad", "--yes"}).text, HasSubstr("row 2"));
+  EXPECT_THAT(gateway.dunlin({"table", "import", "bad", file, "--yes"}).text, HasSubstr("row 2"));
   EXPECT_NE(gateway.dunlin({"sql", "SELECT * FROM bad"}).code, 0);
 }
 
@@ -394,13 +397,13 @@ TEST(SharedTables, AnImportTakesTabsAndSemicolonsWithDecimalCommas) {
   DUNLIN_ASSERT_OK(fleet.start());
   const std::string file = fleet.folder().file("parts.csv");
   std::ofstream(file) << "name;price\nfuse;1,50\npump;1.200\n";
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts", "--yes"}).text,
+  EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file, "--yes"}).text,
               testing::HasSubstr("1.200 is ambiguous"));
   std::ofstream(file) << "name;price;pins\r\nfuse;1,50;3,4\r\nlamp;2;\"a;b\"\r\n";
-  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts", "--yes"}).text,
+  EXPECT_THAT(gateway.dunlin({"table", "import", "parts", file, "--yes"}).text,
               HasSubstr("2 rows imported"));
   std::ofstream(file) << "name\tprice\tpins\nplug\t0.5\tc;d,e\n";
-  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "parts"}).text, "1 row imported\n");
+  EXPECT_EQ(gateway.dunlin({"table", "import", "parts", file}).text, "1 row imported\n");
   EXPECT_EQ(gateway.sql("SELECT pins, price FROM parts ORDER BY name").rows,
             (std::vector<SqlValues>{{"3,4", 1.5}, {"a;b", 2.0}, {"c;d,e", 0.5}}));
 }
@@ -410,7 +413,7 @@ TEST(SharedTables, ViewsReplicateAndWritesReadReadings) {
   const Member& gateway = fleet.add_gateway();
   const Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_EQ(van.dunlin({"append", "air", "celsius=20.5"}).code, 0);
+  ASSERT_EQ(van.dunlin({"reading", "append", "air", "celsius=20.5"}).code, 0);
   run(gateway,
       "CREATE TABLE sensors(name TEXT PRIMARY KEY, shift REAL, last REAL);"
       " CREATE TABLE means(name TEXT PRIMARY KEY, mean REAL, at INTEGER DEFAULT (now()));"
@@ -437,7 +440,7 @@ TEST(SharedTables, ViewsReplicateAndWritesReadReadings) {
   // A view that is older than a stream must not let a DELETE through to the readings.
   run(gateway, "DROP VIEW calibrated; CREATE VIEW soil AS SELECT celsius FROM stream_soil");
   EXPECT_THAT(run(gateway, "SELECT * FROM calibrated"), HasSubstr("calibrated"));
-  ASSERT_EQ(van.dunlin({"append", "soil", "celsius=20.5"}).code, 0);
+  ASSERT_EQ(van.dunlin({"reading", "append", "soil", "celsius=20.5"}).code, 0);
   ASSERT_TRUE(after_replication([&] {
     return gateway.get_json("/v1/status").dump().find("table_name_taken") != std::string::npos &&
            run(gateway, "SELECT * FROM soil").find("20.5") != std::string::npos;
@@ -458,11 +461,12 @@ TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
     std::ofstream(folder + "/" + name) << sql;
   };
   const auto migrate = [&](const char* flag) {
-    return gateway.dunlin({"migrate", folder, flag}).text;
+    return gateway.dunlin({"table", "migrate", folder, flag}).text;
   };
   const auto schema_says = [&](const std::string& text) {
-    return after_replication(
-        [&] { return gateway.dunlin({"schema"}).text.find(text) != text.npos; });
+    return after_replication([&] {
+      return gateway.dunlin({"table", "schema"}).text.find(text) != text.npos;
+    });
   };
   std::filesystem::create_directory(folder + "/001_stock");
   put("001_stock/migration.sql",
@@ -474,22 +478,22 @@ TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
   EXPECT_THAT(migrate("--yes"), HasSubstr("10_typo.sql: "));
   std::filesystem::remove(folder + "/10_typo.sql");
   EXPECT_THAT(migrate("--dry-run"), HasSubstr("2 more rows"));
-  EXPECT_THAT(gateway.dunlin({"migrate", folder}).text, HasSubstr("use --yes"));
+  EXPECT_THAT(gateway.dunlin({"table", "migrate", folder}).text, HasSubstr("use --yes"));
   EXPECT_TRUE(schema_says("-- schema version 0\n"));
   EXPECT_THAT(migrate("--yes"), HasSubstr("at version 2."));
   EXPECT_EQ(migrate("--yes"), "The schema is up to date, at version 2.\n");
   const auto at_van = SharedTables::connect(van.data_dir());
   DUNLIN_ASSERT_OK(at_van->require_schema(2, std::chrono::seconds(60)));
-  EXPECT_TRUE(schema_says("no device is behind")) << gateway.dunlin({"schema"}).text;
-  EXPECT_THAT(van.dunlin({"schema"}).text, HasSubstr("only a gateway knows"));
+  EXPECT_TRUE(schema_says("no device is behind")) << gateway.dunlin({"table", "schema"}).text;
+  EXPECT_THAT(van.dunlin({"table", "schema"}).text, HasSubstr("only a gateway knows"));
 
   van.stop();
   put("3_colour.sql", "ALTER TABLE stock ADD COLUMN colour TEXT;");
   EXPECT_THAT(migrate("--yes"), HasSubstr("at version 3."));
   EXPECT_THAT(
-      gateway.dunlin({"schema"}).text,
+      gateway.dunlin({"table", "schema"}).text,
       testing::AllOf(HasSubstr("colour"), HasSubstr("van (" + van.node() + ") has version 2")));
-  EXPECT_THAT(gateway.dunlin({"schema", "--json"}).text, HasSubstr(R"("version":2}])"));
+  EXPECT_THAT(gateway.dunlin({"table", "schema", "--json"}).text, HasSubstr(R"("version":2}])"));
   const Result<void> required = at_van->require_schema(3, {});
   ASSERT_FALSE(required.ok());
   EXPECT_THAT(required.error().context, HasSubstr("version 3, but this node has 2"));
@@ -509,13 +513,13 @@ TEST(SharedTables, TheOnlyGatewayGetsItsTablesBackFromAnAgent) {
   Member& gateway = fleet.add_gateway();
   const Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  EXPECT_EQ(gateway.dunlin({"put", "a", "1"}).code, 0);
-  ASSERT_TRUE(after_replication([&] { return van.dunlin({"get", "a"}).text == "1"; }));
+  EXPECT_EQ(gateway.dunlin({"kv", "put", "a", "1"}).code, 0);
+  ASSERT_TRUE(after_replication([&] { return van.dunlin({"kv", "get", "a"}).text == "1"; }));
   gateway.stop();
   for (const char* file : {"/log.db", "/tables.db"})
     DUNLIN_ASSERT_OK(storage::delete_database(gateway.data_dir() + file));
   DUNLIN_ASSERT_OK(gateway.start());
-  EXPECT_TRUE(after_replication([&] { return gateway.dunlin({"get", "a"}).text == "1"; }));
+  EXPECT_TRUE(after_replication([&] { return gateway.dunlin({"kv", "get", "a"}).text == "1"; }));
 }
 
 TEST(SharedTables, OnlyTheOperatorsAgentWritesToTheOperatorsTable) {

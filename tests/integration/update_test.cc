@@ -68,8 +68,8 @@ tar -cf "$0.tar" -C "$0" dunlin)",
   std::string roll_out(const std::string& archive, const std::string& rollback_after = "5m",
                        const std::string& healthy_for = "1s") {
     const test::Member::Printed printed = desk_->dunlin(
-        {"update", archive, "--cell", "north", "--dir", authority_, "--healthy-for", healthy_for,
-         "--rollback-after", rollback_after, "--from", folder_.file("first.tar")});
+        {"rollout", "start", archive, "--cell", "north", "--dir", authority_, "--healthy-for",
+         healthy_for, "--rollback-after", rollback_after, "--from", folder_.file("first.tar")});
     EXPECT_EQ(printed.code, 0) << printed.text;
     return printed.text.substr(8, 14);
   }
@@ -110,10 +110,10 @@ TEST_F(SideBySide, KeepsGoodVersionsAndDownloadsOnlyPatches) {
     EXPECT_TRUE(reports(rollout, "downloading: ???? bytes"));
     ASSERT_TRUE(reports(rollout, "kept*"));
     ASSERT_TRUE(samples_in(slot));
-    EXPECT_THAT(gateway_->dunlin({"rollout", rollout, "-o", "csv"}).text,
+    EXPECT_THAT(gateway_->dunlin({"rollout", "list", rollout, "-o", "csv"}).text,
                 testing::HasSubstr("shed,kept"));
   }
-  EXPECT_EQ(gateway_->dunlin({"run", "shed", "restart"}).code, 0) << agent_->log();
+  EXPECT_EQ(gateway_->dunlin({"command", "run", "shed", "restart"}).code, 0) << agent_->log();
   EXPECT_TRUE(samples_in("a"));
 }
 
@@ -153,13 +153,13 @@ TEST_F(SideBySide, ADownloadBeyondTheBudgetWaitsForConsent) {
   ASSERT_TRUE(reports(rollout, "over_budget: the download needs about ?????? bytes*"));
   std::string said;
   ASSERT_TRUE(test::eventually([&] {
-    said = gateway_->dunlin({"rollout", rollout, "-o", "csv"}).text;
+    said = gateway_->dunlin({"rollout", "list", rollout, "-o", "csv"}).text;
     return said.find(" allow ") != said.npos;
   }));
   EXPECT_THAT(said, testing::HasSubstr("shed,waiting"));
   const std::size_t size = said.find(" allow ") + 7;
   const std::string needed = said.substr(size, said.find('`', size) - size);
-  EXPECT_EQ(gateway_->dunlin({"run", "shed", "allow", needed}).code, 0);
+  EXPECT_EQ(gateway_->dunlin({"command", "run", "shed", "allow", needed}).code, 0);
   EXPECT_TRUE(reports(rollout, "kept*"));
 }
 

@@ -49,11 +49,11 @@ TEST(Withheld, SummariesAnswerUntilTheOperatorFetchesTheReadings) {
     ASSERT_TRUE(test::eventually([&] {
       return pump.sql_integer("SELECT sum(count) FROM series('air', 'n', '1h')") == written;
     }));
-    ASSERT_TRUE(desk.does({"run", "pump", "flush"}));
+    ASSERT_TRUE(desk.does({"command", "run", "pump", "flush"}));
     ASSERT_TRUE(after_replication(totals_are_exact)) << pump.log() << gateway.log();
   };
   const auto fetch = [&](const std::string& option) {
-    return gateway.dunlin({"fetch", "pump", "--from", "1h", "--yes", option});
+    return gateway.dunlin({"reading", "fetch", "pump", "--from", "1h", "--yes", option});
   };
   write(300);
   write(300);
@@ -63,8 +63,8 @@ TEST(Withheld, SummariesAnswerUntilTheOperatorFetchesTheReadings) {
   EXPECT_THAT(gateway.get("/query?db=any&q=SELECT+count(n)+FROM+air").body,
               testing::AllOf(HasSubstr(used), HasSubstr(",600]")));
   EXPECT_THAT(gateway.dunlin({"sql", "SELECT avg(n) FROM air"}).text, HasSubstr(lacks));
-  EXPECT_THAT(gateway.dunlin({"export", "air"}).text, HasSubstr(lacks));
-  EXPECT_THAT(gateway.dunlin({"gaps"}).text, HasSubstr("No entries are missing"));
+  EXPECT_THAT(gateway.dunlin({"reading", "export", "air"}).text, HasSubstr(lacks));
+  EXPECT_THAT(gateway.dunlin({"fleet", "gaps"}).text, HasSubstr("No entries are missing"));
 
   // The budget can spare these readings.
   const Member::Printed small = fetch("--timeout=1min");
@@ -85,11 +85,13 @@ TEST(Withheld, SummariesAnswerUntilTheOperatorFetchesTheReadings) {
   EXPECT_TRUE(totals_are_exact());
 
   // A free link needs no fetch.
-  EXPECT_THAT(gateway.dunlin({"run", "pump", "allow", "1MB"}).text, HasSubstr("budget is 1"));
+  EXPECT_THAT(gateway.dunlin({"command", "run", "pump", "allow", "1MB"}).text,
+              HasSubstr("budget is 1"));
   write(100);
-  ASSERT_EQ(pump.dunlin({"free", "1h"}).code, 0);
+  ASSERT_EQ(pump.dunlin({"node", "unmetered", "1h"}).code, 0);
   EXPECT_TRUE(after_replication([&] { return raw() == written; })) << pump.log();
-  EXPECT_THAT(gateway.dunlin({"run", "pump", "free", "0"}).text, HasSubstr("no longer free"));
+  EXPECT_THAT(gateway.dunlin({"command", "run", "pump", "free", "0"}).text,
+              HasSubstr("no longer free"));
 }
 
 }  // namespace

@@ -98,7 +98,7 @@ TEST(Write, ABadLineIsNamedAndTheOthersAreStored) {
   EXPECT_EQ(gateway.sql_integer("SELECT value FROM latest('n', 'Time')"), 1);
   EXPECT_THAT(gateway.get("/query?db=home&epoch=ns&q=SELECT+*+FROM+n").body,
               HasSubstr(R"(["time","Time"],"values":[[1003,2],[1005,1]])"));
-  EXPECT_EQ(gateway.dunlin({"export", "n", "--format", "line"}).text,
+  EXPECT_EQ(gateway.dunlin({"reading", "export", "n", "--format", "line"}).text,
             "n,_db=home Time=2i 1003\nn,_db=home Time=1i 1005\n");
   EXPECT_EQ(post(gateway, "/write", "a v=1").status, 400);
   EXPECT_EQ(post(gateway, "/write?db=home", "").status, 204);
@@ -351,9 +351,10 @@ TEST(Write, ATokenTakesOnlyItsShareOfStreamsAndFields) {
     EXPECT_TRUE(house("air t=2," + name + "=1 1\n" + name + fields(0, 250)));
     EXPECT_FALSE(thief("more" + fields(0, 250)));
   }
-  EXPECT_THAT(gateway.dunlin({"delete", "--token", "garden", "--from", "1h", "--dry-run"}).text,
-              HasSubstr("Backdated"));
-  EXPECT_THAT(gateway.dunlin({"delete", "--token", "garden", "--yes"}).text,
+  EXPECT_THAT(
+      gateway.dunlin({"reading", "delete", "--token", "garden", "--from", "1h", "--dry-run"}).text,
+      HasSubstr("Backdated"));
+  EXPECT_THAT(gateway.dunlin({"reading", "delete", "--token", "garden", "--yes"}).text,
               testing::AllOf(HasSubstr("also written to \"air\""), HasSubstr("To undo")));
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM \"stream_a*\""), 0);
   EXPECT_EQ(gateway.sql_integer("SELECT CAST(sum(t + u + v + pond) AS INTEGER) FROM air"), 9);

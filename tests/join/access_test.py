@@ -134,7 +134,7 @@ def https_with_a_generated_and_an_own_certificate(rig):
     rig.dunlin(*login, "--fingerprint", fingerprint)
     gate.kill()
     gate.start(DUNLIN_HTTP__HOSTS="new.example.org")
-    rig.dunlin("put", "a", "1")
+    rig.dunlin("kv", "put", "a", "1")
     refused(rig, "needs an administrator", "user", "list")
 
     subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a "
@@ -143,13 +143,13 @@ def https_with_a_generated_and_an_own_certificate(rig):
     gate.kill()
     gate.config.write_text(gate.config.read_text() + "https.cert_file = 'own.crt'\nhttps.key_file = 'own.key'")
     gate.start()
-    refused(rig, "expected key", "get", "a")
+    refused(rig, "expected key", "kv", "get", "a")
     refused(rig, "another key", *login)
     os.environ["SSL_CERT_FILE"] = str(rig.folder / "own.crt")
     rig.callback(os.environ.pop, "SSL_CERT_FILE")
     refused(rig, "--fingerprint", "login", f"https://127.0.0.1:{port}", *login[2:])
     rig.dunlin(*login)
-    same("the value", rig.dunlin("get", "a"), "1")
+    same("the value", rig.dunlin("kv", "get", "a"), "1")
     session = re.search(r"dunlin-session_\w+", (rig.folder / "dunlin/contexts.json").read_text())[0]
     with ending(bearer(gate.port, {"token": session})):
         rig.dunlin("logout")
@@ -191,7 +191,7 @@ def proxies_with_their_defaults(rig):
             expect(stream.readline(), "no live event")
         rig.dunlin("login", f"http://127.0.0.1:{port}/dunlin/", "--user", "ada", "--password-file", "password")
         (rig.folder / "lines").write_text("".join(f"p{port} value={n}.5 {n}\n" for n in range(1, 80_001)))
-        rig.dunlin("import", "lines", "--precision", "s")
+        rig.dunlin("reading", "import", "lines", "--precision", "s")
         same("the import", rig.dunlin("sql", "-o", "csv", f"SELECT count(*) n FROM p{port}").split(), ["n", "80000"])
     expect("dunlin-session" not in (rig.folder / "access.log").read_text(), "the proxy logs a session")
 

@@ -42,7 +42,7 @@ def is_refused(device, reason):
 
 def missing_values_are_refused():
     for command in (["fleet", "token", "--dir", server.dir, "--revoke"], ["server", "--dir"],
-                    ["join", "token", "--dir"], ["run", "flush", "--label"]):
+                    ["join", "token", "--dir"], ["command", "run", "flush", "--label"]):
         fails([f"{command[-1]} has an empty value"], *command, "")
     fails(["on the server", "console"], "fleet", "token", "--dir", "absent")
 

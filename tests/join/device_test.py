@@ -59,7 +59,7 @@ def a_running_device_keeps_its_key_and_readings(rig, server):
     config.write_text('node = {name = "old", fleet = "mine", cell = "shed", data_dir = "agent"}\n'
                       'broker.url = "mqtt://127.0.0.1:1"\n[[input]]\ntype = "host"\n')
     rig.start("old", BIN / "dunlin-agent", "run", "--config", config)
-    rig.eventually(rig.dunlin, "append", "past", "level=1", "--config", config)
+    rig.eventually(rig.dunlin, "reading", "append", "past", "level=1", "--config", config)
     key = (rig.folder / "old/agent/node.key").read_text()
     for _ in range(2):
         join(rig, "old", server.token)
@@ -111,7 +111,7 @@ def all_goes_through_a_proxy(rig, server):
         rig.kill("far")
     join(rig, "far")  # without the variable, like a service
     has(server, "far")
-    rig.dunlin("renew", "--now", "--data-dir", "far/agent")
+    rig.dunlin("node", "renew", "--now", "--data-dir", "far/agent")
     expect(PASSWORD not in (rig.folder / "far/agent.log").read_text(), "the log has the password")
     rig.kill("proxy")
     join(rig, "near", server.token, "--name", "near", prefix=["env", f"https_proxy={url}"])
@@ -139,7 +139,7 @@ def root_leaves_the_files_to_their_owner(rig, server):
     data.mkdir()
     os.chown(data, 61999, 61999)
     rig.dunlin("join", server.token, "--name", "owned", "--data-dir", data)
-    rig.dunlin("renew", "--now", "--data-dir", data)
+    rig.dunlin("node", "renew", "--now", "--data-dir", data)
     same("the owners", {file.stat().st_uid for file in data.iterdir()}, {61999})
 
 

@@ -144,7 +144,7 @@ class QueryRoutes:
 
         for way, source in (("files", ("--data-dir", self.node.data)),
                             ("http", ("--url", f"http://127.0.0.1:{self.node.port}"))):
-            yield Request(f"{route}-{way}", command("export", q.stream, options=[*options, source]),
+            yield Request(f"{route}-{way}", command("reading", "export", q.stream, options=[*options, source]),
                           send_command, convert)
 
     def readings(self):

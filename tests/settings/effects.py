@@ -388,7 +388,7 @@ def line_protocol_has_its_precision_and_decimals(rig):
     gate = start_inputs(rig, "type = 'file', file = 'air', format = 'line_protocol', "
                              "precision = 'ms', decimals = 3")
     await_rows(gate, "SELECT time FROM air", [[1700000000_000]])
-    expect("decimal(3)" in gate.dunlin("streams"), gate.dunlin("streams"))
+    expect("decimal(3)" in gate.dunlin("stream", "list"), gate.dunlin("stream", "list"))
 
 
 @test
@@ -495,7 +495,7 @@ def a_setting_from_the_desk_changes_the_running_device(rig):
     gate = Node(rig, "gateway", "gate", broker).start()
     pond = Node(rig, "agent", "pond", broker + 'track = [{name = "samples"}, {name = "samples"}]')
     rig.eventually(gate.knows, pond.start())
-    gate.dunlin("set", "--fleet", "broker.keep_alive=88s", "log.format=json",
+    gate.dunlin("setting", "set", "--fleet", "broker.keep_alive=88s", "log.format=json",
                 "link.budget=900GB/month", "stream.door.track=alarms", "track.alarms.urgent=true",
                 "track.samples.flush_readings=4", "input.a.type=model", "input.a.readings=1")
     await_text(rig, "broker.log", "k88")

@@ -96,7 +96,7 @@ class Checks:
         self.settle_doubts(self.fleet.metered, "flow")
         values = [reading.v for reading in self.model.corrected("flow")]
         eventually(self.wake_metered)
-        eventually(self.desk.dunlin, "run", "metered", "flush")
+        eventually(self.desk.dunlin, "command", "run", "metered", "flush")
         query = "SELECT sum(count), sum(sum), min(min), max(max) FROM series('flow', 'v', '1h')"
         for gateway in self.fleet.running("gateway"):
             eventually(lambda: same(f"totals of flow on {gateway.name}", gateway.sql(query),
@@ -104,7 +104,7 @@ class Checks:
         withheld = len(values) - self.desk.sql("SELECT count(*) FROM flow")[0][0]
         if withheld:
             self.withheld += withheld
-            self.desk.dunlin("fetch", "metered", "--from", "2d", "--yes", "--exceed-budget",
+            self.desk.dunlin("reading", "fetch", "metered", "--from", "2d", "--yes", "--exceed-budget",
                              f"--timeout={TIMEOUT_SECONDS}s")
 
     def sql(self, gateway, stream, readings):
@@ -128,7 +128,7 @@ class Checks:
             moment = datetime.datetime.fromisoformat(text).replace(tzinfo=None)
             return (moment - datetime.datetime(1970, 1, 1)) // datetime.timedelta(microseconds=1)
         found = [(row["name"], microseconds(row["time"]), row.get("room", ""), row["n"], row["v"])
-                 for row in csv.DictReader(gateway.dunlin("export", stream).splitlines())]
+                 for row in csv.DictReader(gateway.dunlin("reading", "export", stream).splitlines())]
         same(f"export of {stream} on {gateway.name}", found, rows_of(readings))
 
     def summaries(self, gateway, stream, readings):

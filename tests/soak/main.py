@@ -53,7 +53,7 @@ def soak(options):
     with fleet.metered.sensors:
         for _ in range(3):  # more than the budget pays for in half a day
             workload.sensors[fleet.metered].post("flow", 800)
-            eventually(fleet.desk.dunlin, "run", "metered", "flush")
+            eventually(fleet.desk.dunlin, "command", "run", "metered", "flush")
     for stream in STREAMS:
         eventually(fleet.desk.sql, f"SELECT n FROM {stream} LIMIT 1")
         eventually(lambda: expect(model.correctable(stream), f"{stream} has no readings"))

@@ -89,7 +89,7 @@ class People:
             script = "CREATE TABLE notes(id INTEGER PRIMARY KEY, value_1 INTEGER, filled_1 INTEGER)"
             pathlib.Path("migrations").mkdir()
         pathlib.Path(f"migrations/{new:03}_notes.sql").write_text(script)
-        self.desk.dunlin("migrate", "migrations", "--yes")
+        self.desk.dunlin("table", "migrate", "migrations", "--yes")
         self.model.schema_version = new
 
     def change_setting(self):
@@ -97,7 +97,7 @@ class People:
             ("input.host.interval", f"{self.random.randint(8, 20)}s"),
             ("track.samples.flush_interval", f"{self.random.randint(2, 9)}00ms")])
         say(f"  set {key}={value}")
-        self.desk.dunlin("set", "--cell", "north", f"{key}={value}")
+        self.desk.dunlin("setting", "set", "--cell", "north", f"{key}={value}")
         self.model.settings[key] = value
 
     def delete(self):
@@ -124,24 +124,24 @@ class People:
     def undo(self):
         correction = [each for each in self.model.corrections if not each.purged][-1]
         say(f"  undo {correction.id}")
-        self.desk.dunlin("corrections", "undo", correction.id)
+        self.desk.dunlin("correction", "undo", correction.id)
         self.model.corrections.remove(correction)
 
     def purge(self):
         correction = [each for each in self.model.corrections if each.add == 0][-1]
         say(f"  purge {correction.id}")
-        self.desk.dunlin("corrections", "purge", correction.id, "--yes")
+        self.desk.dunlin("correction", "purge", correction.id, "--yes")
         correction.purged = True
 
     def rename_room(self):
         if not self.model.renamed_rooms:
             say("  rename a room")
-            self.desk.dunlin("rename", "climate", "--tag", f"room={MISSPELLED_ROOM}", "kitchen",
+            self.desk.dunlin("stream", "rename", "climate", "--tag", f"room={MISSPELLED_ROOM}", "kitchen",
                              "--yes")
             self.model.renamed_rooms["climate", MISSPELLED_ROOM] = "kitchen"
 
     def roll_out(self):
         say("  roll out a release")
         self.model.release = "second"
-        self.desk.dunlin("update", self.fleet.pack("second"), "portable", "--dir", "fleet",
+        self.desk.dunlin("rollout", "start", self.fleet.pack("second"), "portable", "--dir", "fleet",
                          "--healthy-for", "5s", "--rollback-after", "30m", "--from", "first.tar")

@@ -9,8 +9,8 @@
 
 namespace dunlin::query {
 
-// Formats the readings of one stream for other programs. `dunlin export` and the sink `files` use
-// it, so both write the same text.
+// Formats the readings of one stream for other programs. `dunlin reading export` and the sink
+// `files` use it, so both write the same text.
 class ExportFormat {
  public:
   // `format` is "csv", "jsonl" or "line" (InfluxDB's line protocol). `fields` has each tag and

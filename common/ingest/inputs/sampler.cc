@@ -124,6 +124,7 @@ class Sampler::Runner final : public InputSink {
   Result<Home> home() override;
   void discarded(const Discard& discard) override;
   bool admits(const std::string& stream, bool quota_left) override;
+  void doubt_times(const std::string& why) override;
   void recovered() override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
   void waiting(std::optional<std::chrono::microseconds> timeout) override;
@@ -187,6 +188,8 @@ class Sampler::Runner final : public InputSink {
   std::uint64_t errors_in_a_row_ = 0;
   std::uint64_t out_of_range_ = 0;
   std::string first_out_of_range_;
+  std::string doubt_;  // why readings may have wrong times
+  Clock::time_point doubted_at_;
   bool crowded_ = false;  // a new stream was refused
   bool storing_ = false;
   bool ended_ = false;
@@ -410,6 +413,14 @@ bool Sampler::Runner::down() {
   return failed_ || hangs();
 }
 
+void Sampler::Runner::doubt_times(const std::string& why) {
+  if (warnings_.pass("times_uncertain", node::Node::now().mono))
+    log::warn("times_uncertain", {{"input", id_}, {"error", why}});
+  const std::lock_guard lock(mutex_);
+  doubt_ = why;
+  doubted_at_ = Clock::now();
+}
+
 void Sampler::Runner::recovered() {
   const std::lock_guard lock(mutex_);
   errors_in_a_row_ = 0;
@@ -466,9 +477,15 @@ void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
     problems.push_back({Problem::Severity::notice, "step_unmatched",
                         title() + " has a cleaning step for " + foreign_text(unmatched.front()) +
                             ", but no reading has had such a tag or field.",
-                        "Compare the name with those that `dunlin streams` lists."});
+                        "Compare the name with those that `dunlin stream list` lists."});
   }
   const std::lock_guard lock(mutex_);
+  if (!doubt_.empty() && Clock::now() < doubted_at_ + std::chrono::days(1)) {
+    problems.push_back(
+        {Problem::Severity::notice, "times_uncertain",
+         title() + " may have stored wrong times: " + doubt_ + ".",
+         "Let the sensors send their time in UTC, and set `time` in the [[input]]."});
+  }
   if (crowded_) {
     problems.push_back(
         {Problem::Severity::warning, "too_many_streams",

@@ -90,8 +90,8 @@ Duration Renewal::work() {
   if (left.count() > 0) return std::min(left, kRenewalIdle);
   if (broker.resting && !waits_) return kRenewalPoll;  // the modem may be off
   refusals_ = refusals;
-  Result<ChildProgram> started =
-      ChildProgram::start({sibling_program("dunlin"), "renew", "--now", "--data-dir", data_dir_});
+  Result<ChildProgram> started = ChildProgram::start(
+      {sibling_program("dunlin"), "node", "renew", "--now", "--data-dir", data_dir_});
   if (started.ok()) {
     child_.emplace(*std::move(started));
   } else {

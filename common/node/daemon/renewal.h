@@ -17,8 +17,8 @@ bool is_renewal_due(UtcMicros until, UtcMicros now);
 // Returns the path of another program of ours if it lies beside this one, or else just `name`.
 std::string sibling_program(const std::string& name);
 
-// Keeps a node's certificate valid. It runs `dunlin renew` as a child, so that the node needs no
-// memory for an HTTPS client. It asks once a day while a renewal is due, and about once a minute
+// Keeps a node's certificate valid. It runs `dunlin node renew` as a child, so that the node needs
+// no memory for an HTTPS client. It asks once a day while a renewal is due, and about once a minute
 // while the certificate is expired or refused, or while a copy waits for approval. Use it from one
 // thread.
 class Renewal {

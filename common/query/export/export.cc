@@ -136,7 +136,7 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
   Texts known;
   if (!catalog.streams().contains(request.stream)) {
     for (const auto& [name, stream] : catalog.streams()) known.push_back(name);
-    return {Errc::invalid_argument, "`dunlin streams` lists no stream " + request.stream +
+    return {Errc::invalid_argument, "`dunlin stream list` lists no stream " + request.stream +
                                         config::did_you_mean(request.stream, known)};
   }
   const Catalog::Stream& stream = catalog.streams().at(request.stream);

@@ -54,7 +54,8 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
        !(of_device && measurement.is_shared())) ||
       (name.cast != Cast::none && name.cast != Cast::tag))
     return invalid(
-        "fields not supported in WHERE clause during deletion; `dunlin delete --where` has them");
+        "fields not supported in WHERE clause during deletion; `dunlin reading delete --where` has "
+        "them");
   // SQL ignores case, so it might read the other column.
   const auto is_twin = [&name](const query::Catalog::Column& other) {
     return other.name != name.text && lower(other.name) == lower(name.text);
@@ -169,7 +170,7 @@ Result<Deletion> plan_deletion(const Statement& statement, const Request& reques
       statement.kind == Statement::Kind::drop_policy)
     return deletion;
   deletion.warning = "the readings of inputs in " + spared +
-                     " belong to no database, so they stay; `dunlin delete` deletes them";
+                     " belong to no database, so they stay; `dunlin reading delete` deletes them";
   if (deletion.corrections.empty()) return invalid(deletion.warning);
   return deletion;
 }

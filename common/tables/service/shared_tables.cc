@@ -110,7 +110,7 @@ Result<void> SharedTables::require_schema(std::int64_t version, std::chrono::mil
       const std::string needs = "the program needs the schema version " + std::to_string(version);
       if (!present.ok()) return {present.error().code, needs + ", but " + present.error().context};
       return {Errc::timeout, needs + ", but this node has " + std::to_string(*present) +
-                                 "; run `dunlin migrate`, or bring the node within reach of a"
+                                 "; run `dunlin table migrate`, or bring the node within reach of a"
                                  " gateway"};
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(50));

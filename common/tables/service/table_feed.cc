@@ -56,7 +56,7 @@ std::vector<Problem> name_problems(const Schema& schema) {
     found.push_back({Problem::Severity::warning, "table_quota",
                      "The views take more than 128 KiB, so queries lack some, such as " +
                          schema.views().back().name + ".",
-                     "Drop some views. `dunlin schema` lists them."});
+                     "Drop some views. `dunlin table schema` lists them."});
   }
   const std::vector<Alteration>& migrations = schema.migrations();
   for (std::size_t i = 1; i < migrations.size(); ++i) {
@@ -66,7 +66,7 @@ std::vector<Problem> name_problems(const Schema& schema) {
     found.push_back({Problem::Severity::notice, "table_name_taken",
                      "Two nodes applied different migrations with the number " +
                          std::to_string(migrations[i].number) + ", and both took effect.",
-                     "Check the result with `dunlin schema`."});
+                     "Check the result with `dunlin table schema`."});
   }
   return found;
 }

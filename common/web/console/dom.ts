@@ -110,7 +110,7 @@ export function placeholder(title: string, advice = "") {
 // Saves rows as a CSV file.
 export function download(name: string, rows: (string | number | bigint | null)[][]) {
   // A leading apostrophe keeps spreadsheets from running a device's text as a formula.
-  // `dunlin import` removes it again, so this rule must equal that of escape_formula().
+  // `dunlin reading import` removes it again, so this rule must equal that of escape_formula().
   const formula = /^(?!'*[+-][\d.]+$)'*[=+\-@\t\r]/;
   const quote = (text: string) => `"${text.replace(formula, "'$&").replaceAll('"', '""')}"`;
   const lines = rows.map(row =>

@@ -230,7 +230,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refused {{ $value }} segments within six hours and keeps them"
           description: >-
-            Run `dunlin quarantine list` on the gateway to see senders and reasons. Release segments that are
+            Run `dunlin node quarantine list` on the gateway to see senders and reasons. Release segments that are
             valid by now, for example of a member that was unknown before, and discard the others. Revoke
             nodes that send forged segments.
       - alert: DunlinCertificateExpiring

@@ -38,7 +38,7 @@ struct FilesOptions {
   }
 };
 
-// Moves the tags before the fields and sorts them by name, as `dunlin export` does.
+// Moves the tags before the fields and sorts them by name, as `dunlin reading export` does.
 std::vector<Field> with_tags_first(std::vector<Field> fields) {
   const auto is_tag = [](const Field& field) { return field.type == FieldType::tag; };
   const auto others = std::stable_partition(fields.begin(), fields.end(), is_tag);
@@ -46,8 +46,9 @@ std::vector<Field> with_tags_first(std::vector<Field> fields) {
   return fields;
 }
 
-// Returns the tags and fields that any device has declared for a stream. As in `dunlin export`, a
-// name counts as a tag if it is one in any version, and a field with several types as a double.
+// Returns the tags and fields that any device has declared for a stream. As in `dunlin reading
+// export`, a name counts as a tag if it is one in any version, and a field with several types as a
+// double.
 std::vector<Field> declared_fields(const query::Catalog& catalog, const std::string& stream) {
   std::set<const query::Catalog::Shape*> seen;
   std::map<std::size_t, Field> by_column;

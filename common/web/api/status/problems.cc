@@ -34,7 +34,7 @@ std::string where_to_look(const NodeStatus& node, const node::NodeReport& report
     return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
   });
   const bool by_name = is_plain && node.name.front() != '-';
-  return "`dunlin run " + (by_name ? node.name : node.node.to_string()) +
+  return "`dunlin command run " + (by_name ? node.name : node.node.to_string()) +
          " diagnose` shows the details.";
 }
 
@@ -53,7 +53,7 @@ void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
                    "Run `dunlin device renew` on its bundle, and copy the bundle to the node."});
   } else {
     out.push_back({warning, "certificate_expiring", "The certificate expires on " + day + ".",
-                   "Run `dunlin renew` on the node."});
+                   "Run `dunlin node renew` on the node."});
   }
 }
 
@@ -122,8 +122,9 @@ void check_running(const NodeStatus& node, const node::NodeReport& report, Probl
 void add_reported(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
   for (const replication::Vector::Problem& said : node.inputs.problems) {
     constexpr std::string_view kOfInputs[] = {
-        "input_failing",    "readings_refused",    "series_silent",       "step_unmatched",
-        "too_many_streams", "values_out_of_range", "texts_among_numbers", "input_silent"};
+        "input_failing",       "readings_refused", "series_silent",
+        "step_unmatched",      "too_many_streams", "values_out_of_range",
+        "texts_among_numbers", "times_uncertain",  "input_silent"};
     const std::string cause =
         "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax);
     if (const std::string advice = node::link_advice(said.code); !advice.empty()) {
@@ -140,8 +141,8 @@ void add_reported(const NodeStatus& node, const node::NodeReport& report, Proble
     if (said.code == "former_key") {
       out.push_back({said.warning ? warning : notice, said.code, cause,
                      "Wait for entries that may still arrive. If the device cannot send them, run "
-                     "`dunlin export` on the device and "
-                     "`dunlin import` here. Check the tables that the original changed."});
+                     "`dunlin reading export` on the device and "
+                     "`dunlin reading import` here. Check the tables that the original changed."});
       continue;
     }
     const bool of_input = std::ranges::count(kOfInputs, said.code) > 0;

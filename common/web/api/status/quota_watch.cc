@@ -47,7 +47,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
            .code = "correction_broken",
            .cause = "The correction " + foreign_text(each.id) + " has failed: " + why + ".",
            .advice =
-               "Run `dunlin corrections undo` with that id, and make one that fits all readings."});
+               "Run `dunlin correction undo` with that id, and make one that fits all readings."});
     }
     if (each.undone || !unknown) continue;
     report.problems.push_back(
@@ -55,7 +55,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
          .code = "correction_broken",
          .cause = "This version cannot read the correction " + foreign_text(each.id) +
                   ", so queries of its streams fail.",
-         .advice = "Update this node, or run `dunlin corrections undo` with that id."});
+         .advice = "Update this node, or run `dunlin correction undo` with that id."});
   }
 }
 

@@ -29,7 +29,7 @@ const POLLED_TYPES = ["host", "thermal", "hwmon", "iio", "w1", "exec", "modbus",
 async function loadPlan(devices: Device[]) {
   const { rows, truncated } = await anySql<[string, string, string | null]>(
     "SELECT key, scope, value FROM fleet_settings ORDER BY time", [], { limit: 100_000 });
-  if (truncated) throw new Error("The fleet has too many settings for this form. Use dunlin set.");
+  if (truncated) throw new Error("This form cannot show so many settings. Use dunlin setting set.");
   const replaced = await sql<string[]>("SELECT new_node, old_node FROM fleet_replacements");
   const inherited = (node: string) => {
     const chain = new Set([node]);

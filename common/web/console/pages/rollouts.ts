@@ -90,8 +90,8 @@ const introduction = () => h("div", { class: "card placeholder rollout-empty" },
   h("strong", {}, "There is no rollout yet"),
   muted(prose("A rollout brings a new image or archive to a few devices first, and then to the " +
     "others. A device returns to its old version if the new one fails. Start one next to the " +
-    "fleet's folder, because `dunlin update` signs the version with your key.")),
-  copyable("dunlin update new.img.xz --fleet"));
+    "fleet's folder, because `dunlin rollout start` signs the version with your key.")),
+  copyable("dunlin rollout start new.img.xz --fleet"));
 
 export function rollouts(page: Page) {
   if (!isGateway() || isAlone()) {
