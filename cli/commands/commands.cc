@@ -112,6 +112,10 @@ int run_dunlin(std::vector<std::string> arguments) {
       std::puts(word.c_str());
     return kOk;
   }
+  if (!arguments.empty() && arguments[0] == "__reference") {
+    std::fputs(reference_page(*app).c_str(), stdout);
+    return kOk;
+  }
   if (arguments.empty() || arguments[0] == "help") {
     std::erase(arguments, "help");
     arguments.push_back("--help");

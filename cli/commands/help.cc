@@ -20,14 +20,46 @@ struct Section {
   std::vector<std::pair<std::string, std::string>> items;
 };
 
-// The main help begins a new section at each of these commands.
-const std::map<std::string, std::string> kSectionAt = {{"status", "Watch the fleet"},
-                                                       {"streams", "Readings"},
-                                                       {"sql", "SQL and tables"},
-                                                       {"set", "Manage devices"},
-                                                       {"server", "Members and certificates"},
-                                                       {"snapshot", "Maintenance"},
-                                                       {"context", "This program"}};
+// The main help, which must fit a terminal of 80 by 24. It shows two commands in each line.
+const std::vector<Section> kOverview = {{"Basics",
+                                         {{"server", "Run the fleet's server"},
+                                          {"join", "Join a fleet"},
+                                          {"status", "Show what needs attention"},
+                                          {"doctor", "Check this machine"},
+                                          {"console", "Link to the web console"},
+                                          {"sql", "Query or change data"}}},
+                                        {"Data",
+                                         {{"reading", "Tail, import and export"},
+                                          {"stream", "List or rename streams"},
+                                          {"correction", "List or undo corrections"},
+                                          {"retention", "Set how long readings stay"},
+                                          {"table", "Manage replicated tables"},
+                                          {"kv", "Share keys and values"},
+                                          {"rule", "Alert and switch outputs"},
+                                          {"sink", "Feed other systems"}}},
+                                        {"Devices",
+                                         {{"fleet", "Show lag, gaps and members"},
+                                          {"device", "List, add or revoke"},
+                                          {"label", "Group devices"},
+                                          {"setting", "Configure devices"},
+                                          {"command", "Run commands on devices"},
+                                          {"rollout", "Update devices"},
+                                          {"image", "Build disk images"},
+                                          {"node", "Maintain the local node"}}},
+                                        {"Administration",
+                                         {{"user", "Give people access"},
+                                          {"token", "Give programs access"},
+                                          {"login", "Sign in at a gateway"},
+                                          {"logout", "Sign out"},
+                                          {"context", "Choose a gateway"},
+                                          {"snapshot", "Back up or restore a node"}}}};
+
+// First words that users try, and that resemble no name of the command that they mean.
+const std::map<std::string, std::string> kMeantBy = {
+    {"config", "setting show"},  {"del", "kv delete"},        {"events", "node watch"},
+    {"free", "node unmetered"},  {"keys", "kv list"},         {"log", "node export"},
+    {"nodes", "device list"},    {"results", "command list"}, {"streams", "stream list"},
+    {"update", "rollout start"}, {"version", "--version"}};
 
 // The placeholders for the values of options. Other options use the last word of their name.
 // An option's own option_text() goes before both.
@@ -74,13 +106,17 @@ std::string usage_of(const CLI::App& command) {
   return usage + " [OPTIONS]";
 }
 
+// Returns the subcommands; those of the program itself in alphabetical order.
+std::vector<const CLI::App*> listed_commands(const CLI::App& command) {
+  std::vector<const CLI::App*> all = command.get_subcommands({});
+  if (command.get_parent() == nullptr) std::ranges::sort(all, {}, &CLI::App::get_name);
+  return all;
+}
+
 std::vector<Section> sections_of(const CLI::App& command) {
   std::vector<Section> sections{{"Commands"}};
-  for (const CLI::App* const each : command.get_subcommands({})) {
-    if (command.get_parent() == nullptr && kSectionAt.contains(each->get_name()))
-      sections.push_back({kSectionAt.at(each->get_name())});
+  for (const CLI::App* const each : listed_commands(command))
     sections.back().items.emplace_back(each->get_name(), summary_of(*each) + ".");
-  }
   sections.insert(sections.end(), {Section{"Arguments"}, Section{"Options"}});
   for (const CLI::Option* const option : command.get_options()) {
     const std::string title = option->get_positional()                     ? "Arguments"
@@ -106,6 +142,84 @@ std::string wrapped(const std::string& start, const std::string& text) {
   }
   return done + line + "\n";
 }
+
+std::string overview_text() {
+  std::string text;
+  for (const Section& section : kOverview) {
+    text += section.title + ":\n";
+    for (std::size_t i = 0; i < section.items.size(); ++i) {
+      std::string cell = "  " + section.items[i].first;
+      cell.resize(14, ' ');
+      cell += section.items[i].second;
+      const bool ends_line = i % 2 == 1 || i + 1 == section.items.size();
+      if (!ends_line && cell.size() < 40) cell.resize(40, ' ');
+      text += cell + (ends_line ? "\n" : "");
+    }
+  }
+  return text + "\n`dunlin COMMAND --help` tells more. Also: completion, manual, --version.\n";
+}
+
+// Suggests commands for a `word` that names no subcommand. It may be a verb without its noun.
+std::string suggestion_for(const CLI::App& command, const std::string& word) {
+  std::string meant;
+  if (command.get_parent() == nullptr && kMeantBy.contains(word))
+    meant = "`" + full_name(command) + " " + kMeantBy.at(word) + "`";
+  for (const CLI::App* const each : command.get_subcommands({})) {
+    if (std::ranges::count(subcommand_names(*each), word) > 0)
+      meant += (meant.empty() ? "`" : " or `") + full_name(*each) + " " + word + "`";
+  }
+  return meant.empty() ? config::did_you_mean(word, subcommand_names(command))
+                       : "; did you mean " + meant + "?";
+}
+
+// Escapes the characters that Markdown would interpret, except in `code`.
+std::string markdown_text(const std::string& text) {
+  std::string out;
+  bool code = false;
+  for (const char c : text) {
+    code = code != (c == '`');
+    if (!code && (c == '*' || c == '|' || c == '[')) out += '\\';
+    out += !code && c == '<' ? std::string("&lt;") : std::string(1, c);
+  }
+  return out;
+}
+
+std::string markdown_options(const std::vector<Section>& sections) {
+  std::string rows;
+  for (const Section& section : sections) {
+    for (const auto& [term, description] : section.items) {
+      if (section.title != "Commands" && term != "-h, --help")
+        rows += "| `" + term + "` | " + markdown_text(description) + " |\n";
+    }
+  }
+  return rows.empty() ? "" : "\n| argument | meaning |\n|---|---|\n" + rows;
+}
+
+bool selects_node(const Section& section) {
+  return section.title == "Another node";
+}
+
+std::string markdown_commands(const CLI::App& parent, const std::string& heading) {
+  std::string page;
+  for (const CLI::App* const each : listed_commands(parent)) {
+    page += "\n" + heading + " " + full_name(*each) + "\n\n" +
+            wrapped("", markdown_text(each->get_description()) + ".");
+    if (each->get_require_subcommand_min() == 0) {
+      std::vector<Section> sections = sections_of(*each);
+      const bool on_node = std::erase_if(sections, selects_node) > 0;
+      page += "\nUsage: `" + usage_of(*each) + (on_node ? " [NODE OPTION]`\n" : "`\n") +
+              markdown_options(sections) + "\n```sh\n";
+      for (const std::string& example : examples_of(*each)) page += example + "\n";
+      page += "```\n";
+    }
+    page += markdown_commands(*each, heading + "#");
+  }
+  return page;
+}
+
+constexpr char kExitStatus[] =
+    "0 means success, 1 a failure, and 2 an error in the arguments. 3 means that the command gave "
+    "up waiting for readings.";
 
 std::string roff(const std::string& text) {
   static const std::map<char, std::string> kEscapes = {
@@ -199,8 +313,10 @@ Words option_names(const CLI::App& command) {
 }
 
 std::string help_text(const CLI::App& command) {
-  std::string text =
-      wrapped("", command.get_description() + ".") + "\nUsage: " + usage_of(command) + "\n";
+  std::string text = wrapped("", command.get_description() + ".");
+  const std::string usage = "Usage: " + usage_of(command) + "\n";
+  if (command.get_parent() == nullptr) return text + usage + "\n" + overview_text();
+  text += "\n" + usage;
   const std::vector<Section> sections = sections_of(command);
   std::size_t width = 0;
   for (const Section& section : sections) {
@@ -231,16 +347,26 @@ std::string manual_page(const CLI::App& command) {
   }
   page += ".SH EXAMPLES\n.nf\n";
   for (const std::string& example : examples_of(command)) page += roff(example) + "\n";
-  page +=
-      ".fi\n.SH EXIT STATUS\n0 means success, 1 a failure, and 2 an error in the arguments. 3 "
-      "means that "
-      "--wait-complete gave up.\n.SH "
-      "SEE ALSO\n";
+  page += ".fi\n.SH EXIT STATUS\n" + roff(kExitStatus) + "\n.SH SEE ALSO\n";
   std::vector<const CLI::App*> related = command.get_subcommands({});
   if (command.get_parent() != nullptr) related.push_back(command.get_parent());
   for (const CLI::App* const each : related)
     page += ".BR " + roff(full_name(*each, '-')) + " (1)\n";
   return page;
+}
+
+std::string reference_page(const CLI::App& app) {
+  std::vector<Section> node_options = sections_of(command_in(app, {"status"}));
+  std::erase_if(node_options, std::not_fn(selects_node));
+  return "# Commands\n\n<!-- Generated from cli/commands by `dunlin __reference`. Do not edit. "
+         "-->\n\n```text\n" +
+         help_text(app) + "```\n\n" + wrapped("", std::string("The exit status ") + kExitStatus) +
+         "\n" +
+         wrapped("",
+                 "A node is an agent or a gateway. The program finds the one on this machine by "
+                 "itself. A NODE OPTION selects another. Commands that need a node's files have no "
+                 "`--url`.") +
+         markdown_options(node_options) + markdown_commands(app, "##");
 }
 
 std::string explain_usage(const CLI::App& app, const Words& words, const std::string& error) {
@@ -251,8 +377,8 @@ std::string explain_usage(const CLI::App& app, const Words& words, const std::st
   if (!commands.empty() && depth == words.size())
     return "`" + name + "` needs a command.\n\n" + help_text(command);
   if (!commands.empty() && !words[depth].starts_with('-'))
-    return "there is no command \"" + words[depth] + "\"" +
-           config::did_you_mean(words[depth], commands) + help;
+    return "there is no command \"" + words[depth] + "\"" + suggestion_for(command, words[depth]) +
+           help;
   for (const std::string& word : words) {
     if (word == "--") break;
     const std::string option = word.substr(0, word.find('='));

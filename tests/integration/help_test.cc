@@ -16,7 +16,9 @@ void expect_help_with_examples(const CLI::App& command) {
     EXPECT_NE(option->get_description(), "") << option->get_name();
   EXPECT_FALSE(cli::examples_of(command).empty());
   for (const std::string& example : cli::examples_of(command)) {
-    EXPECT_THAT(cli::help_text(command), HasSubstr(example));
+    if (command.get_parent() != nullptr) {
+      EXPECT_THAT(cli::help_text(command), HasSubstr(example));
+    }
     cli::Command chosen;
     const std::string words = example.substr(0, example.find_first_of("<>"));
     EXPECT_NO_THROW(cli::make_parser(chosen)->parse(words.substr(words.find(' ')))) << example;
@@ -29,6 +31,29 @@ TEST(Help, EachCommandHasASentenceAndAValidExample) {
   expect_help_with_examples(*cli::make_parser(chosen));
 }
 
+TEST(Help, NamesAllCommandsOnOneScreen) {
+  cli::Command chosen;
+  const auto app = cli::make_parser(chosen);
+  const std::string text = cli::help_text(*app);
+  EXPECT_LT(std::ranges::count(text, '\n'), 24);
+  EXPECT_THAT(text, testing::Not(testing::ContainsRegex("[^\n]{81}")));
+  for (const std::string& name : cli::subcommand_names(*app))
+    EXPECT_THAT(text, testing::ContainsRegex("  " + name + "  |Also:.* " + name + ","));
+}
+
+TEST(Help, TheReferenceIsCurrent) {
+  const test::TempDir home;
+  EXPECT_EQ(run_shell(home, "dunlin __reference | diff '" DUNLIN_SOURCE_DIR
+                            "/docs/reference/commands.md' -"),
+            "")
+      << "run: dunlin __reference > docs/reference/commands.md";
+}
+
+TEST(Help, DocumentsMessagesAndScriptsNameOnlyCommandsThatExist) {
+  const test::TempDir home;
+  EXPECT_EQ(run_shell(home, "'" DUNLIN_SOURCE_DIR "/tests/command_names'"), "");
+}
+
 TEST(Help, OptionsOfOneNameMayTakeDifferentValues) {
   const test::TempDir home;
   EXPECT_THAT(run_shell(home, "dunlin reading export --help"), HasSubstr("--from TIME"));
@@ -39,6 +64,9 @@ TEST(Help, OptionsOfOneNameMayTakeDifferentValues) {
 TEST(Help, SuggestsWhatTheUserMeant) {
   const test::TempDir home;
   EXPECT_THAT(run_shell(home, "dunlin stauts"), HasSubstr(R"(did you mean "status"?)"));
+  EXPECT_THAT(run_shell(home, "dunlin import a.csv"),
+              HasSubstr("mean `dunlin reading import` or `dunlin table import`"));
+  EXPECT_THAT(run_shell(home, "dunlin nodes"), HasSubstr("mean `dunlin device list`?"));
   EXPECT_THAT(run_shell(home, "dunlin device revoek"), HasSubstr(R"(did you mean "revoke"?)"));
   EXPECT_THAT(run_shell(home, "dunlin reading export air --form 1d"),
               HasSubstr(R"(mean "--from"?)"));
@@ -59,7 +87,7 @@ TEST(Help, ManualPagesHaveTheSameTextAndNoWarnings) {
 TEST(Help, ThreeShellsCompleteCommands) {
   const test::TempDir home;
   EXPECT_EQ(run_shell(home, R"(source <(dunlin completion bash)
-      COMP_WORDS=(dunlin reading export --f) COMP_CWORD=2
+      COMP_WORDS=(dunlin reading export --f) COMP_CWORD=3
       _dunlin; echo "${COMPREPLY[@]}")"),
             "--from --fill --format\n");
   EXPECT_THAT(
