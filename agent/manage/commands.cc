@@ -152,7 +152,7 @@ Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command
   using Answer = std::optional<fleet::Report>;
   const std::string& name = command.name;
   // Without an argument, these names may still be those of programs.
-  if ((name == "fetch" || name == "free" || name == "allow") && !command.argument.empty()) {
+  if ((name == "fetch" || name == "unmetered" || name == "allow") && !command.argument.empty()) {
     node::Node& node = device_.node();
     const node::NodeReport state = promised_.subtracted_from(node.report());
     DUNLIN_ASSIGN(LinkAnswer answer, answer_link_command(name, command.argument, state));
@@ -164,7 +164,7 @@ Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command
   if (name != "restart-input" && !command.argument.empty())
     return {Errc::invalid_argument, name + " takes no argument"};
   std::string known =
-      "restart-input, restart, reboot, flush, diagnose, report-config, fetch, free, allow";
+      "restart-input, restart, reboot, flush, diagnose, report-config, fetch, unmetered, allow";
   for (const AgentConfig::AllowedProgram& program : device_.config().programs) {
     if (program.name == name) {
       start_program(command, program);

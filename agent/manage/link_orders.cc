@@ -77,11 +77,11 @@ Result<LinkAnswer> answer_link_command(const std::string& name, const std::strin
     DUNLIN_ASSIGN(const fleet::FetchOrder asked, fleet::parse_fetch_argument(argument));
     return answer_fetch(asked, report);
   }
-  if (name == "free") {
+  if (name == "unmetered") {
     DUNLIN_ASSIGN(const Duration length, fleet::parse_free_argument(argument));
-    return LinkAnswer{
-        {.free_for = length},
-        length == Duration() ? "the link is no longer free" : "the link is free for " + argument};
+    return LinkAnswer{{.free_for = length},
+                      length == Duration() ? "the link is no longer unmetered"
+                                           : "the link is unmetered for " + argument};
   }
   DUNLIN_ASSIGN(const std::uint64_t bytes, fleet::parse_allow_argument(argument));
   const std::optional<replication::LinkReport>& link = own_status(report).link;

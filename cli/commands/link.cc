@@ -1,4 +1,4 @@
-// The commands fetch and free (docs/guides/paid-links.md).
+// The commands fetch and unmetered (docs/guides/paid-links.md).
 #include <cstdio>
 
 #include "cli/client/selection.h"
@@ -116,7 +116,7 @@ Result<int> mark_link_free(const NodeArguments& args) {
   DUNLIN_ASSIGN(const Duration length, fleet::parse_free_argument(args.key));
   DUNLIN_ASSIGN(const auto agent, open_node(args.node));
   const json body{{"seconds", std::chrono::duration<double>(length).count()}};
-  DUNLIN_TRY(agent->send({"POST", "/v1/link/free", body.dump()}));
+  DUNLIN_TRY(agent->send({"POST", "/v1/link/unmetered", body.dump()}));
   return kOk;
 }
 
@@ -144,10 +144,11 @@ void add_link_commands(CLI::App& app, Command& chosen) {
   fetch->add_option("--timeout", options->timeout,
                     "Wait this long for the readings, and then exit with 3 (default: 5min)");
 
-  NodeCommand(noun(app, "node"), chosen, "unmetered",
-              "Mark the link of this machine's agent as free. The agent then sends everything, and "
-              "counts no bytes",
-              mark_link_free, Needs::agent)
+  NodeCommand(
+      noun(app, "node"), chosen, "unmetered",
+      "Mark the link of this machine's agent as unmetered. The agent then sends everything, and "
+      "counts no bytes",
+      mark_link_free, Needs::agent)
       .with("length", &NodeArguments::key, "For how long, such as 2h; 0 ends it");
 }
 

@@ -78,10 +78,11 @@ Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
     scopes.clear();
     for (const NamedDevice& device : devices) scopes.push_back("device:" + device.node);
   }
-  const std::set<std::string> with_argument{"restart-input", "free", "allow"};
+  const std::set<std::string> with_argument{"restart-input", "unmetered", "allow"};
   if (given.words.empty() || given.words.size() != 1 + with_argument.count(given.words[0]))
     return {Errc::invalid_argument,
-            "name one command: restart-input INPUT, restart, reboot, flush, diagnose, free LENGTH, "
+            "name one command: restart-input INPUT, restart, reboot, flush, diagnose, unmetered "
+            "LENGTH, "
             "allow SIZE, or a "
             "[[program]] of the device's configuration"};
   given.words.resize(2);
@@ -138,12 +139,13 @@ void add_run_commands(CLI::App& app, Command& chosen) {
     const auto run = [=](const NodeArguments& args) { return function(args, *given); };
     return NodeCommand(noun(app, "command"), chosen, name, help, run, Needs::gateway).with_format();
   };
-  NodeCommand run = add("run",
-                        "Run a command on devices, at most once. The commands are restart-input "
-                        "INPUT, restart, reboot, flush, diagnose, free LENGTH, allow SIZE, and "
-                        "each [[program]] of the "
-                        "device's configuration",
-                        run_on_devices);
+  NodeCommand run =
+      add("run",
+          "Run a command on devices, at most once. The commands are restart-input "
+          "INPUT, restart, reboot, flush, diagnose, unmetered LENGTH, allow SIZE, and "
+          "each [[program]] of the "
+          "device's configuration",
+          run_on_devices);
   run.app
       ->add_option("command", given->words,
                    "The names of the devices, separated by commas, unless you use --label, --cell, "

@@ -55,7 +55,8 @@ Result<FetchOrder> parse_fetch_argument(const std::string& text) {
 Result<Duration> parse_free_argument(const std::string& text) {
   const Result<Duration> length = parse_duration(text, std::chrono::days(366));
   if (length.ok()) return length;
-  return {Errc::invalid_argument, "free needs a time of at most a year, such as 2h; 0 ends it"};
+  return {Errc::invalid_argument,
+          "unmetered needs a time of at most a year, such as 2h; 0 ends it"};
 }
 
 Result<std::uint64_t> parse_allow_argument(const std::string& text) {
@@ -68,7 +69,7 @@ Result<void> check_command_argument(const std::string& name, const std::string& 
   if (argument.empty() && name != "restart-input") return {};  // it may name a program
   if (name == "fetch") {
     DUNLIN_TRY(parse_fetch_argument(argument));
-  } else if (name == "free") {
+  } else if (name == "unmetered") {
     DUNLIN_TRY(parse_free_argument(argument));
   } else if (name == "allow") {
     DUNLIN_TRY(parse_allow_argument(argument));

@@ -120,7 +120,7 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
       problems.push_back(
           {Problem::Severity::notice, "update_over_budget",
            "The update to version " + rollout->version + " waits: " + shown_detail(progress.detail),
-           "Raise the budget, or wait for a free link."});
+           "Raise the budget, or wait for an unmetered link."});
   }
   for (Problem& problem : problems) problem.node = device.node;
   return problems;

@@ -921,11 +921,11 @@ paths:
                 to: {type: integer, format: int64}
                 exceed_budget: {type: boolean, default: false}
       responses: *object
-  /v1/link/free:
+  /v1/link/unmetered:
     post:
       operationId: markLinkFree
       tags: [management]
-      summary: Marks the link of this agent as free for some time.
+      summary: Marks the link of this agent as unmetered for some time.
       requestBody:
         required: true
         content:

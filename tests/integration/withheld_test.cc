@@ -84,14 +84,14 @@ TEST(Withheld, SummariesAnswerUntilTheOperatorFetchesTheReadings) {
   EXPECT_EQ(raw(), written);
   EXPECT_TRUE(totals_are_exact());
 
-  // A free link needs no fetch.
+  // An unmetered link needs no fetch.
   EXPECT_THAT(gateway.dunlin({"command", "run", "pump", "allow", "1MB"}).text,
               HasSubstr("budget is 1"));
   write(100);
   ASSERT_EQ(pump.dunlin({"node", "unmetered", "1h"}).code, 0);
   EXPECT_TRUE(after_replication([&] { return raw() == written; })) << pump.log();
-  EXPECT_THAT(gateway.dunlin({"command", "run", "pump", "free", "0"}).text,
-              HasSubstr("no longer free"));
+  EXPECT_THAT(gateway.dunlin({"command", "run", "pump", "unmetered", "0"}).text,
+              HasSubstr("no longer unmetered"));
 }
 
 }  // namespace

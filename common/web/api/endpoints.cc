@@ -67,7 +67,7 @@ json link_of(const NodeStatus& node) {
           {"contact_seconds", known(link.contact_seconds)},
           {"summary_seconds", known(link.summary_seconds)},
           {"sleeps", link.sleeps},
-          {"free", link.free}};
+          {"unmetered", link.free}};
 }
 
 http::Response nodes(NodeReport report, const OneNode& only, const std::string& log_path) {

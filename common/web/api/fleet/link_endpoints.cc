@@ -106,7 +106,8 @@ Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& 
 
 http::Response mark_free(const feature::Context& context, const http::Request& request) {
   if (!context.set_link_free)
-    return http::problem({Errc::not_found, "only an agent has a link that can be marked as free"});
+    return http::problem(
+        {Errc::not_found, "only an agent has a link that can be marked as unmetered"});
   Body body(request);
   const Duration length = body.seconds("seconds", -1, 366 * 24 * 3600);
   if (const Result<void> checked = body.check(); !checked.ok())
@@ -135,7 +136,7 @@ void add_link_endpoints(std::vector<feature::Route>& routes, const feature::Cont
   routes.push_back({"GET", "/v1/fetch", feature::Permission::read, fetch});
   routes.push_back({"POST", "/v1/fetch", feature::Permission::write, fetch});
   routes.push_back(
-      {"POST", "/v1/link/free", feature::Permission::write,
+      {"POST", "/v1/link/unmetered", feature::Permission::write,
        [&context](const http::Request& request) { return mark_free(context, request); }});
 }
 

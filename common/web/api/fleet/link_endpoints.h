@@ -5,7 +5,7 @@
 
 namespace dunlin::api {
 
-// Adds /v1/fetch, which estimates and orders withheld readings, and /v1/link/free
+// Adds /v1/fetch, which estimates and orders withheld readings, and /v1/link/unmetered
 // (docs/reference/http.md, "Paid links"). `context` must outlive the routes.
 void add_link_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
                         const std::shared_ptr<Queries>& queries);

@@ -54,8 +54,8 @@ TEST_F(LinkOrders, RefusesMalformedArguments) {
         "1 within-budget 7-9:5", "-1 exceed-budget 7:1-2"})
     EXPECT_EQ(fetch(argument).error().code, Errc::invalid_argument) << argument;
   EXPECT_FALSE(answer_link_command("allow", "much", report_).ok());
-  EXPECT_FALSE(answer_link_command("free", "900d", report_).ok());
-  EXPECT_EQ(answer_link_command("free", "0", report_)->order.free_for, Duration());
+  EXPECT_FALSE(answer_link_command("unmetered", "900d", report_).ok());
+  EXPECT_EQ(answer_link_command("unmetered", "0", report_)->order.free_for, Duration());
 }
 
 TEST_F(LinkOrders, TheCommandThatADownloadNamesLetsItBegin) {
