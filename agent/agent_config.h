@@ -12,7 +12,7 @@ namespace dunlin::agent {
 
 // The agent's whole configuration, with inputs that have not started yet.
 struct AgentConfig {
-  // A program that `dunlin run` may start on this device.
+  // A program that `dunlin command run` may start on this device.
   struct AllowedProgram {
     std::string name;
     std::vector<std::string> command;

@@ -31,7 +31,7 @@ constexpr std::pair<const char*, const char*> kNouns[] = {
     {"image", "Make and use disk images for devices"},
     {"node", "Maintain the agent or gateway on this machine"},
     {"snapshot", "Back up a node, or restore it"},
-    {"user", "Manage the accounts with which people sign in"},
+    {"user", "Manage the users who may sign in"},
     {"token",
      "Let programs read or write over HTTP. For a device that joins a fleet, use `dunlin fleet "
      "token`"},

@@ -380,7 +380,7 @@ void print_correction(const json& correction, bool dry_run, const std::string& f
                      (correction.value("counted_all", true) ? "" : "at least ") +
                      count_of(correction.at("readings").get<std::int64_t>(), "reading");
   if (const auto hours = correction.value<std::int64_t>("summarised_hours", 0); hours > 0)
-    text += ", and " + count_of(hours, "hour") + " of which only summaries remain";
+    text += ", and " + count_of(hours, "hour") + " of which only rollups remain";
   text += ".";
   if (!dry_run)
     text += " To undo it, run: dunlin correction undo " + correction.at("id").get<std::string>();

@@ -140,7 +140,7 @@ void add_sink_commands(CLI::App& app, Command& chosen) {
       .with_format();
 
   NodeCommand check(
-      sink, chosen, "check", "Compare the gateway's readings with the rows of an output",
+      sink, chosen, "check", "Compare the gateway's readings with those in a sink",
       [given](const NodeArguments& args) { return check_one_sink(args, *given); }, Needs::gateway);
   check.with_format().app->add_option("name", given->name, name);
   check.app->add_option("--from", given->from, "Begin at this time, or this long ago, such as 7d");

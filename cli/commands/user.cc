@@ -150,26 +150,25 @@ void add_user_commands(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<AccountOptions>();
   CLI::App& users = noun(app, "user");
   CLI::App* const add =
-      NodeCommand(users, chosen, "add", "Make an account, by default for a viewer",
+      NodeCommand(users, chosen, "add", "Add a user, by default as a viewer",
                   [options](const NodeArguments& args) { return add_account(args, *options); })
-          .with("name", &NodeArguments::key, "Name of the account")
+          .with("name", &NodeArguments::key, "Name of the user")
           .app;
   add->add_flag("-y,--yes", options->yes, "Go on even if that locks out local writers");
-  NodeCommand(users, chosen, "list", "List the accounts and their roles", list_accounts)
-      .with_format();
+  NodeCommand(users, chosen, "list", "List the users and their roles", list_accounts).with_format();
   CLI::App* const set =
-      NodeCommand(users, chosen, "set", "Change the role of an account, or else its password",
+      NodeCommand(users, chosen, "set", "Change the role of a user, or else the password",
                   [options](const NodeArguments& args) { return set_account(args, *options); })
-          .with("name", &NodeArguments::key, "Name of the account")
+          .with("name", &NodeArguments::key, "Name of the user")
           .app;
-  NodeCommand(users, chosen, "remove", "Remove an account, and end its sessions and tokens",
+  NodeCommand(users, chosen, "remove", "Remove a user, and end their sessions and tokens",
               remove_account)
-      .with("name", &NodeArguments::key, "Name of the account");
+      .with("name", &NodeArguments::key, "Name of the user");
 
   CLI::App* const login =
       app.add_subcommand("login", "Sign in at a gateway, and use it from now on");
   login->add_option("url", options->url, "Address of the console")->required();
-  login->add_option("--user", options->user, "Name of your account")->required();
+  login->add_option("--user", options->user, "Your user name")->required();
   login->add_option("--fingerprint", options->fingerprint,
                     "Trust only this key of the gateway, as `dunlin console` prints it");
   login->callback([&chosen, options] { chosen = [options] { return log_in(*options); }; });

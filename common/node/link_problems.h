@@ -14,10 +14,12 @@ std::vector<Problem> link_problems(const replication::LinkTrouble& trouble);
 // agent's HTTP module calls it and does not link this library.
 inline std::string link_advice(std::string_view code) {
   if (code == "budget_low" || code == "budget_used_up")
-    return "Raise `budget` in [link], or add to this month with `dunlin run DEVICE allow SIZE`.";
+    return "Raise `budget` in [link], or add to this month with `dunlin command run DEVICE allow "
+           "SIZE`.";
   if (code == "reserve_empty")
     return "Raise `budget` in [link] on the device, or wait for next month.";
-  if (code == "sending_summaries") return "`dunlin fetch` gets the raw readings of a time range.";
+  if (code == "sending_summaries")
+    return "`dunlin reading fetch` gets the raw readings of a time range.";
   return "";
 }
 

@@ -84,7 +84,7 @@ scenario('an administrator gives and takes access', async (fleet, browser) => {
   const gateway = await fleet.gateway({ locked: true });
   const owner = await browser.signedIn(gateway, { path: '#/access' });
   assert.deepEqual(await sessionCookies(owner), []);
-  await click(owner, 'Add a person');
+  await click(owner, 'Add a user');
   await owner.getByLabel('Name').fill('ada');
   await owner.getByLabel('Password').fill(PASSWORD);
   await click(owner, 'Add');

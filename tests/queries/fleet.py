@@ -58,7 +58,7 @@ def dunlin(*arguments):
     done = subprocess.run([BIN / "dunlin", *arguments], capture_output=True, text=True,
                           stdin=subprocess.DEVNULL, timeout=DEADLINE_SECONDS)
     if done.returncode < 0:
-        raise OSError(f"dunlin died of signal {-done.returncode}: {done.stderr}")
+        raise OSError(f"`dunlin` died of signal {-done.returncode}: {done.stderr}")
     if done.returncode:
         raise Refused(done.stderr.strip())
     return done

@@ -70,7 +70,7 @@ export function signInPage({ code, note, done }: SignIn) {
   }
 
   return frame(first ? "Create the first account" : "Sign in",
-    first ? h("p", {}, "You become the administrator, and can then add devices and people.")
+    first ? h("p", {}, "You become the administrator, and can then add devices and users.")
       : note && h("p", {}, note),
     location.protocol === "http:" && !isLoopback(location.host) && h("p", { class: "caution" },
       "This address is not encrypted, so others on the network can read your password."),

@@ -31,13 +31,13 @@ function editPerson(done: () => unknown, user?: User) {
   const name = nameInput({ value: user?.name, readonly: Boolean(user), autocomplete: "off" });
   const role = select(ROLES, user?.role), password = passwordInput("new", !user);
   ask({
-    title: user ? `Edit ${user.name}` : "Add a person", action: user ? "Save" : "Add",
+    title: user ? `Edit ${user.name}` : "Add a user", action: user ? "Save" : "Add",
     body: [field("Name", name),
       field("Role", role, user?.role === "administrator" &&
-        "A lower role revokes the tokens that the person has made."),
+        "A lower role revokes the tokens that the user has made."),
       field("Password", password, user
-        ? "Leave it empty to keep the password. A new one signs the person out."
-        : `${PASSWORD_HINT} The person can change it.`)],
+        ? "Leave it empty to keep the password. A new one signs the user out."
+        : `${PASSWORD_HINT} The user can change it.`)],
     async submit() {
       await send("POST", user ? pathOf("users", user.name) : "v1/users", { role: role.value,
         password: password.value || undefined, name: user ? undefined : name.value.trim() });
@@ -89,8 +89,8 @@ function listing(page: Page, title: string, about: string, columns: string[],
     muted(about), content);
 }
 
-const people = (page: Page) => listing(page, "People", "People sign in with a name and a password.",
-  ["Name", "Role", "Added"], reload => button("Add a person", () => editPerson(reload)),
+const people = (page: Page) => listing(page, "Users", "Users sign in with a name and a password.",
+  ["Name", "Role", "Added"], reload => button("Add a user", () => editPerson(reload)),
   async reload => (await request<{ users: User[] }>("GET", "v1/users")).users.map(user => {
     const { name, role, created } = user, own = name === session.name;
     return [[name, own && muted(" (you)")], role, withLocalTimes(created),
