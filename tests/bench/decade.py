@@ -2,6 +2,7 @@
 """Compares a gateway that has ten years of 50 slow sensors with one that has one year.
 
 usage: decade.py BIN_DIR [SECONDS_BETWEEN_READINGS]
+Exits with 1 if ten years cost more than 1.5 times as much.
 """
 import json, random, socket, subprocess, sys, tempfile, time
 from urllib.parse import quote
@@ -82,7 +83,11 @@ young, old = Gateway(), Gateway()
 young.fill(1)
 old.fill(10)
 runs = [(young.measure(), old.measure()) for _ in range(4)]
+missed = []
 for figure in runs[0][0]:
     one, ten = (min(run[i][figure] for run in runs) for i in (0, 1))
     print(json.dumps({"figure": figure, "one_year": round(one, 1), "ten_years": round(ten, 1),
                       "ratio": round(ten / one, 2)}))
+    if ten > 1.5 * one:
+        missed.append(figure)
+sys.exit("missed: " + ", ".join(missed) if missed else 0)

@@ -1,11 +1,25 @@
 #include "tests/bench/figures.h"
 
+#include <atomic>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
 #include "common/base/version.h"
 
 namespace dunlin::bench {
+namespace {
+
+std::atomic<bool> any_bound_missed = false;
+
+bool misses_bound(const Figure& figure) {
+  if (!figure.bound) return false;
+  // The negation lets NaN miss, too.
+  return !(figure.higher_is_better ? figure.value >= *figure.bound : figure.value <= *figure.bound);
+}
+
+}  // namespace
+
+bool missed_a_bound() { return any_bound_missed; }
 
 void print(const Figure& figure) {
   nlohmann::ordered_json line;
@@ -24,6 +38,10 @@ void print(const Figure& figure) {
   if (!figure.note.empty()) line["note"] = figure.note;
   std::printf("%s\n", line.dump().c_str());
   std::fflush(stdout);
+  if (!misses_bound(figure)) return;
+  any_bound_missed = true;
+  std::fprintf(stderr, "missed: %s is %g %s, and its bound is %g\n", figure.figure.c_str(),
+               figure.value, figure.unit.c_str(), *figure.bound);
 }
 
 }  // namespace dunlin::bench

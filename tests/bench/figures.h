@@ -22,6 +22,8 @@ struct Figure {
   std::string profile = {};  // the device class
   std::string note = {};     // the assumptions behind the value
 };
+// Prints the figure, and complains on standard error if Dunlin misses its bound.
 void print(const Figure& figure);
+bool missed_a_bound();  // with any figure printed so far
 
 }  // namespace dunlin::bench

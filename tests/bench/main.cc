@@ -70,9 +70,7 @@ int print_all(const Result<Figures>& figures) {
   return 0;
 }
 
-}  // namespace
-
-int main(int argc, char** argv) {
+int run_command(int argc, char** argv) {
   CLI::App app("dunlin-bench measures Dunlin and its rivals, and prints JSON lines");
   app.require_subcommand(1);
   const std::map<std::string, Mode> modes{{"online", Mode::online},
@@ -288,4 +286,11 @@ int main(int argc, char** argv) {
   }
   options.against_pipe = against == "pipe";
   return replicate(options);
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  const int status = run_command(argc, argv);
+  return status == 0 && missed_a_bound() ? 1 : status;
 }

@@ -9,8 +9,12 @@ import { subscribe } from './network.mjs';
 import { pinAll, sensors } from './scenes.mjs';
 
 const median = (values) => values.sort((a, b) => a - b)[values.length >> 1];
-const print = (figure, value, unit, bound) =>
+function print(figure, value, unit, bound) {
   console.log(JSON.stringify({ figure, value, unit, system: 'console', bound }));
+  if (bound === undefined || value <= bound) return;
+  console.error(`missed: ${figure} is ${value} ${unit}, and its bound is ${bound}`);
+  process.exitCode = 1;
+}
 const memoryOf = ({ process }) =>
   /VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${process.pid}/status`, 'utf8'))[1] * 1024;
 
