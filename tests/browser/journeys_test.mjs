@@ -69,6 +69,7 @@ for (const phone of [false, true]) {
     await press('Week');
     const energy = page.locator('figure', { hasText: 'Energy' });
     await energy.getByRole('img', { name: /bars: 8/ }).waitFor();
+    if (!phone) await energy.screenshot({ path: 'shots/energy.png' });
     await use(energy.getByRole('button', { name: 'Pin' }));
     await confirm('Pin');
     await visit('Dashboards');
@@ -91,6 +92,7 @@ for (const phone of [false, true]) {
     await channel.waitFor({ state: 'detached' });
     await shows(page, '.rule-preview', /not have fired|never/);
     await isAccessible(page);
+    if (!phone) await page.locator('dialog').screenshot({ path: 'shots/rule.png' });
     await confirm('Save rule');
 
     await visit('Storage');
