@@ -38,9 +38,8 @@ scenario('a user makes a rule, silences its alert and deletes it', async (fleet,
 
   await click(page, 'New rule');
   await control(page, 'Test').selectOption('missing');
-  assert.equal(await condition(page), 'deep.freezer.t missing for 10m');
+  await eventually(async () => assert.equal(await condition(page), 'deep.freezer.t missing for 3h'));
   await control(page, 'Test').selectOption('>');
-  await control(page, 'For').selectOption('');
   await control(page, 'Limit').fill('-15');
   await control(page, 'Only unit').fill(unit);
   await page.locator('datalist option[value=right]').waitFor({ state: 'attached' });

@@ -53,6 +53,19 @@ async function picksDates(page) {
   await click(page, 'Dates');
   await pick('2025-10-24', '', '2025-10-27');
   await shows(page, '.legend b', [kWh(0, 97)]);
+  // A narrower range with the same period must drop the bars outside of it.
+  await click(page, 'Dates');
+  await pick('2025-10-25', '', '2025-10-27');
+  await shows(page, '.legend b', [kWh(24, 97)]);
+  await shows(page, '.dygraph-axis-label-x', ['25 Oct', '26 Oct', '27 Oct']);
+  const label = await page.getByText('26 Oct').boundingBox();
+  for (const side of [-30, 30]) {
+    await page.mouse.move(label.x + label.width / 2 + side, label.y - 30);
+    await shows(page, '.chart-when', ['2025-10-26']);
+  }
+  await page.mouse.move(0, 0);
+  await page.goBack();
+  await shows(page, '.legend b', [kWh(0, 97)]);
 }
 
 async function keepsRange(page, gateway) {

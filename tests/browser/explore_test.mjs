@@ -144,7 +144,7 @@ scenario('counters get bars, states lanes, and many series a band', async (fleet
   const explore = `${gateway.url}#/explore?`;
   const page = await browser.open(`${explore}stream=power`, { timezoneId: 'Europe/Berlin' });
   await shows(page, '.chart-meaning',
-    /bar is the increase of a local day.\nEach point is the mean/);
+    /bar is the increase of a local day. The total covers .*: 2025-10-24 to 2025-10-28.\nEach point is the mean/);
   assert.deepEqual((await downloaded(page)).filter((row) => row[3] === 'energy' && row[6] > 0)
     .map((row) => [row[0].slice(5, 13), row[6]]),
   [['10-23T22', 24], ['10-24T22', 24], ['10-25T22', 25], ['10-26T23', 24]]);

@@ -57,7 +57,8 @@ for (const phone of [false, true]) {
       ['Office', '742 ppm'], ['Washer', '3 W'], ['House', '2,874 W'], ['Garage', '11.2 °C']]) {
       await shows(page, `${card(name)} .sensor-main b`, [value]);
     }
-    await shows(page, card('Outdoor'), /9\.2 °C.*SW 228°/);
+    await shows(page, card('Outdoor'), /9\.2 °C.*SW 228°.*Rain/);
+    assert.match(await page.locator(`${card('Outdoor')} h3 a`).getAttribute('href'), /field=rain/);
     home.importPast();
     await press('Edit 0x00158d0004a1b2c3, zigbee2mqtt');
     await page.getByLabel('Name of the sensor').fill('Freezer');
@@ -68,18 +69,22 @@ for (const phone of [false, true]) {
     await use(page.locator(`${card('House')} h3 a`));
     await press('Week');
     const energy = page.locator('figure', { hasText: 'Energy' });
-    await energy.getByRole('img', { name: /bars: 8/ }).waitFor();
+    await energy.getByRole('img', { name: /bars: 7/ }).waitFor();
     if (!phone) await energy.screenshot({ path: 'shots/energy.png' });
     await use(energy.getByRole('button', { name: 'Pin' }));
     await confirm('Pin');
     await visit('Dashboards');
-    await page.locator('.dashboard').getByRole('img', { name: /kWh, bars: 8/ }).waitFor();
+    await page.locator('.dashboard').getByRole('img', { name: /kWh, bars: 7/ }).waitFor();
     await isFine('dashboard');
 
     await visit('Overview');
     await use(page.locator(`${card('Freezer')} h3 a`));
     await page.getByRole('img', { name: /°C/ }).waitFor();
+    await shows(page, '.explore-chips button', /^Freezer×/);
+    for (const name of ['Make a rule', 'Pin']) await page.getByText(name, { exact: true }).first().waitFor();
     await press('Make a rule');
+    assert.equal(await page.getByLabel('Only sensor').inputValue(), 'Freezer (0x00158d0004a1b2c3)');
+    await page.getByLabel('Only sensor').fill('Freezer');
     await page.getByLabel('Limit', { exact: true }).fill('-12');
     await page.getByLabel('Name', { exact: true }).fill('thaw');
     await press('Add channel');

@@ -146,6 +146,7 @@ scenario('imported history is not silent, but a sensor that died is', async (fle
   const page = await browser.open(gateway.url);
   await shows(page, '.sensor-group :is(h2, h3)', ['Needs attention ', 'died', 'Imported history ', 'old']);
   await shows(page, 'h1', ['2 sensors; 1 silent']);
+  assert(await page.locator('.sensor-group').evaluateAll(([a, b]) => a.offsetTop < b.offsetTop));
 }, { alone: true });
 
 scenario('search, filter and pages reach any of a thousand sensors', async (fleet, browser) => {

@@ -17,7 +17,7 @@ Dygraph.PLUGINS = [Dygraph.Plugins.Axes, Dygraph.Plugins.Grid];
 export interface Box { times: Range; values: Range }
 type Pixel = [x: number, y: number];
 
-const LANE_PIXELS = 40, AXIS_PIXELS = 22;
+const LANE_PIXELS = 40, AXIS_PIXELS = 22, LABEL_PIXELS = 62;
 const charts = new Set<Chart>();
 let cursor: number | undefined;  // the time under the pointer
 let pointed: Chart | undefined;  // the chart under it
@@ -75,6 +75,14 @@ function axisLabel(value: number) {
     .find(([size]) => Math.abs(value) >= size) ?? [1, ""];
   return +(value / size).toPrecision(9) + prefix;
 }
+
+// Shows as many of these evenly spaced ticks as fit. Dygraphs would push a label at the right edge
+// away from its tick, so that one is left out.
+const tickerOf = (ticks: [number, string][]) => (_from: number, _to: number, pixels: number) => {
+  const room = LABEL_PIXELS * ticks.length / pixels, stride = Math.ceil(1.25 * room);
+  return ticks.filter((_, index) => index % stride === 0 && ticks.length - index - 0.5 >= room / 2)
+    .map(([v, label]) => ({ v, label }));
+};
 
 export class Chart {
   readonly element: HTMLElement;
@@ -145,7 +153,7 @@ export class Chart {
   }
 
   show(drawing: Drawing) {
-    const { range, lanes, scale, ticks, description } = drawing;
+    const { range, lanes, scale, ticks, timeTicks, description } = drawing;
     const lines = drawing.lines.length ? drawing.lines : [{ name: "", points: [] }];
     if (lanes !== this.drawing?.lanes || !ticks !== !this.drawing?.ticks) {
       this.element.classList.toggle("lanes", Boolean(lanes));
@@ -177,7 +185,9 @@ export class Chart {
       dateWindow: [...range], valueRange: [...scale],
       plotter: [paint, fillBand, Dygraph.Plotters.linePlotter],
       axes: {
-        x: { drawGrid: false, pixelsPerLabel: 62, axisLabelWidth: 84 },
+        x: { drawGrid: false, pixelsPerLabel: LABEL_PIXELS,
+          axisLabelWidth: timeTicks ? LABEL_PIXELS : 84,
+          ticker: timeTicks ? tickerOf(timeTicks) : Dygraph.dateTicker },
         y: { axisLabelWidth: Math.max(48, 30 + 8 * Math.ceil(Math.min(8, digits))),
           pixelsPerLabel: 30, drawGrid: !lanes, axisLabelFormatter: lanes ? () => "" : axisLabel,
           ...(ticks && { ticker: () => ticks.map(([v, label]) => ({ v, label })) }) },

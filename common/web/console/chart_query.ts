@@ -4,6 +4,8 @@ import { PERIODS } from "./counter";
 import { listen } from "./fleet";
 import { Condition } from "./tags";
 
+export const CHARTS_MAX = 12;  // on one page of Explore
+
 // An aggregate `holds` if each value counts until the next reading.
 export type Aggregates = Map<string, { title: string; holds: boolean }>;
 let listed: Promise<Aggregates> | undefined;

@@ -90,7 +90,8 @@ export async function survey(field: Field, { nodes, where }: Filter, [from, to]:
   if (!field.disputed && !variesBySensor(stream, name)) return [{ node: "", tags: {}, field }];
   // A state may hold since long before the range.
   await cache.load({ stream, fields: [name], nodes, where },
-    [from - year, Math.ceil(to / DAY) * DAY], year, { aggregate: "count" });
+    [Math.floor(from / DAY) * DAY - year, Math.ceil(to / DAY) * DAY], year,
+    { aggregate: "count" });
   const own = await fieldByNode(field, cache.sources.map(source => source.node));
   return cache.sources.map(({ node, tags }) =>
     ({ node, tags, field: describe(stream, node, tags, own(node)) }));

@@ -57,3 +57,18 @@ export function periodText(time: number, period: string) {
   const length = { "1h": 16, "1mo": 7, "1y": 4 }[period] ?? 10;
   return (period === "1w" ? "Week of " : "") + text.slice(0, length);
 }
+
+// Returns a label for the middle of each period in a range. Hours get none, because a time of day
+// names the edge of a bar.
+export function periodLabels([from, to]: Range, period: string) {
+  if (!period || period === "1h") return undefined;
+  const { format } = new Intl.DateTimeFormat("en-GB", period === "1y" ? { year: "numeric" }
+    : { month: "short", [period === "1mo" ? "year" : "day"]: "numeric" });
+  const labels: [time: number, label: string][] = [];
+  while (from < to) {
+    const [start, end] = periodAround(from, period);
+    labels.push([(start + end) / 2, format(start)]);
+    from = end;
+  }
+  return labels;
+}

@@ -24,6 +24,7 @@ export interface Drawing {
   lines: Line[];  // dygraphs draws these, above what `paint` draws
   lanes?: number;  // a timeline has this many lanes in place of a vertical axis
   ticks?: [value: number, label: string][];  // replace the numbers of the vertical axis
+  timeTicks?: [time: number, label: string][];  // replace the times of the horizontal axis
   paint?: (canvas: Canvas) => void;
   legend: (time?: number) => Entry[];  // without a time, it has the last values
   when?: (time: number) => string;  // names the time under the cursor
@@ -60,10 +61,11 @@ function meanOf(point?: Point) {
 // Returns a change that is plain to see on an axis, so the legend must show it too.
 export const stepOf = ([low, high]: Range) => (high - low) / 10;
 
-// Returns the point nearest to a time unless it is far away, or without a time the last point.
+// Returns the point nearest to a time unless it is far away. Without a time, returns the last
+// point of the range.
 export function nearest<Item extends { time: number }>(points: Item[], range: Range,
   time?: number) {
-  if (time === undefined) return points[points.length - 1] as Item | undefined;
+  if (time === undefined) return points.filter(point => point.time <= range[1]).pop();
   let best: Item | undefined, distance = (range[1] - range[0]) / Math.min(50, points.length);
   for (const point of points) {
     if (Math.abs(point.time - time) >= distance) continue;

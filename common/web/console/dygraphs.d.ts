@@ -4,6 +4,7 @@ declare module "dygraphs" {
     static PLUGINS: unknown[];
     static Plugins: Record<"Axes" | "Grid", unknown>;
     static Plotters: { linePlotter: unknown };
+    static dateTicker: unknown;
     constructor(element: HTMLElement, data: unknown[], options: object);
     updateOptions(options: object): void;
     resize(): void;

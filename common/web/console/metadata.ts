@@ -2,7 +2,7 @@
 import { Field, Kind, Rows, States, Value, parseStates, records, request } from "./api";
 import { listen, nameOf } from "./fleet";
 import { measured } from "./format";
-import { Tags, parseTags } from "./tags";
+import { NAME_KEYS, Tags, parseTags } from "./tags";
 
 // A row of GET /v1/metadata. Null inherits from a less specific row, or from the source.
 export interface Entry {
@@ -63,6 +63,18 @@ export const variesBySensor = (stream: string, field: string) =>
 // Returns the label that people gave a sensor, or "".
 export const sensorLabel = (stream: string, node: string, tags: Tags) =>
   entriesOf(stream, node, tags, "").reduce((known, entry) => entry.label ?? known, "");
+
+// Returns the labels of the sensors that a tag names, by its value. Where they disagree, it is "".
+export function tagLabels(streams: string[], key: string) {
+  const labels = new Map<string, string>();
+  for (const { tags, label } of streams.flatMap(stream => entries.get(keyOf(stream, "")) ?? [])) {
+    const names = NAME_KEYS.includes(key) ||
+      Object.keys(tags).filter(each => each !== "_db").join() === key;
+    if (!label || !tags[key] || !names) continue;
+    labels.set(tags[key], (labels.get(tags[key]) ?? label) === label ? label : "");
+  }
+  return labels;
+}
 
 export const fieldLabel = (field: Field) => field.label || field.name;
 

@@ -10,16 +10,19 @@ import {
   Described, Filter, axisOf, disputeWarning, fieldByNode, fieldsOf, isState, narrowed, survey,
   withNames,
 } from "./chart_sources";
-import { PERIODS, mayCount, onlyRises, periodAround, periodFor, periodText } from "./counter";
+import {
+  PERIODS, mayCount, onlyRises, periodAround, periodFor, periodLabels, periodText,
+} from "./counter";
 import { Child, button, fill, h, muted, toggle, update } from "./dom";
 import {
   COLOURS, Drawing, LINES_MAX, Line, barsDrawing, directionsDrawing, linesDrawing,
 } from "./drawing";
 import { askToFetch } from "./fetch";
 import { isGateway, nameOf } from "./fleet";
-import { HOUR, SECOND, duration, number, symbol } from "./format";
+import { HOUR, SECOND, duration, moment, number, symbol } from "./format";
 import { describe, fieldLabel } from "./metadata";
 import { Page } from "./page";
+import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
 import { Range, Series, bucketFor, countSeries } from "./series";
 import { Condition, inOrder } from "./tags";
@@ -39,8 +42,8 @@ interface Part {
   field: Field; own: (node: string) => Field; sample: Field; filter: Filter; series: Series;
 }
 // What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
-// `bucket` is their length in milliseconds, unless `period` names a local period.
-interface Shown { aggregate: string; period: string; bucket: number }
+// `bucket` is their length in milliseconds, unless `period` names a local period. They cover `range`.
+interface Shown { aggregate: string; period: string; bucket: number; range: Range }
 
 // The values of these aggregates add up over time. All others get lines.
 const AS_BARS = ["increase", "integral", "sum", "count"];
@@ -226,11 +229,16 @@ export class Panel {
   // Loads the points, mostly with one request. Only the answer tells how many series there are. If
   // it has far more than we expected, we count them and ask again for longer buckets.
   private async request(aggregate: string, chosenPeriod: string) {
-    const { span, range } = this.window, { options, parts } = this;
+    const { span, range, live } = this.window, { options, parts } = this;
     const key = JSON.stringify([this.subject, options]);
     let lines = lineCounts.get(key) ?? 1;
     const asBars = AS_BARS.includes(aggregate), asStates = aggregate === "durations";
     const period = chosenPeriod || (asBars ? periodFor(span) : "");
+    if (asBars && period && live) {
+      // The last 7 days are today and the six days before it.
+      const [start, end] = periodAround(range[0], period);
+      if (end - start <= span) range[0] = end;
+    }
     const width = this.element.clientWidth;
     const wanted = asBars ? 60 : asStates ? 400
       : this.extras.coarse ? Math.max(150, width / 3) : width < 700 ? 400 : 1000;
@@ -260,7 +268,7 @@ export class Panel {
       bucket = fitting();
       await loadAll();
     }
-    this.shown = { aggregate, period, bucket };
+    this.shown = { aggregate, period, bucket, range };
     // A period that begins at the end of the range lies outside of it.
     this.lines = this.linesOf(period ? -Infinity : range[0] - bucket,
       period || asBars ? range[1] - 1 : range[1], group.length > 0);
@@ -298,7 +306,8 @@ export class Panel {
   }
 
   // Returns the drawing, and sentences that say what it shows.
-  private drawingOf({ aggregate, period, bucket }: Shown, unit: string): [Drawing, string] {
+  private drawingOf(shown: Shown, unit: string): [Drawing, string] {
+    const { aggregate, period, bucket } = shown;
     const lines = this.lines.slice(0, SERIES_SHOWN.get(aggregate));
     const { range } = this.window, { group, byDevice } = this.options;
     if (aggregate === "durations") {
@@ -317,7 +326,16 @@ export class Panel {
     const when = period ? (time: number) => periodText(time, period) : undefined;
     const around = (time: number): Range => (period ? periodAround(time, period)
       : [Math.floor(time / bucket) * bucket, (Math.floor(time / bucket) + 1) * bucket]);
-    if (asBars) return [{ ...barsDrawing(lines, range, unit, around), when }, text];
+    if (asBars) {
+      // Bars keep their range until the next answer, so that the total is that of the bars in view.
+      const bars = barsDrawing(lines, shown.range, unit, around);
+      // The node answers with whole periods, also where the range begins or ends within one.
+      const covers = this.window.live
+        ? ` The total counts from ${moment(bars.range[0]).replace(/( 00:00)?:00$/, "")}.`
+        : `${bars.range}` === `${range}` ? ""
+        : ` The total covers whole bars: ${rangeText(bars.range)}.`;
+      return [{ ...bars, when, timeTicks: periodLabels(bars.range, period) }, text + covers];
+    }
     const whole: Range = period ? [around(range[0])[0], range[1]] : range;
     if (aggregate === "circular_mean") return [directionsDrawing(lines, whole), text];
     if (lines.length <= LINES_MAX) return [linesDrawing(lines, whole, unit), text];

@@ -1,5 +1,6 @@
 // The card of one sensor: its name, latest values, sparkline and state.
 import { session } from "./api";
+import { CHARTS_MAX } from "./chart_query";
 import { h, icon, svg, update } from "./dom";
 import { ago, isGateway, members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
@@ -76,8 +77,9 @@ function spanText(span: number) {
 
 function addressOf({ stream, node, tags, values, time }: Sensor, trend?: Trend) {
   const isShort = trend?.buckets.length && trend.to - trend.buckets[0].time < HOUR;
+  const charted = values.filter((each, index) => index < VALUES_SHOWN || !isDiagnostic(each));
   return "#/explore?" + new URLSearchParams([
-    ["stream", stream], ...values.slice(0, VALUES_SHOWN).map(each => ["field", each.field.name]),
+    ["stream", stream], ...charted.slice(0, CHARTS_MAX).map(each => ["field", each.field.name]),
     ["node", node], ...Object.entries(tags).map(([key, value]) => [`tag.${key}`, value]),
     ["span", String(isShort ? HOUR : DAY)],
     ...time < now() - DAY / 2 || time > now() + MINUTE

@@ -1,10 +1,10 @@
 // Reads the past of sensors: their sparklines, and the rhythm that tells when one is silent.
-import { Rows, Value, request, sql } from "./api";
+import { Rows, Value, anySql, request, sql } from "./api";
 import { mayCount, onlyRises, periodAround } from "./counter";
 import { members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
 import { Sensor, isState, sensorId } from "./sensor_list";
-import { parseTags } from "./tags";
+import { Condition, meets, parseTags } from "./tags";
 
 // `values` follow the aggregates of the request.
 export interface Bucket { time: number; count: number; values: Value[] }
@@ -14,7 +14,7 @@ export interface Trend {
   today?: { ends: number; increases: Map<string, number> };  // of the card's counters, by field
 }
 
-export const VALUES_SHOWN = 4;
+export const VALUES_SHOWN = 5;
 // Returns what a trend must be about to fit the card of a sensor.
 export const subjectOf = ({ values: [{ field }] }: Sensor) => `${field.kind} ${field.name}`;
 
@@ -34,15 +34,17 @@ function batchesOf(sensors: Sensor[], keyOf: (sensor: Sensor) => unknown) {
   return batches;
 }
 
-interface Question {
-  fieldOf: (sensor: Sensor) => string; from: number; to: number; values: string[];
+interface Question<Item> {
+  fieldOf: (sensor: Item) => string; from: number; to: number; values: string[];
   bucket: number | "1d";  // milliseconds, or local days
 }
 
 // Returns the buckets of one field for each sensor of a batch, by the sensor's id.
-async function bucketsOf(batch: Sensor[], question: Question, signal: AbortSignal) {
+async function bucketsOf<Item extends Pick<Sensor, "id" | "stream" | "node" | "tags">>(
+  batch: Item[], question: Question<Item>, signal?: AbortSignal,
+) {
   const { fieldOf, from, to, bucket, values } = question, { stream } = batch[0];
-  const distinct = (pick: (sensor: Sensor) => string) => [...new Set(batch.map(pick))];
+  const distinct = (pick: (sensor: Item) => string) => [...new Set(batch.map(pick))];
   // Choose the fields now, because an alert may reorder the values of a sensor during the request.
   const wanted = new Map(batch.map(sensor => [sensor.id, fieldOf(sensor)]));
   const fields = distinct(fieldOf);
@@ -198,13 +200,34 @@ function usualPause(buckets: Bucket[], length: number) {
 
 // A sensor is silent after three of its usual pauses, or after a day if it has no known rhythm. A
 // state, such as that of a door, may rest for a day in any case.
+const silenceAfter = (pause: number | undefined, ofState: boolean, node: string) =>
+  (pause === undefined ? DAY : Math.max(3 * pause, ofState ? DAY : SILENCE_MIN)) +
+    // The newest summary of a device with a schedule may begin a whole period before its last send.
+    2 * (members.get(node)?.silence ?? 0);
+
 export function isSilent(sensor: Sensor) {
   if (!hasOrigin(sensor)) return false;
   const pause = rhythms.get(sensor.id)?.pause;
-  const least = isState(sensor.values[0]) ? DAY : SILENCE_MIN;
-  // The newest summary of a device with a schedule may begin a whole period before its last send.
-  const late = 2 * (members.get(sensor.node)?.silence ?? 0);
-  return now() - late - sensor.time > (pause === undefined ? DAY : Math.max(3 * pause, least));
+  return now() - sensor.time > silenceAfter(pause, isState(sensor.values[0]), sensor.node);
+}
+
+// Returns the milliseconds after which the slowest of some sensors is silent. It judges by two
+// weeks of at most 50 of them. The field "" stands for the newest one of each sensor.
+export async function usualSilence(stream: string, field: string, where: Condition[],
+  ofState: boolean) {
+  const to = now(), from = to - 14 * DAY;
+  const { rows } = await anySql<string[]>(
+    "SELECT node, tags, field, max(time) FROM latest(?1, '*', 'stored')" +
+    " WHERE ?2 IN ('', field) AND time > ?3 GROUP BY 1, 2 ORDER BY 4",
+    [stream, field, Math.round(from) * 1000], { limit: 20_000 });
+  const batch = rows.map(([node, tags, name]) => ({ stream, node, name, tags: parseTags(tags) }))
+    .filter(({ tags }) => meets(tags, where)).slice(0, 50)
+    .map(each => ({ ...each, id: sensorId(stream, each.node, each.tags) }));
+  if (!batch.length) return DAY;
+  const found =
+    await bucketsOf(batch, { fieldOf: each => each.name, from, to, bucket: HOUR, values: [] });
+  return Math.max(...batch.map(({ id, node }) =>
+    silenceAfter(usualPause(found.get(id)!, HOUR), ofState, node)));
 }
 
 // Returns the sensors that may be silent, and whose origin or rhythm we have yet to learn.

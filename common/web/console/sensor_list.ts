@@ -5,7 +5,7 @@ import { Alert } from "./firing";
 import { nameOf, status } from "./fleet";
 import { DAY, SECOND } from "./format";
 import { describe, fieldLabel, loadMetadata, sensorLabel } from "./metadata";
-import { Tags, parseTags, tagsId } from "./tags";
+import { NAME_KEYS, Tags, parseTags, tagsId } from "./tags";
 
 // The newest value of a field. `label` is empty if the sensor's name says it all.
 export interface Latest { field: Field; label: string; value: Value; time: number }
@@ -31,13 +31,12 @@ export const isState = ({ field, value }: Pick<Latest, "field" | "value">) =>
   typeof value === "string" || (field.kind ? field.kind === "state" : field.type === "bool");
 
 const VALUES_MAX = 150_000;
-const NAME_KEYS = ["friendly_name", "name", "sensor", "label", "entity_id"];
 const PLACE_KEYS = ["room", "area", "location", "place", "zone", "site", "building", "floor"];
 // These patterns match the name or the label of a field.
 const MAIN_FIELDS = [/^(contact|occupancy|presence|motion|water.leak|smoke)$/i,
   /^(co[2₂]|(active.)?power|soil.moisture)$/i, /^(local.)?temperature$/i, /^temp/i,
   /^(value|state|switch)$/i, /^(usage_user|used_percent|load_?1)$/, /^humid/i,
-  /^wind.?(speed|dir)/i];
+  /^wind.?(speed|dir)/i, /^rain$/i];
 const MINOR_FIELDS = [/^batt(ery)?(_level|_low)?$/i,
   new RegExp("^(link.?quality|rssi|snr|signal|wi-?fi|(battery.)?voltage|" +
     "device.temp|last.seen|update|uptime|tamper|child.lock|power.o)", "i")];

@@ -234,7 +234,9 @@ class Board {
       const group = h("div", { class: "sensor-group" },
         h("h2", {}, h("span", {}, text), " ", total > this.columns && muted(number(total))),
         sensors.map(sensor => this.cards.get(sensor.id)!.element));
-      group.style.setProperty("--columns", String(Math.min(sensors.length, this.columns)));
+      // Imported history takes a whole row, or it would fill a gap further up.
+      const columns = rank < 0 ? this.columns : Math.min(sensors.length, this.columns);
+      group.style.setProperty("--columns", String(columns));
       group.classList.toggle("tall", sensors.length > this.columns);
       if (rank > 0 && this.columns === 2) group.style.gridColumn = "1 / -1";
       return group;

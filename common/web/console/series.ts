@@ -146,10 +146,12 @@ export class Series {
     const { aggregate, period } = view;
     const key = JSON.stringify([selection, bucket, aggregate, period]);
     const same = key === this.key && from >= this.loaded[0];
-    if (same && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return true;
+    // The points of a wider range do not serve, as they include readings outside of this one.
+    const unmoved = from === this.loaded[0] && to === this.loaded[1];
+    if (same && unmoved && this.staleFrom > to + bucket) return true;
     // With other views, a new reading may also change earlier points.
     const kept = same && !aggregate && !period && !this.warned;
-    const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to)) : from;
+    const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to - 1)) : from;
     const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;

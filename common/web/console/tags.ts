@@ -3,6 +3,9 @@
 export type Tags = Record<string, string>;
 export type Condition = [key: string, value: string];  // the value "" means no such tag
 
+// These tags name a sensor, the most telling one first.
+export const NAME_KEYS = ["friendly_name", "name", "sensor", "label", "entity_id"];
+
 // The result has no prototype, because a device may call a tag "constructor".
 export const parseTags = (json: string): Tags => Object.assign(Object.create(null), JSON.parse(json));
 

@@ -41,7 +41,7 @@ export function timelineDrawing(all: (Line & { field: Field })[], range: Range,
   const label = (state: string, field: Field) => stateName(state, field) ?? (state || "(empty)");
   const lanes = all.map(line => ({
     ...line, spans: spansOf(line.points, bucket, state => label(state, line.field))
-      .filter(({ to }) => to > range[0]),
+      .filter(({ from, to }) => to > range[0] && from < range[1]),
   }));
   const totals = (spans: Span[]) => {
     const sums = new Map<string, number>();

@@ -1,11 +1,13 @@
 // Simple controls that write the condition of a rule, and follow its text where they can.
 import { Field, anySql, isNumeric, isTag } from "../api";
+import { isState } from "../chart_sources";
 import { field, select } from "../dialog";
 import { button, fill, h, muted } from "../dom";
 import { undisputed } from "../firing";
 import { isAlone, members } from "../fleet";
-import { symbol } from "../format";
-import { describe, fieldLabel, sensorLabel, stateName } from "../metadata";
+import { DAY, HOUR, MINUTE, duration, symbol } from "../format";
+import { describe, fieldLabel, sensorLabel, stateName, tagLabels } from "../metadata";
+import { usualSilence } from "../sensor_history";
 import { Condition, inOrder, parseTags } from "../tags";
 
 // One comparison. `test` is a sign or "missing", and `hold` is a duration such as "10m" or "".
@@ -18,10 +20,10 @@ const TESTS: [string, string][] = [
   [">", "is above"], ["<", "is below"], [">=", "is at least"], ["<=", "is at most"],
   ["==", "is"], ["!=", "is not"], ["missing", "is silent"],
 ];
-const HOLDS: [string, string][] = [
-  ["", "one reading"], ["30s", "30 seconds"], ["2m", "2 minutes"], ["10m", "10 minutes"],
-  ["30m", "30 minutes"], ["1h", "1 hour"], ["6h", "6 hours"], ["1d", "1 day"],
-];
+const HOLDS = Object.entries({
+  "": 0, "30s": MINUTE / 2, "2m": 2 * MINUTE, "10m": 10 * MINUTE, "30m": 30 * MINUTE, "1h": HOUR,
+  "3h": 3 * HOUR, "6h": 6 * HOUR, "1d": DAY, "3d": 3 * DAY, "14d": 14 * DAY,
+});
 const ANY = "*";
 
 const inQuotes = (text: string) => (text.includes("'") ? `"${text}"` : `'${text}'`);
@@ -67,6 +69,32 @@ function comparisonIn(catalog: Catalog, text: string): Comparison | undefined {
   return undefined;
 }
 
+// Returns the control for one tag. It shows a sensor with a label as "Freezer (0x01)", and accepts
+// the label alone unless that could mean another sensor.
+function tagControl(stream: string, key: string, initial: string, id: string) {
+  const labels = tagLabels([stream], key), known = new Set([initial, "", ...labels.keys()]);
+  const textOf = (value: string) => (labels.get(value) ? `${labels.get(value)} (${value})` : value);
+  const input = h("input", { value: textOf(initial), placeholder: "any", autocomplete: "off" });
+  const list = h("datalist", { id });
+  const suggest = async () => {
+    const { rows } = await anySql<string[]>(
+      "SELECT tag.value, iif(count(DISTINCT l.node || l.tags) = 1, l.node, ''), l.tags" +
+      " FROM latest(?, '*', 'stored') l, json_each(l.tags) tag WHERE tag.key = ?" +
+      " GROUP BY 1 ORDER BY 1", [stream, key], { limit: 20_000 });
+    for (const [value] of rows) known.add(value);
+    fill(list, rows.slice(0, 200).map(([value, node, all]) => h("option", { value: textOf(value) },
+      node && !labels.get(value) && sensorLabel(stream, node, parseTags(all)))));
+  };
+  input.setAttribute("list", id);
+  // The suggestions are optional, and the preview shows whether a value matches.
+  input.addEventListener("focus", () => suggest().catch(() => {}), { once: true });
+  function read(): Condition {
+    const meant = [...labels].filter(([value, label]) => [label, textOf(value)].includes(input.value));
+    return [key, meant.length === 1 && !known.has(input.value) ? meant[0][0] : input.value];
+  }
+  return { read, element: h("div", {}, field(`Only ${key}`, input), list) };
+}
+
 // Returns the controls, and the input `text` that they write. `comparison` returns what the
 // controls say, or nothing while the text has more than they can show.
 export function conditionBuilder(catalog: Catalog, initial: string) {
@@ -75,7 +103,9 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   });
   const names = [...catalog.keys()].sort(inOrder);
   const stream = select([...names.map(name => [name, name] as Condition), [ANY, "Any stream"]]);
-  const name = select([]), test = select(TESTS), hold = select(HOLDS);
+  const name = select([]), test = select(TESTS);
+  const hold =
+    select(HOLDS.map(([value, length]) => [value, length ? duration(length) : "one reading"]));
   const limit = h("input", { autocomplete: "off" });
   const state = select([]), unit = h("span");
   const limitField = field("Limit", limit, unit), stateField = field("State", state);
@@ -85,30 +115,14 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
       field("Test", test), limitField, stateField, field("For", hold)),
     tagFields);
   const note = h("div", { class: "row rule-note" });
-  let tags: [key: string, input: HTMLInputElement][] = [];
+  let tags: ReturnType<typeof tagControl>[] = [];
+  let suggestion = 0;  // the timer of the latest suggestSilence(), or 0 if the user has set `hold`
 
   const read = (): Comparison => ({
     stream: stream.value, field: name.value, test: test.value, limit: limit.value.trim(),
     hold: hold.value,
-    tags: tags.filter(([, input]) => input.value).map(([key, input]) => [key, input.value]),
+    tags: tags.map(tag => tag.read()).filter(([, value]) => value),
   });
-
-  function tagField([key, input]: typeof tags[0], index: number) {
-    const values = h("datalist", { id: `rule-tag-${index}` });
-    const suggest = async () => {
-      const { rows } = await anySql<string[]>(
-        "SELECT tag.value, iif(count(DISTINCT l.node || l.tags) = 1, l.node, ''), l.tags" +
-        " FROM latest(?, '*', 'stored') l, json_each(l.tags) tag" +
-        " WHERE tag.key = ?" +
-        " GROUP BY 1 ORDER BY 1", [stream.value, key], { limit: 200 });
-      fill(values, rows.map(([value, node, all]) =>
-        h("option", { value }, node && sensorLabel(stream.value, node, parseTags(all)))));
-    };
-    input.setAttribute("list", values.id);
-    // The suggestions are optional, and the preview shows whether a value matches.
-    input.addEventListener("focus", () => suggest().catch(() => {}), { once: true });
-    return h("div", {}, field(`Only ${key}`, input), values);
-  }
 
   function showStream(chosen: Pick<Comparison, "field" | "tags">) {
     const fields = [...new Set(fieldsOf(catalog, stream.value).map(each => each.name))];
@@ -117,9 +131,9 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     if (!chosen.field || fields.includes(chosen.field)) name.value = chosen.field;
     const values = new Map(chosen.tags);
     const declared = (catalog.get(stream.value) ?? []).filter(isTag).map(each => each.name);
-    tags = [...new Set([...values.keys(), ...declared])].map(key =>
-      [key, h("input", { value: values.get(key), placeholder: "any", autocomplete: "off" })]);
-    fill(tagFields, tags.map(tagField));
+    tags = [...new Set([...values.keys(), ...declared])].map((key, index) =>
+      tagControl(stream.value, key, values.get(key) ?? "", `rule-tag-${index}`));
+    fill(tagFields, tags.map(tag => tag.element));
   }
 
   // Shows the labels, the unit and the states that the fields have for the chosen sensors.
@@ -144,6 +158,20 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     return states;
   }
 
+  // Fits the duration to the rhythm of the chosen sensors. It is a day while that is unknown.
+  function suggestSilence() {
+    const { stream, field, tags } = read();
+    const ofState = fieldsOf(catalog, stream).some(each => each.name === field && isState(each));
+    hold.value = "1d";
+    const mine = suggestion = setTimeout(async () => {
+      if (suggestion !== mine || stream === ANY) return;
+      const least = await usualSilence(stream, field, tags, ofState).catch(() => DAY);
+      if (suggestion !== mine) return;
+      [hold.value] = HOLDS.find(([, length]) => length >= least) ?? HOLDS[HOLDS.length - 1];
+      controls.dispatchEvent(new Event("input", { bubbles: true }));
+    }, 200);
+  }
+
   function write(changed?: EventTarget | null) {
     if (changed === stream) showStream({ field: name.value, tags: [] });
     if (changed === state) limit.value = state.value;
@@ -154,7 +182,12 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
     // Only a silence can be about a whole stream, and it needs a duration.
     if (!name.value && changed === test && test.value !== "missing") name.selectedIndex = 0;
     if (!name.value) test.value = "missing";
-    if (test.value === "missing") hold.value ||= "10m";
+    if (changed === hold) suggestion = 0;
+    if (test.value !== "missing") {
+      if (suggestion) [hold.value, suggestion] = ["", 0];
+    } else if (!hold.value || changed === test || (suggestion && changed !== controls)) {
+      suggestSilence();
+    }
     text.value = conditionText(catalog, read());
     showLimit();
   }
@@ -166,6 +199,7 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   }
 
   function follow() {
+    suggestion = 0;
     text.value = text.value.replaceAll("\n", " ");
     const parts = comparisonIn(catalog, text.value.trim());
     controls.disabled = !parts;

@@ -1,8 +1,8 @@
 // Explore: finds fields, and shows a panel for each. The address has the whole state of the page.
 import { isTag, sql } from "../api";
 import {
-  Aggregates, Catalog, Options, Subject, aggregates, catalog, mayBeCorrected, membersOf, optionsOf,
-  paramsOf, subjectsOf,
+  Aggregates, CHARTS_MAX, Catalog, Options, Subject, aggregates, catalog, mayBeCorrected, membersOf,
+  optionsOf, paramsOf, subjectsOf,
 } from "../chart_query";
 import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
@@ -10,6 +10,7 @@ import { notify, select } from "../dialog";
 import { button, download, fill, h, heading, placeholder, update } from "../dom";
 import { isGateway, nameOf, now } from "../fleet";
 import { DAY, HOUR, SECOND } from "../format";
+import { loadMetadata, tagLabels } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
 import { Point } from "../series";
@@ -20,7 +21,7 @@ import { SeriesIndex, findFields, findFilters } from "./explore_search";
 import { TimeWindow } from "./time_window";
 import "./explore.css";
 
-const CHARTS_MAX = 12, CHARTS_AT_FIRST = 4;
+const CHARTS_AT_FIRST = 4;
 const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b);
 const including = <Item>(list: Item[], item: Item) => [...without(list, item), item];
 const without = <Item>(list: Item[], item: Item) => list.filter(each => !same(each, item));
@@ -136,8 +137,8 @@ class Explorer {
   }
 
   private async load() {
-    [this.known, this.aggregates] =
-      await Promise.all([catalog(this.subjects.length ? undefined : 0), aggregates()]);
+    [this.known, this.aggregates] = await Promise.all(
+      [catalog(this.subjects.length ? undefined : 0), aggregates(), loadMetadata()]);
     const { address } = this;
     if (address) {
       const subjects = completed(subjectsOf(address), this.known);
@@ -275,8 +276,8 @@ class Explorer {
       button([text, h("span", { "aria-hidden": "true" }, "×")], () => this.set(change()),
         { "aria-label": `Remove ${text}` });
     fill(this.chips,
-      where.map(tag =>
-        chip(`${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
+      where.map(tag => chip(tagLabels(this.streams, tag[0]).get(tag[1]) ||
+        `${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
       nodes.map(node => chip(nameOf(node), () => ({ nodes: without(nodes, node) }))),
       group.map(key =>
         chip(key ? `by ${key}` : "all joined", () => ({ group: without(group, key) }))),

@@ -43,13 +43,13 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     const title = [panel.title, ...names].filter(Boolean).join(", ");
     pin({ kind: "chart", title, query: `${query}` }, window);
   });
-  const rename = action("Rename", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
+  const rename = action("Rename", "M3 3h8l10 10-8 8L3 11zM7.5 7.5h.1", () => {
     const [{ stream, node, tags }] = panel.lines;
     const key = panel.options.where.map(([each]) => each).reverse()
       .find(each => each !== "_db" && tags[each]);
     renameSensor({ stream, node, tags, key }, onRename);
   });
-  const edit = action("Edit the field", "M3 3h8l10 10-8 8L3 11zM7.5 7.5h.1", () => {
+  const edit = action("Edit the field", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
     if (!isOneSensor()) return editField(panel.field!);
     const [{ stream, node, tags, field }] = panel.lines;
     editField(field, { stream, device: nameOf(node),
@@ -76,6 +76,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     selector?.onDraw();
   }
 
+  for (const each of [rule, pinning]) each.classList.add("labelled");
   edit.hidden = rename.hidden = deletion.hidden = true;
   const panel: Panel = new Panel(page, params, window, { onDraw, onAxis, buttons: [
     session.may_manage && [isGateway() && edit, rename, deletion, rule],

@@ -90,7 +90,7 @@ async function openEditor(given: Suggestion) {
   const builder = conditionBuilder(catalog, edited?.condition ?? conditionText(catalog, {
     stream, field: watched, test: !watched ? "missing" : isState ? "==" : ">",
     limit: isState ? "" : String(given.threshold ?? ""),
-    hold: watched ? "" : "10m", tags: given.tags ?? [],
+    hold: watched ? "" : "1d", tags: given.tags ?? [],
   }));
   const name = h("input", {
     value: given.name, required: true, readonly: Boolean(edited), maxlength: 64,
