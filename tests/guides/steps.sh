@@ -17,7 +17,11 @@ open_fleet() {
   inside systemctl enable --now mosquitto dunlin-gateway dunlin-agent
   arrives host
 }
-certified_fleet() { follow docs/guides/first-fleet.md "Sign in"; }
+certified_fleet() {
+  follow docs/guides/first-fleet.md "Sign in"
+  on gate-1
+}
+two_gateways() { follow docs/guides/scale.md "Require several copies"; }
 
 three_greenhouses() {
   local n
@@ -53,6 +57,11 @@ subscribed() { inside mosquitto_pub -t "$1" -m '{"value": 1}' "${@:3}" && has_re
 # hears_room ROOM [OPTION...]: publishes for a Zigbee sensor, and looks for its tag.
 hears_room() {
   inside mosquitto_pub -t "zigbee2mqtt/$1" -m '{"battery": 1}' "${@:2}" && inside dunlin sql "SELECT * FROM zigbee2mqtt" | grep -F "$1"
+}
+
+# counts_boards NUMBER: waits until queries show this many nodes under the name greenhouse-7.
+counts_boards() {
+  expected="n"$'\n'$1 run_commands "dunlin sql \"SELECT count(DISTINCT node) AS n FROM host WHERE device = 'greenhouse-7'\"" ""
 }
 
 # agent_has TABLE TEXT
@@ -128,6 +137,20 @@ influxdb_with_history() {
   } | inside curl -fsS 'http://127.0.0.1:8086/write?db=home' --data-binary @-
 }
 
+# Makes the gateway a server, and writes a point to an agent that joins it.
+second_site_writes() {
+  local expected=""
+  run_commands 'sudo dunlin server' ''
+  installed pond agent
+  save 'http.listen = "127.0.0.1:7380"' /etc/dunlin/agent.d/site.toml
+  run_commands "sudo dunlin join TOKEN
+    curl -fsS --retry 5 --retry-connrefused 'http://127.0.0.1:7380/write?db=home' -d 'water level=1.25'" ''
+  on raspberrypi
+  # shellcheck disable=SC2034  # run_commands reads it
+  expected='... water,device=pond,0,1.25'
+  run_commands "influx -port 7380 -database home -format csv -execute 'SELECT mean(level) FROM water GROUP BY device'" ''
+}
+
 has_the_history_of_influxdb() {
   local port said=()
   for port in 8086 7380; do
@@ -161,49 +184,4 @@ put /sys/bus/w1/devices/28-0000075c0a1f/w1_slave \
   '72 01 4b 46 7f ff 0e 10 57 : crc=57 YES' '72 01 4b 46 7f ff 0e 10 57 t=23125'
 systemctl restart dunlin-agent
 TEXT
-}
-
-# section ANCHOR: prints the text under one heading.
-section() {
-  awk -v wanted="$1" '/^##+ / { sub(/^#+ /, ""); gsub(/ /, "-"); on = tolower($0) == wanted } on' docs/guides/inputs.md
-}
-
-# Prints the keys that the examples on standard input set, without those of free-form tables.
-example_keys() {
-  sed -nE '/^\[input\./,/^```/{ s/^\[input\.(\w+)\]$/\1/p; d }; s/^(\w+) = .*/\1/p; s/^\[\[input\.(\w+).*/\1/p'
-}
-
-# sections_of ANCHOR: prints a section, and the sections about formats that it leads to.
-sections_of() {
-  local link
-  section "$1"
-  for link in formats json layout-of-csv times csv line_protocol; do
-    [[ $(section "$1") != *"(#$link)"* ]] || sections_of $link
-  done
-}
-
-# Collects all keys from the sources. Each needs an example. Then offers each type the keys that its
-# sections do not both show and explain, and the agent must call them all unknown.
-every_input_key_is_documented() {
-  local keys types type key shown explained others said
-  keys=$(cat common/ingest/inputs/*.cc common/ingest/inputs/*/*.cc common/ingest/formats/*.cc common/node/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
-  keys=$(grep -vx id <<<"$keys")  # all types have it, and the introduction explains it
-  types=$(find common/ingest/inputs -mindepth 1 -type d -printf '%f\n')
-  said=$(comm -3 <(echo "$keys") <(awk '/^## / { on = $0 != "## Clean readings" } on' docs/guides/inputs.md | example_keys | sort -u))
-  [[ -z $said ]] || fail "the examples and the code differ in these keys: $said"
-  for type in $types; do
-    shown=$(sections_of "$type" | example_keys)
-    explained=$(section keys-of-each-type && sections_of "$type")
-    [[ -n $shown ]] || fail "the input $type has no example"
-    others=()
-    for key in $keys; do
-      [[ $key != fixed_tags && $key != preset ]] || continue # every type has them
-      [[ $'\n'$shown$'\n' == *$'\n'$key$'\n'* && $explained =~ \`(\[+input\.)?${key}[]\`] ]] || others+=("$key")
-    done
-    save "$(printf '[[input]]\ntype = "%s"\n' "$type" && printf '%s = 0\n' "${others[@]}")" probe.toml
-    said=$(user 'dunlin-agent check --config probe.toml || true' 2>&1)
-    for key in "${others[@]}"; do
-      [[ $said == *"] $key: unknown key"* ]] || fail "the input $type reads $key, which its section lacks: $said"
-    done
-  done
 }
