@@ -1,4 +1,4 @@
-// The command update (docs/guides/updates.md).
+// The command update (docs/guides/manage.md).
 #include <charconv>
 #include <cstdio>
 
