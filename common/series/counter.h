@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <utility>
 
-// How the values of a counter become its increase. docs/guides/sql.md, "Counters", has the rules
+// How the values of a counter become its increase. docs/reference/sql.md, "Counters", has the rules
 // for users. Queries and the writer of rollups share them.
 namespace dunlin::query {
 

@@ -24,7 +24,7 @@ class Regexp {
 
 // Implements the SQL operator `text REGEXP pattern`, which is true if the pattern matches anywhere
 // in the text. It never backtracks, so its time is linear in the length of the text.
-// docs/guides/sql.md describes the patterns. Fails as soon as `expired` returns true.
+// docs/reference/sql.md describes the patterns. Fails as soon as `expired` returns true.
 void sql_regexp(sqlite3_context* context, sqlite3_value** arguments,
                 const std::function<bool()>& expired);
 

@@ -1,4 +1,4 @@
-// Writes agreed tables through two real gateways and a real etcd (docs/guides/agreement.md).
+// Writes agreed tables through two real gateways and a real etcd (docs/guides/tables.md).
 #include <atomic>
 #include <csignal>
 #include <fstream>
@@ -318,7 +318,9 @@ TEST_F(Agreed, CommandsOfTheGuidePrintTheDocumentedOutput) {
   const auto words = [](const std::string& text) {
     return std::regex_replace(" " + text + " ", std::regex("\\s+"), " ");
   };
-  std::ifstream guide(DUNLIN_SOURCE_DIR "/docs/guides/agreement.md");
+  std::ifstream guide(DUNLIN_SOURCE_DIR "/docs/guides/tables.md");
+  for (std::string line; std::getline(guide, line);)
+    if (line == "## Agreed tables") break;
   std::string printed;
   for (std::string fence; std::getline(guide, fence);) {
     std::string block;
@@ -327,10 +329,8 @@ TEST_F(Agreed, CommandsOfTheGuidePrintTheDocumentedOutput) {
     if (fence.starts_with("```text")) {
       EXPECT_THAT(words(printed) + " ", HasSubstr(words(block).substr(1)));
     } else if (fence.starts_with("```sh")) {
-      const std::string script =
-          "set -e; dunlin() { " + built_program("dunlin") + " \"$@\" --data-dir " +
-          north_->data_dir() + "; }\n" +
-          std::regex_replace(block, std::regex("/run/dunlin-gateway"), north_->data_dir());
+      const std::string script = "set -e; dunlin() { " + built_program("dunlin") +
+                                 " \"$@\" --data-dir " + north_->data_dir() + "; }\n" + block;
       const std::string output = fleet_->folder().write("guide.out", "");
       const bool fails = block.find("n - 2") != block.npos || block.find("'bob'") != block.npos;
       EXPECT_EQ(run_program({"sh", {"-c", script}, {}, output}) != 0, fails) << block;

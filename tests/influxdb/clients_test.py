@@ -340,7 +340,7 @@ class GatewayWithoutTokens(Version1Clients, Version2Clients, Server):
 
     @unittest.skipUnless(shutil.which("duckdb"), "duckdb is not installed; Debian 12 lacks it")
     def test_duckdb_example(self):
-        guide = (ROOT / "docs/guides/programs.md").read_text()
+        guide = (ROOT / "docs/guides/analysis.md").read_text()
         example = guide.partition("```sh check=influxdb\n")[2].partition("```")[0]
         self.write(f"climate,room=hall temperature=20 {JUNE}\nclimate,room=hall temperature=21 {JUNE + 1}\n")
         said = run("bash", "-eo", "pipefail", "-c", example, cwd=self.folder,

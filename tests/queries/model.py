@@ -1,4 +1,4 @@
-"""Computes answers as docs/guides/sql.md defines them, without regard for speed.
+"""Computes answers as docs/reference/sql.md defines them, without regard for speed.
 
 A series is a list of (time, value), by time and then in the order of writing.
 """

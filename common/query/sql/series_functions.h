@@ -4,7 +4,7 @@
 
 namespace dunlin::query {
 
-// Registers these SQL functions, which docs/guides/sql.md describes:
+// Registers these SQL functions, which docs/reference/sql.md describes:
 //
 //   median(x), percentile(x, p), stddev(x) and all other aggregates of
 //   AggregateType::Input::numbers value_at(stream, field, time, options...)
