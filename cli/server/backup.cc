@@ -26,6 +26,7 @@ namespace fs = std::filesystem;
 Result<void> copy_tree(const fs::path& from, const fs::path& to) {
   const std::string name = from.filename();
   if (name.find(".db-") != std::string::npos || name.ends_with(".pid")) return {};
+  if (name == kBackupCurrent || name == kBackupOutdated) return {};
   struct stat info {};
   if (::lstat(from.c_str(), &info) != 0) return os_error(from);
   std::error_code error;
@@ -110,12 +111,19 @@ Result<void> drop_sessions(const std::string& path) {
   return security::write_private_file(path, accounts.dump() + "\n");
 }
 
+// If this fails, the backup is still good, and the status goes on asking for one.
+void note_backup(const fs::path& authority) {
+  (void)security::write_private_file(authority / kBackupCurrent, "");
+}
+
 Result<void> copy_back(const ServerPaths& paths, const std::string& folder) {
   DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder + "/gateway", paths.gateway));
   if (!sound)
     std::puts("The backup is damaged. The gateway will repair it; then see `dunlin fleet gaps`.");
   DUNLIN_TRY(copy_settings(folder, paths.config));
-  return copy_authority(folder + "/authority", paths.authority);
+  DUNLIN_TRY(copy_authority(folder + "/authority", paths.authority));
+  note_backup(paths.authority);
+  return {};
 }
 
 Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
@@ -130,7 +138,9 @@ Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
   DUNLIN_TRY(drop_sessions(folder / "gateway" / kAccountsFile));
   DUNLIN_TRY(copy_settings(paths.config, folder));
   DUNLIN_ASSIGN(const Fleet locked, Fleet::open(paths.authority));
-  return copy_authority(locked.folder(), folder / "authority");
+  DUNLIN_TRY(copy_authority(locked.folder(), folder / "authority"));
+  note_backup(paths.authority);
+  return {};
 }
 
 Result<void> print_archive(const ServerPaths& paths, const std::string& stage) {
@@ -155,7 +165,9 @@ Result<void> back_up_server(const ServerPaths& paths, const std::string& folder)
     const FileDescriptor lock(::open(paths.gateway.c_str(), O_RDONLY | O_CLOEXEC));
     if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) return {Errc::exists, "another backup runs"};
     fs::remove_all(stage, ignored);
+    const bool was_current = fs::exists(paths.authority / kBackupCurrent, ignored);
     const Result<void> printed = print_archive(paths, stage);
+    if (!printed.ok() && !was_current) fs::remove(paths.authority / kBackupCurrent, ignored);
     fs::remove_all(stage, ignored);
     return printed;
   }

@@ -11,6 +11,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "gateway/backup/backups.h"
+#include "gateway/enrolment/authority_link.h"
 
 namespace dunlin::gateway {
 
@@ -98,6 +99,7 @@ Feature backup_feature(config::Table& root) {
   if (folder.empty() && table.has("keep")) table.add_error("keep", "needs a folder");
   return {.start = [folder, keep](Context& context) -> Result<void> {
     if (folder.empty()) return {};
+    if (auto* const authority = context.find<AuthorityLink>()) authority->expect_backup();
     const Backups backups{std::filesystem::path(context.log_path()).parent_path(), folder,
                           "dunlin-" + context.database().node_id().substr(0, 8) + "-", keep};
     NightlyBackup& nightly = context.keep(std::make_unique<NightlyBackup>(context, backups));

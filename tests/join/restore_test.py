@@ -123,6 +123,9 @@ with Rig() as rig:
     for gone in "stolen", "a":
         at_authority("device", "revoke", gone, "--invalidate-all")
     both_show(*"bcde")
+    rig.eventually(lambda: expect(server.problems("backup_incomplete"), "the status is silent"))
+    rig.dunlin("server", "backup", "newer", "--dir", server.dir)
+    rig.eventually(lambda: same("after a backup", server.problems("backup_incomplete"), []))
     server.stop()
     shutil.rmtree(server.dir)
     for step in [a_failed_restore_blocks_no_other,
