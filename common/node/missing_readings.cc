@@ -57,6 +57,28 @@ std::string doubt_of_corrections(const NodeReport& report) {
   return "";
 }
 
+// Returns the entries of a revoked node that are valid and have not arrived.
+std::map<LogId, IntervalSet> valid_but_missing(const NodeStatus& node, const Revoke& revoke) {
+  std::map<LogId, std::set<Seq>> ends;
+  for (const Revoke::End& end : revoke.ends) {
+    if (end.last > 0 && !is_kept_whole(end.track) && end.track != kWithheldTrack)
+      ends[{node.node, end.epoch, end.track}].insert(end.last);
+  }
+  std::map<LogId, IntervalSet> all;
+  for (const auto& [id, named] : ends) {
+    const auto log = std::ranges::find(node.logs, id, &LogStatus::log);
+    const Seq last = *named.rbegin(), head = log == node.logs.end() ? 0 : log->head;
+    if (head < last) all[id].insert(Interval{head + 1, last});
+    if (head == 0) continue;
+    for (const Interval& gap : log->missing.intervals()) {
+      // A revocation names the entry before each gap that no gateway can fill.
+      if (gap.first <= last && (gap.last >= last || !named.contains(gap.first - 1)))
+        all[id].insert(Interval{gap.first, std::min(gap.last, last)});
+    }
+  }
+  return all;
+}
+
 // Returns a query for the times of one segment of the log ?1, ?2, ?3.
 std::string times_of_segment(const std::string& condition_and_order) {
   return "SELECT iif(time_min <= time_max, time_min,"
@@ -133,10 +155,27 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::snapshot(const std:
 
 Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vector<Gap>& gaps) {
   std::optional<query::Replacements> replaced;  // most states have no gap, and do not need them
+  // Only another gateway can still deliver the readings of a revoked node.
+  std::map<NodeId, Revoke> revoked;
+  const auto is_peer = [&](const NodeStatus& node) {
+    return node.role == Role::gateway && is_awaited(node, report);
+  };
+  if (role_ == Role::gateway && std::ranges::any_of(report.nodes, &NodeStatus::revoked) &&
+      std::ranges::any_of(report.nodes, is_peer)) {
+    DUNLIN_ASSIGN(db_, storage::open_log_file(path_));
+    DUNLIN_ASSIGN(revoked, storage::read_revocations(*db_));
+  }
   for (const NodeStatus& node : report.nodes) {
     if (node.node == report.self || node.authority) continue;
     std::vector<Gap> found;
     if (!node.revoked) DUNLIN_TRY(add_awaited(node, report.now.utc, found));
+    if (const auto revoke = revoked.find(node.node); revoke != revoked.end()) {
+      for (const auto& [log, entries] : valid_but_missing(node, revoke->second)) {
+        DUNLIN_ASSIGN(Gap gap, gap_of(log, {*entries.first(), *entries.last()}, report.now.utc));
+        gap.any_stream = gap.before == MissingReadings::kOpen;
+        found.push_back(std::move(gap));
+      }
+    }
     DUNLIN_TRY(add_lost(node, report.now.utc, found));
     if (found.empty()) continue;
     if (!replaced) {
@@ -148,7 +187,8 @@ Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vecto
     for (Gap& gap : found) {
       gap.node = replaced->present(id);
       gap.name = replaced->name_of(gap.node, node.name.empty() ? id : node.name);
-      if (gap.node == id || gap.kind == Gap::Kind::lost) gaps.push_back(std::move(gap));
+      if (gap.node == id || node.revoked || gap.kind == Gap::Kind::lost)
+        gaps.push_back(std::move(gap));
     }
   }
   return {};

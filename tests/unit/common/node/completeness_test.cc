@@ -132,5 +132,24 @@ TEST_F(AnswerCompleteness, MissingChangesOfAGatewayMayBeCorrections) {
   EXPECT_NE(between(0, 5)["note"].dump().find("may lack corrections"), std::string::npos);
 }
 
+TEST_F(AnswerCompleteness, ARevocationTellsWhichEntriesAreStillToCome) {
+  device().revoked = true;
+  NodeId peer;
+  peer.bytes[0] = 77;
+  node_.told.nodes.push_back({.node = peer, .name = "second", .role = Role::gateway});
+  const Revoke revoke{device().node,
+                      {{Epoch{1}, kSamplesTrack, 5, {}}, {Epoch{1}, kSamplesTrack, 1, {}}}};
+  ASSERT_TRUE(store_->commit({.revocations = {{Hlc{1}, revoke}}}).ok());
+  EXPECT_EQ(between(0, 60)["behind"], 1);
+  EXPECT_EQ(between(0, 20)["behind"], 0);
+  replication::LogStatus& log = device().logs[1];
+  log.head = 9;
+  log.missing.insert(Interval{6, 9});  // invalid
+  log.missing.insert(Interval{2, 2});  // no gateway has it
+  EXPECT_EQ(between(0, 60)["behind"], 0);
+  log.missing.insert(Interval{4, 4});
+  EXPECT_EQ(between(0, 60)["behind"], 1);
+}
+
 }  // namespace
 }  // namespace dunlin::node
