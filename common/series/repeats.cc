@@ -1,10 +1,75 @@
 #include "common/series/repeats.h"
 
+#include "common/core/log/internal_stream.h"
 #include "common/core/log/repeat_marks.h"
+#include "common/series/datum.h"
 #include "common/series/rollup_codec.h"
 #include "common/series/segment_scan.h"
 
 namespace dunlin::query {
+
+namespace {
+
+std::map<std::string, SqlValue> named_values(const SegmentRows::Columns& columns, std::size_t row) {
+  const std::vector<Field>& fields = columns.shape->fields;
+  std::map<std::string, SqlValue> values;
+  for (const auto& [key, value] : columns.tags(row)) values[key] = value;
+  for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
+    if (fields[i].type == FieldType::tag) continue;
+    const Datum value = meaning_of(columns.fields[i], row, fields[i], false);
+    if (!value.is_null())
+      values[fields[i].name] = value.as_number() ? SqlValue(*value.as_number()) : value.value();
+  }
+  return values;
+}
+
+Result<std::string> find_copy_in(Snapshot& context, const Catalog::Log& log,
+                                 const std::string& stream) {
+  ScanFilter filter;
+  filter.wanted.stream = stream;
+  filter.timed = true;
+  filter.logs = [&log](const Catalog::Log& each) { return each.log == log.log; };
+  SegmentScan own(context), others(context);
+  DUNLIN_TRY(own.start(filter));
+  DUNLIN_ASSIGN(const bool any, own.next());
+  if (!any || own.part().begin == own.part().end) return std::string();
+  const std::optional<UtcMicros> time = own.part().time(own.part().begin);
+  if (!time) return std::string();
+  const auto values = named_values(*own.part().columns, own.part().begin);
+  filter.time_min = filter.time_max = *time;
+  filter.logs = [&log](const Catalog::Log& each) {
+    return each.node == log.node && each.epoch != log.epoch;
+  };
+  DUNLIN_TRY(others.start(filter));
+  while (true) {
+    DUNLIN_ASSIGN(const bool found, others.next());
+    if (!found) return std::string();
+    const SegmentRows::Part& part = others.part();
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      if (part.time(row) == time && named_values(*part.columns, row) == values)
+        return log.name + " has the same readings of " + stream + " in the epochs " +
+               std::min(log.epoch, others.log().epoch) + " and " +
+               std::max(log.epoch, others.log().epoch) + ", so they count twice.";
+    }
+  }
+}
+
+}  // namespace
+
+Result<std::string> find_copies(Snapshot& context, const Catalog::Log& log) {
+  std::set<std::string> streams;
+  for (const auto& [id, shape] : *log.definitions) {
+    // Points replace their copies.
+    if (shape->database_tag < 0 && !is_internal_stream(shape->stream->name))
+      streams.insert(shape->stream->name);
+  }
+  for (const std::string& stream : streams) {
+    if (context.expired()) break;
+    DUNLIN_ASSIGN(std::string found, find_copy_in(context, log, stream));
+    if (!found.empty()) return found;
+  }
+  return std::string();
+}
 
 Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& raw) {
   constexpr std::size_t kLastField = 1;
@@ -17,7 +82,8 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
     if (stream == kAllInDoubt || stream == kCountersInDoubt) devices.insert(log.name);
     if (stream == kAllInDoubt)
       context.read_set.warn(
-          "Readings of a restored device may count twice or be missing; see `dunlin status`:",
+          "After a restore or a power cut, readings may count twice or be missing; see `dunlin "
+          "status`:",
           log.name);
     const Catalog::Shape* const shape = catalog.find(log.log.node, stream).second;
     if (shape == nullptr || !raw.wanted.includes(*shape) || first > raw.time_max ||

@@ -2,6 +2,7 @@
 
 #include <malloc.h>
 
+#include "common/base/wall_clock.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/log/stream_quota.h"
 #include "common/series/repeats.h"
@@ -441,7 +442,42 @@ Result<void> Compactor::find_repeats(Job& job) {
   snapshot.catalog = &job.catalog;
   snapshot.expired = [] { return false; };
   DUNLIN_ASSIGN(repeating_, query::note_repeats(snapshot, {}));
+  check_copies(snapshot);
   return {};
+}
+
+// Checks the few logs that are most overdue. A log without copies is checked less and less often.
+void Compactor::check_copies(query::Snapshot& snapshot) {
+  constexpr Duration kPauseMax = std::chrono::hours(6);
+  constexpr int kLogsMax = 4;
+  std::map<std::string_view, std::vector<const Catalog::Log*>> devices;
+  for (const Catalog::Log& log : snapshot.catalog->logs()) {
+    if (!is_kept_whole(log.log.track) && log.log.track != kManagementTrack)
+      devices[log.node].push_back(&log);
+  }
+  std::map<LogId, CopyCheck> before = std::exchange(copies_, {});
+  std::multimap<Instant, const Catalog::Log*> due;
+  for (const auto& [device, its] : devices) {
+    if (std::ranges::count(its, its[0]->epoch, &Catalog::Log::epoch) == std::ssize(its)) continue;
+    for (const Catalog::Log* const log : its) {
+      CopyCheck& check = copies_[log->log] = std::move(before[log->log]);
+      if (repeating_.contains(log->name))
+        check = {now_ + kPauseMax, kPauseMax, ""};  // its marks tell
+      if (check.due <= now_) due.emplace(check.due, log);
+    }
+  }
+  // A device may have thousands of streams.
+  snapshot.expired = [end = steady_now() + seconds(1)] { return steady_now() > end; };
+  int left = kLogsMax;
+  for (const auto& [since, log] : due) {
+    if (left-- == 0 || snapshot.expired()) break;
+    CopyCheck& check = copies_[log->log];
+    // Queries and the scrub report readings that cannot be read.
+    if (const auto found = query::find_copies(snapshot, *log); found.ok()) check.found = *found;
+    check.pause =
+        std::clamp(2 * check.pause, kSettle, check.found.empty() ? kPauseMax : 12 * kSettle);
+    check.due = now_ + check.pause;
+  }
 }
 
 Result<void> Compactor::tick(Instant now, UtcMicros utc, const std::stop_token& stop) {
@@ -515,10 +551,19 @@ std::vector<Problem> Compactor::problems() const {
   for (const std::string& device : repeating_) {
     all.push_back(
         {Problem::Severity::warning, "readings_repeated",
-         device + " was restored from an old backup, so some of its readings or additions to "
-                  "counters may count twice or be missing.",
+         device + " was restored from an old backup, or lost power with a full disk. Some of its "
+                  "readings or additions to counters may count twice or be missing.",
          "The table \"stream_@repeats\" has their streams, times and epoch. Delete the copies in "
          "that epoch, check the counters, and then delete the rows of that table."});
+  }
+  std::set<std::string> said;
+  for (const auto& [id, check] : copies_) {
+    if (check.found.empty() || !said.insert(check.found).second) continue;
+    all.push_back(
+        {Problem::Severity::warning, "readings_repeated", check.found,
+         "A new card has probably read a file again. Find the times that both epochs have, and "
+         "run: "
+         "DELETE FROM stream_NAME WHERE epoch = 'EPOCH' AND time BETWEEN FIRST AND LAST"});
   }
   for (const auto& [id, log] : logs_) {
     if (log.failure) all.push_back(*log.failure);

@@ -64,6 +64,7 @@ class Compactor {
   Result<void> mark_unused_definitions(Job& job, bool now);
   Result<void> shrink();
   Result<void> find_repeats(Job& job);
+  void check_copies(query::Snapshot& snapshot);
 
   std::string path_;
   query::Follower follower_;
@@ -95,6 +96,12 @@ class Compactor {
   bool exceeds_bound_ = false;       // with the exempt definitions
   std::optional<Instant> repeats_read_;
   std::set<std::string> repeating_;  // the devices that may have sent readings twice
+  struct CopyCheck {
+    Instant due{};
+    Duration pause{};
+    std::string found;  // see query::find_copies()
+  };
+  std::map<LogId, CopyCheck> copies_;  // for the devices with several epochs
   bool behind_ = false, freed_ = true, over_bound_ = false;
 };
 

@@ -814,5 +814,30 @@ TEST_F(CorrectedReadings, RollupsThatWereNotCheckedRefuseTheRequest) {
             "accepted");
 }
 
+TEST_F(CorrectedReadings, TheStatusNamesRowsThatABlankCardHasReadAgain) {
+  const auto problems = [&] {
+    Compactor compactor = test::open_compactor(*store_).value();
+    EXPECT_TRUE(compactor.tick(steady_now(), utc_now()).ok());
+    Lines codes;
+    for (const Problem& each : compactor.problems()) codes.emplace_back(each.code);
+    return codes;
+  };
+  const auto card = [&](std::uint64_t epoch, const std::vector<Given>& rows) {
+    origin_.set_epoch(epoch);
+    define();
+    write(rows);
+    origin_.flush();
+  };
+  card(11, {{kMidnight, "hall", 1}, {kMidnight + 1, "hall", 2}});
+  card(12, {{kMidnight, "hall", 5}});
+  EXPECT_EQ(problems(), Lines());
+  card(13, {{kMidnight + 1, "hall", 2}, {kMidnight + 2, "hall", 3}});
+  EXPECT_EQ(problems(), Lines{"readings_repeated"});
+  pack();
+  EXPECT_EQ(problems(), Lines{"readings_repeated"});
+  EXPECT_EQ(correct("DELETE FROM stream_air WHERE epoch = '000000000000000d' AND a = 2"), 1u);
+  EXPECT_EQ(problems(), Lines());
+}
+
 }  // namespace
 }  // namespace dunlin::gateway::history
