@@ -148,6 +148,11 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
             stderr,
             "Some readings of %s were gone before they could be shown. See `dunlin fleet gaps`.\n",
             query::printable(parsed.at("missed")).c_str());
+    } else if (parsed.contains("withheld")) {
+      if (warned.insert(line).second)
+        std::fprintf(stderr,
+                     "A device withholds readings of %s. `dunlin reading fetch` gets them.\n",
+                     query::printable(parsed.at("withheld")).c_str());
     } else if (!line.empty() && shown->extract(parsed).empty()) {
       print(line);
     }

@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/internal_stream.h"
+#include "common/core/log/summary_stream.h"
 #include "common/series/corrector.h"
 #include "common/storage/history.h"
 
@@ -155,6 +156,10 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
     const SegmentRows::Columns& columns = *part.columns;
     const std::vector<Field>& fields = columns.shape->fields;
     const auto entry = std::ranges::lower_bound(entries, part.seq, {}, &Entry::seq);
+    if (columns.shape->summary && !summaries_ && catalog.has_history()) {
+      const std::string_view stream = summarised_stream(columns.shape->stream->name);
+      if (stream_.empty() || stream_ == stream) withheld_.emplace(stream);
+    }
     if (!segment.fresh.contains(part.seq) || part.seq > log.last || !wants(*columns.shape))
       continue;
     for (std::size_t row = part.begin; row < part.end; ++row) {

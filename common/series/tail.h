@@ -38,6 +38,9 @@ class Tail {
   // Returns the streams of which readings were gone before next() got to them, since the previous
   // call. Each has the latest time that these readings may have had.
   std::map<std::string, UtcMicros> take_missed() { return std::exchange(missed_, {}); }
+  // Returns the streams of which a gateway got summaries in place of readings, since the previous
+  // call.
+  std::set<std::string> take_withheld() { return std::exchange(withheld_, {}); }
 
  private:
   Tail(Follower follower, const std::string& path) : follower_(std::move(follower)), watch_(path) {}
@@ -54,6 +57,7 @@ class Tail {
   CorrectionWatch watch_;
   std::shared_ptr<const Corrections> corrections_;
   std::map<std::string, UtcMicros> missed_;
+  std::set<std::string> withheld_;
   std::string stream_;
   std::optional<Track> track_;
   bool summaries_ = false;

@@ -28,11 +28,13 @@ http::Response ReadingEndpoints::follow(const http::Request& request) {
       return std::nullopt;
     }
     std::string lines;
-    for (const auto& [stream, time] : tail->take_missed()) {
-      lines += nlohmann::json{{"missed", stream}}.dump(-1, ' ', false,
-                                                       nlohmann::json::error_handler_t::replace) +
+    const auto say = [&lines](const char* key, const std::string& stream) {
+      lines += nlohmann::json{{key, stream}}.dump(-1, ' ', false,
+                                                  nlohmann::json::error_handler_t::replace) +
                "\n";
-    }
+    };
+    for (const auto& [stream, time] : tail->take_missed()) say("missed", stream);
+    for (const std::string& stream : tail->take_withheld()) say("withheld", stream);
     for (const query::Reading& reading : *readings) {
       if (query::has_tags(reading, where)) lines += query::format_json(reading) + "\n";
     }

@@ -5,6 +5,7 @@
 #include "common/base/random.h"
 #include "common/core/log/summary_stream.h"
 #include "common/query/correction_request.h"
+#include "common/series/tail.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -328,6 +329,19 @@ TEST_F(WithheldReadings, AFetchCostsTheBatchesThatAreNotHere) {
   EXPECT_EQ(rest.bytes, 4338U);
   EXPECT_EQ(rest.present_entries, 3U);
   EXPECT_THAT(rest.wanted.at(Epoch{kEpoch}).intervals(), ElementsAre(Interval{4, later.last}));
+}
+
+TEST_F(WithheldReadings, ATailNamesTheirStream) {
+  define();
+  const auto air = *Tail::open(path_, "air"), soil = *Tail::open(path_, "soil");
+  withhold({{kMidnight, "hall", 1}});
+  for (const auto& tail : {air, soil}) {
+    do {
+      EXPECT_TRUE(tail->next().value().empty());
+    } while (tail->has_more());
+  }
+  EXPECT_THAT(air->take_withheld(), ElementsAre("air"));
+  EXPECT_TRUE(soil->take_withheld().empty());
 }
 
 }  // namespace
