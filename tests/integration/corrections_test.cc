@@ -8,6 +8,7 @@
 #include "common/web/client/node_client.h"
 #include "tests/integration/desk.h"
 #include "tests/integration/shell.h"
+#include "tests/support/faketime.h"
 
 namespace dunlin {
 namespace {
@@ -36,6 +37,25 @@ testing::AssertionResult comes_to_have(const Member& member, const std::string& 
   if (after_replication([&] { return values_at(member) == values; }))
     return testing::AssertionSuccess();
   return testing::AssertionFailure() << member.name() << " has " << values_at(member);
+}
+
+TEST(Corrections, InfluxQlWarnsOfAWrongClock) {
+  const std::string library = test::faketime_library();
+  if (library.empty() && !std::getenv("CI")) GTEST_SKIP() << "faketime is not installed";
+  DUNLIN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  Member& pond = fleet.add_agent("pond", {.environment = {"LD_PRELOAD=" + library, "FAKETIME=+1h",
+                                                          "FAKETIME_DONT_FAKE_MONOTONIC=1"}});
+  DUNLIN_ASSERT_OK(fleet.start());
+  const auto socket_of = [](const Member& member) {
+    return client::NodeClient(client::socket_transport(member.data_dir() + "/dunlin.sock", ""), "");
+  };
+  ASSERT_TRUE(eventually([&] {
+    return socket_of(pond).send({"POST", "/write?db=one&precision=s", "air t=1i 1700000000"}).ok();
+  }));
+  ASSERT_TRUE(comes_to_have(desk.gateway, "1"));
+  EXPECT_THAT(socket_of(desk.gateway).send({"POST", "/query?db=one&q=DELETE%20FROM%20air"})->body,
+              HasSubstr("wrong clock has affected pond"));
 }
 
 TEST(Corrections, SurviveAPartitionARestoreAndANewGateway) {
@@ -198,6 +218,15 @@ TEST_F(LoneGateway, PurgesAnUndoneImport) {
   EXPECT_TRUE(eventually([&] {
     return sh("dunlin reading export air --original").find("2026") == std::string::npos;
   }));
+}
+
+TEST_F(LoneGateway, WarnsOfARenameThatJoinsPoints) {
+  sh(R"(printf '%s 1700000000000000000\n' {p,q}',s='{a,b}' v=1,w=2' |
+          dunlin reading import - --database home)");
+  for (const std::string joins : {"--tag s=a b", "--field v w", "q"})
+    EXPECT_THAT(sh("dunlin stream rename p " + joins + " --dry-run"), HasSubstr("This joins"));
+  for (const std::string fresh : {"--tag s=a c", "--field v x", "r"})
+    EXPECT_THAT(sh("dunlin stream rename p " + fresh + " --yes"), testing::Not(HasSubstr("join")));
 }
 
 TEST_F(LoneGateway, RenamesUpdatesAndDropsStreams) {

@@ -145,17 +145,21 @@ Result<influxql::Deletion> plan_deletion(const influxql::Statement& statement,
 Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
                                   const influxql::Request& request, query::Reader& reader) {
   DUNLIN_ASSIGN(const influxql::Deletion deletion, plan_deletion(statement, request, reader));
+  std::set<std::string> wrong_clocks;
   // A statement that fails should delete nothing, so first try all its parts.
   for (const bool trial : {true, false}) {
     if (trial && deletion.corrections.size() == 1) continue;
     for (query::Correction correction : deletion.corrections) {
       correction.reason = "InfluxQL";
-      DUNLIN_TRY(make_correction(reader, *query.corrector, {std::move(correction)}, trial));
+      DUNLIN_ASSIGN(MadeCorrection made,
+                    make_correction(reader, *query.corrector, {std::move(correction)}, trial));
+      wrong_clocks.merge(made.preview.wrong_clocks);
     }
   }
   if (statement.kind == influxql::Statement::Kind::drop_database)
     query.request.created->remove(statement.database);
-  return deletion.warning;
+  if (wrong_clocks.empty()) return deletion.warning;
+  return deletion.warning + (deletion.warning.empty() ? "" : ". ") + clock_warning(wrong_clocks);
 }
 
 // Returns the rule that a CREATE or ALTER asks for.
@@ -219,7 +223,8 @@ Result<std::string> run_change(const influxql::Statement& statement, const Influ
         DUNLIN_TRY(writer.remove(rules, rule));
     }
     if (!statement.policy.empty() && request.policies->tag_of(database) == tag)
-      warning = "The default policy is now " + rules.policy_of(rules.tag_of(database)) + ".";
+      warning += std::string(warning.empty() ? "" : " ") + "The default policy is now " +
+                 rules.policy_of(rules.tag_of(database)) + ".";
   } else {
     DUNLIN_ASSIGN(const query::RetentionRule rule, policy_rule(statement, request, reader));
     // A write token can leave this name, so it must never decide which points a rule concerns.

@@ -4,7 +4,9 @@
 
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
+#include "common/core/log/points.h"
 #include "common/query/sql/samples_table.h"
+#include "common/series/cursor.h"
 #include "common/web/api/fleet/plan_endpoints.h"
 #include "common/web/api/request_body.h"
 
@@ -32,21 +34,131 @@ void end_with(http::Deferred& out, http::Response response) {
   out.end(std::move(body));
 }
 
-json warning_of(const query::Preview& preview) {
-  const std::set<std::string>& devices = preview.wrong_clocks;
-  if (devices.empty()) return {};
-  return "A wrong clock has affected " + *devices.begin() +
-         (devices.size() > 1 ? " and " + std::to_string(devices.size() - 1) + " more" : "") +
-         ", so this may miss readings that have not arrived yet. Check them later.";
+Result<query::Preview> prepare_correction(query::Reader& reader, const CorrectionWriter& writer,
+                                          query::CorrectionRequest request) {
+  if (request.correction.reason.size() > kReasonBytesMax)
+    return {Errc::invalid_argument, "a reason has at most 1,000 bytes"};
+  if (writer.node != nullptr) {
+    // The skew is measured over the network, so only a clear one counts.
+    constexpr Duration kClear = std::chrono::seconds(2);
+    const node::NodeReport report = writer.node->report();
+    if (!report.utc)
+      return {Errc::invalid_argument,
+              "this node's clock is not set, so it cannot tell which readings were written before "
+              "a correction"};
+    for (const replication::NodeStatus& node : report.nodes) {
+      if (node.skew && std::chrono::abs(*node.skew) > kClear)
+        request.correction.lags[node.node.to_string()] = -node.skew->count();
+    }
+  }
+  request.correction.time = utc_now();
+  return query::preview_correction(reader, std::move(request));
 }
 
-json describe(const query::Preview& preview) {
+Result<MadeCorrection> record_correction(const CorrectionWriter& writer, query::Preview preview,
+                                         bool dry_run) {
+  Correction& correction = preview.correction;
+  const std::string id = new_id(correction.time);
+  const SqlValues values{id,
+                         correction.time,
+                         std::string(correction.action_name()),
+                         json_text(correction.streams),
+                         correction.details(),
+                         correction.reason,
+                         static_cast<std::int64_t>(preview.readings)};
+  const auto explained = [](Error error) {
+    if (error.code == Errc::too_large)
+      error.context = "the correction names too many streams or tags for one record; make several";
+    return error;
+  };
+  if (dry_run) {
+    const Result<SqlResult> tried =
+        writer.tables.dry_run_as(writer.user, kInsertCorrection, values);
+    if (!tried.ok()) return explained(tried.error());
+    return MadeCorrection{std::move(preview)};
+  }
+  const Result<SharedTables::Written> written =
+      writer.tables.write_as(writer.user, kInsertCorrection, values);
+  if (!written.ok()) return explained(written.error());
+  correction.id = id;
+  return MadeCorrection{std::move(preview), *written};
+}
+
+// Returns whether a correction of tags gives two series of one device the same tags.
+Result<bool> joins_series(query::Snapshot& context, const query::Catalog::Stream& stream,
+                          const Correction& correction) {
+  std::map<std::size_t, std::size_t> sources;  // the hash of the old tags by that of the new series
+  bool joins = false;
+  query::Selector all{.time_min = correction.time_min, .time_max = correction.time_max};
+  all.label = [&](const query::SeriesName& series) -> Result<std::optional<std::string>> {
+    DUNLIN_ASSIGN(Tags tags, tags_from_json(series.tags));
+    if (matches(tags, correction.tags)) {
+      for (const Correction::Assignment& each : correction.set) {
+        const std::string& key = correction.column(each.column)->declared;
+        std::erase_if(tags, [&key](const auto& tag) { return tag.first == key; });
+        if (!each.value.empty()) tags.emplace_back(key, each.value);
+      }
+    }
+    std::ranges::sort(tags);
+    const std::hash<std::string_view> hash;
+    const auto known =
+        sources.emplace(hash(std::string(series.node) + tags_json(tags)), hash(series.tags));
+    joins = joins || known.first->second != hash(series.tags);
+    return {std::nullopt};
+  };
+  query::SeriesCursor cursor(context, all, {&stream, {}},
+                             {.order = query::SeriesCursor::Order::any});
+  DUNLIN_TRY(cursor.read_all());
+  return joins;
+}
+
+// Returns whether a correction joins fields, or streams or series of points. Other readings never
+// replace each other.
+Result<bool> may_hide_values(query::Snapshot& context, const Correction& correction) {
+  const bool of_streams = correction.action == Correction::Action::rename_stream;
+  std::set<std::string> names(correction.streams.begin(), correction.streams.end());
+  if (of_streams) names.insert(correction.new_name);
+  int with_points = 0;
+  for (const std::string& name : names) {
+    const auto stream = context.catalog->streams().find(name);
+    if (stream == context.catalog->streams().end()) continue;
+    const auto has = [&stream](std::string_view column) {
+      return std::ranges::count(stream->second.columns, column, &query::Catalog::Column::name) > 0;
+    };
+    if (correction.action == Correction::Action::rename_field && has(correction.new_name))
+      return true;
+    if (!has(kDatabaseTag)) continue;
+    with_points += 1;
+    if (!correction.sets_tags()) continue;
+    DUNLIN_ASSIGN(const bool joins, joins_series(context, stream->second, correction));
+    if (joins) return true;
+  }
+  return of_streams && with_points > 1;
+}
+
+// Returns "" if there is nothing to warn of. Call it before the correction is recorded.
+std::string correction_warning(query::Reader& reader, const query::Preview& preview) {
+  std::string text = preview.wrong_clocks.empty() ? "" : clock_warning(preview.wrong_clocks);
+  if (!preview.correction.is_standing() && !preview.correction.sets_tags()) return text;
+  bool hides = true;
+  const Result<void> checked =
+      reader.scan(std::chrono::seconds(5), [&](query::Snapshot& context) -> Result<void> {
+        DUNLIN_ASSIGN(hides, may_hide_values(context, preview.correction));
+        return {};
+      });
+  if (!hides) return text;
+  return text + (text.empty() ? "" : " ") + (checked.ok() ? "This joins" : "This may join") +
+         " two histories. Where both have a value with the same tags and time, one replaces the "
+         "other.";
+}
+
+json describe(const query::Preview& preview, const std::string& warning) {
   return {{"id", preview.correction.id.empty() ? json() : json(preview.correction.id)},
           {"description", preview.correction.describe()},
           {"readings", preview.readings},
           {"summarised_hours", preview.summarised_hours},
           {"counted_all", preview.counted_all},
-          {"warning", warning_of(preview)}};
+          {"warning", warning.empty() ? json() : json(warning)}};
 }
 
 void read_entries(Body& body, Correction& out) {
@@ -104,9 +216,11 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   read_entries(body, correction);
   const bool dry_run = body.get<bool>("dry_run", false);
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const MadeCorrection made,
-                make_correction(reader, writer, {std::move(correction)}, dry_run));
-  return describe(made.preview);
+  DUNLIN_ASSIGN(const query::Preview preview,
+                prepare_correction(reader, writer, {std::move(correction)}));
+  const std::string warning = correction_warning(reader, preview);
+  DUNLIN_ASSIGN(const MadeCorrection made, record_correction(writer, preview, dry_run));
+  return describe(made.preview, warning);
 }
 
 Result<query::Corrections> corrections_of(query::Reader& reader) {
@@ -179,50 +293,16 @@ SELECT c.id, c.readings, s.time, s.requested_by, s.reason FROM fleet_corrections
 
 }  // namespace
 
+std::string clock_warning(const std::set<std::string>& devices) {
+  return "A wrong clock has affected " + *devices.begin() +
+         (devices.size() > 1 ? " and " + std::to_string(devices.size() - 1) + " more" : "") +
+         ", so this may miss readings that have not arrived yet. Check them later.";
+}
+
 Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWriter& writer,
                                        query::CorrectionRequest request, bool dry_run) {
-  if (request.correction.reason.size() > kReasonBytesMax)
-    return {Errc::invalid_argument, "a reason has at most 1,000 bytes"};
-  if (writer.node != nullptr) {
-    // The skew is measured over the network, so only a clear one counts.
-    constexpr Duration kClear = std::chrono::seconds(2);
-    const node::NodeReport report = writer.node->report();
-    if (!report.utc)
-      return {Errc::invalid_argument,
-              "this node's clock is not set, so it cannot tell which readings were written before "
-              "a correction"};
-    for (const replication::NodeStatus& node : report.nodes) {
-      if (node.skew && std::chrono::abs(*node.skew) > kClear)
-        request.correction.lags[node.node.to_string()] = -node.skew->count();
-    }
-  }
-  request.correction.time = utc_now();
-  DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader, std::move(request)));
-  Correction& correction = preview.correction;
-  const std::string id = new_id(correction.time);
-  const SqlValues values{id,
-                         correction.time,
-                         std::string(correction.action_name()),
-                         json_text(correction.streams),
-                         correction.details(),
-                         correction.reason,
-                         static_cast<std::int64_t>(preview.readings)};
-  const auto explained = [](Error error) {
-    if (error.code == Errc::too_large)
-      error.context = "the correction names too many streams or tags for one record; make several";
-    return error;
-  };
-  if (dry_run) {
-    const Result<SqlResult> tried =
-        writer.tables.dry_run_as(writer.user, kInsertCorrection, values);
-    if (!tried.ok()) return explained(tried.error());
-    return MadeCorrection{std::move(preview)};
-  }
-  const Result<SharedTables::Written> written =
-      writer.tables.write_as(writer.user, kInsertCorrection, values);
-  if (!written.ok()) return explained(written.error());
-  correction.id = id;
-  return MadeCorrection{std::move(preview), *written};
+  DUNLIN_ASSIGN(query::Preview preview, prepare_correction(reader, writer, std::move(request)));
+  return record_correction(writer, std::move(preview), dry_run);
 }
 
 http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::SqlRequest write,
@@ -234,13 +314,16 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::
     if (!request.ok()) return http::problem(request.error());
     if (!*request) return refused;
     (*request)->correction.reason = write.reason;
-    const Result<MadeCorrection> made =
-        make_correction(reader, writer, **std::move(request), write.dry_run);
+    const Result<query::Preview> prepared =
+        prepare_correction(reader, writer, **std::move(request));
+    if (!prepared.ok()) return plan_problem(prepared.error());
+    const std::string warning = correction_warning(reader, *prepared);
+    const Result<MadeCorrection> made = record_correction(writer, *prepared, write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
     const query::Preview& preview = made->preview;
     json answer{{"changed", preview.readings}, {"entry", made->written.entry},
                 {"columns", json::array()},    {"rows", json::array()},
-                {"truncated", false},          {"correction", describe(preview)}};
+                {"truncated", false},          {"correction", describe(preview, warning)}};
     if (write.dry_run) {
       answer["columns"] = {"table", "key", "change"};
       answer["rows"].push_back({preview.correction.streams.front(),

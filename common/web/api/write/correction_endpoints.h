@@ -14,6 +14,9 @@ struct CorrectionWriter {
   node::NodeView* node = nullptr;  // tells which devices have slow clocks
 };
 
+// Returns the warning for Preview::wrong_clocks, which must not be empty.
+std::string clock_warning(const std::set<std::string>& devices);
+
 struct MadeCorrection {
   query::Preview preview;  // its correction has no id after a dry run
   SharedTables::Written written = {};
