@@ -45,7 +45,7 @@ class Presets : public testing::Test {
       const Cell& cell = batch.rows.cell(row, i);
       const std::string text = cell.kind == Cell::Kind::text ? std::string(batch.rows.text(cell))
                                                              : spelling_of({field, cell, {}});
-      if (field.type == FieldType::tag) {
+      if (field.type == FieldType::tag && field.name != "station") {
         out += text + ":";
       } else if (!text.empty()) {
         values.insert(field.name + "=" + text + (field.unit.empty() ? "" : " " + field.unit));
@@ -116,13 +116,17 @@ TEST_F(Presets, NeverMixUnitsInAField) {
   EXPECT_EQ(send({"70", topic}), Lines{"a: temperature=21.11 Cel"});
 }
 
-TEST_F(Presets, KeepStationsApart) {
+TEST_F(Presets, IgnoreTheClockOfAStation) {
   add("ecowitt");
-  for (int i = 0; i < 2; ++i) {
-    EXPECT_EQ(send({"PASSKEY=hunter1&tempf=41", ""}), Lines{"Outdoor: temperature=5 Cel"});
-    EXPECT_THAT(send({"PASSKEY=hunter2&tempf=41", ""}),
-                testing::ElementsAre(testing::HasSubstr("2:")));
-  }
+  EXPECT_EQ(send({"dateutc=2000-01-01+00:00:00&tempf=41", ""}),
+            Lines{"Outdoor: temperature=5 Cel"});
+}
+
+TEST_F(Presets, NameAStationWhateverCameBefore) {
+  add("ecowitt");
+  for (int i = 0; i < 70; ++i) send({"tempf=1&PASSKEY=" + std::to_string(i), ""});
+  EXPECT_EQ(send({"PASSKEY=hunter2&tempf=41", ""}),
+            Lines{"Outdoor: station=880b, temperature=5 Cel"});
   EXPECT_EQ(fields_["ecowitt.station"].type, FieldType::tag);
 }
 
