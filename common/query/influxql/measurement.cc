@@ -489,40 +489,4 @@ Result<std::set<std::string>> Measurement::tag_keys(const Where& where) const {
   return std::set<std::string>(keys.begin(), keys.end());
 }
 
-Result<std::map<std::string, Type>> Measurement::field_keys() const {
-  DUNLIN_TRY(session_->check_time());
-  std::map<std::string, Type> keys;
-  DUNLIN_ASSIGN(const bool is_left, has_deletions() ? session_->streams_left.has(*stream_) : true);
-  if (!is_left) return keys;
-  Slots slots{{stream_, {}}};
-  for (std::size_t i = 0; i < stream_->columns.size(); ++i) {
-    if (!stream_->columns[i].is_field || stream_->columns[i].name == kNanosField) continue;
-    slots.fields.columns.push_back(i);
-    if (!has_points()) keys[stream_->columns[i].name] = *types_of(i).rbegin();
-  }
-  if (!has_points()) return keys;
-  // All databases share the schema, so the newest values must tell which fields this one has.
-  const auto one_group = [](const query::SeriesName&, const SeriesTags&) { return std::string(); };
-  // Words decide the type only if there are no numbers.
-  for (const std::size_t column : std::vector(slots.fields.columns)) {
-    if (stream_->columns[column].has_numbers) field_slot(slots.fields, column, true);
-  }
-  const query::ReadSet asked = session_->context.read_set;
-  query::SeriesCursor cursor(session_->context, request({}, nullptr, slots, one_group),
-                             slots.fields,
-                             {.order = query::SeriesCursor::Order::latest, .joined = true});
-  DUNLIN_ASSIGN(const bool found, cursor.next_group());
-  session_->context.read_set = asked;
-  if (!found) return keys;
-  const std::span<const query::NearValue> all = cursor.latest(*cursor.group().front());
-  for (std::size_t i = 0; i < all.size(); ++i) {
-    const std::size_t column = slots.fields.columns[i];
-    if (!all[i].exists()) continue;
-    const Datum value = datum_of(all[i].value, column);  // rollups lack only the values of texts
-    keys.emplace(written_field_name(stream_->columns[column].name),
-                 value.is_null() ? Type::text : value.kind);
-  }
-  return keys;
-}
-
 }  // namespace dunlin::influxql

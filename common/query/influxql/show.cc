@@ -219,20 +219,120 @@ Result<void> show_tag_values(const Statement& statement, Session& session,
   return {};
 }
 
-Result<void> show_keys(const Statement& statement, Session& session, const Measurement& measurement,
-                       const Where& where) {
-  if (statement.kind == Statement::Kind::show_tag_keys) {
-    DUNLIN_ASSIGN(const std::set<std::string> keys, measurement.tag_keys(where));
-    Listing list(statement, session.out, measurement.name(), {"tagKey"});
-    for (const std::string& key : keys) DUNLIN_TRY(list.add({key}));
+Result<void> show_tag_keys(const Statement& statement, Session& session,
+                           const Measurement& measurement, const Where& where) {
+  DUNLIN_ASSIGN(const std::set<std::string> keys, measurement.tag_keys(where));
+  Listing list(statement, session.out, measurement.name(), {"tagKey"});
+  for (const std::string& key : keys) DUNLIN_TRY(list.add({key}));
+  return {};
+}
+
+using FieldKeys = std::map<std::string, Type>;
+
+// Finding the newest values costs readings times columns, which is too much for wider streams.
+constexpr std::size_t kNarrowColumnsMax = 128;
+
+// Finds the fields of measurements of points. All databases share the schema, so the newest values
+// must tell which fields one of them has.
+class FieldSearch {
+ public:
+  explicit FieldSearch(Session& session) : session_(session) {}
+
+  // Both arguments must outlive run(), which fills `out`.
+  void add(const Measurement& measurement, FieldKeys& out) {
+    const std::vector<query::Catalog::Column>& columns = measurement.stream().columns;
+    Slots& slots =
+        wanted_.emplace_back(Wanted{&measurement, &out, {{&measurement.stream(), {}}}}).slots;
+    for (std::size_t i = 0; i < columns.size(); ++i) {
+      if (columns[i].is_field && columns[i].name != kNanosField) slots.fields.columns.push_back(i);
+    }
+    // Words decide the type only if there are no numbers.
+    for (const std::size_t column : std::vector(slots.fields.columns)) {
+      if (!columns[column].has_numbers) continue;
+      slots.fields.stored.insert(slots.fields.columns.size());
+      slots.fields.columns.push_back(column);
+    }
+    const auto one_group = [](const query::SeriesName&, const SeriesTags&) {
+      return std::string();
+    };
+    cursors_.emplace_back(
+        session_.context, measurement.request({}, nullptr, slots, one_group), slots.fields,
+        query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::latest, .joined = true});
+  }
+
+  // Reads the head once for all measurements.
+  Result<void> run() {
+    const query::ReadSet asked = session_.context.read_set;
+    DUNLIN_TRY(query::SeriesCursor::read_together(cursors_));
+    for (const Wanted& each : wanted_) {
+      DUNLIN_TRY(session_.check_time());
+      query::SeriesCursor& cursor = cursors_.front();
+      DUNLIN_ASSIGN(const bool found, cursor.next_group());
+      session_.context.read_set = asked;
+      if (found) each.take(cursor.latest(*cursor.group().front()));
+      cursors_.pop_front();
+    }
     return {};
   }
-  constexpr const char* kTypeNames[] = {"", "boolean", "string", "integer", "float"};
-  DUNLIN_ASSIGN(const auto keys, measurement.field_keys());
-  Listing list(statement, session.out, measurement.name(), {"fieldKey", "fieldType"});
-  for (const auto& [key, type] : keys)
-    DUNLIN_TRY(list.add({key, kTypeNames[static_cast<std::size_t>(type)]}));
+
+ private:
+  struct Wanted {
+    const Measurement* measurement;
+    FieldKeys* out;
+    Slots slots;
+
+    void take(std::span<const query::NearValue> newest) const {
+      for (std::size_t i = 0; i < newest.size(); ++i) {
+        if (!newest[i].exists()) continue;
+        const std::size_t column = slots.fields.columns[i];
+        // Rollups lack only the values of texts.
+        const Datum value = measurement->datum_of(newest[i].value, column);
+        out->emplace(written_field_name(measurement->stream().columns[column].name),
+                     value.is_null() ? Type::text : value.kind);
+      }
+    }
+  };
+
+  Session& session_;
+  std::deque<Wanted> wanted_;
+  std::deque<query::SeriesCursor> cursors_;
+};
+
+// Calls `take` with the fields of each measurement, in their order.
+Result<void> for_all_field_keys(
+    const std::vector<Measurement>& all, Session& session,
+    const std::function<Result<void>(const Measurement&, const FieldKeys&)>& take) {
+  constexpr std::size_t kFewMeasurements = 32, kPageColumnsMax = 16'384;
+  for (std::size_t begin = 0, end = 0; begin < all.size();) {
+    std::deque<FieldKeys> page;
+    FieldSearch search(session);
+    for (std::size_t columns = 0; end < all.size() && columns < kPageColumnsMax; ++end) {
+      const Measurement& each = all[end];
+      FieldKeys& keys = page.emplace_back();
+      columns += each.stream().columns.size();
+      if (all.size() > kFewMeasurements && each.has_points() && !each.has_deletions() &&
+          each.stream().columns.size() <= kNarrowColumnsMax) {
+        search.add(each, keys);
+      } else {
+        DUNLIN_ASSIGN(keys, each.field_keys());
+      }
+    }
+    DUNLIN_TRY(search.run());
+    for (const FieldKeys& keys : page) DUNLIN_TRY(take(all[begin++], keys));
+  }
   return {};
+}
+
+Result<void> show_field_keys(const Statement& statement, Session& session,
+                             const std::vector<Measurement>& all) {
+  const auto show = [&](const Measurement& measurement, const FieldKeys& keys) -> Result<void> {
+    constexpr const char* kTypeNames[] = {"", "boolean", "string", "integer", "float"};
+    Listing list(statement, session.out, measurement.name(), {"fieldKey", "fieldType"});
+    for (const auto& [key, type] : keys)
+      DUNLIN_TRY(list.add({key, kTypeNames[static_cast<std::size_t>(type)]}));
+    return {};
+  };
+  return for_all_field_keys(all, session, show);
 }
 
 // Answers SHOW ... CARDINALITY. Even the counts that InfluxDB estimates are exact.
@@ -248,6 +348,12 @@ class Cardinality {
       DUNLIN_TRY(prepare(each));
       pointers.push_back(&each);
     }
+    const auto note_fields = [this](const Measurement& each, const FieldKeys& fields) {
+      for (const auto& [name, type] : fields) known_[&each].keys.push_back(name);
+      return Result<void>();
+    };
+    if (statement_.kind == Kind::show_field_keys)
+      DUNLIN_TRY(for_all_field_keys(all, session_, note_fields));
     if (is_total()) groups_.emplace();
     if (where.rest) {
       for (const Measurement& each : all) {
@@ -292,9 +398,6 @@ class Cardinality {
     DUNLIN_ASSIGN(known.with_device, measurement.shows_device());
     if (statement_.kind == Kind::show_tag_values) {
       DUNLIN_ASSIGN(known.keys, selected_keys(statement_, session_, measurement));
-    } else if (statement_.kind == Kind::show_field_keys) {
-      DUNLIN_ASSIGN(const auto fields, measurement.field_keys());
-      for (const auto& [name, type] : fields) known.keys.push_back(name);
     }
     for (const Expr& dimension : statement_.dimensions) {
       if (dimension.kind == Expr::Kind::name) {
@@ -363,6 +466,38 @@ void ignore_comparisons_with_literals(Expr& condition, Session& session) {
 
 }  // namespace
 
+Result<std::map<std::string, Type>> Measurement::field_keys() const {
+  DUNLIN_TRY(session_->check_time());
+  FieldKeys keys;
+  DUNLIN_ASSIGN(const bool is_left, has_deletions() ? session_->streams_left.has(*stream_) : true);
+  if (!is_left) return keys;
+  const bool of_points = has_points();
+  bool schema_suffices = !of_points;
+  if (of_points && stream_->columns.size() > kNarrowColumnsMax && stream_->corrections.empty()) {
+    const query::ReadSet asked = session_->context.read_set;
+    const Measurement in_all_databases(*session_, *stream_, name_, std::nullopt, true);
+    DUNLIN_TRY(in_all_databases.for_each_series(
+        Where(), [&, alone = true](const query::SeriesName&, const SeriesTags& tags) mutable {
+          alone = alone && is_in_database(tags.value(kDatabaseTag));
+          schema_suffices = alone;
+          return alone;
+        }));
+    session_->context.read_set = asked;
+  }
+  if (!schema_suffices) {
+    FieldSearch search(*session_);
+    search.add(*this, keys);
+    DUNLIN_TRY(search.run());
+    return keys;
+  }
+  for (std::size_t i = 0; i < stream_->columns.size(); ++i) {
+    const std::string& key = stream_->columns[i].name;
+    if (stream_->columns[i].is_field && key != kNanosField)
+      keys.emplace(of_points ? std::string(written_field_name(key)) : key, *types_of(i).rbegin());
+  }
+  return keys;
+}
+
 Result<void> run_show(const Statement& statement, Session& session) {
   using Kind = Statement::Kind;
   if (statement.kind == Kind::show_databases) return show_databases(statement, session);
@@ -380,7 +515,8 @@ Result<void> run_show(const Statement& statement, Session& session) {
       DUNLIN_TRY((of_series ? show_series : show_measurement)(all[i], where, list));
     return {};
   }
-  const auto show = statement.kind == Kind::show_tag_values ? show_tag_values : show_keys;
+  if (statement.kind == Kind::show_field_keys) return show_field_keys(statement, session, all);
+  const auto show = statement.kind == Kind::show_tag_values ? show_tag_values : show_tag_keys;
   for (const Measurement& measurement : all)
     DUNLIN_TRY(show(statement, session, measurement, where));
   return {};

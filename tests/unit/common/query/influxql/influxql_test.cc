@@ -98,6 +98,24 @@ TEST_F(InfluxQl, InputsAppearInEveryDatabaseAndPointsOnlyInTheirs) {
   EXPECT_THAT(ask("SELECT t FROM air, year.air"), HasSubstr("only one database and policy"));
 }
 
+TEST_F(InfluxQl, ListsTheFieldsOfManyAndOfWideMeasurementsByDatabase) {
+  for (int i = 0; i < 130; ++i) {
+    write(*own_, "wide", {{"_db", "home"}}, "f" + std::to_string(i), {1});
+    if (i < 40) write(*own_, "m" + std::to_string(i), {{"_db", i % 2 ? "home" : "work"}}, "v", {1});
+  }
+  const auto count = [this](const std::string& database) {
+    const std::string csv = ask("SHOW FIELD KEYS", database);
+    int fields = 0;
+    for (std::size_t at = 0; (at = csv.find(",integer", at)) != csv.npos; ++at) ++fields;
+    return fields;
+  };
+  EXPECT_EQ(count("home"), 150);
+  EXPECT_EQ(count("work"), 20);
+  write(*own_, "wide", {{"_db", "work"}}, "other", {1});
+  EXPECT_EQ(count("home"), 150);
+  EXPECT_EQ(count("work"), 21);
+}
+
 TEST_F(InfluxQl, ListsTheDatabasesThatClientsLookFor) {
   EXPECT_EQ(rows("SHOW DATABASES", ""), "databases,,dunlin\n");
   write(*own_, "air", {{"_db", "home/year"}}, "t", {3});
