@@ -14,16 +14,16 @@ namespace dunlin::cli {
 namespace {
 
 constexpr std::pair<const char*, const char*> kNouns[] = {
-    {"reading", "Append, tail, import, export, delete or fetch readings"},
+    {"reading", "Read and write the readings of streams"},
     {"stream", "List or rename the streams of readings"},
-    {"correction", "List, undo or purge corrections of readings"},
+    {"correction", "List the corrections of readings, and undo or purge them"},
     {"retention", "Choose how long the gateways keep readings"},
-    {"table", "Migrate, import and watch replicated tables"},
+    {"table", "Manage the replicated tables"},
     {"kv", "Share keys and values with the whole fleet"},
     {"rule", "Watch readings, send alerts and switch outputs"},
     {"sink", "Check the sinks, which copy readings to other systems"},
     {"fleet", "Show lag and gaps, and manage the fleet's authority"},
-    {"device", "List, add, replace or revoke devices"},
+    {"device", "Manage the devices and other members of the fleet"},
     {"label", "Group devices for settings, rules, commands and rollouts"},
     {"setting", "Change and compare the settings of devices"},
     {"command", "Run a command on devices, and see the results"},

@@ -111,7 +111,7 @@ scenario('a crowd folds, and an outage of the broker is one event', async (fleet
   await recorded(gateway, 'replacement made');
   gateway.dunlin('sql', 'DELETE FROM fleet_replacements');
   assert.match((await recorded(gateway, 'replacement undone')).requested_by, /@/);
-  await page.getByLabel('Kind').selectOption('Updates');
+  await page.getByLabel('Kind').selectOption('Rollouts');
   await shows(page, '.timeline-text > :first-child', ['anonymous stopped a rollout',
     'anonymous paused a rollout', 'anonymous started a rollout to the cell valley-1']);
 

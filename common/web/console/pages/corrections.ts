@@ -21,7 +21,7 @@ const failure = (error: Error) => h("p", { class: "error" }, error.message);
 
 function amount({ readings, summarised_hours: hours, counted_all }: Effect, noun: string) {
   return (counted_all ? "" : "at least ") + count(readings, noun) +
-    (hours ? ` and the summaries of ${count(hours, "hour")}` : "");
+    (hours ? ` and the rollups of ${count(hours, "hour")}` : "");
 }
 
 // Corrections name their columns in SQL, which ignores case and has columns of its own. Throws if
