@@ -119,7 +119,7 @@ class PaidLink : public testing::Test {
           latest_ = std::max(latest_, Duration(gateway().moment().utc - stored->earliest));
       }
       const auto* notice = std::get_if<replication::Notice>(&output);
-      if (notice && notice->kind == replication::Notice::Kind::lost)
+      if (notice && notice->kind == replication::Notice::Kind::lost && !may_lose_)
         ADD_FAILURE() << notice->detail;
       if (also_) also_(node, output);
     });
@@ -188,6 +188,7 @@ class PaidLink : public testing::Test {
   ClusterOptions options_;
   std::optional<Cluster> cluster_;
   Cluster::Watch also_;
+  bool may_lose_ = false;
   Random random_{1};
   std::pair<std::int64_t, std::int64_t> taken_;  // the count and the sum of the temperatures
   std::optional<Instant> alarm_arrived_;
@@ -511,6 +512,33 @@ TEST_F(PaidLink, EachWithheldReadingHasOneSummaryWheneverThePowerFails) {
   });
 }
 
+TEST_F(PaidLink, APowerCutOnAFullDiskDoesNotLoseWithheldReadingsInSilence) {
+  options_.pacing.budget_bytes = 500'000;
+  may_lose_ = true;
+  bool deleted = false;
+  also_ = [&](std::size_t node, const replication::Output& output) {
+    const auto* write = std::get_if<replication::Write>(&output);
+    if (node != 1 || write == nullptr) return;
+    const bool summarises = std::ranges::any_of(
+        write->segments, [](const auto& each) { return each.info.log.track == kSummariesTrack; });
+    agent().options().disk.write_fails = summarises ? 1 : 0;
+    for (const auto& each : write->releases)
+      deleted |= !summarises && each.log.track == kWithheldTrack;
+  };
+  start();
+  for (int i = 0; i < 10'000 && !agent().replica().link_trouble().withholds; ++i) measure(1s, 1s);
+  measure(1s, 1min);
+  deliver();
+  ASSERT_TRUE(cluster_->run_until([&] { return deleted; }, 1h));
+  cluster_->run_for(1s);
+  cluster_->crash(1);
+  also_ = {};
+  agent().options().disk.write_fails = 0;
+  cluster_->start(1);
+  for (int round = 0; round < 3; ++round) deliver();
+  EXPECT_EQ(StoredAir(gateway()).marks, 1);
+}
+
 TEST_F(PaidLink, AFreeLinkGetsEverythingAndCostsNothing) {
   options_.pacing.budget_bytes = 500'000;
   start();
@@ -591,6 +619,24 @@ TEST_F(PaidLink, TwoImagesOfACardDoNotSummariseAReadingTwiceInSilence) {
   };
   const bool marked = std::ranges::any_of(control_ops_of(gateway()), defines_marks);
   EXPECT_TRUE(marked || StoredAir(gateway()).totals().first <= taken_.first);
+}
+
+TEST_F(PaidLink, TwoImagesOfACardDoNotWithholdUnderTheSameNumbersInSilence) {
+  options_.pacing.budget_bytes = 500'000;
+  start();
+  measure(1s, 1min);
+  cluster_->crash(1);
+  const std::any backup = agent().backup();
+  cluster_->start(1);
+  measure(1s, 3h);
+  deliver();
+  cluster_->restore(1, backup);
+  link().down_until = cluster_->now() + 30h;
+  cluster_->start(1);
+  measure(1s, 3h);
+  cluster_->run_for(28h);
+  for (int round = 0; round < 3; ++round) deliver();
+  EXPECT_GT(StoredAir(gateway()).marks, 0);
 }
 
 TEST_F(PaidLink, NothingTakesItBeyondItsBudget) {

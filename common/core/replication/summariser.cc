@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/core/codec/columns.h"
+#include "common/core/log/repeat_marks.h"
 
 namespace dunlin::replication {
 
@@ -120,6 +121,17 @@ void Summariser::write_batch(const Moment& now) {
     summaries = std::move(coarser);
     bytes = fewer;
     period_ = run.table.period();
+  }
+  // A full disk deletes entries to make room for their summaries, which a power cut then loses.
+  const LogState& state = c_.table.log(run.log).state;
+  IntervalSet gone = state.lost();
+  gone.erase(state.held());
+  if (gone.intersects(batch.entries)) {
+    Rows mark(repeat_marks_schema().fields.size());
+    mark.begin_row(now.utc);
+    mark.add_text(kAllInDoubt);
+    mark.add_integer(now.utc);
+    summaries.push_back({.schema = repeat_marks_schema(), .boot = {}, .rows = std::move(mark)});
   }
   run_bytes_ += bytes;
   run.table = SummaryTable(period_);

@@ -245,10 +245,10 @@ bool Survey::has_duplicates(const LogId& log) const {
 bool Survey::has_arrived_twice(const LogId& log) const {
   if (log.track == kControlTrack || c_.receives(log)) return false;
   const LogState& state = c_.table.log(log).state;
-  // Another copy of this database may have summarised the same withheld entries. Each run gives
-  // its summaries other ids, so we cannot compare them.
+  // Another copy of this database may have summarised the same withheld entries, or others under
+  // the same numbers. Each run gives its summaries other ids, so we cannot compare them.
   const Seq inherited = std::min(state.head(), origin_.inherited(log));
-  if (log.track == kWithheldTrack && inherited > 0 && !report_.diverged.empty() &&
+  if (log.track == kWithheldTrack && state.head() > 0 && !report_.diverged.empty() &&
       std::ranges::count(report_.foreign, kSummariesTrack, &LogId::track) > 0) {
     if (c_.summarised(log) < inherited) return true;
     const auto [first, end] = c_.table.of(c_.self());
