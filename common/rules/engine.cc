@@ -1,6 +1,7 @@
 #include "common/rules/engine.h"
 
 #include <algorithm>
+#include <cstdlib>
 
 #include "common/core/log/points.h"
 
@@ -52,6 +53,7 @@ UtcMicros ready_at(const Sample& sample) {
 Engine::Engine(Condition condition, UtcMicros now, Options options)
     : condition_(std::move(condition)), options_(std::move(options)), high_watermark_(now) {
   series_[""].alert.episode.id = options_.new_id ? options_.new_id() : 0;
+  series_[""].first_seen = now;
 }
 
 void Engine::observe(const Input& reading, UtcMicros now) {
@@ -88,8 +90,36 @@ void Engine::observe(const Input& reading, UtcMicros now) {
     reading_problem_ = "the last reading was more than an hour old; check the clocks";
   if (is_forecast && (!series_.contains(key) || lacks_present(series_.at(key), now)))
     reading_problem_ = kOnlyFuture;
+  if (const auto known = series_.find(key); is_forecast && known != series_.end())
+    note_lead(known->second, reading, now);
   sample.arrived = now;
   enqueue(key, std::move(sample), now);
+}
+
+// A fast clock dates each reading equally far ahead, unlike the rows of a forecast.
+void Engine::note_lead(Series& series, const Input& reading, UtcMicros now) {
+  const std::int64_t step = reading.time - std::exchange(series.future_time, reading.time);
+  const std::int64_t waited = reading.logged - std::exchange(series.future_logged, reading.logged);
+  if (step > 0 && waited > 0 && std::abs(step - waited) < kLeadMax.count() / 2)
+    warn("a sensor's clock is over a minute ahead, which delays its alerts", now);
+}
+
+// Warns if samples that begin no episode would have fired the rule, had they come in time.
+void Engine::note_late(Series& series, const Sample& sample, Verdict verdict, UtcMicros now) {
+  const bool covered = series.firing() || sample.time <= series.alert.episode.ended ||
+                       sample.time >= series.met_since.value_or(kNever);
+  if (!sample.lag || covered || sample.time < series_.at("").first_seen) return;
+  if (verdict != Verdict::met) {
+    if (has_all_fields(sample)) series.late_until = 0;
+    return;
+  }
+  if (sample.time < series.late_from || sample.time >= series.late_until) {
+    const UtcMicros newest = newest_time(series.values);
+    series.late_from = sample.time;
+    series.late_until = sample.time < newest ? newest : kNever;
+  }
+  if (sample.time - series.late_from >= condition_.hold.count())
+    warn("readings met the condition, but came too late for an alert; run `dunlin rule test`", now);
 }
 
 // Returns whether a sample of this series also counts for the series "", as a sign of life of the
@@ -192,20 +222,24 @@ void Engine::take(Entry& entry, const Sample& sample, UtcMicros now) {
   if (series.history_met_since < delivery_.gap_from) series.history_met_since.reset();
   fire_if_due(entry, sample.time - 1);
   if (!merge_values(series.values, sample.values)) {
+    const Verdict verdict = verdict_of(entry.first, sample.values);
+    note_late(series, sample, verdict, now);
     // A late reading changes no value, but it can show that the condition was not met throughout.
-    if (!has_all_fields(sample) || verdict_of(entry.first, sample.values) == Verdict::met) return;
+    if (!has_all_fields(sample) || verdict == Verdict::met) return;
     if (pending && sample.time > series.met_since) series.met_since = series.tested_at;
     if (series.history_met_since && sample.time > series.history_met_since)
       series.history_met_since = newest_time(series.values);
     return;
   }
   if (sample.history && !series.met_since) {
-    if (verdict_of(entry.first, series.values) != Verdict::met)
-      return series.history_met_since.reset();
+    const Verdict verdict = verdict_of(entry.first, series.values);
+    note_late(series, sample, verdict, now);
+    if (verdict != Verdict::met) return series.history_met_since.reset();
     if (!series.history_met_since && condition_.hold > Duration())
       series.history_met_since = newest_time(series.values);
     return;
   }
+  series.late_until = std::min(series.late_until, sample.time);
   if (sample.lag && !sample.history) {
     // One late reading does not show a slow clock. If its duration is over, it waits only briefly.
     const bool overdue = series.lag<kLeadMax&& * sample.lag> condition_.hold;

@@ -1,6 +1,7 @@
 #include "gateway/manage/corrected_rules.h"
 
 #include <algorithm>
+#include <set>
 
 namespace dunlin::gateway {
 
@@ -34,6 +35,44 @@ bool changes_results(const rules::Condition& condition, const query::Correction&
   return false;
 }
 
+bool selects_value(const rules::Condition& condition, std::string_view tag,
+                   std::string_view value) {
+  return std::ranges::any_of(condition.comparisons, [&](const auto& each) {
+    return std::ranges::any_of(each.selector, [&](const rules::Condition::TagTest& test) {
+      return test.key == tag && test.value == value;
+    });
+  });
+}
+
+// Returns the old names of a rename that the condition uses.
+std::set<std::string> old_names_in(const rules::Condition& condition,
+                                   const query::Correction& rename) {
+  std::set<std::string> names;
+  for (const std::string& stream : rename.streams) {
+    if (!condition.concerns(stream)) continue;
+    if (rename.action == CorrectionAction::rename_stream &&
+        (!condition.any_stream || selects_value(condition, rules::kStreamTag, stream)))
+      names.insert(stream);
+    if (rename.action == CorrectionAction::rename_field &&
+        (selects_by(condition, rename.old_name) ||
+         (condition.subject_of(stream, rename.old_name) && !condition.subject_of(stream, ""))))
+      names.insert(rename.old_name);
+  }
+  for (const auto& assignment : rename.set) {
+    const query::Correction::Column* const column = rename.column(assignment.column);
+    for (const auto& tag : rename.tags) {
+      if (tag.key != assignment.column && (column == nullptr || tag.key != column->declared))
+        continue;
+      for (const std::string& value : tag.values) {
+        if (selects_value(condition, tag.key, value) &&
+            !selects_value(condition, tag.key, assignment.value))
+          names.insert(value);
+      }
+    }
+  }
+  return names;
+}
+
 }  // namespace
 
 bool concerns(const rules::Condition& condition, const query::Correction& correction) {
@@ -42,6 +81,19 @@ bool concerns(const rules::Condition& condition, const query::Correction& correc
     return true;
   return std::ranges::any_of(correction.streams,
                              [&](const std::string& stream) { return condition.concerns(stream); });
+}
+
+std::string former_name_in(const rules::Condition& condition, const query::Corrections& corrections,
+                           UtcMicros since) {
+  std::set<std::string> former;
+  for (const query::Correction& each : corrections) {
+    if (each.undone || !each.is_standing() || each.time < since || !concerns(condition, each))
+      continue;
+    former.merge(old_names_in(condition, each));
+    former.erase(each.new_name);
+    for (const auto& assignment : each.set) former.erase(assignment.value);
+  }
+  return former.empty() ? "" : *former.begin();
 }
 
 void mark_renamed_rules(const query::Corrections& corrections, fleet::Plan& plan) {

@@ -331,6 +331,9 @@ Result<void> RuleManager::update(bool fresh) {
   for (auto& [name, rule] : rules_) {
     if (!rule.condition.ok()) continue;
     if (!corrections_->empty()) check_reported_episodes(rule, now);
+    const std::string former = former_name_in(*rule.condition, *corrections_, rule.row.time);
+    if (!former.empty())
+      rule.problems.push_back(former + " was renamed; add the rule again with the present name");
     if (const auto found = unmatched_.find(rule.condition_text()); found != unmatched_.end())
       rule.problems.push_back(found->second);
     for (auto& [node, each] : rule.instances) {

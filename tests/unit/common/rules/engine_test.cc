@@ -160,6 +160,41 @@ TEST_F(RuleEngine, SaysSoIfAClockJumpsAheadOrTheFutureDoesNotFit) {
   EXPECT_THAT(engine_->problem(), testing::HasSubstr("too many readings"));
 }
 
+TEST_F(RuleEngine, SaysSoIfLateReadingsWouldHaveFired) {
+  for (const bool overtaken : {true, false}) {
+    for (const int seconds : {9, 10}) {
+      start("road.speed > 100 for 10s");
+      const std::int64_t began = kDay - (overtaken ? 100 : 9000);
+      if (overtaken) write(kDay, kDay, "speed", 0);
+      write(kDay, began, "speed", 200);
+      write(kDay, began + seconds, "speed", 200);
+      write(kDay + 1, kDay + 1, "speed", 0);
+      EXPECT_FALSE(fires(kDay + 1));
+      EXPECT_EQ(engine_->problem().find("too late") != std::string::npos, seconds == 10);
+    }
+  }
+}
+
+TEST_F(RuleEngine, MissesNothingInARepeatedBatchOrBeforeItBegan) {
+  engine_ = Engine(Condition::parse("road.speed > 100").value(), kDay * kSecond, {kBytes});
+  write(kDay, 1, "speed", 200);
+  for (int copy = 0; copy < 2; ++copy) {
+    write(kDay + 9, kDay + 1, "speed", 200);
+    write(kDay + 9, kDay + 2, "speed", 0);
+  }
+  EXPECT_EQ(engine_->problem(), "");
+}
+
+TEST_F(RuleEngine, TellsAFastClockFromAForecast) {
+  for (const int rows : {1, 3}) {
+    start("road.speed > 100");
+    for (int second = 600; second <= 6000; second += 600) {
+      for (int row = 1; row <= rows; ++row) write(second, second + row * 600, "speed", 0);
+    }
+    EXPECT_EQ(engine_->problem().find("clock") != std::string::npos, rows == 1);
+  }
+}
+
 TEST_F(RuleEngine, KeepsAValueForMonths) {
   start("road.open == true and road.speed > 100");
   write(kDay, 1, "open", 1);
