@@ -80,6 +80,9 @@ class InputSink {
   // position of the error, such as "data.csv:17".
   virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
 
+  // Says that stored readings may have wrong times. The status shows `why` for a day.
+  virtual void doubt_times(const std::string& /*why*/) {}
+
   // Says that the cause of the errors so far is gone, although no reading has come yet.
   virtual void recovered() {}
 

@@ -10,7 +10,9 @@
 namespace dunlin::inputs {
 
 // Finds a field that gets both numbers and texts, because SQL shows words among numbers as NULL.
-// Watches the first 2,048 fields since the program started, except those of points. Thread-safe.
+// Watches the first 2,048 fields since the program started, and as many of points. Points often
+// have words such as "unavailable", so they count only if the numbers are in another database.
+// Thread-safe.
 class MixedFields {
  public:
   void take(const StreamSchema& schema, const Rows& rows);
@@ -20,11 +22,12 @@ class MixedFields {
  private:
   struct Seen {
     bool number = false;
-    std::string text;  // the beginning of the first text
+    std::string text;                        // the beginning of the first text
+    std::size_t number_in = 0, text_in = 0;  // hashes of the databases of the first ones
   };
 
   std::mutex mutex_;
-  std::unordered_map<std::size_t, Seen> fields_;  // by a hash of the stream and the field
+  std::unordered_map<std::size_t, Seen> fields_, point_fields_;  // by a hash of stream and field
   std::optional<Problem> problem_;
 };
 

@@ -6,7 +6,7 @@ import "./problems.css";
 
 const SEVERITIES = { critical: "Urgent", warning: "Warning", notice: "Note" };
 const INPUT_CODES = ["input_failing", "readings_refused", "too_many_streams", "values_out_of_range",
-  "input_silent", "step_unmatched", "texts_among_numbers"];
+  "input_silent", "step_unmatched", "texts_among_numbers", "times_uncertain"];
 
 // Returns the address and the name of the place that shows the cause of a problem.
 function placeOf({ code, node }: Problem): [href: string, name: string] {

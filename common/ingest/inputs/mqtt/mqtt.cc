@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <condition_variable>
 #include <deque>
+#include <filesystem>
 #include <fstream>
 #include <mutex>
 #include <random>
@@ -38,6 +39,7 @@ constexpr std::chrono::days kSessionExpiry{7};
 constexpr int kInFlightMax = 100;
 constexpr int kInnerTagLevelsMax = 3;  // MQTT allows "#" only at the end of a filter
 constexpr int kRecentFileVersion = 1;
+constexpr std::chrono::minutes kHarmlessOutage{1};
 // A broker may deliver a reading before the retained announcement that gives its unit.
 constexpr std::chrono::seconds kAnnouncementWait{3};
 constexpr std::size_t kHeldMessagesMax = 1000, kHeldBytesMax = 1 << 20;
@@ -46,6 +48,7 @@ struct Message {
   std::string topic, payload;
   Stamp stamp;
   bool retained = false;
+  bool delayed = false;  // the broker has probably kept it during a long outage
   std::chrono::steady_clock::time_point held_until =
       std::chrono::steady_clock::now() + kAnnouncementWait;
 };
@@ -64,16 +67,22 @@ std::vector<std::string_view> levels_of(std::string_view topic) {
 class Mailbox final : public TransportEvents {
  public:
   using Wanted = std::function<bool(std::string_view topic, bool retained)>;
-  Mailbox(InputSink& sink, Wanted wanted) : sink_(sink), wanted_(std::move(wanted)) {}
+  // `outage` says for how long the input has been away from the broker already.
+  Mailbox(InputSink& sink, Duration outage, Wanted wanted)
+      : sink_(sink),
+        wanted_(std::move(wanted)),
+        away_since_(std::chrono::steady_clock::now() - outage) {}
 
   void on_connected() override {
     const std::lock_guard lock(mutex_);
     connected_ = true;
+    away_since_.reset();
     filled_.notify_one();
   }
   void on_disconnected(const Error& reason) override {
     const std::lock_guard lock(mutex_);
     problem_ = reason;
+    if (!away_since_) away_since_ = std::chrono::steady_clock::now();
     connected_ = false;
     filled_.notify_one();
   }
@@ -85,7 +94,11 @@ class Mailbox final : public TransportEvents {
       ++lost_;
     } else {
       bytes_ += payload.size();
-      messages_.push_back({std::string(topic), std::string(as_text(payload)), stamp, retained});
+      // A broker begins to send its backlog before it confirms the subscriptions.
+      const bool delayed = !retained && away_since_ &&
+                           std::chrono::steady_clock::now() > *away_since_ + kHarmlessOutage;
+      messages_.push_back(
+          {std::string(topic), std::string(as_text(payload)), stamp, retained, delayed});
     }
     filled_.notify_one();
   }
@@ -113,6 +126,7 @@ class Mailbox final : public TransportEvents {
   InputSink& sink_;
   const Wanted wanted_;
   std::mutex mutex_;
+  std::optional<std::chrono::steady_clock::time_point> away_since_;
   std::condition_variable_any filled_;
   std::deque<Message> messages_;
   std::size_t bytes_ = 0;
@@ -207,10 +221,11 @@ class MqttInput final : public Input {
     if (!home.folder.empty() && !home.trial)
       recent_file_ =
           home.folder + "/recent-" + std::to_string(short_hash(link.url + link.client_id));
+    const Duration outage = time_since_last_run();
     in_flight_ = restore_recent() ? 0 : kInFlightMax;
     save_recent(false, sink);
     flushed_ = false;
-    Mailbox mailbox(sink, [this](std::string_view topic, bool retained) {
+    Mailbox mailbox(sink, outage, [this](std::string_view topic, bool retained) {
       return options_.announcements.arrive_on(topic) ||
              ((options_.retained || !retained) && !is_ignored(topic));
     });
@@ -256,6 +271,15 @@ class MqttInput final : public Input {
            daemon::subscription_matches(pattern.filter(), filter);
   }
 
+  // After a crash, the result includes the last run. A clock that is not set makes it large.
+  Duration time_since_last_run() const {
+    std::error_code error;
+    const auto saved = std::filesystem::last_write_time(recent_file_, error);
+    if (error) return {};
+    return std::chrono::abs(std::chrono::duration_cast<Duration>(
+        std::filesystem::file_time_type::clock::now() - saved));
+  }
+
   // Returns whether the file has all messages up to the end of the last run.
   bool restore_recent() {
     std::ifstream file(recent_file_);
@@ -269,9 +293,9 @@ class MqttInput final : public Input {
 
   void save_recent(bool complete, InputSink& sink) {
     // position() flushes the log, so the file names no message that a crash could lose.
-    if (recent_file_.empty() || recent_.empty() || !sink.position(recent_file_).ok()) return;
+    if (recent_file_.empty() || (!recent_.empty() && !sink.position(recent_file_).ok())) return;
     std::ostringstream text;
-    text << kRecentFileVersion << ' ' << complete << '\n';
+    text << kRecentFileVersion << ' ' << (complete && !recent_.empty()) << '\n';
     recent_.save(text);
     streams_.repeated_hour().save(text);
     const Result<void> saved = security::write_private_file(recent_file_, text.str());
@@ -421,19 +445,27 @@ class MqttInput final : public Input {
     }
     Intake intake({FieldMap::applied(options_.map, options_.format, envelope), stream},
                   "topic " + excerpt(message.topic), streams_, sink);
+    bool has_time = false;
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
       using enum RecentMessages::Kind;
       const auto kind =
           recent_.note({message.topic, message.payload, message.stamp.time_us}, timed);
+      has_time = true;
+      const bool needs_order = RepeatedHour::needs_order(timed, message.stamp.time_us);
+      if (needs_order && kind != unseen)
+        sink.doubt_times("equal messages came late from the hour that repeats in autumn");
       if (kind == redelivered) return false;
-      if (RepeatedHour::needs_order(timed, message.stamp.time_us)) order_unsaved_ = true;
+      if (needs_order) order_unsaved_ = true;
       // After a crash, only the log knows the last messages. A forecast may be one of them.
       const bool old = started_.since_boot || *timed.time_us <= started_.time_us ||
                        *timed.time_us > message.stamp.time_us;
       DUNLIN_TRY(set_repeated(message.retained || (kind == unseen && old && in_flight_ > 0), sink));
       return true;
     });
-    return intake.take_message(message.payload, message.stamp, std::move(parts.tags));
+    DUNLIN_TRY(intake.take_message(message.payload, message.stamp, std::move(parts.tags)));
+    if (message.delayed && !has_time && options_.transport.session_expiry == kSessionExpiry)
+      sink.doubt_times("messages that waited at the broker got the time of their arrival");
+    return {};
   }
 
   Options options_;

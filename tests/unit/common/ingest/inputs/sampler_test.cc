@@ -9,6 +9,8 @@
 
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
+#include "common/core/log/points.h"
+#include "common/ingest/inputs/mixed_fields.h"
 #include "common/ingest/inputs/schedule.h"
 #include "common/node/node.h"
 #include "common/query/query.h"
@@ -304,6 +306,23 @@ TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
   EXPECT_THAT(codes, ::testing::IsSupersetOf({"step_unmatched", "too_many_streams",
                                               "values_out_of_range", "texts_among_numbers"}));
   EXPECT_THAT(sampler.counts().out_of_range, ElementsAre(Pair("file", 1)));
+}
+
+TEST(MixedFields, ReportsPointsOnlyIfTheNumbersAreInAnotherDatabase) {
+  for (const std::string database : {"home", "shed"}) {
+    const Field tag{std::string(kDatabaseTag), FieldType::tag};
+    Rows number(2), word(2);
+    number.begin_row(1);
+    number.add_text("home");
+    number.add_integer(1);
+    word.begin_row(2);
+    word.add_text(database);
+    word.add_text("open");
+    MixedFields mixed;
+    mixed.take({"door", {tag, {"v", FieldType::int64}}}, number);
+    mixed.take({"door", {tag, {"v", FieldType::text}}}, word);
+    EXPECT_EQ(mixed.problem().has_value(), database == "shed");
+  }
 }
 
 // A driver that stores some readings and then waits.

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <filesystem>
 
 #include "dunlin/transport.h"
 #include "tests/support/eventually.h"
@@ -270,8 +271,10 @@ class SinkWithFolder final : public InputSink {
     ADD_FAILURE() << error.context;
   }
   void waiting(std::optional<std::chrono::microseconds>) override {}
+  void doubt_times(const std::string&) override { ++doubts; }
 
   test::FakeSink log;
+  int doubts = 0;
 
  private:
   test::TempDir folder_;
@@ -312,6 +315,31 @@ TEST_F(MqttInputTest, ARestartChangesNeitherTimesNorWhatCountsOnce) {
       EXPECT_EQ(minutes, wanted) << messages.back() << " with a restart at " << restart;
     }
   }
+}
+
+TEST_F(MqttInputTest, SaysWhenItGuessesTheTimesOfABacklog) {
+  SinkWithFolder sink;
+  const auto doubts = [&](int hours_away, bool live, const std::string& time) {
+    for (const auto& file : std::filesystem::directory_iterator(sink.home()->folder))
+      std::filesystem::last_write_time(file,
+                                       file.last_write_time() - std::chrono::hours(hours_away));
+    const auto made =
+        input(time.empty() ? "" : "time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
+    {
+      const std::jthread run(
+          [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+      connected();
+      if (live) bus_.events.load()->on_connected();
+      bus_.publish("zigbee2mqtt/x", R"({"v":1,"at":")" + time + R"("})");
+    }
+    return std::exchange(sink.doubts, 0);
+  };
+  EXPECT_EQ(doubts(0, false, ""), 0);
+  EXPECT_EQ(doubts(1, false, ""), 1);
+  EXPECT_EQ(doubts(0, false, ""), 0);
+  EXPECT_EQ(doubts(1, true, ""), 0);
+  EXPECT_EQ(doubts(1, false, "2023-10-29 02:10"), 0);
+  EXPECT_EQ(doubts(0, true, "2023-10-29 02:10"), 1);
 }
 
 TEST_F(MqttInputTest, ANumberMayHaveBlanksAroundIt) {
