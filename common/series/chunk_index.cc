@@ -5,6 +5,7 @@
 
 #include "common/core/log/points.h"
 #include "common/series/scan_cache.h"
+#include "common/storage/expired.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -347,9 +348,22 @@ bool is_dropped(const storage::Gap& gap, const Corrections& corrections) {
 Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
   const Catalog& catalog = *snapshot_->catalog;
   std::vector<FoundGap> out;
-  if (!catalog.has_history() || (snapshot_->cache && !snapshot_->cache->has_gaps)) return out;
   if (filter_.timed) times.first = std::max(times.first, kAllTimes.first + 1);
   if (filter_.untimed) times.last = kAllTimes.first;
+  if (!catalog.has_history()) {
+    for (const Log& each : logs_) {
+      if (is_kept_whole(each.log->log.track)) continue;
+      DUNLIN_ASSIGN(const auto gone, storage::read_expired(*snapshot_->db, each.log->id));
+      const auto is_gone = [&gone](std::uint64_t id) {
+        return (gone.streams & storage::ExpiredReadings::bit_of(id)) != 0;
+      };
+      if (gone.times.overlaps(times) &&
+          (each.ids.empty() || std::ranges::any_of(each.ids, is_gone)))
+        out.push_back({{.times = gone.times}, each.log, "", {}});
+    }
+    return out;
+  }
+  if (snapshot_->cache && !snapshot_->cache->has_gaps) return out;
   std::vector<std::optional<std::string>> streams(1);
   if (filter_.wanted.stream) streams = {""};
   for (const auto& [name, shape] : written_) streams.emplace_back(name);

@@ -144,9 +144,11 @@ Result<void> NearestValues::find_gaps() {
   if (times_.empty()) return {};
   DUNLIN_ASSIGN(const std::vector<ChunkIndex::FoundGap> all, set_.gaps(times_));
   for (const ChunkIndex::FoundGap& found : all) {
-    // A gap without tags may hide series of which nothing else is known.
-    if (found.tags.empty() && !set_.is_closed()) set_.index().note(found);
-    if (found.tags.empty() && set_.is_closed()) gaps_[nullptr].push_back(found);
+    // A gap without tags may hide series of which nothing else is known. No gap of an agent has
+    // tags, so there it counts only for the series that are left.
+    const bool hides = !set_.is_closed() && set_.context().catalog->has_history();
+    if (found.tags.empty() && hides) set_.index().note(found);
+    if (found.tags.empty() && !hides) gaps_[nullptr].push_back(found);
     for (const std::string& tags : found.tags) {
       DUNLIN_ASSIGN(const Series* const series, set_.find(*found.log, tags));
       if (series != nullptr) gaps_[series].push_back(found);

@@ -20,6 +20,7 @@ constexpr const char* kLogs =
 constexpr const char* kDeletions[] = {
     "DELETE FROM segments WHERE log = ?1",
     "DELETE FROM forks WHERE log = ?1",
+    "DELETE FROM meta WHERE key = 'expired ' || ?1",
     "DELETE FROM logs WHERE id = ?1",
 };
 constexpr const char* kDeletionsOfNodes[] = {

@@ -11,6 +11,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/limits.h"
+#include "common/storage/expired.h"
 #include "common/storage/history.h"
 #include "common/storage/presence.h"
 #include "common/storage/rollbacks.h"
@@ -544,6 +545,9 @@ Result<void> LogStore::delete_range(LogRow& row, Interval interval) {
 
 Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, LogRow>& changed) {
   DUNLIN_ASSIGN(LogRow row, row_of(release.log, changed));
+  // Summaries stand for deleted withheld readings, and queries say that already.
+  if (!has_history_ && !is_kept_whole(release.log.track) && release.log.track != kWithheldTrack)
+    DUNLIN_TRY(note_expired(db_, row.id, release.interval));
   DUNLIN_TRY(delete_range(row, release.interval));
   // Compaction may have merged the entries to delete into a larger segment. In that case they stay
   // stored until a later request deletes that whole segment.

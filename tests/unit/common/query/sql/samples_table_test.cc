@@ -497,6 +497,30 @@ TEST_F(SamplesTableTest, EntriesWithoutADefinitionAreSkippedUntilItComes) {
   EXPECT_EQ(lines("SELECT temperature FROM stream_late"), Lines{"2.0"});
 }
 
+TEST_F(SamplesTableTest, AnAgentSaysThatRetentionHasCutAnAnswer) {
+  Origin origin(*store_, 1);
+  origin.define(1, 1, {"s", {kTemperature}});
+  origin.define(2, 1, {"whole", {kTemperature}});
+  for (int i = 1; i <= 3; ++i) {
+    origin.append({integers(i < 3 ? 1U : 2U, {{kStart + i, {100}}})});
+    origin.flush();
+  }
+  const auto warnings = [&](const std::string& sql) {
+    return Reader::open(path_)->query(sql).value().warnings;
+  };
+  EXPECT_EQ(warnings("SELECT * FROM s"), Lines());
+  const auto old = store_->oldest(origin.log(), 1).value();
+  ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
+  for (const std::string cut : {"s", "samples", "s('1h')"}) {
+    EXPECT_THAT(warnings("SELECT * FROM " + cut),
+                testing::ElementsAre(testing::HasSubstr("Retention has deleted")))
+        << cut;
+  }
+  for (const std::string& whole : Lines{"whole", "latest", "s ORDER BY time DESC LIMIT 1",
+                                        "s WHERE time >= " + std::to_string(kStart + 2)})
+    EXPECT_EQ(warnings("SELECT * FROM " + whole), Lines()) << whole;
+}
+
 // A revocation names the last valid entry of a node's log. Queries ignore later readings, even if
 // they share a segment with valid ones.
 TEST_F(SamplesTableTest, ReadingsBeyondARevocationDoNotCount) {
