@@ -117,6 +117,7 @@ void WindowState::add(const Rollup& rollup) {
 
 void WindowState::finish(UtcMicros end) {
   hold_until(end);
+  warn_of_silence();
   accept_pending();
   flush_rise();
   if (numbers_cell_ && !layout_.request.label)
@@ -202,11 +203,44 @@ inline void WindowState::hold_until(UtcMicros until) {
   if (!layout_.holds() || !last_) return;
   until = std::min(until, last_->time + shared_.hold);
   if (last_->value.is_null()) return mark_unknown({last_->time, until - 1}, kHeldInputs);
+  note_pause(std::min(until, shared_.range.last + 1));
   for_each_share(last_->time, until, [&](std::size_t cell, UtcMicros from, UtcMicros to) {
     layout_.feed(group_, cell, kHeldInputs, [&](Accumulator& each) {
       each.hold(last_->value, static_cast<double>(to - from));
     });
   });
+}
+
+void WindowState::note_pause(UtcMicros until) {
+  if (until <= last_->time) return;
+  const std::int64_t pause = until - last_->time;
+  pauses_.count += 1;
+  pauses_.micros += static_cast<double>(pause);
+  // Many sensors rest at zero, as an inverter does at night.
+  if (pause <= pauses_.longest || until <= shared_.range.first ||
+      last_->value.as_number().value_or(0) == 0)
+    return;
+  pauses_.longest = pause;
+  pauses_.longest_from = last_->time;
+}
+
+// Warns of a value that has held far longer than the others, unless the request limits that.
+void WindowState::warn_of_silence() {
+  constexpr double kTimesTheMean = 20, kEnoughPauses = 10;
+  // Durations do not warn, because a state may well last for weeks.
+  const auto is_area = [](const Aggregate& each) {
+    const std::string_view name = each.type->name;
+    return name == "integral" || name == "time_mean";
+  };
+  if (layout_.request.hold > 0 || std::ranges::none_of(layout_.request.aggregates, is_area)) return;
+  const double others = pauses_.count - 1, longest = static_cast<double>(pauses_.longest);
+  if (pauses_.longest <= (others < kEnoughPauses ? kDayMicros : kHourMicros) ||
+      longest * others < kTimesTheMean * (pauses_.micros - longest))
+    return;
+  shared_.read_set.warn(
+      "A sensor was silent for unusually long, and the answer counts its last value for all that "
+      "time. Set a limit such as hold=15m. The silence began at",
+      utc_second_text(pauses_.longest_from) + " for " + name_);
 }
 
 // Moves over a rollup of several values. It is `whole` if it is known and lies in one bucket.
@@ -218,6 +252,8 @@ void WindowState::add_sequence(const Rollup& rollup, bool whole) {
   hold_until(first.time);
   last_ = last;
   if (whole && micros > 0 && layout_.holds()) {
+    if (rollup.pause > 0) pauses_.count += micros / static_cast<double>(rollup.pause);
+    pauses_.micros += micros;
     layout_.feed(group_, cell_at(first.time), bit_of(Input::weighted), [&](Accumulator& each) {
       each.hold(Datum::of_real(rollup.first.number() + rollup.area / micros), micros);
     });

@@ -7,7 +7,7 @@
 namespace dunlin::query {
 
 // Follows one field of one series in the order of time, and feeds the cells of its group with the
-// values and with what happens between them. docs/guides/sql.md, "Aggregates", has the rules.
+// values and with what happens between them. docs/reference/sql.md, "Aggregates", has the rules.
 class WindowState {
  public:
   // What the states of one request share.
@@ -72,6 +72,8 @@ class WindowState {
   bool is_behind(const Sample& sample) const;
   void move_to(const Sample& sample);
   void hold_until(UtcMicros until);
+  void note_pause(UtcMicros until);
+  void warn_of_silence();
   void add_sequence(const Rollup& rollup, bool whole);
   void add_overlapping(const Sample& first, const Sample& last, bool steady);
 
@@ -93,6 +95,14 @@ class WindowState {
   std::optional<std::size_t> numbers_cell_;
   std::optional<Sample> last_;
   std::vector<char> text_;  // of `last_`
+
+  // The pauses between the values, which tell a dead sensor from a slow one.
+  struct Pauses {
+    double count = 0, micros = 0;
+    std::int64_t longest = 0;  // of those that add to an integral
+    UtcMicros longest_from = 0;
+  };
+  Pauses pauses_;
 
   // A value of a counter is pending until the next one tells whether it is an outlier.
   std::optional<CounterValue> accepted_, pending_;

@@ -181,6 +181,8 @@ class Generator:
                                         duration(hold) if hold else math.inf)
                 if value is not None or fill:
                     self.row(every and edge[0], label, value)
+        if name in ("time_mean", "integral") and not hold:
+            self.lines.append("  warning? unusually long")
         if auto:  # an export also has the counter
             self.lines += ["  warning? skipped", "  warning? jumped back"]
         if is_counter:
