@@ -100,6 +100,12 @@ Result<Declared> read_type(const std::string& declared) {
   // Clients send decimals as text, which must compare as a number.
   const bool fraction = type.find(',') != std::string::npos && !type.ends_with(", 0 ) ");
   if (type == "decimal " || (out.type == Type::any && fraction)) out.type = Type::real;
+  // A column without a type would keep '1' as text, which equals no number.
+  if (type == "numeric ")
+    return cannot_merge("NUMERIC needs a precision; or declare INTEGER or REAL");
+  if (out.type == Type::any &&
+      (type.starts_with("bool") || type.starts_with("numeric (") || type.starts_with("decimal (")))
+    out.type = Type::integer;
   return out;
 }
 

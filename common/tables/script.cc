@@ -126,6 +126,7 @@ class Tables::Script {
         DUNLIN_ASSIGN(made, parse_definitions(statement, schema_));
       } else {
         made = parse_fills(statement, schema_, fresh_);
+        if (!made.empty()) DUNLIN_TRY(check_rounded(statement));
       }
       if (own_id_ && made.empty() && !defines && copies_rows(statement)) {
         DUNLIN_TRY(copy_rows(statement));
@@ -139,6 +140,26 @@ class Tables::Script {
       DUNLIN_TRY(define(std::move(made)));
     }
     return write_rows();
+  }
+
+  // Each node computes a fill itself, and C libraries differ in the last digit of some functions.
+  static Result<void> check_rounded(std::string_view fill) {
+    constexpr std::string_view kInexact =
+        " acos acosh asin asinh atan atan2 atanh cos cosh exp ln log log10 log2 pow power sin sinh"
+        " tan tanh ";
+    const std::vector<storage::Word> words = storage::words_of(fill);
+    std::vector<std::string> calls;  // the word before each open parenthesis
+    for (std::size_t i = 1; i < words.size(); ++i) {
+      if (storage::is(words, i, ")") && !calls.empty()) calls.pop_back();
+      if (!storage::is(words, i, "(")) continue;
+      calls.push_back(words[i - 1].text);
+      if (kInexact.find(' ' + calls.back() + ' ') != std::string_view::npos &&
+          std::count(calls.begin(), calls.end(), "round") == 0)
+        return {Errc::invalid_argument,
+                "the last digit of " + calls.back() +
+                    "() may differ between nodes; put it inside round(..., 6) to fill a column"};
+    }
+    return {};
   }
 
   static bool copies_rows(std::string_view statement) {

@@ -228,6 +228,21 @@ TEST_F(Scripts, TakesADumpWithDecimalsAndJson) {
   EXPECT_SAYS(refused("ALTER TABLE a ADD x CHECK(fts3_tokenizer(x))"), "not authorized");
 }
 
+TEST_F(Scripts, NumbersInQuotesCompareAsNumbers) {
+  desk.define(
+      "CREATE TABLE a(k PRIMARY KEY, b BOOLEAN DEFAULT TRUE, n NUMERIC(9));"
+      " INSERT INTO a VALUES(1, '1', '7')");
+  expect_everywhere("SELECT k FROM a WHERE b = TRUE AND n < 10", "1\n");
+  EXPECT_SAYS(refused("ALTER TABLE a ADD x NUMERIC"), "INTEGER or REAL");
+}
+
+TEST_F(Scripts, AFillMustRoundInexactFunctions) {
+  EXPECT_SAYS(refused("ALTER TABLE t ADD x REAL; UPDATE t SET x = round(c) + exp(c)"),
+              "last digit");
+  desk.define("ALTER TABLE t ADD x REAL; UPDATE t SET x = round(abs(c) * ln(c), 1) + 0.5");
+  expect_everywhere("SELECT x FROM t", "23.5\n");
+}
+
 TEST_F(Scripts, ForgedSqlCannotLeaveItsPlace) {
   using Kind = Alteration::Kind;
   const Table& table = *desk.tables().store().schema().find_name("t");
