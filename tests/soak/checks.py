@@ -13,7 +13,8 @@ from support import TIMEOUT_SECONDS, Unavailable, eventually, expect, say
 
 HOUR_US = 3600 * 10**6
 # Notices that rightly outlast their cause.
-LASTING_NOTICES = {"sending_summaries", "purged", "forked", "readings_refused"}
+LASTING_NOTICES = {"sending_summaries", "purged", "forked", "readings_refused",
+                   "table_changes_revoked"}
 
 
 def same(what, found, wanted):

@@ -92,6 +92,19 @@ Result<void> add_repeated_migration(Store& store, UtcMicros now, std::vector<Pro
   return {};
 }
 
+// Returns whether a revocation of the last week has taken back stored entries of a log.
+Result<bool> was_cut_recently(storage::Connection& db, const query::FollowedLog& log,
+                              UtcMicros now) {
+  DUNLIN_ASSIGN(storage::Statement select,
+                db.cached("SELECT hlc FROM main.revocations WHERE node = ?1 AND"
+                          " EXISTS(SELECT 1 FROM main.segments WHERE log = ?2 AND last > ?3)"));
+  DUNLIN_ASSIGN(const bool found, select.with(log.log.node.bytes, log.id, log.last).step());
+  if (!found) return false;
+  const Hlc revoked{static_cast<std::uint64_t>(select.integer(0))};
+  select.reset();
+  return static_cast<std::int64_t>(revoked.millis()) > (now - 7 * kUtcDay) / 1000;
+}
+
 }  // namespace
 
 Result<TableFeed> TableFeed::open(Options options) {
@@ -216,6 +229,18 @@ Result<std::vector<Problem>> TableFeed::problems() {
   DUNLIN_TRY(find_orphans());
   found.insert(found.end(), orphans_.begin(), orphans_.end());
   DUNLIN_TRY(add_repeated_migration(tables_->store(), options_.now(), found));
+  for (const auto& [id, each] : logs_) {
+    if (each.feed.last == kSeqMax) continue;
+    DUNLIN_ASSIGN(const bool cut,
+                  was_cut_recently(stored_.follower.db(), each.feed, options_.now()));
+    if (!cut) continue;
+    found.push_back({Problem::Severity::notice, "table_changes_revoked",
+                     "A revocation has taken back changes of tables. Values that they had replaced "
+                     "may be missing, or differ between nodes.",
+                     "Check the rows that the revoked node could change, and write them again. "
+                     "This notice ends after a week."});
+    break;
+  }
   const auto add = [&](const NodeId& node, const char* code, std::string cause,
                        const char* advice) {
     if (!found.empty() && found.back().node == node && found.back().code == code) return;

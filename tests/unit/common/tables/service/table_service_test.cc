@@ -120,6 +120,29 @@ TEST_F(TableServiceTest, OnlyTheOperatorsTableWinsOverAStream) {
   }
 }
 
+TEST_F(TableServiceTest, TheStatusSaysForAWeekThatARevocationTookChangesBack) {
+  const LogId self = node_->tables_log();
+  stop();
+  test::SegmentMaker thief;
+  store({thief.open(), thief.change()});
+  std::uint64_t stamp = 0;  // all revocations are from the first day of 1970
+  const auto notices = [&](const std::vector<Revoke::End>& ends, int day) {
+    EXPECT_TRUE(storage::LogStore::open({.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}},
+                                        key_->node(), *verifier_, nullptr)
+                    ->commit({.revocations = {{Hlc{++stamp}, Revoke{thief.node(), ends}}}})
+                    .ok());
+    auto feed =
+        TableFeed::open(
+            {.data_dir = folder_.path(), .self = self, .now = [day] { return day * kUtcDay; }})
+            .value();
+    EXPECT_TRUE(feed.poll().ok());
+    return std::ranges::count(feed.problems().value(), "table_changes_revoked", &Problem::code);
+  };
+  EXPECT_EQ(notices({{thief.log().epoch, kTablesTrack, 1, {}}}, 1), 0);
+  EXPECT_EQ(notices({}, 1), 1);
+  EXPECT_EQ(notices({}, 8), 0);
+}
+
 TEST_F(TableServiceTest, TheStatusNamesOrphans) {
   write("CREATE TABLE a(k PRIMARY KEY); CREATE TABLE b(k PRIMARY KEY, a REFERENCES a)");
   write("PRAGMA foreign_keys = OFF; INSERT INTO b VALUES(1, 2)");
