@@ -2,6 +2,9 @@
 
 #include <sys/inotify.h>
 
+#include <filesystem>
+#include <fstream>
+
 #include "common/base/file_descriptor.h"
 #include "tests/engines/fed_by_gateway.h"
 
@@ -145,6 +148,20 @@ TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredSha
   second.configure([&](auto& options) { options.more += "streams = \"air\"\n"; });
   DUNLIN_ASSERT_OK(second.start());
   EXPECT_TRUE(await_log("use the same filter", &second));
+}
+
+TEST_F(ClickHouseSink, ReportsAChangeOfTheShards) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_shards);
+  ASSERT_TRUE(await_log("sink_connected"));
+  const std::string file = gateway_->data_dir() + "/sinks/store/topology";
+  const auto is_reported = [&] {
+    return gateway_->get("/v1/status").body.find("shards or replicas") != std::string::npos;
+  };
+  EXPECT_FALSE(is_reported());
+  std::fstream(file) << "1x1 \n";
+  EXPECT_TRUE(eventually(is_reported));
+  std::filesystem::remove(file);
+  EXPECT_TRUE(eventually([&] { return !is_reported(); }));
 }
 
 TEST_F(ClickHouseSink, NoticesARestoreRightBeforeItsHeartbeat) {

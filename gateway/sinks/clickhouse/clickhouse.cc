@@ -80,6 +80,7 @@ class ClickHouse final : public Output {
     if (lost) DUNLIN_TRY(cursors_.distrust());
     heartbeat.rewound |= lost;
     if (heartbeat.rewound) readings_.forget_units();
+    DUNLIN_ASSIGN(heartbeat.problem, check_topology());
     DUNLIN_TRY(write_writer(behind, lost || serial_ == 0 ? kBeatsKept : 1));
     const auto is_before = [&](const Writer& other) { return other.id < user_.writer; };
     if (clock_.now - settled_ >= cursors_.window() &&
@@ -259,6 +260,7 @@ class ClickHouse final : public Output {
       if (weight > 0) slots_.push_back(slot);
       slot += weight;
       servers += replicas;
+      topology_ += std::to_string(weight) + "x" + std::to_string(replicas) + " ";
     }
     total_weight_ = slot;
     if (slots_.empty())
@@ -266,6 +268,19 @@ class ClickHouse final : public Output {
     if (servers == urls_) return {};
     return {Errc::config, "the cluster " + cluster_ + " has " + std::to_string(servers) +
                               " servers; let url name each of them once"};
+  }
+
+  // Returns a problem while the cluster differs from the one that a file remembers, and else "".
+  Result<std::string> check_topology() const {
+    if (cluster_.empty()) return std::string();
+    const std::string path = user_.folder + "/topology";
+    std::string known;
+    std::getline(std::ifstream(path), known);
+    if (known.empty()) DUNLIN_TRY(overwrite_small_file(path, topology_ + "\n"));
+    if (known.empty() || known == topology_) return std::string();
+    return "the shards or replicas have changed, which can lose or double rows; check the sink, "
+           "and then delete " +
+           path;
   }
 
   Result<Clock> read_clock() {
@@ -349,6 +364,7 @@ class ClickHouse final : public Output {
   Readings readings_{client_, schema_};
   std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
   std::uint32_t total_weight_ = 1;    // keys that differ by this select the same shard
+  std::string topology_;              // the weight and the number of replicas of each shard
   Clock clock_;                       // ClickHouse's clock at the last heartbeat()
   std::uint32_t settled_ = 0, probed_ = 0, probe_seconds_ = kProbeSecondsMin;
   std::uint64_t serial_ = 0, followed_serial_ = 0;
