@@ -516,7 +516,7 @@ TEST_F(SamplesTableTest, AnAgentSaysThatRetentionHasCutAnAnswer) {
                 testing::ElementsAre(testing::HasSubstr("Retention has deleted")))
         << cut;
   }
-  for (const std::string& whole : Lines{"whole", "latest", "s ORDER BY time DESC LIMIT 1",
+  for (const std::string& whole : Lines{"whole", "latest('s')", "s ORDER BY time DESC LIMIT 1",
                                         "s WHERE time >= " + std::to_string(kStart + 2)})
     EXPECT_EQ(warnings("SELECT * FROM " + whole), Lines()) << whole;
 }
