@@ -103,6 +103,37 @@ bool has_bulk(const auto& tracks, const std::vector<Define>& defines) {
   });
 }
 
+// Adds the payload {"no_room":"010"} to the refusal of a stream's next version. It has a 1 for each
+// incoming field that is new or changes its type or unit, unless the stream has room for it.
+// Tags get the room first. `mapped` is null if the mapping itself has failed.
+Error with_unfit_fields(Error error, const StreamSchema& incoming, const StreamSchema& stored,
+                        const StreamMapping* mapped) {
+  const auto find = [&](const Field& field) {
+    return std::ranges::find(stored.fields, field.name, &Field::name);
+  };
+  const bool too_wide = error.code == Errc::invalid_argument;
+  std::size_t room = too_wide ? kFieldsMax - std::min(kFieldsMax, stored.fields.size()) : 0;
+  std::string unfit(incoming.fields.size(), '0');
+  for (const bool tags : {true, false}) {
+    for (std::size_t i = 0; i < unfit.size(); ++i) {
+      if ((incoming.fields[i].type == FieldType::tag) != tags) continue;
+      const auto old = find(incoming.fields[i]);
+      if (old == stored.fields.end() && room > 0) {
+        --room;
+      } else if (old == stored.fields.end()) {
+        unfit[i] = '1';
+      } else if (mapped != nullptr) {
+        const Field& next = mapped->latest.schema.fields[mapped->positions[i]];
+        if (next.type != old->type || next.decimals != old->decimals || next.unit != old->unit)
+          unfit[i] = '1';
+      }
+    }
+  }
+  if (too_wide ? unfit.find('1') != unfit.npos : !stored.fields.empty())
+    error.payload = R"({"no_room":")" + unfit + "\"}";
+  return error;
+}
+
 }  // namespace
 
 Track track_of(std::string_view name) {
@@ -395,13 +426,22 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
     // Others must not be able to spend much of this writer's share.
     const bool adopts = token_costs_[append.token] < kOwnDefinitionsMax / 8 &&
                         defines_cost_ < kOwnDefinitionsMax / 2;
-    DUNLIN_ASSIGN(fresh, map_shared_stream(append.schema, rows, latest, last_stream_id_ + 1,
-                                           std::move(others), adopts));
+    Result<StreamMapping> mapped = map_shared_stream(
+        append.schema, rows, latest, last_stream_id_ + 1, std::move(others), adopts);
+    if (!mapped.ok())
+      return with_unfit_fields(mapped.error(), append.schema, latest.schema, nullptr);
+    fresh = *std::move(mapped);
     if (fresh->defines && known != streams_.end()) reuse_definition(*fresh, defines_);
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
                 row_sizes(fresh ? *fresh : known->second, rows));
-  if (fresh && fresh->defines) DUNLIN_TRY(check_quota(append, quota_taken_by(fresh->latest)));
+  if (fresh && fresh->defines) {
+    const Result<void> afforded = check_quota(append, quota_taken_by(fresh->latest));
+    if (!afforded.ok() && known != streams_.end())
+      return with_unfit_fields(afforded.error(), append.schema, known->second.latest.schema,
+                               &*fresh);
+    DUNLIN_TRY(afforded);
+  }
   // All checks are done. From here on nothing fails.
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {

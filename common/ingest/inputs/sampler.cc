@@ -12,6 +12,7 @@
 #include "common/base/config/tree.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
+#include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
 #include "common/ingest/inputs/backlogs.h"
@@ -70,6 +71,64 @@ std::string_view source_of(std::string_view where) {
 // An input remembers how far it has read into a database, so another database needs a new input.
 std::string settings_of(const ConfiguredInput& input, const std::string& data_dir) {
   return input.contents + data_dir;
+}
+
+// Removes the fields that have a 1 in `unfit`, and the rows that lose a tag or all their values.
+Rows without_unfit(const StreamSchema& schema, const Rows& rows, const std::string& unfit) {
+  Rows rest(static_cast<std::size_t>(std::ranges::count(unfit, '0')));
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    bool has_value = false, loses_tag = false;
+    for (std::size_t i = 0; i < unfit.size(); ++i) {
+      if (rows.cell(row, i).kind == Cell::Kind::missing) continue;
+      const bool tag = schema.fields[i].type == FieldType::tag;
+      has_value = has_value || (!tag && unfit[i] == '0');
+      loses_tag = loses_tag || (tag && unfit[i] == '1');
+    }
+    if (!has_value || loses_tag) continue;
+    rest.begin_row(rows.time(row));
+    for (std::size_t i = 0; i < unfit.size(); ++i) {
+      if (unfit[i] == '0') rest.add_cell(rows, rows.cell(row, i));
+    }
+    if (!rows.source().empty()) rest.reached(rows.source(), rows.reached(row));
+  }
+  return rest;
+}
+
+// Calls `append`, and again without the fields for which the log has no room. Then `dropped` has
+// the reason `fields_dropped`, and marks them in a payload like the log's (replication/origin.cc).
+// If no row is left, that error is also returned.
+Result<void> append_what_fits(
+    const StreamSchema& schema, const Rows& rows, Result<void>& dropped,
+    const std::function<Result<void>(const StreamSchema&, Rows)>& append) {
+  constexpr std::string_view kStart = R"({"no_room":")";
+  constexpr int kRetriesMax = 3;  // for the number of fields, for the quota, and for labels
+  Result<void> result = append(schema, rows);
+  std::string unfit(schema.fields.size(), '0');
+  for (int retry = 0; retry < kRetriesMax; ++retry) {
+    if (result.ok() || !result.error().payload.starts_with(kStart)) break;
+    const Error refusal = result.error();
+    const bool only_labels = refusal.payload.find('1') == std::string::npos;
+    StreamSchema rest{schema.name, {}};
+    for (std::size_t i = 0, at = kStart.size(); i < unfit.size(); ++i) {
+      if (unfit[i] == '0') unfit[i] = refusal.payload[at++];
+      if (unfit[i] == '0')
+        rest.fields.push_back(only_labels ? without_metadata(schema.fields[i]) : schema.fields[i]);
+    }
+    Rows kept = without_unfit(schema, rows, unfit);
+    const std::size_t first = unfit.find('1');
+    std::string what = first == unfit.npos ? "new labels" : schema.fields[first].name;
+    if (const auto count = std::ranges::count(unfit, '1'); count > 1)
+      what += " and " + std::to_string(count - 1) + " more";
+    if (kept.size() < rows.size()) what += ", with the readings that depend on that";
+    const std::string why = refusal.code == Errc::invalid_argument
+                                ? "there are already 256 tags and fields"
+                                : refusal.context;
+    dropped = Error{Errc::too_large, "dropped " + what + ": " + why, "fields_dropped",
+                    std::string(kStart) + unfit + "\"}"};
+    if (kept.empty()) return dropped;
+    result = append(rest, std::move(kept));
+  }
+  return result;
 }
 
 }  // namespace
@@ -218,20 +277,30 @@ Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
 }
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
-  return store(schema, rows.size(), [&](Database& database, node::Node& node) -> Result<void> {
+  Result<void> dropped;
+  const auto write = [&](Database& database, node::Node& node) -> Result<void> {
     books_->on_readings(schema, rows, since_boot, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, since_boot));
-    return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
-                      : database.append(schema, std::move(rows), stop_.get_token());
-  });
+    return append_what_fits(schema, rows, dropped, [&](const StreamSchema& fitting, Rows kept) {
+      return since_boot ? database.append_since_boot(fitting, std::move(kept), stop_.get_token())
+                        : database.append(fitting, std::move(kept), stop_.get_token());
+    });
+  };
+  DUNLIN_TRY(store(schema, rows.size(), write));
+  return dropped;
 }
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
   std::optional<Error> left_out;
+  Result<void> dropped;
   const auto write = [&](Database& database, node::Node& node) -> Result<void> {
     books_->on_readings(schema, rows, false, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, false));
-    const auto stored = database.append_new(schema, std::move(rows), stop_.get_token());
+    const auto append_kept = [&](const StreamSchema& fitting, Rows kept) -> Result<void> {
+      DUNLIN_TRY(database.append_new(fitting, std::move(kept), stop_.get_token()));
+      return {};
+    };
+    const Result<void> stored = append_what_fits(schema, rows, dropped, append_kept);
     if (stored.ok()) return {};
     if (stored.error().code != Errc::compacted) return stored.error();
     left_out = stored.error();  // the input must go on, because a retry would change nothing
@@ -242,7 +311,7 @@ Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) 
     const std::string count = left_out->payload.substr(left_out->payload.rfind(':') + 1);
     report(schema.name, *left_out, std::strtoull(count.c_str(), nullptr, 10));
   }
-  return {};
+  return dropped;
 }
 
 Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t readings,

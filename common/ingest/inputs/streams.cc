@@ -214,7 +214,9 @@ Result<void> SelfDefiningStreams::learn_metadata(Stream& stream, Reading& readin
       continue;
     }
     if (!std::exchange(charged, true) && !charge(stream, {}).ok()) return {};
+    const std::size_t width = stream.schema.fields.size();
     DUNLIN_TRY(flush(stream, sink));
+    if (stream.schema.fields.size() < width) return {};  // the caller starts again
     const Field before = known;
     merge_metadata(known, said);
     merge_metadata(known, before);
@@ -315,6 +317,8 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   Result<void> placed;
   bool joins = false;  // new fields join the version of the waiting rows
   if (!fits_in_order(stream, reading)) {
+    // Waiting fields that the log will refuse must not take the room of those that it knows.
+    if (overflows(stream, reading)) DUNLIN_TRY(flush(stream, sink));
     const bool crowded = is_point(reading) && overflows(stream, reading);
     if (crowded || (is_point(reading) && has_tag_as_field(stream, reading))) {
       DUNLIN_TRY(flush(stream, sink));
@@ -327,7 +331,9 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   }
   // A stream that the sink admits beyond the quota must not use up the room for new fields.
   const bool charged = !changes.empty() && !joins && (quota_left || !unknown);
+  const std::size_t defined_before = defined_;
   if (placed.ok() && charged) placed = charge(stream, changes);
+  const std::size_t cost = defined_ - defined_before;
   if (!placed.ok()) {
     if (unknown) streams_.erase(found);
     return placed;
@@ -336,7 +342,12 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   const bool since_boot = !reading.time_us && stamp.since_boot;
   const bool full = stream.rows.size() >= kBatchRowsMax || stream.text_bytes >= kBatchTextBytesMax;
   if ((!changes.empty() && !joins) || full || since_boot != stream.since_boot) {
+    const std::size_t placed_among = stream.schema.fields.size();
     DUNLIN_TRY(flush(stream, sink));
+    if (stream.schema.fields.size() < placed_among) {  // the positions have changed
+      defined_ -= std::min(defined_, cost);
+      return add_clean(reading, stamp, sink);
+    }
     stream.since_boot = since_boot;
   }
   for (const std::size_t at : changes.tagged) {
@@ -351,7 +362,9 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     stream.rows = widened(stream.rows, stream.schema.fields.size());
   }
 
+  const std::size_t width = stream.schema.fields.size();
   DUNLIN_TRY(learn_metadata(stream, reading, sink));
+  if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
   append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
   if (reading.reached) stream.rows.reached(source_, *reading.reached);
   if (!stream.queued) pending_.push_back(&stream);
@@ -366,7 +379,23 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
   Result<void> result = repeated_ && !stream.since_boot
                             ? sink.append_new(stream.schema, std::move(rows))
                             : sink.append(stream.schema, std::move(rows), stream.since_boot);
-  if (result.ok() || result.error().code == Errc::closed || !source_.empty()) return result;
+  if (result.ok() || result.error().code == Errc::closed) return result;
+  if (result.error().reason == "fields_dropped") {
+    // The sink has stored the rest (sampler.cc). The dropped fields give back their room and quota.
+    const std::string& unfit = result.error().payload;
+    if (unfit.find('1') != unfit.npos)
+      defined_ -= std::min(defined_, definition_cost(stream.schema));
+    std::size_t at = unfit.find_first_of("01");
+    stream.index.clear();
+    for (Field& field : std::exchange(stream.schema.fields, {})) {
+      if (unfit[at++] == '1') continue;
+      stream.index.emplace(field.name, stream.schema.fields.size());
+      stream.schema.fields.push_back(std::move(field));
+    }
+    stream.rows = Rows(stream.schema.fields.size());
+  } else if (!source_.empty()) {
+    return result;
+  }
   sink.report(stream.schema.name, result.error());
   return {};
 }

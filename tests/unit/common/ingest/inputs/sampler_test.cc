@@ -12,6 +12,7 @@
 #include "common/core/log/points.h"
 #include "common/ingest/inputs/mixed_fields.h"
 #include "common/ingest/inputs/schedule.h"
+#include "common/ingest/inputs/streams.h"
 #include "common/node/node.h"
 #include "common/query/query.h"
 #include "common/security/keys.h"
@@ -115,6 +116,59 @@ class SamplerTest : public ::testing::Test {
   const std::shared_ptr<Seen> failing_ = std::make_shared<Seen>();
   const std::shared_ptr<Seen> good_ = std::make_shared<Seen>();
 };
+
+// Sends new fields beside known ones, more of them than a stream can hold.
+class Inventive final : public Input {
+ public:
+  Result<void> run(InputSink& sink, std::stop_token) override {
+    SelfDefiningStreams streams;
+    for (int i = 0; i < 10; ++i) {
+      Reading one{.stream = "full"};
+      if (i == 7) one.add_tag("room", "attic");
+      for (int j = 0; j < (i % 5 == 0 ? 1 : 250); ++j)
+        one.add_integer("new" + std::to_string(250 * i + j), -1);
+      one.add_integer(i < 9 ? "f0" : "f1", 2);
+      DUNLIN_TRY(streams.add(one, {1'700'000'000'000'000 + i, false}, sink));
+    }
+    return streams.flush(sink);
+  }
+};
+
+class SamplerWithoutRoom : public SamplerTest {
+ protected:
+  Result<void> define(const std::string& stream, std::size_t fields) {
+    StreamSchema schema{stream, {}};
+    for (std::size_t i = 0; i < fields; ++i)
+      schema.fields.push_back({"f" + std::to_string(i), FieldType::int64});
+    return database_->append(schema, Rows(fields));
+  }
+  void expect_known_fields() {
+    Sampler sampler(gate_);
+    ConfiguredInput input{"a", "a", std::make_unique<Inventive>()};
+    sampler.start(input, "");
+    ASSERT_TRUE(test::eventually([&] { return sampler.states().at(0).state == "ended"; }));
+    EXPECT_THAT(sampler.states().at(0).error, ::testing::HasSubstr("dropped new"));
+    ASSERT_TRUE(database_->flush(60s).ok());
+    // Only the reading with the new tag is missing.
+    const auto sums = database_->query(
+        "SELECT 1 FROM (SELECT sum(f0) a, sum(f1) b FROM \"full\") WHERE a = 16 AND b = 2");
+    ASSERT_TRUE(sums.ok()) << sums.error().message();
+    EXPECT_EQ(sums->rows.size(), 1u);
+  }
+};
+
+TEST_F(SamplerWithoutRoom, StoresTheKnownFieldsOfAFullStream) {
+  ASSERT_TRUE(define("full", 256).ok());
+  EXPECT_EQ(define("full", 257).error().code, Errc::invalid_argument);
+  expect_known_fields();
+}
+
+TEST_F(SamplerWithoutRoom, StoresTheKnownFieldsWhenTheQuotaIsUsedUp) {
+  ASSERT_TRUE(define("full", 100).ok());
+  int streams = 0;
+  while (define("s" + std::to_string(streams), 90).ok()) ASSERT_LT(++streams, 2000);
+  expect_known_fields();
+}
 
 TEST_F(SamplerTest, HidesTheValuesOfVariablesInErrors) {
   for (const char* const value : {"wire", "tcp://wire:502/s"}) {
