@@ -58,7 +58,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   feature::Context context({device.node(), config, database.path(), tables.get(), &database});
   schema_reports.attach(context);
   attach_inputs(context, device.node(), device.sampler(), session.get_token());
-  context.set_link_free = std::bind_front(&Database::set_link_free, &database);
+  context.set_link_unmetered = std::bind_front(&Database::set_link_unmetered, &database);
   api::HttpApi* http = nullptr;
   const auto load_http = [&]() -> Result<void> {
     if (http) return {};

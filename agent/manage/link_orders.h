@@ -7,7 +7,7 @@
 namespace dunlin::agent {
 
 // Returns how many bytes the agent may use without the operator's consent; nothing if there is no
-// limit, because it has no budget or its link is free.
+// limit, because it has no budget or its link is unmetered.
 std::optional<std::uint64_t> spare_bytes_in(const node::NodeReport& report);
 
 // Remembers what fetches will still cost. Otherwise several could each count on the same spare
@@ -29,7 +29,7 @@ struct LinkAnswer {
   std::string detail;       // for the result of the command
   std::uint64_t bytes = 0;  // what the order will cost
 };
-// Turns the command fetch, free or allow into an order. An error has a text for the operator.
+// Turns the command fetch, unmetered or allow into an order. Errors are for the operator.
 Result<LinkAnswer> answer_link_command(const std::string& name, const std::string& argument,
                                        const node::NodeReport& report);
 

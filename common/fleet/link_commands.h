@@ -7,7 +7,7 @@
 #include "common/core/log/interval_set.h"
 #include "dunlin/result.h"
 
-// The arguments of the commands about a paid link: fetch, free and allow
+// The arguments of the commands about a paid link: fetch, unmetered and allow
 // (docs/guides/paid-links.md).
 namespace dunlin::fleet {
 

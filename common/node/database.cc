@@ -568,7 +568,7 @@ Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
   }
 }
 
-void Database::set_link_free(std::chrono::seconds length) {
+void Database::set_link_unmetered(std::chrono::seconds length) {
   impl_->node->order_link({.free_for = length});
 }
 

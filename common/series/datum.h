@@ -4,7 +4,7 @@
 
 #include "common/series/segment_rows.h"
 
-// What a stored cell means. docs/guides/sql.md, "Words among numbers", has the rules for users.
+// What a stored cell means. docs/reference/sql.md, "Words among numbers", has the rules for users.
 namespace dunlin::query {
 
 // The `decimals` of a number that is not a fixed-point decimal.

@@ -9,7 +9,7 @@
 namespace dunlin::replication {
 
 // Counts the bytes of an agent's link by billing month, and says what the budget can still pay for
-// (docs/internals/links.md). Without a budget, and while the link is free, it affords everything.
+// (docs/internals/links.md). Without a budget, and on an unmetered link, it affords everything.
 class Budget {
  public:
   // About the cost of one connection with TLS, until the first readings have arrived.

@@ -21,14 +21,14 @@ struct LinkReport {
   std::uint64_t contact_seconds = 0;
   std::uint64_t summary_seconds = 0;  // the period of its summaries; 0: it sends raw readings
   bool sleeps = false;                // it disconnects between its sends
-  bool free = false;                  // its link is marked as free
+  bool free = false;                  // its link is marked as unmetered
   bool wants_ack = false;             // it asks each gateway for an Ack
   bool operator==(const LinkReport&) const = default;
 };
 
 // An operator's orders about an agent's link. The agent remembers them across restarts.
 struct LinkOrder {
-  std::optional<Duration> free_for = {};  // marks the link as free from now on; zero ends that
+  std::optional<Duration> free_for = {};  // marks the link as unmetered from now; zero ends that
   std::uint64_t extra_bytes = 0;          // raises the budget of this month
   // Withheld entries to send, by epoch. The agent ignores those that it no longer has.
   std::map<Epoch, IntervalSet> release = {};

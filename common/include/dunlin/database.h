@@ -137,12 +137,12 @@ class Database {
   // and replicate later.
   // It does not wait for the schedule of `link`. Of withheld readings, it waits for the summaries.
   Result<void> wait_for_gateway(std::chrono::milliseconds timeout);
-  // Marks the link as free for `length` from now on, such as Wi-Fi in a depot; zero ends that. The
+  // Marks the link as unmetered for `length` from now, such as Wi-Fi in a depot; zero ends it. The
   // agent then sends everything at once, withheld readings included, and counts no bytes.
-  void set_link_free(std::chrono::seconds length);
-  // Runs one SELECT on the flushed readings and the tables (docs/guides/sql.md). `values` fill the
-  // parameters ?1, ?2 and so on. Returns at most 10,000 rows or 8 MiB. Errors: `invalid_argument`
-  // for invalid SQL, `timeout` after 5 s.
+  void set_link_unmetered(std::chrono::seconds length);
+  // Runs one SELECT on the flushed readings and the tables (docs/reference/sql.md). `values` fill
+  // the parameters ?1, ?2 and so on. Returns at most 10,000 rows or 8 MiB. Errors:
+  // `invalid_argument` for invalid SQL, `timeout` after 5 s.
   Result<SqlResult> query(const std::string& sql, const SqlValues& values = {}) const;
 
   // Returns this node's id as 32 hex digits.

@@ -61,7 +61,7 @@ class SharedTables {
   // permission is denied, `exists` for a duplicate key or UNIQUE value, `too_large` above 1,000
   // rows or 47 KiB, `storage_full` for a full disk or quota, `backpressure`. On `timeout` or
   // `closed`, the error message states whether the write may still take effect. Agreed tables
-  // (docs/guides/agreement.md) add these errors, after which nothing was written: `stale` with the
+  // (docs/guides/tables.md) add these errors, after which nothing was written: `stale` with the
   // present row, `not_connected` without etcd, `unsupported` without [consensus].
   virtual Result<Written> write(const std::string& sql, const SqlValues& values = {}) = 0;
   // Returns the changes that write() would make, without making them. The result has the columns

@@ -40,7 +40,7 @@ class CsvRow {
 // Returns the first of tab, semicolon and comma that `line` has outside of quotes; else a comma.
 char delimiter_of(std::string_view line);
 
-// The settings for parsing a CSV file; docs/guides/inputs.md describes them.
+// The settings for parsing a CSV file; docs/reference/configuration.md describes them.
 //
 // The header is the first row that names all configured columns. Further rows count as header until
 // one has a digit in the time column. The first of these extra rows gives the units.

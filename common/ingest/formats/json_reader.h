@@ -17,7 +17,7 @@ namespace dunlin {
 
 // Extracts readings from JSON documents. Treats null, NaN and Infinity as missing values; many
 // devices send the last two, although JSON does not allow them. Thread-safe.
-// docs/guides/inputs.md describes the keys.
+// docs/reference/configuration.md describes the keys.
 class JsonReader {
  public:
   // Reads the JSON settings from a TOML table. Reports invalid ones through table.add_error().

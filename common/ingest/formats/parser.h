@@ -45,7 +45,7 @@ struct DataFormat {
   enum class Source { lines, file, messages };
 
   // Reads the settings of the format `name`, which must be one of names(). Reports invalid ones
-  // through table.add_error(). docs/guides/inputs.md describes the keys.
+  // through table.add_error(). docs/reference/configuration.md describes the keys.
   static DataFormat from(config::Table& table, const std::string& name, Source source);
   static std::vector<std::string> names();
 

@@ -11,7 +11,7 @@
 namespace dunlin::inputs {
 
 // Sensors by name, such as type = "bme280". The kernel's drivers talk to the chips, and attach()
-// binds these drivers. docs/guides/inputs.md describes the keys.
+// binds these drivers. docs/reference/configuration.md describes the keys.
 
 struct Chip;
 

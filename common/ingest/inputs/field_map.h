@@ -14,7 +14,7 @@ namespace dunlin::inputs {
 
 // The rules of [[input.map]] and [input.units]. They translate the names and units of a source
 // before the cleaning steps, and split a message into one reading for each channel.
-// docs/guides/inputs.md describes the keys. Thread-safe.
+// docs/reference/configuration.md describes the keys. Thread-safe.
 class FieldMap {
  public:
   // Reads the keys of an [[input]]. Reports invalid ones through input.add_error().

@@ -41,7 +41,8 @@ class InputSink {
   // the stream.
   //
   // Blocks while the log has no room. Returns `storage_full` and stores nothing when the disk limit
-  // is reached. Returns `closed` when the agent stops.
+  // is reached. Returns `closed` when the agent stops. An error with the reason `fields_dropped`
+  // means that the stream had no room for some fields, and that the others are stored.
   virtual Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) = 0;
 
   // Like append(), but skips readings whose time and values are in the log already. Each row must

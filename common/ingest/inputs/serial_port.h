@@ -8,8 +8,8 @@
 
 namespace dunlin::inputs {
 
-// A serial line, as configured by the keys `port`, `baud` and `mode`. docs/guides/inputs.md
-// describes the keys.
+// A serial line, as configured by the keys `port`, `baud` and `mode`.
+// docs/reference/configuration.md describes the keys.
 struct SerialPort {
   std::string path;
   int baud = 9600;

@@ -24,7 +24,7 @@ namespace dunlin::inputs {
 //   6. `deadband` drops a reading that has changed too little. This step needs the state of a
 //      running input, so apply() leaves it to a Deadband.
 //
-// docs/guides/inputs.md describes the keys. Thread-safe.
+// docs/reference/configuration.md describes the keys. Thread-safe.
 class Steps {
  public:
   // Reads the keys of an [[input]]. Reports invalid ones through input.add_error().

@@ -119,7 +119,7 @@ class Context {
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
   std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does
-  std::function<void(std::chrono::seconds)> set_link_free;  // only an agent has it
+  std::function<void(std::chrono::seconds)> set_link_unmetered;  // only an agent has it
 
   // Says whether programs on this machine need no token. The HTTP API sets it.
   std::function<bool()> admits_loopback = [] { return true; };

@@ -1,6 +1,6 @@
 // type = "exec": reads the output of a program. Stopping the input kills the program's whole
 // process group. After three consecutive failures, the input restarts with back-off.
-// docs/guides/inputs.md describes the keys.
+// docs/reference/configuration.md describes the keys.
 #include <poll.h>
 
 #include <algorithm>

@@ -10,7 +10,7 @@ namespace dunlin::inputs {
 //
 // A malformed line is reported as "file:line" and skipped. A malformed value is reported and
 // becomes missing. run() returns an error when the file or a column of CSV is missing.
-// docs/guides/inputs.md describes the keys.
+// docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_file_input(config::Table& table, const std::string& format,
                                                const std::string& stream_default);
 

@@ -14,7 +14,7 @@ namespace dunlin::inputs {
 
 // type = "gpio": counts edges on GPIO lines. A field is the number of edges since the agent
 // started or reloaded. The kernel numbers the edges, so none is missed between two readings.
-// docs/guides/inputs.md describes the keys.
+// docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_gpio_input(config::Table& table);
 
 struct GpioOptions {

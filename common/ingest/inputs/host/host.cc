@@ -1,5 +1,5 @@
 // type = "host": measures the machine itself. Unavailable metrics are stored as missing values.
-// docs/guides/inputs.md describes the keys.
+// docs/reference/configuration.md describes the keys.
 #include <sys/statvfs.h>
 
 #include <algorithm>

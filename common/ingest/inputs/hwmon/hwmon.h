@@ -9,7 +9,7 @@
 namespace dunlin::inputs {
 
 // type = "hwmon": reads the kernel's hwmon class: boards, power supplies, fans, and many chips on
-// I2C and SPI. docs/guides/inputs.md describes the keys.
+// I2C and SPI. docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_hwmon_input(config::Table& table);
 
 // Adds the channels for which `wanted` returns true, given the chip's name and the channel's kind.

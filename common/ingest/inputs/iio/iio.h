@@ -14,7 +14,7 @@ namespace dunlin::inputs {
 //
 // A value is in_*_input, or (in_*_raw + offset) * scale, computed in integers. Each quantity has a
 // fixed resolution, so that a field never changes its type. Channels with several numbers
-// (quaternions) are skipped. docs/guides/inputs.md describes the keys.
+// (quaternions) are skipped. docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_iio_input(config::Table& table);
 
 // A sensor's raw value with its offset and scale. to_mantissa() computes (raw + offset) * scale /

@@ -4,7 +4,8 @@
 // slave has the same registers and gives a reading with the tag `slave`. A refused register is
 // logged and stored as a missing value; the others are still read. When a slave does not answer or
 // closes the connection, the agent pauses its requests to that slave for up to a minute. When no
-// slave answers, the agent reconnects with back-off. docs/guides/inputs.md describes the keys.
+// slave answers, the agent reconnects with back-off. docs/reference/configuration.md describes the
+// keys.
 #include <modbus/modbus.h>
 
 #include <algorithm>

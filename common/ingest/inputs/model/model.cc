@@ -1,6 +1,6 @@
 // type = "model": generates readings of the greenhouse model (greenhouse.h), for trials and
-// benchmarks. After an error the series continues where it stopped. docs/guides/inputs.md describes
-// the keys.
+// benchmarks. After an error the series continues where it stopped. docs/reference/configuration.md
+// describes the keys.
 #include <algorithm>
 
 #include "common/ingest/formats/time_format.h"

@@ -12,8 +12,8 @@
 namespace dunlin::inputs {
 
 // type = "mqtt": reads sensors that already publish to an MQTT broker, such as Zigbee2MQTT,
-// Tasmota or ESPHome. Each input is one more MQTT client in the process. docs/guides/inputs.md
-// describes the keys.
+// Tasmota or ESPHome. Each input is one more MQTT client in the process.
+// docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
 
 // A topic filter whose levels may be tags, such as "zigbee2mqtt/{room}". Such a level matches like

@@ -1,6 +1,6 @@
 // type = "serial": reads lines from a serial line, such as GPS receivers, meters and boards that
 // print their values. The first line after opening may be incomplete and is skipped.
-// docs/guides/inputs.md describes the keys.
+// docs/reference/configuration.md describes the keys.
 #include "common/ingest/inputs/input.h"
 #include "common/ingest/inputs/intake.h"
 #include "common/ingest/inputs/schedule.h"

@@ -5,7 +5,7 @@
 namespace dunlin::inputs {
 
 // type = "socket": reads a Unix socket, or a UDP port if the key `listen` is set.
-// docs/guides/inputs.md describes the keys.
+// docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_socket_input(config::Table& table, const std::string& format);
 
 // Reads a Unix stream socket, from many clients at once. An unused old socket is replaced; any

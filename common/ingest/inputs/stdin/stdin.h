@@ -8,7 +8,7 @@
 namespace dunlin::inputs {
 
 // type = "stdin": reads lines from standard input until its end. Only one [[input]] of an agent
-// may have this type. docs/guides/inputs.md describes the keys.
+// may have this type. docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_stdin_input(config::Table& table);
 
 // Reads lines from any descriptor. The caller keeps ownership of `fd`; `place` identifies it in

@@ -1,5 +1,6 @@
 // type = "thermal": reads the kernel's temperature sensors. If the machine has none, the input
-// reports that once and then rescans every minute. docs/guides/inputs.md describes the keys.
+// reports that once and then rescans every minute. docs/reference/configuration.md describes the
+// keys.
 #include <algorithm>
 #include <set>
 

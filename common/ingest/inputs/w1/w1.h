@@ -9,8 +9,8 @@
 namespace dunlin::inputs {
 
 // type = "w1": reads thermometers on 1-wire. A sensor that lost power shows 85 or 127.94 degrees
-// without having measured; such a value counts as missing. docs/guides/inputs.md describes the
-// keys.
+// without having measured; such a value counts as missing. docs/reference/configuration.md
+// describes the keys.
 Result<std::unique_ptr<Input>> make_w1_input(config::Table& table);
 
 // Returns whether an id such as "28-0000075c0a1f" belongs to a thermometer.

@@ -105,14 +105,14 @@ Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& 
 }
 
 http::Response mark_free(const feature::Context& context, const http::Request& request) {
-  if (!context.set_link_free)
+  if (!context.set_link_unmetered)
     return http::problem(
         {Errc::not_found, "only an agent has a link that can be marked as unmetered"});
   Body body(request);
   const Duration length = body.seconds("seconds", -1, 366 * 24 * 3600);
   if (const Result<void> checked = body.check(); !checked.ok())
     return http::problem(checked.error());
-  context.set_link_free(std::chrono::ceil<std::chrono::seconds>(length));
+  context.set_link_unmetered(std::chrono::ceil<std::chrono::seconds>(length));
   return {.status = 204};
 }
 
