@@ -65,7 +65,7 @@ scenario('the timeline tells each story once, across restarts', async (fleet, br
   assert.deepEqual(story('rule'), ['set water.level > 9', 'set water.level > 5', 'removed']);
   assert.deepEqual(story('silence'), ['silenced for 2 hours: rain', 'ended']);
   assert.deepEqual(story('device'), ['appeared default', 'offline', 'online']);
-  assert.match(story('alert').join('\n'), /^fired .*basin=left.* 6.*\nended .*$/);
+  assert.match(story('alert').join('\n'), /^fired .*\(left\).* 6.*\nended .*$/);
   assert.match(story('setting').join('\n'), /^set loud\nrefused .*\nremoved$/);
   assert.equal(story('program').length, 2);
   for (const entry of all.filter(({ kind }) => kind === 'rule')) {
@@ -188,5 +188,6 @@ scenario('Events shows a fork that arrives in a file', async (fleet, browser) =>
   try {
     fleet.dunlin('node', 'import', 'stick-3', '--data-dir', 'gateway');
   } catch {}  // the command fails if this branch loses, which depends on its hash
-  await shows(page, '[aria-label=Forks] td', /^pond\n[\da-f]{16}\/1\n2\n/);
+  // Track 0 forks too, because each run writes its own Lineage there.
+  await shows(page, '[aria-label=Forks] td', /^pond\n[\da-f]{16}\/1\n2\n/m);
 });
