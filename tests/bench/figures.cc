@@ -19,7 +19,9 @@ bool misses_bound(const Figure& figure) {
 
 }  // namespace
 
-bool missed_a_bound() { return any_bound_missed; }
+bool missed_a_bound() {
+  return any_bound_missed;
+}
 
 void print(const Figure& figure) {
   nlohmann::ordered_json line;
