@@ -189,5 +189,6 @@ scenario('Events shows a fork that arrives in a file', async (fleet, browser) =>
     fleet.dunlin('node', 'import', 'stick-3', '--data-dir', 'gateway');
   } catch {}  // the command fails if this branch loses, which depends on its hash
   // Track 0 forks too, because each run writes its own Lineage there.
-  await shows(page, '[aria-label=Forks] td', /^pond\n[\da-f]{16}\/1\n2\n/m);
+  await shows(page, '[aria-label=Forks] td',
+    /^pond\n([\da-f]{16})\/0\n3\n.*\n.*\npond\n\1\/1\n2\n/);
 });
