@@ -170,7 +170,7 @@ Result<Membership> read_answer(std::string_view body, const Certificate& authori
 
 Result<Membership> enrol(const security::Token& token, const std::string& data_dir, UtcMicros now,
                          const Applicant& applicant, const ProxySettings& proxies) {
-  DUNLIN_TRY(storage::refuse_older_data(data_dir));
+  DUNLIN_TRY(storage::check_data_format(data_dir));
   const Result<std::optional<Membership>> there = security::load_membership(data_dir);
   // `not_found` means that some membership files are missing, perhaps after an interrupted
   // enrolment. Continue, because enrolling restores them.
@@ -202,7 +202,7 @@ Result<Membership> enrol(const security::Token& token, const std::string& data_d
 
 Result<Membership> renew(const std::string& data_dir, const std::string& gateway, UtcMicros now,
                          const ProxySettings& proxies) {
-  DUNLIN_TRY(storage::refuse_older_data(data_dir));
+  DUNLIN_TRY(storage::check_data_format(data_dir));
   DUNLIN_ASSIGN(const std::optional<Membership> there, security::load_membership(data_dir));
   if (!there)
     return {Errc::not_found, data_dir + " has no certificate to renew; use `dunlin join` first"};

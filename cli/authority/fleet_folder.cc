@@ -102,8 +102,11 @@ bool append_whole(const std::string& path, std::string_view text) {
   return false;
 }
 
-Result<void> refuse_older_fleet(const std::string& folder) {
-  if (storage::refuse_older_file(log_path(folder), storage::kLogFormat).ok()) return {};
+Result<void> check_fleet_format(const std::string& folder) {
+  storage::FileFormat or_newer = storage::kLogFormat;
+  or_newer.newest = INT64_MAX;
+  if (storage::check_file_format(log_path(folder), or_newer).ok())
+    return storage::check_file_format(log_path(folder), storage::kLogFormat);
   return {Errc::unsupported,
           folder +
               " was written by an older version of Dunlin, which this program neither reads"
@@ -146,7 +149,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
       "mqtts://" + plan.broker_hosts.front() + ":" + std::to_string(plan.broker_port),
       plan.gateway};
   DUNLIN_TRY(BrokerUrl::parse(addresses.broker));
-  DUNLIN_TRY(refuse_older_fleet(folder));
+  DUNLIN_TRY(check_fleet_format(folder));
   const Error exists{Errc::exists, folder + " already has a fleet"};
   if (fs::exists(key_path(folder))) return exists;
   std::error_code failed;
@@ -188,7 +191,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
 }
 
 Result<Fleet> Fleet::open(const std::string& folder, Passphrase passphrase) {
-  DUNLIN_TRY(refuse_older_fleet(folder));
+  DUNLIN_TRY(check_fleet_format(folder));
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(folder));
   DUNLIN_ASSIGN(const std::string text, read_file(certificate_path(folder)));
   DUNLIN_ASSIGN(Certificate authority, Certificate::from_pem(text));

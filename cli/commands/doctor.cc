@@ -128,7 +128,7 @@ class Examination {
 
   void check_program() {
     if (node_.has_files()) {
-      const Result<void> readable = storage::refuse_older_data(node_.data_dir);
+      const Result<void> readable = storage::check_data_format(node_.data_dir);
       if (!readable.ok()) say("data", "failed", readable.error().context + ".");
     }
     const Result<void> args = ask_node();

@@ -30,7 +30,7 @@ Result<Target> find_node(const TargetOptions& named, Needs needs) {
   if (needs == Needs::gateway) role = Role::gateway;
   DUNLIN_ASSIGN(const std::vector<Target> found, find_targets(named, role));
   const Target& node = found.front();
-  if (node.has_files()) DUNLIN_TRY(storage::refuse_older_data(node.data_dir));
+  if (node.has_files()) DUNLIN_TRY(storage::check_data_format(node.data_dir));
   if (needs != Needs::files || node.has_files()) return node;
   if (node.url.empty())
     return {Errc::io, "you may not open " + node.data_dir + "; run this command with sudo"};

@@ -169,7 +169,7 @@ class FleetServer {
     DUNLIN_ASSIGN(const std::string configured, daemon::data_dir_of(config_));
     if ((fs::path(configured) / "").lexically_normal() != paths_.gateway / "")
       return {Errc::config, config_ + " needs " + data_dir + " in [node]; move the data there"};
-    DUNLIN_TRY(read_as_gateway(storage::refuse_older_data));
+    DUNLIN_TRY(read_as_gateway(storage::check_data_format));
     if (!paths_.systemd && daemon::ask_health(paths_.gateway).ok())
       return {Errc::exists, "stop the gateway that runs in " + paths_.gateway.string()};
     DUNLIN_ASSIGN(settings_, GatewaySettings::read(config_));

@@ -420,7 +420,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_TRY(check_link(options));
   if (!options.on_progress) options.on_progress = [] {};
   options.on_progress();
-  DUNLIN_TRY(storage::refuse_older_data(options.data_dir));
+  DUNLIN_TRY(storage::check_data_format(options.data_dir));
   DUNLIN_TRY(make_data_dir(options.data_dir));
   const bool gateway = options.role == Role::gateway;
   auto impl = std::make_unique<Impl>();

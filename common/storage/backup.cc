@@ -128,7 +128,7 @@ Result<void> copy_node(
   if (!database_exists(from / kLogFile))
     return {Errc::not_found,
             from.string() + " is neither a data directory nor a complete snapshot"};
-  DUNLIN_TRY(refuse_older_data(from));
+  DUNLIN_TRY(check_data_format(from));
   struct stat owner {};
   if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
     return cannot_make(to);

@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "common/base/data_files.h"
+#include "common/storage/page_file.h"
 
 namespace dunlin::storage {
 
@@ -48,9 +49,9 @@ Result<void> write_version(Connection& db, const FileFormat& format, std::int64_
 
 // Reads the header (SQLite file format, 1.3) through SQLite's handle of the file. Closing a
 // descriptor of our own would release the locks of all connections of this process.
-Result<void> refuse_older_file(const std::string& path, const FileFormat& format) {
+Result<void> check_file_format(const std::string& path, const FileFormat& format) {
   constexpr int kHeaderSize = 100;
-  constexpr std::size_t kVersionAt = 60, kApplicationAt = 68;
+  constexpr std::size_t kTrailerSizeAt = 20, kVersionAt = 60, kApplicationAt = 68;
   if (!database_exists(path)) return {};
   std::string header(kHeaderSize, '\0');
   sqlite3* db = nullptr;
@@ -64,19 +65,24 @@ Result<void> refuse_older_file(const std::string& path, const FileFormat& format
   const std::int64_t version = header_number(header, kVersionAt);
   if (!read || !header.starts_with("SQLite format 3") ||
       header_number(header, kApplicationAt) != format.application_id || version == 0 ||
-      version >= format.oldest)
+      (version >= format.oldest && version <= format.newest))
     return {};
+  // Damage can look like a newer version. Opening the log then repairs it.
+  if (version > format.newest && as_bytes(header)[kTrailerSizeAt] == kPageTrailerBytes) {
+    Result<PageFile> pages = PageFile::open(path, PageFile::Mode::without_wal);
+    if (!pages.ok() || pages->read(1).state != PageFile::Page::State::sound) return {};
+  }
   return other_version(path, version, format);
 }
 
-Result<void> refuse_older_data(const std::string& data_dir) {
+Result<void> check_data_format(const std::string& data_dir) {
   for (const char* suffix : {"", ".salvaged"})
-    DUNLIN_TRY(refuse_older_file(log_file_in(data_dir) + suffix, kLogFormat));
-  DUNLIN_TRY(refuse_older_file(tables_file_in(data_dir), kTablesFormat));
+    DUNLIN_TRY(check_file_format(log_file_in(data_dir) + suffix, kLogFormat));
+  DUNLIN_TRY(check_file_format(tables_file_in(data_dir), kTablesFormat));
   std::error_code absent;
   for (std::filesystem::directory_iterator sink(data_dir + "/sinks", absent), end; sink != end;
        sink.increment(absent))
-    DUNLIN_TRY(refuse_older_file(sink->path() / kSinkProgressFile, kProgressFormat));
+    DUNLIN_TRY(check_file_format(sink->path() / kSinkProgressFile, kProgressFormat));
   return {};
 }
 

@@ -25,11 +25,11 @@ Result<std::int64_t> read_version(Connection& db, const std::string& path,
 // Marks a file as having this format and version.
 Result<void> write_version(Connection& db, const FileFormat& format, std::int64_t version);
 
-// Returns `unsupported` with advice if the file is too old. Call it before opening the file,
-// because even a reader creates or changes the -wal and -shm files. Accepts a missing or unreadable
-// file.
-Result<void> refuse_older_file(const std::string& path, const FileFormat& format);
+// Returns `unsupported` with advice if the file is too old or too new. Call it before opening the
+// file, because even a reader creates or changes the -wal and -shm files. Accepts a missing or
+// unreadable file.
+Result<void> check_file_format(const std::string& path, const FileFormat& format);
 // Does the same for all databases of a node's data directory, or of its snapshot.
-Result<void> refuse_older_data(const std::string& data_dir);
+Result<void> check_data_format(const std::string& data_dir);
 
 }  // namespace dunlin::storage

@@ -65,7 +65,7 @@ Result<void> attach(Connection& db, const std::string& path, const std::string& 
 }
 
 Result<Connection> open_log_file(const std::string& path) {
-  DUNLIN_TRY(refuse_older_file(path, kLogFormat));
+  DUNLIN_TRY(check_file_format(path, kLogFormat));
   DUNLIN_ASSIGN(Connection db, open_for_reading(path));
   DUNLIN_TRY(check_schema(db, path));
   // The view `nodes` shows ids as hex text, to allow joins with the tables of readings.

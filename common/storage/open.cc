@@ -231,7 +231,7 @@ void LogStore::suspect(const std::string& path) {
 Result<LogStore> LogStore::open(const Options& options, const NodeId& node, Verifier& verifier,
                                 std::optional<Salvage>* salvage) {
   if (database_exists(options.path)) std::ignore = repair_header(options.path);
-  DUNLIN_TRY(refuse_older_file(options.path, kLogFormat));
+  DUNLIN_TRY(check_file_format(options.path, kLogFormat));
   const std::string salvaged = options.path + ".salvaged";
   Salvage report;
   std::error_code ignored;

@@ -171,7 +171,7 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
   NodeConfig config = loaded.config;
   config.reloading = reloading.get_token();
   config.reload_refused = reload_refused.get_token();
-  const Result<void> readable = storage::refuse_older_data(config.database.data_dir);
+  const Result<void> readable = storage::check_data_format(config.database.data_dir);
   if (!readable.ok()) return fail_to_start(readable.error());
   if (const Result<void> ready = prepare_identity(config); !ready.ok())
     return fail_to_start(ready.error());
@@ -242,7 +242,7 @@ void print_escaped(const std::string& line) {
 int check_start(const Program& program, const std::string& path) {
   const std::optional<Loaded> loaded = load(program, path);
   if (!loaded) return kUsage;
-  const Result<void> readable = storage::refuse_older_data(loaded->config.database.data_dir);
+  const Result<void> readable = storage::check_data_format(loaded->config.database.data_dir);
   return readable.ok() ? kOk : fail(readable.error());
 }
 
@@ -479,7 +479,7 @@ int run_program(const Program& program, int argc, char** argv) {
   }
   const Result<std::string> data_dir = data_dir_of(path);
   if (!data_dir.ok()) return fail(data_dir.error(), unusable);
-  if (const auto readable = storage::refuse_older_data(*data_dir); !readable.ok())
+  if (const auto readable = storage::check_data_format(*data_dir); !readable.ok())
     return fail(readable.error());
   if (health_command->parsed()) return healthcheck(*data_dir);
   if (json) format = "json";

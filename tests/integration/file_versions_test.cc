@@ -1,25 +1,28 @@
-// Every program refuses the files of an older version, names the way out, and touches nothing.
+// Every program refuses the files of another version, names the way out, and touches nothing.
 #include "common/storage/file_version.h"
+#include "common/storage/page_checksums.h"
 #include "dunlin/database.h"
 #include "tests/integration/shell.h"
 
 namespace dunlin {
 namespace {
 
-class OlderFiles : public testing::Test {
+// The parameter says whether the files are newer than the programs, or else older.
+class FileVersions : public testing::TestWithParam<bool> {
  protected:
-  OlderFiles() {
+  FileVersions() {
     folder_.write("node.toml", "[node]\ndata_dir = 'old'\n[http]\nlisten = '127.0.0.1:0'\n");
   }
 
-  // Makes the folder `old` with one file of the previous version. A crash leaves commits in its
-  // WAL.
+  // Makes the folder `old` with one file of another version. A crash leaves commits in its WAL.
   void make(const std::string& name, const storage::FileFormat& format, bool crashed) {
     run_shell(folder_, "rm -rf old; mkdir -p old/sinks/a");
     auto db = storage::Connection::open(folder_.file("old/" + name),
                                         SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE)
                   .value();
-    ASSERT_TRUE(storage::write_version(db, format, format.oldest - 1).ok());
+    if (GetParam() && &format == &storage::kLogFormat) storage::enable_page_checksums(db);
+    const std::int64_t version = GetParam() ? format.newest + 1 : format.oldest - 1;
+    ASSERT_TRUE(storage::write_version(db, format, version).ok());
     if (&format == &storage::kSegmentsFormat) return;
     ASSERT_TRUE(db.execute("PRAGMA journal_mode = WAL; CREATE TABLE t AS SELECT 1").ok());
     sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, crashed ? 1 : 0, nullptr);
@@ -32,7 +35,8 @@ class OlderFiles : public testing::Test {
   void expect_refusal(const std::string& command) {
     const std::string before = listing();
     EXPECT_THAT(run_shell(folder_, command),
-                testing::ContainsRegex("older.*export.*import.*exit [12]"))
+                testing::ContainsRegex(GetParam() ? "newer.*use that version.*exit [12]"
+                                                  : "older.*export.*import.*exit [12]"))
         << command;
     EXPECT_EQ(listing(), before) << command;
   }
@@ -40,7 +44,7 @@ class OlderFiles : public testing::Test {
   const test::TempDir folder_;
 };
 
-TEST_F(OlderFiles, ALogIsRefusedAlsoAfterACrash) {
+TEST_P(FileVersions, ALogIsRefusedAlsoAfterACrash) {
   for (const bool crashed : {false, true}) {
     make("log.db", storage::kLogFormat, crashed);
     for (const std::string command :
@@ -59,7 +63,7 @@ TEST_F(OlderFiles, ALogIsRefusedAlsoAfterACrash) {
   }
 }
 
-TEST_F(OlderFiles, OtherDatabasesAreRefusedWithoutTheirLog) {
+TEST_P(FileVersions, OtherDatabasesAreRefusedWithoutTheirLog) {
   make("tables.db", storage::kTablesFormat, true);
   expect_refusal("dunlin-gateway run --config node.toml");
   make("sinks/a/progress.db", storage::kProgressFormat, true);
@@ -67,6 +71,8 @@ TEST_F(OlderFiles, OtherDatabasesAreRefusedWithoutTheirLog) {
   make("segments", storage::kSegmentsFormat, false);
   expect_refusal("dunlin node import old/segments --data-dir .");
 }
+
+INSTANTIATE_TEST_SUITE_P(IsNewer, FileVersions, testing::Bool());
 
 }  // namespace
 }  // namespace dunlin
