@@ -46,7 +46,7 @@ void greet(const daemon::NodeConfig& config, int port, const std::string& setup_
         "From another machine or container, add -H 'Authorization: Token TOKEN'.\n"
         "`dunlin token add NAME --write` prints such a token.");
   if (!setup_code.empty())
-    std::printf("Create the first account within a day:\n  %s/#setup=%s\n", url.c_str(),
+    std::printf("Create the first user within a day:\n  %s/#setup=%s\n", url.c_str(),
                 setup_code.c_str());
   std::fflush(stdout);
 }

@@ -32,9 +32,9 @@ Result<int> print_link(const ConsoleOptions& args) {
   const std::string code = query::printable(text_of(session, "setup_code"));
   const std::string rest = code.empty() ? "/" : "/#setup=" + code;
   if (!code.empty()) {
-    std::fputs("Open this link to create the first account.\n", stderr);
-  } else if (!session.value("has_accounts", true)) {
-    std::fputs("The node has no account yet. Make one with `dunlin user add` on its machine.\n",
+    std::fputs("Open this link to create the first user.\n", stderr);
+  } else if (!session.value("has_users", true)) {
+    std::fputs("The node has no user yet. Make one with `dunlin user add` on its machine.\n",
                stderr);
   }
   std::printf("%s%s\n", url.c_str(), rest.c_str());
@@ -52,7 +52,7 @@ Result<int> print_link(const ConsoleOptions& args) {
 void add_console_command(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<ConsoleOptions>();
   CLI::App* command = app.add_subcommand(
-      "console", "Print the link to the web console. At first, it creates an account");
+      "console", "Print the link to the web console. At first, it creates a user");
   CLI::Option* const url = command->add_option(
       "gateway", args->node.url,
       "https://HOST:PORT of the gateway (default: the one that `dunlin status` uses)");

@@ -379,7 +379,7 @@ void print_correction(const json& correction, bool dry_run, const std::string& f
                      (dry_run ? "would affect " : "affects ") +
                      (correction.value("counted_all", true) ? "" : "at least ") +
                      count_of(correction.at("readings").get<std::int64_t>(), "reading");
-  if (const auto hours = correction.value<std::int64_t>("summarised_hours", 0); hours > 0)
+  if (const auto hours = correction.value<std::int64_t>("rolled_up_hours", 0); hours > 0)
     text += ", and " + count_of(hours, "hour") + " of which only rollups remain";
   text += ".";
   if (!dry_run)

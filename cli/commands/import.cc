@@ -351,7 +351,7 @@ Result<std::size_t> post_new(ImportTarget& target, const StreamSchema& schema, c
                              const std::vector<std::uint32_t>& copies) {
   nlohmann::json body{{"stream", schema.name},
                       {"columns", {"time"}},
-                      {"time_unit", "us"},
+                      {"precision", "us"},
                       {"skip_known", target.skips_known()},
                       {"copies", copies}};
   for (const Field& field : schema.fields) {

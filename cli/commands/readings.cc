@@ -202,7 +202,7 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
   const auto post = [&]() -> Result<json> {
     DUNLIN_ASSIGN(const auto agent, open_node(args.node));
     json body{{"stream", args.stream}, {"columns", columns}, {"rows", json::array({row})}};
-    if (!options.time.empty()) body["time_unit"] = "us";
+    if (!options.time.empty()) body["precision"] = "us";
     if (!tags.empty()) body["tags"] = tags;
     return agent->ask("/v1/readings", body);
   };

@@ -71,14 +71,14 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
     return "; put such a name into brackets, like [stream_bed-room]";
   if (error.reason == query::kNoSuchColumn && has_pattern(sql, "\""))
     return "; double quotes mean the exact name of a column, and a text needs single quotes";
+  if (error.reason == query::kNoSuchColumn && has_pattern(error.context, R"([ .]name\b)") &&
+      reads_readings(sql, node))
+    return "; a device's name is in the column device, and `dunlin stream list` lists the tags and "
+           "fields";
   if (error.reason == query::kNoSuchColumn &&
       has_pattern(sql, R"(\b(samples\b|series *\(|latest *\())"))
     return "; here a tag is tags ->> 'room'. Tags are columns in a stream's own table, such as "
            "air('latest')";
-  if (error.reason == query::kNoSuchColumn && has_pattern(sql, R"(\bname\b)") &&
-      reads_readings(sql, node))
-    return "; a device's name is in the column device, and `dunlin stream list` lists the tags and "
-           "fields";
   if ((error.reason == query::kNoSuchColumn || error.reason == query::kNoSuchStream) &&
       reads_readings(sql, node))
     return "; `dunlin stream list` lists the exact names of tags and fields";

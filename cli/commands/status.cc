@@ -134,7 +134,7 @@ SqlResult lag_rows(const json& report) {
 }
 
 SqlResult gap_rows(const json& report) {
-  SqlResult table{{"name", "first", "last", "age", "track", "epoch", "node"}, {}};
+  SqlResult table{{"device", "first", "last", "age", "track", "epoch", "node"}, {}};
   for (const json& gap : report.at("gaps")) {
     const auto at = [&](const char* key) { return value_from(gap.at(key)); };
     table.rows.push_back({gap.value("name", ""), at("first"), at("last"),
@@ -152,7 +152,7 @@ Result<void> print_gone(const json& report, const std::string& format) {
     std::fputs("Some readings are gone. The formats text and json list them.\n", stderr);
     return {};
   }
-  SqlResult table{{"stream", "name", "from", "to", "readings", "reason", "left"}, {}};
+  SqlResult table{{"stream", "device", "from", "to", "readings", "reason", "left"}, {}};
   for (const json& gap : report.at("gone")) {
     const auto at = [&](const char* key) { return value_from(gap.at(key)); };
     const auto time = [&](const char* key) {

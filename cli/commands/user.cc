@@ -1,4 +1,4 @@
-// The commands user, login and logout (docs/reference/http.md, "Accounts").
+// The commands user, login and logout (docs/reference/http.md, "Users").
 #include <unistd.h>
 
 #include <cstdio>
@@ -37,7 +37,7 @@ Result<int> list_accounts(const NodeArguments& args) {
   for (const nlohmann::json& each : answer.at("users"))
     users.rows.push_back({text_of(each, "name"), text_of(each, "role"), text_of(each, "created")});
   if (args.format == "text" && users.rows.empty()) {
-    std::puts("The node has no accounts.");
+    std::puts("The node has no users.");
     return kOk;
   }
   DUNLIN_TRY(daemon::print_result(users, args.format));
@@ -52,14 +52,14 @@ Result<int> set_account(const NodeArguments& args, const AccountOptions& options
     DUNLIN_ASSIGN(body["password"], read_password(options.password_file, true));
   }
   DUNLIN_TRY(node->ask("/v1/users/" + client::escaped(args.key), body));
-  std::printf("Changed the account %s.\n", args.key.c_str());
+  std::printf("Changed the user %s.\n", args.key.c_str());
   return kOk;
 }
 
 Result<int> remove_account(const NodeArguments& args) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_TRY(node->send({"DELETE", "/v1/users/" + client::escaped(args.key)}));
-  std::printf("Removed the account %s, with its sessions and the tokens that it made.\n",
+  std::printf("Removed the user %s, with their sessions and the tokens that they made.\n",
               args.key.c_str());
   return kOk;
 }

@@ -198,7 +198,7 @@ Result<void> restore_server(const ServerPaths& paths, const std::string& folder)
   }
   std::puts(
       "Restored the server. Start it with `dunlin server`.\n"
-      "Members, accounts, passwords and access tokens are those of the backup.\n"
+      "Members, users, passwords and access tokens are those of the backup.\n"
       "Repeat every later revocation, removal and change of a password.\n"
       "All join tokens and sessions have ended.");
   return {};

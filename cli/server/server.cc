@@ -385,7 +385,7 @@ class FleetServer {
         "Run this on each device within 24 hours:\n\n  sudo dunlin join %s\n\n%s\n\n",
         joined(hosts, " or ").c_str(), options_.https_port, options_.broker_port,
         write_token(token).c_str(),
-        code.empty() ? "Sign in to the console:" : "Create the first account in a browser:");
+        code.empty() ? "Sign in to the console:" : "Create the first user in a browser:");
     for (const std::string& host : hosts)
       std::printf("  %s/%s%s\n", addresses_at(host).gateway.c_str(),
                   code.empty() ? "" : "#setup=", code.c_str());

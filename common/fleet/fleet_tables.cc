@@ -227,9 +227,9 @@ Result<SqlResult> list_commands(SharedTables& tables, const std::string& id) {
 
 Result<SqlResult> list_outputs(SharedTables& tables, const std::string& id) {
   return tables.query(
-      "SELECT name AS device, data AS output FROM (SELECT name, data, max(length(data))"
+      "SELECT device, data AS output FROM (SELECT device, data, max(length(data))"
       " FROM \"stream_@reports\" WHERE kind = 'command' AND subject = ?1 AND state <> 'running'"
-      " GROUP BY node) ORDER BY name",
+      " GROUP BY node) ORDER BY device",
       {id});
 }
 

@@ -103,7 +103,6 @@ Error statement_error(sqlite3* db) {
   }
   if (said.starts_with("no such column")) error.reason = kNoSuchColumn;
   if (said.ends_with("syntax error")) error.reason = kSyntaxError;
-  if (said == "ambiguous column name: name") error.reason = kAmbiguousName;
   return error;
 }
 
@@ -320,7 +319,6 @@ struct Reader::Impl {
   std::string catalog_sql;  // the statement for which a partial catalog was loaded
   int cache_kibibytes = 0;
   void end();
-  Result<void> show_names(bool shown);
   Result<void> collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
                        const TakeRows& take);
   Result<Table> execute(sqlite3_stmt* stmt, std::span<const Value> parameters,
@@ -661,15 +659,6 @@ void Reader::Impl::end() {
   if (!sqlite3_get_autocommit(db.raw())) (void)db.execute("ROLLBACK");
 }
 
-// Shows or hides the `name` column of `samples` and the stream tables, from the next transaction
-// on.
-Result<void> Reader::Impl::show_names(bool shown) {
-  context.names = shown;
-  data_version = -1;
-  counts.fill(-1);
-  return register_samples(context);
-}
-
 Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
                                    const TakeRows& take) {
   // SQLite may recompile the statement in this call, which can add result columns.
@@ -804,13 +793,6 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
     DUNLIN_TRY(await_corrections(std::min<Duration>(limits.time_max, CorrectionWatch::kUsualWait)));
     return query(sql, parameters, limits, take);
   }
-  // The tables of readings and the table `nodes` both have a column `name`. If SQLite finds that
-  // ambiguous in a join, hide the column in the tables of readings and run the query again.
-  const bool twice = !table.ok() && table.error().reason == kAmbiguousName;
-  if (!twice || !context.names) return table;
-  DUNLIN_TRY(show_names(false));
-  table = query(sql, parameters, limits, take);
-  DUNLIN_TRY(show_names(true));
   return table;
 }
 

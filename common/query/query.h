@@ -21,7 +21,6 @@ namespace dunlin::query {
 // Reasons of `invalid_argument` for a query. The payload of kNoSuchTable has the member `name`.
 inline constexpr const char* kNoSuchTable = "no_such_table";
 inline constexpr const char* kNoSuchColumn = "no_such_column";
-inline constexpr const char* kAmbiguousName = "ambiguous_name";  // two tables have a column `name`
 inline constexpr const char* kSyntaxError = "syntax_error";
 
 using Table = SqlResult;

@@ -28,7 +28,7 @@ namespace dunlin::query {
 
 namespace {
 
-// The columns that every stream table has. A field with one of these names is renamed in SQL.
+// The fixed columns of stream tables and exports. A field with one of these names is renamed.
 constexpr const char* kFixedColumns[] = {"node", "name",   "epoch",   "seq",        "row",
                                          "time", "device", "$bucket", "$aggregate", "$surplus"};
 

@@ -16,7 +16,6 @@ class ScanCache;
 struct Snapshot {
   storage::Connection* db = nullptr;
   const Catalog* catalog = nullptr;  // the catalog changes only between SQL statements
-  bool names = true;                 // whether tables of readings have a `name` column
   std::size_t series_max = 0;        // if not 0, questions leave out further series, and set `cut`
   bool cut = false;
   std::uint64_t segments_decoded = 0;

@@ -99,7 +99,7 @@ paths:
         - {name: bucket, in: query, schema: {type: string, default: 1h}}
         - {name: points, in: query, schema: {type: integer, minimum: 2, maximum: 10000}}
         - {name: node, in: query, schema: {$ref: "#/components/schemas/Texts"}}
-        - {name: name, in: query, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: device, in: query, schema: {$ref: "#/components/schemas/Texts"}}
         - $ref: "#/components/parameters/tags"
         - {name: group_by, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - $ref: "#/components/parameters/completeness"
@@ -111,7 +111,7 @@ paths:
         - $ref: "#/components/parameters/format"
       responses:
         "200":
-          description: The columns are time, node, name, field, the values, and tags.
+          description: The columns are time, node, device, field, the values, and tags.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Rows"}}
             text/csv: {schema: {type: string}}
@@ -1097,11 +1097,11 @@ paths:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: grafana}]
     delete: {operationId: revokeToken, tags: [access], summary: Makes a token invalid., responses: *done}
   /v1/users:
-    get: {operationId: listUsers, tags: [access], summary: Lists the accounts in `users`., responses: *object}
+    get: {operationId: listUsers, tags: [access], summary: Lists the users in `users`., responses: *object}
     post:
       operationId: addUser
       tags: [access]
-      summary: Makes an account for a viewer, an operator or an administrator.
+      summary: Makes a user, who is a viewer, an operator or an administrator.
       requestBody:
         required: true
         content:
@@ -1117,7 +1117,7 @@ paths:
     post:
       operationId: setUser
       tags: [access]
-      summary: Changes the role or the password of an account.
+      summary: Changes the role or the password of a user.
       requestBody:
         required: true
         content:
@@ -1127,7 +1127,7 @@ paths:
               properties: {role: {type: string}, password: {type: string}}
             example: {role: operator}
       responses: *object
-    delete: {operationId: removeUser, tags: [access], summary: Removes an account with its sessions and tokens., responses: *done}
+    delete: {operationId: removeUser, tags: [access], summary: Removes a user with their sessions and tokens., responses: *done}
   /v1/sign-in:
     post:
       operationId: signIn
@@ -1146,7 +1146,7 @@ paths:
     post:
       operationId: setUp
       tags: [access]
-      summary: Makes the first account with the code of `dunlin console`, and signs in.
+      summary: Makes the first user with the code of `dunlin console`, and signs in.
       requestBody:
         required: true
         content:
@@ -1160,7 +1160,7 @@ paths:
     post:
       operationId: changePassword
       tags: [access]
-      summary: Changes the password of the session's account.
+      summary: Changes the password of the session's user.
       requestBody:
         required: true
         content:
@@ -1334,7 +1334,7 @@ components:
         id: {type: string, nullable: true}
         description: {type: string}
         readings: {type: integer, format: int64}
-        summarised_hours: {type: integer}
+        rolled_up_hours: {type: integer}
         counted_all: {type: boolean}
         warning: {type: string, nullable: true}
     PostedTable:
@@ -1347,7 +1347,7 @@ components:
         tags: {$ref: "#/components/schemas/Texts"}
         units: {type: object, additionalProperties: {type: string}}
         types: {$ref: "#/components/schemas/Texts"}
-        time_unit: {type: string, enum: [s, ms, us, ns]}
+        precision: {type: string, enum: [s, ms, us, ns]}
         skip_known: {type: boolean}
         copies: {type: array, items: {type: integer}}
     Reading:

@@ -26,14 +26,14 @@ const write = async (gateway, token, line) => (await fetch(`${gateway.url}write?
   { method: 'POST', headers: token ? { Authorization: `Token ${token}` } : {}, body: line })).status;
 
 async function inAccount(page, action) {
-  await page.getByTitle('Your account').click();
+  await page.getByTitle('Signed-in user').click();
   await click(page, action);
 }
 
-scenario('a link makes the first account, whose session outlives a restart', async (fleet, browser) => {
+scenario('a link makes the first user, whose session outlives a restart', async (fleet, browser) => {
   const { gateway, url } = await secureGateway(fleet);
   const guest = await browser.open(url);
-  await shows(guest, 'h1', ['Nobody has an account yet']);
+  await shows(guest, 'h1', ['There is no user yet']);
   assert.equal(await write(gateway, '', 'air t=1'), 204);
   const link = setupLink(gateway, url);
   const owner = await browser.open(link, { phone: true });
@@ -41,7 +41,7 @@ scenario('a link makes the first account, whose session outlives a restart', asy
   await shows(owner, '.caution', /locks them out: \w/);
   await isAccessible(owner);
   await owner.getByLabel('Lock them out').check();
-  await click(owner, 'Create the account');
+  await click(owner, 'Create the user');
   await shows(owner, '.sensor-main b', ['1']);
   assert.doesNotMatch(owner.url(), /setup/);
   const [cookie] = await sessionCookies(owner);

@@ -57,7 +57,7 @@ export class Browser {
     return page;
   }
 
-  // Makes an account at `gateway`, and returns a page on which that person has signed in.
+  // Makes a user at `gateway`, and returns a page on which that person has signed in.
   async signedIn(gateway, options = {}) {
     const { name = 'owner', role = 'administrator', url = gateway.url, path = '' } = options;
     gateway.addUser(name, role);
@@ -70,7 +70,7 @@ export class Browser {
   }
 }
 
-// Fills in the form that signs in or creates the first account, and submits it.
+// Fills in the form that signs in or creates the first user, and submits it.
 export async function signIn(page, name, password = PASSWORD) {
   await page.locator('.sign-in [autocomplete=username]').fill(name);
   for (const input of await page.locator('.sign-in [type=password]').all()) await input.fill(password);

@@ -53,7 +53,7 @@ scenario('every gateway shows the pinned panels in the chosen order', async (fle
 
   // Each device keeps its own unit.
   for (const [{ port }, warmth, value] of [[near, 'Cel', 20], [far, '°F', 68]]) {
-    await post(port, '/v1/readings', { stream: 'air', columns: ['time', 'warmth'], time_unit: 'ms',
+    await post(port, '/v1/readings', { stream: 'air', columns: ['time', 'warmth'], precision: 'ms',
       units: { warmth }, rows: [[Date.now(), value]] });
   }
   await eventually(async () => (await far.sql('SELECT count(*) FROM air'))[0][0] === 2);

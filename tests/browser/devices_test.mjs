@@ -173,7 +173,7 @@ scenario('an operator labels a device and changes its registers', async (fleet, 
   await page.goto(`${gateway.url}#/events`);
   await shows(page, '.timeline-text', /ada gave the label meters to pump/);
   await shows(page, '.timeline-text', /ada set \S+power.address to 7 for the label meters/);
-  await shows(page, '.timeline-text', /added the account ada/);
+  await shows(page, '.timeline-text', /added the user ada/);
 });
 
 scenario('a reader follows a device that is cut off, and gets no buttons', async (fleet, browser) => {

@@ -112,7 +112,7 @@ export class Fleet {
   dunlin = (...args) => this.run(`${BIN}/dunlin`, ...args);
 
   // With `cuttable`, the member reaches the broker through `member.link`. With `locked`, local
-  // clients need credentials once an account exists, as they do by default.
+  // clients need credentials once a user exists, as they do by default.
   async #add(role, name, nodeKeys, options) {
     const { toml = '', level = 'info', cuttable, anonymous = true, manages, locked } = options;
     const member = new Member(this, role, name, await freePort());

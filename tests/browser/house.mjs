@@ -8,7 +8,7 @@ const MINUTE = 60_000, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
 async function store(gateway, stream, tags, units, rows) {
   for (let first = 0; first < rows.length; first += 1000) {
     const answer = await post(gateway.port, '/v1/readings', {
-      stream, tags, columns: ['time', ...tags, ...Object.keys(units)], time_unit: 'ms',
+      stream, tags, columns: ['time', ...tags, ...Object.keys(units)], precision: 'ms',
       units: Object.fromEntries(Object.entries(units).filter(([, unit]) => unit)),
       rows: rows.slice(first, first + 1000),
     });

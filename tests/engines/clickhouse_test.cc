@@ -71,7 +71,7 @@ TEST_F(ClickHouseSink, NewFieldsBecomeColumnsAndNoValueIsLost) {
     rows.push_back({month * 31 * kUtcDay, nullptr, nullptr, nullptr, nullptr, nullptr, nullptr});
   post({{"stream", "b-" + std::string(90, 'x')},
         {"columns", {"time", "seq", std::string(60, 'L'), "not", "1", "_part", "t"}},
-        {"time_unit", "us"},
+        {"precision", "us"},
         {"units", {{"t", "Cel'"}}},
         {"rows", rows}});
   EXPECT_SOON(sql("SELECT field FROM dunlin.dunlin_fields WHERE unit = 'Cel\\''"), "t");
@@ -153,15 +153,51 @@ TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredSha
 TEST_F(ClickHouseSink, ReportsAChangeOfTheShards) {
   DUNLIN_START_CLICKHOUSE(Shape::two_shards);
   ASSERT_TRUE(await_log("sink_connected"));
+  EXPECT_FALSE(reports("shards or replicas"));
+  // ClickHouse reloads its configuration by itself.
+  ASSERT_EQ(run_program({.program = "sed",
+                         .args = {"-i", "s|<shard><internal|<shard><weight>2</weight><internal|",
+                                  servers_->data(0) + "../../server-0.xml"}}),
+            0);
+  EXPECT_TRUE(eventually([&] { return reports("shards or replicas"); }));
+  std::filesystem::remove(gateway_->data_dir() + "/sinks/store/topology");
+  EXPECT_TRUE(eventually([&] { return !reports("shards or replicas"); }));
+}
+
+TEST_F(ClickHouseSink, ReportsAReplacedReplicaButNotARestartedOne) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_replicas);
   const std::string file = gateway_->data_dir() + "/sinks/store/topology";
-  const auto is_reported = [&] {
-    return gateway_->get("/v1/status").body.find("shards or replicas") != std::string::npos;
+  const auto knows_both = [&] {
+    std::ifstream in(file);
+    return std::count(std::istreambuf_iterator<char>(in), {}, '\n') == 3;
   };
-  EXPECT_FALSE(is_reported());
-  std::fstream(file) << "1x1 \n";
-  EXPECT_TRUE(eventually(is_reported));
+  const auto without_gateway = [&](const std::function<void()>& change) {
+    ASSERT_TRUE(eventually(knows_both));
+    ASSERT_EQ(gateway_->stop(), 0);
+    change();
+    DUNLIN_ASSERT_OK(servers_->start());
+    DUNLIN_ASSERT_OK(gateway_->start());
+    ASSERT_TRUE(await_metric("up", 1));
+  };
+  without_gateway([&] { servers_->kill(1); });
+  EXPECT_FALSE(reports("shards or replicas"));
+
+  // Somebody else has created the tables on the new server.
+  without_gateway([&] {
+    const std::string table = "TABLE dunlin.dunlin_cursors__local";
+    const std::string create = sql("SHOW CREATE " + table + " FORMAT TSVRaw");
+    ASSERT_EQ(servers_->sql("DROP " + table, 1), "");
+    ASSERT_EQ(servers_->sql(create, 1), "");
+  });
+  EXPECT_TRUE(reports("shards or replicas"));
   std::filesystem::remove(file);
-  EXPECT_TRUE(eventually([&] { return !is_reported(); }));
+  ASSERT_TRUE(eventually([&] { return knows_both() && !reports("shards or replicas"); }));
+
+  // The new server is blank, and the gateway keeps its connection to the other one.
+  servers_->kill(1);
+  std::filesystem::remove_all(servers_->data(1));
+  DUNLIN_ASSERT_OK(servers_->start());
+  EXPECT_TRUE(eventually([&] { return reports("shards or replicas"); }, std::chrono::seconds(60)));
 }
 
 TEST_F(ClickHouseSink, NoticesARestoreRightBeforeItsHeartbeat) {

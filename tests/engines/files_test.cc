@@ -81,7 +81,7 @@ TEST_F(FilesSink, WritesWhatExportPrintsIntoTheFileOfEachDay) {
   ASSERT_TRUE(
       agent_->say("air t=1.5 1780272000000000\nair t=2.5 1780358401000000\n"
                   "../air t=4.5 1780272000000000\n"));
-  post({{"stream", "air"}, {"columns", {"time", "t"}}, {"time_unit", "us"}, {"rows", {{5, 3.5}}}});
+  post({{"stream", "air"}, {"columns", {"time", "t"}}, {"precision", "us"}, {"rows", {{5, 3.5}}}});
   ASSERT_TRUE(await_metric("readings_total", 5));
   EXPECT_EQ(folder_.sh("ls stream_air; ls -d stream_* | wc -l"),
             "2026-06-01.csv.gz\n2026-06-02.csv.gz\nundated.csv.gz\n2\n");

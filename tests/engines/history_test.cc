@@ -79,7 +79,7 @@ class HistoryByTag : public FedByGateway {
     for (const std::string& key : question.group_by.value_or(std::vector<std::string>()))
       path += (path.ends_with('=') ? "" : ",") + key;
     if (question.by_device) path += "&by_device=true";
-    if (!question.device.empty()) path += "&name=" + question.device;
+    if (!question.device.empty()) path += "&device=" + question.device;
     const nlohmann::json json = gateway_->get_json(path);
     EXPECT_TRUE(json.contains("rows") && warnings_in(json).empty()) << path << ": " << json;
     Answer answer;

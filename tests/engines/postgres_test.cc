@@ -97,7 +97,7 @@ TEST_F(PostgresSink, TakesUnitsAndHostileNamesTextsAndTimes) {
   const nlohmann::json body = {
       {"stream", stream},
       {"columns", {"time", "seq", std::string(60, 'L'), "xmin", "t"}},
-      {"time_unit", "us"},
+      {"precision", "us"},
       {"units", {{"t", "Cel'\\"}}},
       {"rows",
        {{-100'000'000'000'000'000, 1, std::string("a\tb\\N\n\0'", 8), 2, 21.5},
@@ -314,7 +314,8 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   EXPECT_GE(sink_metric(*gateway_, "lag_seconds"), 12) << "the lag survives a restart";
   const std::string series =
       "/v1/"
-      "series?stream=air&bucket=1m&from=2026-05-01&to=2026-06-02&name=north&values=max,count,mean";
+      "series?stream=air&bucket=1m&from=2026-05-01&to=2026-06-02&device=north&values=max,count,"
+      "mean";
   const nlohmann::json before = gateway_->get_json(series);
   EXPECT_EQ(warnings_in(before), "");
   ASSERT_EQ(before["rows"].size(), 2U) << before;
@@ -327,7 +328,7 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   EXPECT_EQ(after["columns"], before["columns"]);
   EXPECT_EQ(warnings_in(after), "");
   EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&bucket=1s")["rows"].size(), 120U);
-  EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&name=south")["rows"].size(), 0U);
+  EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&device=south")["rows"].size(), 0U);
   EXPECT_EQ(sink_metric(*gateway_, "lost_entries"), 0);
 
   // A sink that is added later has no history, and does not hide that of the first.

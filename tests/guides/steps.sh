@@ -45,7 +45,7 @@ postgresql_installed() {
 
 # arrives STREAM [DEVICE]: waits for a reading.
 arrives() { eventually has_reading "$@"; }
-has_reading() { inside dunlin sql "SELECT 'found' FROM stream_$1 ${2:+"WHERE name = '$2'"} LIMIT 1" | grep -x found; }
+has_reading() { inside dunlin sql "SELECT 'found' FROM stream_$1 ${2:+"WHERE device = '$2'"} LIMIT 1" | grep -x found; }
 
 # answers URL TEXT: waits until the answer has the text.
 answers() { eventually has_text "$@"; }

@@ -109,7 +109,7 @@ class Measurement:
     def new_place(self, pick):
         tags = {key: pick.choice(values) for key, values in self.tags.items()}
         series = "".join(f",{key}={value}".replace(" ", "\\ ") for key, value in tags.items() if value)
-        if self.on_grid:  # dense, so that the gateway keeps hourly summaries
+        if self.on_grid:  # dense, so that the gateway keeps hourly rollups
             return series, START + 20 * 3600 * SECOND + pick.randrange(960) * 30 * SECOND
         while True:
             when = START + pick.randrange(SPAN // SECOND // 30) * 30 * SECOND

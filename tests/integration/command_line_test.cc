@@ -271,7 +271,7 @@ TEST_F(CommandLine, ImportsOnceAndExportsMoreThanOneAnswerHolds) {
     EXPECT_EQ(sh("dunlin sql 'SELECT time, n FROM stream_big' " + how + " | wc -l"), "25001\n")
         << how;
     const std::string broken =
-        sh("dunlin sql -o csv \"SELECT time, iif(n < 20000, n, json(name)) FROM stream_big \" " +
+        sh("dunlin sql -o csv \"SELECT time, iif(n < 20000, n, json(device)) FROM stream_big \" " +
            how + " 2>&1 | tail -n 3");
     EXPECT_THAT(broken, ContainsRegex("incomplete.*malformed JSON")) << how;
   }
@@ -413,6 +413,7 @@ TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
   };
   EXPECT_THAT(sql("SELECT * FROM ari"), HasSubstr("did you mean air?"));
   EXPECT_THAT(sql("SELECT avg(\"typo\") FROM stream_air"), HasSubstr("no such column"));
+  EXPECT_THAT(sql("SELECT name FROM latest('air')"), HasSubstr("in the column device"));
   EXPECT_THAT(sql("SELECT * FROM stream_bed-room"), HasSubstr("brackets"));
   EXPECT_THAT(sql("DELETE FROM stream_air"), HasSubstr("on a gateway"));
   EXPECT_THAT(sql("SELECT t FROM stream_air WHERE time > '2026-01-01'"),

@@ -38,7 +38,8 @@ TEST(Copies, NeverMixWithTheOriginalAndDeliverItsUnsentReadingsOnce) {
   ASSERT_TRUE(house.say("climate t=21i 1700000010000000\nboiler bar=2i 1700000010000000\n"));
   EXPECT_TRUE(test::eventually([&] { return gateway.readings() == 5; }));
   const query::Table all = gateway.sql(
-      "SELECT group_concat(line, ', ') FROM (SELECT printf('%s %s %d', name, stream, value) AS line"
+      "SELECT group_concat(line, ', ') FROM (SELECT printf('%s %s %d', device, stream, value) AS "
+      "line"
       " FROM samples ORDER BY 1)");
   EXPECT_EQ(std::get<std::string>(all.rows.at(0).at(0)),
             "barn climate 4, barn climate 5, barn tank 7, house boiler 2, house climate 21");

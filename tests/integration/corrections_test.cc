@@ -307,7 +307,7 @@ TEST_F(LoneGateway, OneCommandCleansADyingBattery) {
     }
     return text;
   };
-  // Charts of packed readings come from hourly summaries, which still have the wrong values.
+  // Charts of packed readings come from hourly rollups, which still have the wrong values.
   ASSERT_TRUE(eventually(
       [&] { return gateway_.sql_integer("SELECT sum(readings) FROM history_ranges") > 0; },
       std::chrono::seconds(90)));

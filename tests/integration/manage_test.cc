@@ -34,7 +34,7 @@ std::string content_of(const std::string& path) {
 }
 
 std::int64_t host_readings(const Member& member, const std::string& name) {
-  return member.sql_integer("SELECT count(*) FROM stream_host WHERE name = '" + name + "'");
+  return member.sql_integer("SELECT count(*) FROM stream_host WHERE device = '" + name + "'");
 }
 
 // Returns a [[program]] that adds a line to `file`, and then runs `more`.
@@ -113,11 +113,11 @@ TEST(Settings, ALabelIsAScopeForRegistersRulesAndCommands) {
   const Words latest{"sql", "SELECT power, energy FROM modbus ORDER BY time DESC LIMIT 1"};
   ASSERT_TRUE(desk.sees(latest, "503.5," + std::to_string(1002 << 16 | 1003)));
   EXPECT_TRUE(desk.sees({"setting", "show", "pump"}, "power.address,7,setting for label:meters"));
-  EXPECT_TRUE(desk.sees({"sql", "SELECT name, state FROM 'stream_@reports'"}, "pump,firing"));
+  EXPECT_TRUE(desk.sees({"sql", "SELECT device, state FROM 'stream_@reports'"}, "pump,firing"));
   EXPECT_THAT(desk.gateway.dunlin({"command", "run", "--label", "meters", "flush"}).text,
               HasSubstr("pump  done"));
-  EXPECT_EQ(desk.gateway.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE name = 'well'"),
-            0);
+  EXPECT_EQ(
+      desk.gateway.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE device = 'well'"), 0);
 
   ASSERT_TRUE(desk.does({"label", "remove", "pump", "meters"}));
   EXPECT_TRUE(desk.sees(latest, "\n1001"));
@@ -421,7 +421,7 @@ TEST(Commands, RunOnManyDevicesAndLogTheRequesterAndTheResult) {
   EXPECT_THAT(checked.text, testing::ContainsRegex("pump +done +fine"));
   EXPECT_THAT(checked.text, testing::ContainsRegex("pond +failed .*3: dry"));
   EXPECT_TRUE(desk.sees(
-      {"sql", "SELECT name, state, data GLOB 'check, asked by ?*@*' FROM \"stream_@reports\""},
+      {"sql", "SELECT device, state, data GLOB 'check, asked by ?*@*' FROM \"stream_@reports\""},
       "pump,done,1"));
 
   ASSERT_TRUE(eventually([&] { return host_readings(pump, "pump") == 1; }));

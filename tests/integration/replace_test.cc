@@ -53,10 +53,10 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
               HasSubstr("dunlin device revoke " + old.node()));
   const std::string device = spare.node() + ",pond,";
   EXPECT_THAT(gateway.get(series).body, HasSubstr(device + "t,2,1.5"));
-  EXPECT_TRUE(desk.sees({"sql", "SELECT node, name, count(*) FROM stream_air GROUP BY 1, 2"},
+  EXPECT_TRUE(desk.sees({"sql", "SELECT node, device, count(*) FROM stream_air GROUP BY 1, 2"},
                         device + "2"));
-  EXPECT_TRUE(
-      desk.sees({"sql", "SELECT node, name, count(*), value FROM latest('air')"}, device + "1,2"));
+  EXPECT_TRUE(desk.sees({"sql", "SELECT node, device, count(*), value FROM latest('air')"},
+                        device + "1,2"));
   EXPECT_THAT(gateway.dunlin({"reading", "export", "air", "--device", "pond"}).text,
               testing::ContainsRegex("pond,1.*pond,2"));
   EXPECT_TRUE(
@@ -131,7 +131,7 @@ TEST(Replace, TellsBoardsWithOneNameApartAndFollowsChains) {
     }
     ASSERT_EQ(board.stop(), 0);
   }
-  EXPECT_TRUE(desk.sees({"sql", "SELECT node, name, count(*) FROM stream_air GROUP BY 1, 2"},
+  EXPECT_TRUE(desk.sees({"sql", "SELECT node, device, count(*) FROM stream_air GROUP BY 1, 2"},
                         board.node() + ",pond,3"));
 }
 

@@ -77,7 +77,7 @@ def the_first_account_closes_loopback(rig):
     (gate.data / "accounts.json").write_text("{")
     gate.start()
     same("a damaged file", [rights(ada), rights(local)], [NOTHING, NOTHING])
-    expect(gate.problems("accounts_damaged"), "the status is silent")
+    expect(gate.problems("users_damaged"), "the status is silent")
     gate.kill()
     shutil.rmtree(gate.data)
     gate.dunlin("snapshot", "restore", "copy")

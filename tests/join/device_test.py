@@ -39,7 +39,7 @@ def token(server, *options):
 
 
 def has(node, name, stream="host"):
-    expect(node.sql(f"SELECT 1 FROM stream_{stream} WHERE name = '{name}' LIMIT 1"), f"no {name}")
+    expect(node.sql(f"SELECT 1 FROM stream_{stream} WHERE device = '{name}' LIMIT 1"), f"no {name}")
 
 
 def start_proxy(rig, port, *open_ports):

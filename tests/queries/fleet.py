@@ -158,7 +158,7 @@ class Node:
                     for each in readings]
             for first in range(0, len(rows), 1000):
                 self.http("/v1/readings", {
-                    "stream": stream, "columns": ["time", *tags, *fields], "time_unit": "us",
+                    "stream": stream, "columns": ["time", *tags, *fields], "precision": "us",
                     "types": ["tag"] * len(tags) + [step.types[field] for field in fields],
                     "rows": rows[first:first + 1000]})
 

@@ -99,9 +99,9 @@ class QueryRoutes:
     def convert(self, row):
         return self.row(*row)
 
-    def where(self, end, *more, tag='"{}"', device="device", unit=""):
+    def where(self, end, *more, tag='"{}"', unit=""):
         tests = [f"{tag.format(key)} = '{value}'" for key, value in self.q.tags.items()]
-        tests += [f"{device} = '{self.q.device}'"] if self.q.device else []
+        tests += [f"device = '{self.q.device}'"] if self.q.device else []
         tests += [f"time {sign} {at}{unit}" for sign, at in ((">=", self.start), ("<", end))
                   if at is not None]
         return " WHERE " + " AND ".join([*tests, *more]) if tests or more else ""
@@ -112,8 +112,8 @@ class QueryRoutes:
         return sql_and_library(self.node, route, sql + self.where(q.end), self.convert)
 
     def function(self, route, source, *more):
-        where = self.where(self.q.end, *more, tag="tags ->> '{}'", device="name")
-        return Request(route, f"SELECT tags, time, value, name FROM {source}{where}", self.sql,
+        where = self.where(self.q.end, *more, tag="tags ->> '{}'")
+        return Request(route, f"SELECT tags, time, value, device FROM {source}{where}", self.sql,
                        self.convert)
 
     def influxql(self, column, beside=None):
@@ -208,11 +208,11 @@ class QueryRoutes:
             "stream": q.stream, "fields": q.field, "values": q.function, "bucket": q.every,
             "from": q.start, "to": q.end and q.end - 1,  # both ends belong to this range
             "timezone": q.zone, "fill": q.fill, "hold": q.hold,
-            "name": q.device, **{f"tag.{key}": value for key, value in q.tags.items()},
+            "device": q.device, **{f"tag.{key}": value for key, value in q.tags.items()},
             "group_by": ",".join(key for key in self.keys if key != "device") if grouped else None,
             "by_device": "true" if grouped and "device" in self.keys else None})
         return Request("series", path, partial(send_get, self.node),
-                       lambda row: self.row(row["tags"], row["time"], row[q.function], row["name"]))
+                       lambda row: self.row(row["tags"], row["time"], row[q.function], row["device"]))
 
     def aggregate(self):
         q, grouped = self.q, self.q.by is not None

@@ -136,7 +136,7 @@ class Checks:
         hours = collections.defaultdict(list)
         for r in readings:
             hours[r.node.device, r.time_us - r.time_us % HOUR_US, r.room].append(r.v)
-        found = gateway.sql(f"""SELECT name, time, ifnull(tags ->> 'room', ''), count, sum, min, max
+        found = gateway.sql(f"""SELECT device, time, ifnull(tags ->> 'room', ''), count, sum, min, max
                                 FROM series('{stream}', 'v', '1h')""")
         same(f"summaries of {stream} on {gateway.name}", found,
              [(*key, len(v), sum(v), min(v), max(v)) for key, v in hours.items()])

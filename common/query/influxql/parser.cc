@@ -34,7 +34,7 @@ constexpr Operator kOperators[] = {
     {"&", Op::bit_and, 5}};
 
 constexpr const char* kNoContinuousQueries =
-    "Dunlin has no continuous queries and no SELECT INTO; it keeps hourly summaries by itself, so "
+    "Dunlin has no continuous queries and no SELECT INTO; it keeps hourly rollups by itself, so "
     "query the measurement with GROUP BY time(1h) or more";
 constexpr const char* kNoUsers = "make credentials with `dunlin token add` or `dunlin user add`";
 constexpr const char* kNoSubscriptions =

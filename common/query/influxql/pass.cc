@@ -393,7 +393,7 @@ Result<void> Pass::add_readings(Track& track, std::span<const InputRow> readings
                   evaluate(track.call.input, {selection_.session.expired, reading.fields})};
     if (sample.value.is_null() || (sample.value.kind == Type::text && !takes_text)) continue;
     if (is_outranked(readings, reading, track.call)) continue;
-    // The hourly summaries also count a boolean among numbers as 0 or 1.
+    // The hourly rollups also count a boolean among numbers as 0 or 1.
     if (sample.value.kind == Type::boolean && !takes_booleans) sample.value.kind = Type::integer;
     if (!track.reducer) {
       track.samples.push_back(sample);

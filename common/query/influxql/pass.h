@@ -47,7 +47,7 @@ struct Selection {
 // a statement into a query::SeriesRequest or a SubqueryScan.
 class Pass {
  public:
-  // What the scan delivers: totals from hourly summaries where it can, the newest values from the
+  // What the scan delivers: totals from hourly rollups where it can, the newest values from the
   // index of series, or all readings in one of two orders.
   enum class Mode { totals, latest, oldest_first, newest_first };
   static Mode mode_for(const Selection& selection, const Track& track);

@@ -44,9 +44,8 @@ Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table)
         !outline.subqueries.contains(other))
       continue;
     const std::string written = name_in(outline.sql, outline.words[at]);
-    const bool exists =
-        found->second.contains(written) ||
-        outline.is_any(at, {"time", "device", "name", "node", "epoch", "seq", "row"});
+    const bool exists = found->second.contains(written) ||
+                        outline.is_any(at, {"time", "device", "node", "epoch", "seq", "row"});
     if (written != found->first || !exists) return wrong_case(written, found->second);
   }
   return {};

@@ -24,7 +24,6 @@ enum LatestColumn : int {
   kLatestStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kLatestFieldsArgument,
   kLatestFormArgument,
-  kLatestDevice,
 };
 
 struct LatestLine {
@@ -108,16 +107,14 @@ struct LatestFunction {
   using Line = LatestLine;
   static constexpr const char* kName = "latest";
   static std::string declaration() {
-    return "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, value,"
-           " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, form HIDDEN, device TEXT "
-           "HIDDEN)";
+    return "CREATE TABLE x(time INTEGER, node TEXT, device TEXT, field TEXT, value,"
+           " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, form HIDDEN)";
   }
   static constexpr CallShape kShape{.usage = "use latest(stream [, fields [, 'stored']])",
                                     .first_argument = kLatestStreamArgument,
                                     .arguments_needed = 1,
                                     .node = kLatestNode,
-                                    .name = kLatestName,
-                                    .device = kLatestDevice};
+                                    .name = kLatestName};
 
   static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t, const char* plan,
                                          sqlite3_value** values) {
@@ -148,7 +145,6 @@ struct LatestFunction {
       case kLatestNode:
         return out(line.log->node);
       case kLatestName:
-      case kLatestDevice:
         return out(line.log->name);
       case kLatestField:
         return out(line.stream->columns[line.column].name);

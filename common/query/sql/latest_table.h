@@ -6,13 +6,13 @@ namespace dunlin::query {
 
 // The newest values of each series, as a table-valued function:
 //
-//   latest(stream [, fields [, 'stored']]) -> (time, node, name, field, value, stream, tags)
+//   latest(stream [, fields [, 'stored']]) -> (time, node, device, field, value, stream, tags)
 //
-//   SELECT name, field, value FROM latest('air', 'temperature, humidity')
+//   SELECT device, field, value FROM latest('air', 'temperature, humidity')
 //
 // `fields` is a comma-separated list; the default '*' selects all fields. The result has one row
 // for each series and field, sorted by device name, device id, tags and field position. `tags` is a
-// JSON object, and the hidden column `device` equals `name`. The stream '*' stands for all streams.
+// JSON object. The stream '*' stands for all streams.
 //
 // Each field has its own newest value, because a sensor may report its fields in separate readings.
 // Readings without a UTC timestamp are ignored.

@@ -170,9 +170,9 @@ int declare(sqlite3* db, ReadingsTable table, sqlite3_vtab** out) {
 // Adds the columns that say where in a log a reading is, except those whose names are `taken`.
 void add_places(ReadingsTable& table, bool hidden, const std::set<std::string>& taken = {}) {
   for (const auto& [key, name] :
-       {std::pair(kNode, "node"), std::pair(kName, "name"), std::pair(kEpoch, "epoch"),
+       {std::pair(kNode, "node"), std::pair(kName, "device"), std::pair(kEpoch, "epoch"),
         std::pair(kSeq, "seq"), std::pair(kRow, "row")}) {
-    if (taken.contains(name) || (key == kName && (hidden || !table.context->names))) continue;
+    if (taken.contains(name)) continue;
     table.add(key, name, key < kSeq ? "TEXT" : "INTEGER", hidden);
   }
 }
@@ -187,7 +187,6 @@ int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3
   table.add(kField, "field", "TEXT");
   table.add(kValue, "value", "");
   table.add(kTags, "tags", "TEXT");
-  table.add(kName, "device", "TEXT", true);
   table.add(kNanos, "_ns", "INTEGER", true);
   return declare(db, std::move(table), out);
 }
@@ -235,7 +234,6 @@ void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, boo
     table.add(kOfStream + static_cast<int>(i), shown, columns[i].type);
   };
   if (!plain) {
-    table.add(kName, "device", "TEXT", true);
     add_places(table, false);
     table.add(kTime, "time", "INTEGER");
     for (std::size_t i = 0; i < columns.size(); ++i) add_column(i, columns[i].name);

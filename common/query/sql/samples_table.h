@@ -10,11 +10,11 @@ namespace dunlin::query {
 
 // Readings as SQL tables, decoded from stored segments and chunks during the query:
 //
-//   <name>(time, device, <tags>, <fields>)                             a row per reading
-//   "stream_<name>"(node, name, epoch, seq, row, time, <tags and fields>)   the same
-//   samples(stream, node, name, epoch, seq, row, time, field, value, tags)  a row per value
+//   <name>(time, device, <tags>, <fields>)                               a row per reading
+//   "stream_<name>"(node, device, epoch, seq, row, time, <tags and fields>)   the same
+//   samples(stream, node, device, epoch, seq, row, time, field, value, tags)  a row per value
 //
-// `node` (32 hex digits) identifies the device, and `name` and `device` are its name. No tag or
+// `node` (32 hex digits) identifies the device, and `device` is its name. No tag or
 // field can take the place of `node` or `device`. `epoch` (16 hex digits) and `seq` locate the log
 // entry, and `row` numbers the stream's readings in it from 0. The first table has these three as
 // hidden columns, unless the stream uses their names. `time` is UTC microseconds. It is NULL if the
@@ -33,8 +33,8 @@ namespace dunlin::query {
 //
 // A bucket has a row if one of the fields that the statement reads has a value in it.
 //
-// The scan skips data using equality constraints on stream, node, name, epoch, seq, time and tags,
-// and range constraints on seq and time. Rows come in no particular order.
+// The scan skips data using equality constraints on stream, node, device, epoch, seq, time and
+// tags, and range constraints on seq and time. Rows come in no particular order.
 
 // A column of a stream's table.
 struct TableColumn : Correction::Column {

@@ -233,7 +233,6 @@ enum GapColumn : int {
   kGapStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kGapFieldsArgument,
   kGapLengthArgument,
-  kGapDevice,
 };
 
 struct GapLine {
@@ -314,15 +313,13 @@ struct GapsFunction {
   static constexpr const char* kName = "gaps";
   static std::string declaration() {
     return "CREATE TABLE x(time INTEGER, since INTEGER, seconds REAL, ongoing INTEGER, node TEXT,"
-           " name TEXT, tags TEXT, stream HIDDEN, fields HIDDEN, longer_than HIDDEN,"
-           " device TEXT HIDDEN)";
+           " device TEXT, tags TEXT, stream HIDDEN, fields HIDDEN, longer_than HIDDEN)";
   }
   static constexpr CallShape kShape{.usage = "use gaps(stream, fields, longer_than)",
                                     .first_argument = kGapStreamArgument,
                                     .arguments_needed = 3,
                                     .node = kGapNode,
                                     .name = kGapName,
-                                    .device = kGapDevice,
                                     .time = kGapTime};
 
   static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t, const char* plan,
@@ -366,7 +363,6 @@ struct GapsFunction {
       case kGapNode:
         return out(line.log->node);
       case kGapName:
-      case kGapDevice:
         return out(line.log->name);
       case kGapTags:
         return out(*line.tags);

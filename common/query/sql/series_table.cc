@@ -23,8 +23,8 @@ enum SeriesFunctionColumn : int {
   kBucketArgument,
   kFirstOption,
   // There are six kinds of options, so a seventh one is always refused.
-  kSeriesDevice = kFirstOption + 7,
-  kSeriesValue,  // a hidden column follows for each other aggregate without an argument
+  // After the value, a hidden column follows for each other aggregate without an argument.
+  kSeriesValue = kFirstOption + 7,
 };
 constexpr std::string_view kShownAggregates[] = {"count", "mean",  "min", "max",
                                                  "sum",   "first", "last"};
@@ -62,7 +62,6 @@ struct SeriesLine {
       case kSeriesNode:
         return log == nullptr ? Value() : log->node;
       case kSeriesName:
-      case kSeriesDevice:
         return log == nullptr ? Value() : log->name;
       case kSeriesField:
         return std::string(field);
@@ -121,7 +120,7 @@ Result<std::optional<SeriesRequest>> query_of(const char* plan, sqlite3_value** 
     const int column = plan[0] - 'A';
     if (column == kBucketTime) {
       possible = narrow(query.time_min, query.time_max, plan[1], *values) && possible;
-    } else if (column == kSeriesNode || column == kSeriesName || column == kSeriesDevice) {
+    } else if (column == kSeriesNode || column == kSeriesName) {
       possible = equal_text(column == kSeriesNode ? node : name, *values) && possible;
     } else if (column == kFieldsArgument) {
       query.fields = field_names(text_of(*values));
@@ -147,17 +146,16 @@ struct SeriesFunction {
                                     .arguments_needed = 3,
                                     .node = kSeriesNode,
                                     .name = kSeriesName,
-                                    .device = kSeriesDevice,
                                     .time = kBucketTime,
-                                    .after_arguments = kSeriesDevice};
+                                    .after_arguments = kSeriesValue};
 
   static std::string declaration() {
     std::string sql =
-        "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, count INTEGER, mean REAL,"
+        "CREATE TABLE x(time INTEGER, node TEXT, device TEXT, field TEXT, count INTEGER, mean REAL,"
         " min REAL, max REAL, sum REAL, first, last, tags TEXT,"
         " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, option_2 HIDDEN, option_3 "
         "HIDDEN,"
-        " option_4 HIDDEN, option_5 HIDDEN, option_6 HIDDEN, option_7 HIDDEN, device TEXT HIDDEN,"
+        " option_4 HIDDEN, option_5 HIDDEN, option_6 HIDDEN, option_7 HIDDEN,"
         " value HIDDEN";
     for (const auto& [column, aggregate] : aggregate_columns()) {
       if (column > kSeriesValue) sql += ", \"" + aggregate.type->name + "\" REAL HIDDEN";
@@ -196,7 +194,7 @@ struct SeriesFunction {
 Result<Table> series_table(Snapshot& context, const SeriesRequest& request, std::size_t rows_max) {
   DUNLIN_ASSIGN(const std::vector<SeriesLine> lines,
                 series_lines(context, request, std::min(rows_max, kSeriesLinesMax)));
-  Table table{{"time", "node", "name", "field", "tags"}, {}};
+  Table table{{"time", "node", "device", "field", "tags"}, {}};
   for (const Aggregate& aggregate : request.aggregates)
     table.columns.push_back(aggregate.type->name);
   if (request.has_auto()) table.columns.emplace_back("aggregate");

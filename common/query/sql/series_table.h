@@ -8,9 +8,9 @@ namespace dunlin::query {
 // A table-valued function that aggregates a stream into time buckets:
 //
 //   series(stream, fields, bucket [, options]) ->
-//       (time, node, name, field, count, mean, min, max, sum, first, last, tags)
+//       (time, node, device, field, count, mean, min, max, sum, first, last, tags)
 //
-//   SELECT time, name, mean FROM series('air', 'temperature', '1h') WHERE time > now() - days(7)
+//   SELECT time, device, mean FROM series('air', 'temperature', '1h') WHERE time > now() - days(7)
 //
 // `fields` is a comma-separated list, or '*' for all. `bucket` and the options are those of
 // read_arguments() in request.h, such as '1d', 'Europe/Berlin'. `time` is the start of the bucket
@@ -22,9 +22,8 @@ namespace dunlin::query {
 // without a UTC timestamp are ignored. Hidden columns such as increase and median show the other
 // aggregates, and `value` shows the one that an option names.
 //
-// There is a row for each series, bucket and field. `tags` is a JSON object, and the hidden column
-// `device` equals `name`. Rows are sorted by time, node, tags and field. A result has at most
-// kSeriesLinesMax rows.
+// There is a row for each series, bucket and field. `tags` is a JSON object. Rows are sorted by
+// time, node, tags and field. A result has at most kSeriesLinesMax rows.
 
 // Returns the same rows for a typed request; see Reader::series().
 Result<Table> series_table(Snapshot& context, const SeriesRequest& request, std::size_t rows_max);

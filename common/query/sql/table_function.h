@@ -15,7 +15,7 @@ struct CallShape {
   const char* usage;  // shown when an argument is missing
   int first_argument;
   int arguments_needed;      // number of required arguments; further ones are optional
-  int node, name, device;    // text columns that the function can filter by equality
+  int node, name;            // text columns that the function can filter by equality
   int time = -1;             // column that sorts the rows and can be filtered by range; -1: none
   int after_arguments = 64;  // hidden columns from this one on are results
 };

@@ -22,7 +22,7 @@ export class Refusal extends Error {
 
 // `may_write` covers shared tables. `may_manage` covers settings, rules, commands and corrections.
 // `may_admin` covers people, tokens and the members of the fleet.
-const NOBODY = { signed_in: false, name: "", role: "", has_accounts: false,
+const NOBODY = { signed_in: false, name: "", role: "", has_users: false,
   may_read: false, may_write: false, may_manage: false, may_admin: false };
 export const session = { ...NOBODY };
 

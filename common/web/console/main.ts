@@ -65,7 +65,7 @@ function showAccount() {
     localStorage.removeItem("draft");
     location.reload();
   }
-  const dialog = inform("Your account",
+  const dialog = inform("Signed-in user",
     h("p", {}, "You are ", h("b", {}, session.name), `, with the role ${session.role}.`), message,
     h("div", { class: "row" },
       button("Change your password", () => {
@@ -93,7 +93,7 @@ function enter() {
   admitted = true;
   resumeDialogs = undefined;
   fill(element("#session"), session.signed_in
-    ? button([h("b", {}, session.name), " ", muted(session.role)], showAccount, { title: "Your account" })
+    ? button([h("b", {}, session.name), " ", muted(session.role)], showAccount, { title: "Signed-in user" })
     : [!session.may_write && muted("Read-only"), button("Sign in", () => showSignIn())]);
   if (!document.hidden) connect();
 }
@@ -109,7 +109,7 @@ addEventListener("session", () => {
   } else if (user.signed_in && !session.signed_in) {
     showSignIn("Your session has ended. Sign in to go on where you were.");
   } else if (!session.may_read || (setupCode() && !session.signed_in)) {
-    showSignIn(setupCode() && "The first account exists already.");
+    showSignIn(setupCode() && "The first user exists already.");
   } else if (!admitted || sessionChanged()) {
     enter();
   }

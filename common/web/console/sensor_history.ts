@@ -74,7 +74,7 @@ async function bucketsOf<Item extends Pick<Sensor, "id" | "stream" | "node" | "t
 }
 
 const POINTS = 72;
-const READINGS_MAX = 300_000;  // for more readings, a sparkline stays with the hourly summaries
+const READINGS_MAX = 300_000;  // for more readings, a sparkline stays with the hourly rollups
 
 // Returns the increase since local midnight of the counters on each card, by the sensor's id.
 async function loadToday(batch: Sensor[], signal: AbortSignal) {

@@ -30,7 +30,7 @@ type Row = [time: number, node: string | null, name: string, field: string, coun
 type Answer = Rows<Row> & { completeness?: Completeness };
 
 // The lengths of time over which a chart may average readings. Above ten minutes we use only whole
-// hours, which the node answers quickly from hourly summaries. Twelve hours is left out, because
+// hours, which the node answers quickly from hourly rollups. Twelve hours is left out, because
 // alternating day and night averages would draw a zigzag.
 const BUCKETS = [
   ...[1, 2, 5, 10, 20, 50, 100, 200, 500], ...[1, 2, 5, 10, 20, 30].map(n => n * SECOND),

@@ -1,4 +1,4 @@
-// The forms with passwords: the first account, signing in, and a new password.
+// The forms with passwords: the first user, signing in, and a new password.
 import { Refusal, send, session, setToken } from "./api";
 import { ask, copyable, field, notify } from "./dialog";
 import { Child, button, fill, h, muted, prose } from "./dom";
@@ -27,24 +27,24 @@ const frame = (title: string, ...body: Child[]) =>
   h("div", { class: "page card sign-in" }, h("h1", {}, title), body);
 
 interface SignIn {
-  code?: string;  // from the link that creates the first account
+  code?: string;  // from the link that creates the first user
   note?: string;
   done: () => Promise<unknown>;  // runs after a sign-in, or if a reader goes on without one
 }
 
-// Returns the page that signs in, or that creates the first account.
+// Returns the page that signs in, or that creates the first user.
 export function signInPage({ code, note, done }: SignIn) {
-  const first = !session.has_accounts;
+  const first = !session.has_users;
   const skip = session.may_read && button("Go on without signing in", done);
   if (first && !code) {
-    return frame("Nobody has an account yet",
+    return frame("There is no user yet",
       h("p", {}, "Run this on the machine that runs Dunlin, and open the link that it prints:"),
       copyable("sudo dunlin console"), skip);
   }
   const name = nameInput(), password = passwordInput(first ? "new" : "current");
   const consent = h("input", { type: "checkbox", required: true });
   const message = h("div", { role: "alert" }), lockOut = h("section");
-  const submit = h("button", { class: "primary" }, first ? "Create the account" : "Sign in");
+  const submit = h("button", { class: "primary" }, first ? "Create the user" : "Sign in");
 
   async function onsubmit(event: Event) {
     event.preventDefault();
@@ -61,7 +61,7 @@ export function signInPage({ code, note, done }: SignIn) {
       const { writers, message: text } = error as Refusal;
       if (!writers) fill(message, h("p", { class: "error" }, prose(text)));
       else fill(lockOut, h("p", { class: "caution", role: "alert" },
-        "These programs write without a token, and an account locks them out: ",
+        "These programs write without a token, and the first user locks them out: ",
         h("b", {}, writers.join(", ")),
         prose(". Give each a token under Access, or first set `allow_loopback = true` in `[http]`.")),
       h("label", { class: "row" }, consent, "Lock them out for now"));
@@ -69,7 +69,7 @@ export function signInPage({ code, note, done }: SignIn) {
     submit.removeAttribute("aria-busy");
   }
 
-  return frame(first ? "Create the first account" : "Sign in",
+  return frame(first ? "Create the first user" : "Sign in",
     first ? h("p", {}, "You become the administrator, and can then add devices and users.")
       : note && h("p", {}, note),
     location.protocol === "http:" && !isLoopback(location.host) && h("p", { class: "caution" },

@@ -76,7 +76,7 @@ class AccessEndpoints {
                            {"may_write", rights.write},
                            {"may_manage", rights.write && manages_},
                            {"may_admin", rights.admin},
-                           {"has_accounts", !accounts_.empty()}};
+                           {"has_users", !accounts_.empty()}};
     if (rights.admin) {
       add_addresses_(session);
       const Result<std::string> code = accounts_.setup_code(utc_now(), true);
@@ -178,12 +178,12 @@ class AccessEndpoints {
   Answer remove_user(const http::Request& request, const Rights& rights) {
     const std::string name = lower(name_in(request));
     if (is_own(rights, name))
-      return {Errc::invalid_argument, "only another administrator can remove your own account"};
+      return {Errc::invalid_argument, "only another administrator can remove you"};
     const std::optional<Account> before = accounts_.find(name);
     const Result<void> saved = accounts_.remove(name);
     if (before) {
       record("user", "removed", name, before->role, rights.user);
-      context_.problems().forget_client("the account " + name);
+      context_.problems().forget_client("the user " + name);
       DUNLIN_TRY(end_lost_rights(*before, rights.user));
     }
     DUNLIN_TRY(saved);
@@ -280,7 +280,7 @@ class AccessEndpoints {
     for (const std::string& writer : writers) names += (names.empty() ? "" : ", ") + writer;
     http::Response response = http::problem(
         409, "would_lock_out", http::reason_phrase(409),
-        "the first account or token locks out these writers, which send no token: " + names +
+        "the first user or token locks out these writers, which send no token: " + names +
             ". Give them a token afterwards, or first set allow_loopback = true in [http]");
     nlohmann::json body = nlohmann::json::parse(response.body);
     body["writers"] = writers;

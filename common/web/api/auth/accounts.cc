@@ -108,19 +108,19 @@ Result<void> Accounts::add(Account account, const std::string& password) {
   const std::string name = account.name;
   if (!is_credential_name(name))
     return {Errc::invalid_argument,
-            "name the account with up to 64 letters, digits, dots, hyphens and underscores"};
+            "name the user with up to 64 letters, digits, dots, hyphens and underscores"};
   if (lower(name) == "anonymous" || lower(name) == "operator")
     return {Errc::invalid_argument,
-            "this name stands for clients without an account; choose another"};
+            "this name stands for clients that have not signed in; choose another"};
   DUNLIN_TRY(check_role(account.role));
   DUNLIN_ASSIGN(const Password hash, hashed(password));
   account.generation = random_secret();
   const std::lock_guard lock(change_mutex_);
   DUNLIN_ASSIGN(ByName all, all_);
   if (!all.emplace(name, Stored{account, hash}).second)
-    return {Errc::exists, "the account " + name + " exists; choose another name"};
+    return {Errc::exists, "the user " + name + " exists; choose another name"};
   if (all.size() > kAccountsMax)
-    return {Errc::too_large, "the node has " + count_of(kAccountsMax, "account") + "; remove some"};
+    return {Errc::too_large, "the node has " + count_of(kAccountsMax, "user") + "; remove some"};
   DUNLIN_TRY(save(all));
   ::unlink(code_file_.c_str());
   const std::lock_guard readers(mutex_);
@@ -134,7 +134,7 @@ Result<void> Accounts::change(const std::string& name, const std::function<void(
   const std::lock_guard lock(change_mutex_);
   if (!all_.ok()) return all_.error();
   if (!all_->contains(name))
-    return {Errc::not_found, "`dunlin user list` has no account of this name"};
+    return {Errc::not_found, "`dunlin user list` has no user of this name"};
   {
     const std::lock_guard readers(mutex_);
     edit(all_->at(name));
@@ -176,7 +176,7 @@ Result<void> Accounts::verify(const std::string& name, const std::string& passwo
   {
     const std::lock_guard lock(mutex_);
     if (!all_.ok())
-      return {Errc::corrupt, "the node cannot read its accounts; run `dunlin status` on it"};
+      return {Errc::corrupt, "the node cannot read its users; run `dunlin status` on it"};
     if (all_->contains(name)) wanted = all_->at(name).password;
   }
   DUNLIN_ASSIGN(const std::string given, scrypt_of(password, wanted.salt, wanted.cost));
@@ -261,13 +261,13 @@ bool Accounts::were_used() const {
 std::vector<Problem> Accounts::problems() {
   const std::lock_guard lock(change_mutex_);
   if (!all_.ok())
-    return {{Problem::Severity::warning, "accounts_damaged",
+    return {{Problem::Severity::warning, "users_damaged",
              "Nobody can sign in, and tokens that people made are invalid: " +
                  all_.error().context + ".",
              "Restore the file from a snapshot, or delete it. Then restart the node."}};
   if (!unsaved_ || save(*all_).ok()) return {};
-  return {{Problem::Severity::warning, "accounts_damaged",
-           "The node could not save a change of its accounts or sessions.",
+  return {{Problem::Severity::warning, "users_damaged",
+           "The node could not save a change of its users or sessions.",
            "Make room on the disk before the node restarts."}};
 }
 

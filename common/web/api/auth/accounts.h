@@ -23,7 +23,7 @@ struct Account {
   std::string generation = {};
 };
 
-// The accounts and sessions of one node (docs/reference/http.md, "Accounts"). One file has the
+// The accounts and sessions of one node (docs/reference/http.md, "Users"). One file has the
 // scrypt hashes of the passwords, and the SHA-256 of the sessions' random secrets.
 //
 // Thread-safe. Functions with a password take a quarter of a second, and 16 MiB on a gateway or

@@ -153,7 +153,7 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
   rights.account = accounts_.holder_of(session, utc_now());
   if (rights.account) {
     rights.session = session;
-    grant_role(rights.account->role, "account", rights.account->name, rights);
+    grant_role(rights.account->role, "user", rights.account->name, rights);
   } else {
     const bool local = http::is_loopback(request.client_address);
     rights.client = !local                ? "the address " + address_text(request)

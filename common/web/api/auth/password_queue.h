@@ -19,7 +19,7 @@ namespace dunlin::api {
 //
 // Failures slow a client down, but never lock it out: behind a proxy, a guesser and the owner may
 // be the same client. Strangers also share one rate, because they may have many addresses.
-// docs/reference/http.md, "Accounts", has the numbers. Thread-safe.
+// docs/reference/http.md, "Users", has the numbers. Thread-safe.
 class PasswordQueue {
  public:
   static constexpr std::size_t kPerClientMax = 8, kStrangersMax = 24;  // waiting requests

@@ -68,7 +68,7 @@ Result<std::int64_t> bucket_for(const std::string& points, const query::Reader::
     return {Errc::invalid_argument, "points must be a number from 2 to 10000"};
   // Buckets begin at multiples of their length, so the range may overlap one extra bucket.
   const std::int64_t micros = std::max<std::int64_t>(range.last - range.first, 0) / (count - 1) + 1;
-  // Round buckets above an hour up to whole hours, so that the hourly summaries can answer.
+  // Round buckets above an hour up to whole hours, so that the hourly rollups can answer.
   const std::int64_t unit = micros > kSummaryMicros ? kSummaryMicros : 1000;
   return std::min((micros + unit - 1) / unit * unit, kFarthest);
 }
@@ -94,7 +94,7 @@ Result<std::vector<std::size_t>> ask_for(const std::vector<std::string>& values,
 Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& request) {
   const auto bucket = request.parameter("bucket"), points = request.parameter("points");
   SeriesRequest question{{.nodes = parameters_named(request, "node"),
-                          .names = parameters_named(request, "name"),
+                          .names = parameters_named(request, "device"),
                           .where = tag_conditions_of(request)},
                          request.parameter("stream").value_or("")};
   if (question.stream.empty() || (bucket && points))
@@ -219,7 +219,7 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
   std::vector<std::string> names =
       items_of(request.parameter("values").value_or("count,mean,min,max"));
   DUNLIN_ASSIGN(const std::vector<std::size_t> columns, ask_for(names, question));
-  names.insert(names.begin(), {"time", "node", "name", "field"});
+  names.insert(names.begin(), {"time", "node", "device", "field"});
   names.emplace_back("tags");
   if (question.has_auto()) names.emplace_back("aggregate");
   out.rows().begin(names);

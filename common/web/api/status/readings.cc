@@ -165,7 +165,7 @@ Result<void> Readings::ask(const std::string& stream, const std::string& fields,
   const Value arguments[] = {stream, fields};
   // After a word such as "unavailable", the last number must not pass for the present value.
   return reader_->export_rows(
-      "SELECT time, node, name, field, value, tags FROM latest(?, ?, 'stored')", out.time_left(),
+      "SELECT time, node, device, field, value, tags FROM latest(?, ?, 'stored')", out.time_left(),
       [&](const Table& part) -> Result<void> {
         out.add(stream, part);
         return {};

@@ -156,7 +156,7 @@ json describe(const query::Preview& preview, const std::string& warning) {
   return {{"id", preview.correction.id.empty() ? json() : json(preview.correction.id)},
           {"description", preview.correction.describe()},
           {"readings", preview.readings},
-          {"summarised_hours", preview.summarised_hours},
+          {"rolled_up_hours", preview.summarised_hours},
           {"counted_all", preview.counted_all},
           {"warning", warning.empty() ? json() : json(warning)}};
 }

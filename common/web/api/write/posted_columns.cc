@@ -79,7 +79,7 @@ Result<UtcMicros> posted_time(const json& value, const std::string& unit) {
       (unit.empty() && time >= 0 && time < kAmbiguousMax))
     return {Errc::invalid_argument,
             "the time " + value.dump() + " does not seem to count " + (unit.empty() ? "us" : unit) +
-                R"( since 1970; set "time_unit" to "s", "ms", "us" or "ns")"};
+                R"( since 1970; set "precision" to "s", "ms", "us" or "ns")"};
   return time * factor;
 }
 
@@ -107,13 +107,13 @@ bool is_point(const StreamSchema& schema) {
 Result<PostedColumns> posted_in(const json& body) {
   static const json::array_t kNoCopies;
   if (body.size() > 3 + body.count("units") + body.count("skip_known") + body.count("copies") +
-                        body.count("time_unit") + body.count("types") + body.count("tags"))
+                        body.count("precision") + body.count("types") + body.count("tags"))
     return {
         Errc::invalid_argument,
-        "the keys are stream, columns, rows, tags, units, types, time_unit, skip_known and copies"};
-  const std::string unit = body.value("time_unit", "");
+        "the keys are stream, columns, rows, tags, units, types, precision, skip_known and copies"};
+  const std::string unit = body.value("precision", "");
   if (!unit.empty() && unit != "s" && unit != "ms" && unit != "us" && unit != "ns")
-    return {Errc::invalid_argument, "time_unit is s, ms, us or ns"};
+    return {Errc::invalid_argument, "precision is s, ms, us or ns"};
   PostedReadings posted{.schema = {body.at("stream").get<std::string>()},
                         .skip_known = body.value("skip_known", false)};
   for (const json& count :
@@ -126,7 +126,7 @@ Result<PostedColumns> posted_in(const json& body) {
   auto units = body.value("units", std::map<std::string, std::string>());
   const bool timed = !columns.empty() && columns[0] == "time";
   if (!unit.empty() && !timed)
-    return {Errc::invalid_argument, "time_unit needs time as the first column"};
+    return {Errc::invalid_argument, "precision needs time as the first column"};
   const std::size_t first = timed ? 1 : 0;
   std::vector<Field>& fields = posted.schema.fields;
   for (std::size_t i = first; i < columns.size(); ++i) {

@@ -41,7 +41,7 @@ function editPerson(done: () => unknown, user?: User) {
     async submit() {
       await send("POST", user ? pathOf("users", user.name) : "v1/users", { role: role.value,
         password: password.value || undefined, name: user ? undefined : name.value.trim() });
-      notify(`The account ${name.value} is saved.`);
+      notify(`The user ${name.value} is saved.`);
       done();
     },
   });
@@ -95,7 +95,7 @@ const people = (page: Page) => listing(page, "Users", "Users sign in with a name
     const { name, role, created } = user, own = name === session.name;
     return [[name, own && muted(" (you)")], role, withLocalTimes(created),
       !own && [button("Edit", () => editPerson(reload, user), { "aria-label": `Edit ${name}` }), " ",
-        removal("Remove", name, "This deletes the account, and revokes the tokens that it has made.",
+        removal("Remove", name, "This deletes the user, and revokes the tokens that they have made.",
           pathOf("users", name), reload)]];
   }));
 

@@ -8,7 +8,7 @@ import { Condition, Tags, parseTags, tagsId } from "../tags";
 import "./corrections.css";
 
 interface Effect {
-  id: string; readings: number; summarised_hours: number; counted_all: boolean;
+  id: string; readings: number; rolled_up_hours: number; counted_all: boolean;
   warning: string | null;
 }
 
@@ -16,10 +16,10 @@ const EXAMPLES = 5;
 
 const dryRun = (body: object) => send<Effect>("POST", "v1/corrections", { ...body, dry_run: true });
 const isVoid = (effect: Effect) =>
-  !effect.readings && !effect.summarised_hours && effect.counted_all;
+  !effect.readings && !effect.rolled_up_hours && effect.counted_all;
 const failure = (error: Error) => h("p", { class: "error" }, error.message);
 
-function amount({ readings, summarised_hours: hours, counted_all }: Effect, noun: string) {
+function amount({ readings, rolled_up_hours: hours, counted_all }: Effect, noun: string) {
   return (counted_all ? "" : "at least ") + count(readings, noun) +
     (hours ? ` and the rollups of ${count(hours, "hour")}` : "");
 }

@@ -16,8 +16,8 @@ interface Refused {
 export const hasAuthority = async () =>
   isGateway() && (await request<Joining>("GET", "v1/joining")).enrols;
 
-// Before the first account exists, every reader may see how to add a device.
-export const mayAddDevices = () => session.may_admin || !session.has_accounts;
+// Before the first user exists, every reader may see how to add a device.
+export const mayAddDevices = () => session.may_admin || !session.has_users;
 
 export const addDeviceLink = () => isGateway() && mayAddDevices() &&
   h("a", { class: "button primary", href: "#/add-device" }, "Add a device");

@@ -129,14 +129,14 @@ export function query(page: Page) {
     const first = allStreams[0]?.[0].replaceAll("'", "''");
     // A user who is in the editor may be about to type, and would append to the example.
     if (!listed && document.activeElement !== editor) {
-      editor.value ||= first ? `SELECT time, name, tags, field, value\nFROM latest('${first}')`
+      editor.value ||= first ? `SELECT time, device, tags, field, value\nFROM latest('${first}')`
         : "SELECT node, name FROM nodes";
     }
     listed = true;
     update(names,
       h("h2", {}, "Streams"), !allStreams.length && muted("None yet"),
       allStreams.map(([name, fields]) =>
-        entry(`stream_${name}`, [{ name: "time" }, { name: "name" }, ...fields.map(columnOf)])),
+        entry(`stream_${name}`, [{ name: "time" }, { name: "device" }, ...fields.map(columnOf)])),
       allTables.length > 0 && h("h2", {}, "Tables"),
       allTables.map(([name, columns]) => entry(name, BUILT_IN.includes(name) ? [] : columns)),
       h("h2", {}, "Functions"),

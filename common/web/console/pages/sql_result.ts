@@ -19,7 +19,7 @@ function cell(value: Value, column: string) {
 // combination of values in the text columns.
 function linesOf({ columns, rows }: Rows): Line[] {
   const at = columns.findIndex(isTime);
-  const skipped = ["epoch", "seq", "row", columns.includes("name") && "node"];
+  const skipped = ["epoch", "seq", "row", columns.includes("device") && "node"];
   const used = [...columns.keys()]
     .filter(index => index !== at && !skipped.includes(columns[index]));
   const lines = new Map<string, Point[]>();

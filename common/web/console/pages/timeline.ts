@@ -113,7 +113,7 @@ function sentence(entry: Entry, many?: string): Child {
     case "program reloaded": return ["Dunlin reloaded its configuration on ", device];
   }
   if (kind === "channel") return [user, ` ${action} the channel `, h("b", {}, subject)];
-  if (kind === "user") return [user, ` ${action} the account `, h("b", {}, subject)];
+  if (kind === "user") return [user, ` ${action} the user `, h("b", {}, subject)];
   if (kind.endsWith("token")) return [user, ` ${action} the ${kind.replace("_", " ")} `, code(subject)];
   if (kind !== "rollout") return [`${kind} ${action} ${subject}`];
   if (action === "stopped" && !entry.requested_by) return [rollout("A rollout"), " stopped"];

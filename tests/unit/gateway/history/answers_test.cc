@@ -51,7 +51,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
   std::int64_t below(std::int64_t limit) {
     return static_cast<std::int64_t>(random_.below(static_cast<std::uint64_t>(limit)));
   }
-  // Odd seeds have dense readings, whose chunks get hourly summaries.
+  // Odd seeds have dense readings, whose chunks get hourly rollups.
   static std::int64_t step() { return GetParam() % 2 == 1 ? 8 * kSecond : 900 * kSecond; }
 
   // Adds a text cell, or leaves it out. Returns the value as SQL.
@@ -257,8 +257,9 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
             "SELECT " + key + ", t FROM (" + ranked("t", key, " DESC") + ") WHERE nth = 1 AND " +
                 series);
       case 6:
-        expect_same("SELECT DISTINCT node FROM latest('air', 'h') WHERE name = 'node' OR node = ''",
-                    "SELECT DISTINCT node FROM air WHERE time IS NOT NULL");
+        expect_same(
+            "SELECT DISTINCT node FROM latest('air', 'h') WHERE device = 'node' OR node = ''",
+            "SELECT DISTINCT node FROM air WHERE time IS NOT NULL");
         return expect_same(
             "SELECT time, node, tags->>'room', tags->>'device', value FROM latest('air', 's')",
             "SELECT time, " + key + ", s FROM (" + ranked("s", key, " DESC") + ") WHERE nth = 1");

@@ -546,7 +546,7 @@ TEST_F(HistoryTest, TagsMayHaveTheNamesOfColumns) {
                      " AND name = 'my name' AND time_tag = 'my time' AND \"row\" = 'my row'"),
               "node7");
   }
-  EXPECT_EQ(answer("SELECT name || ', ' || name_2 FROM stream_disk"), "node, my name");
+  EXPECT_EQ(answer("SELECT device || ', ' || name_2 FROM stream_disk"), "node, my name");
 }
 
 // An agent stored the room as a text field.

@@ -65,8 +65,8 @@ TEST(InfluxQlParser, SaysWhatToUseInsteadOfWhatDunlinLacks) {
            {"CREATE USER a WITH PASSWORD 'b'", "dunlin token add"},
            {"SET PASSWORD FOR a = 'b'", "dunlin token add"},
            {"GRANT ALL TO a", "dunlin token add"},
-           {"SHOW CONTINUOUS QUERIES", "hourly summaries"},
-           {"SELECT mean(a) INTO n FROM m", "hourly summaries"},
+           {"SHOW CONTINUOUS QUERIES", "hourly rollups"},
+           {"SELECT mean(a) INTO n FROM m", "hourly rollups"},
            {"SHOW STATS", "/v1/sql"},
            {"CREATE SUBSCRIPTION s ON d.p DESTINATIONS ALL 'udp://h:1'", "[[sink]]"},
            {"from(bucket: \"b\") |> range(start: -1h)", "no Flux"}}) {

@@ -111,10 +111,10 @@ TEST_P(LatestAnswers, MatchAPlainQuery) {
   if (GetParam() % 4 == 0) {
     ASSERT_TRUE(test::compact_all(*store_).ok());
   }
-  const std::string order = " ORDER BY name, node, instr('ths', field)";
+  const std::string order = " ORDER BY device, node, instr('ths', field)";
   const auto plain = [&](const std::string& fields) {
     return answer(
-        "SELECT time, node, name, field, value, stream, tags FROM (SELECT *, row_number() OVER "
+        "SELECT time, node, device, field, value, stream, tags FROM (SELECT *, row_number() OVER "
         "(PARTITION BY "
         "node, field ORDER BY nth) AS newer FROM (SELECT *, dense_rank() OVER (PARTITION BY node "
         "ORDER BY time DESC, epoch, seq, \"row\") AS nth FROM samples WHERE stream = 'air' AND "
@@ -152,7 +152,7 @@ TEST_F(LatestTest, DecodesOnlyTheNewestSegments) {
       answer("SELECT value FROM latest('air', 't') WHERE node = '" + devices[3]->node() + "'"),
       "1.100000 | ");
   EXPECT_EQ(decoded_, 1);
-  EXPECT_EQ(answer("SELECT value FROM latest('air', 't') WHERE name = 'nobody'"), "");
+  EXPECT_EQ(answer("SELECT value FROM latest('air', 't') WHERE device = 'nobody'"), "");
   EXPECT_EQ(decoded_, 0);
 }
 

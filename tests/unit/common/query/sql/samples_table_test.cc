@@ -580,7 +580,7 @@ class PruningTest : public SamplesTableTest {
     const Lines pruned = lines(select + condition);
     EXPECT_LE(decoded_, segments_max) << condition;
     std::string blind = condition;
-    for (const char* column : {"stream", "node", "name", "epoch", "seq", "time"}) {
+    for (const char* column : {"stream", "node", "device", "epoch", "seq", "time"}) {
       const std::string name = std::string(column) + " ";
       for (std::size_t at = 0; (at = blind.find(name, at)) != std::string::npos; at += 2) {
         blind.insert(at, "+");
@@ -643,8 +643,7 @@ TEST_F(PruningTest, QueriesWithoutPruningStayCorrect) {
             Lines{"2"});
 }
 
-// A join of a stream with the table `nodes` must show each node's current name, although both
-// tables have a column `name`.
+// A join of a stream with the table `nodes` must show each node's current name.
 TEST_F(PruningTest, NodesGoByTheirPresentNames) {
   Reader reader = Reader::open(path_).value();
   const auto answer = [&](const std::string& sql) { return format_csv(reader.query(sql).value()); };
@@ -657,9 +656,18 @@ TEST_F(PruningTest, NodesGoByTheirPresentNames) {
   EXPECT_EQ(
       answer("SELECT DISTINCT name FROM samples JOIN nodes USING (node) WHERE seq = 1 ORDER BY 1"),
       "name\r\nboiler\r\nnode\r\n");
-  EXPECT_EQ(answer("SELECT name, count(*) FROM stream_warm GROUP BY name ORDER BY name"),
-            "name,count(*)\r\nboiler,100\r\nnode,200\r\n");
-  expect_pruned("stream_warm", "name = 'boiler'", 10);
+  EXPECT_EQ(answer("SELECT device, count(*) FROM stream_warm GROUP BY device ORDER BY device"),
+            "device,count(*)\r\nboiler,100\r\nnode,200\r\n");
+  expect_pruned("stream_warm", "device = 'boiler'", 10);
+}
+
+TEST_F(PruningTest, EveryTableOfReadingsHasTheColumnDeviceAndNoAlias) {
+  Reader reader = Reader::open(path_).value();
+  for (const std::string from : {"warm", "stream_warm", "samples", "latest('warm')",
+                                 "series('warm', '*', '1h')", "gaps('warm', '*', '1h')"}) {
+    EXPECT_THAT(reader.query("SELECT * FROM " + from).value().columns, testing::Contains("device"));
+    EXPECT_FALSE(reader.query("SELECT name FROM " + from).ok()) << from;
+  }
 }
 
 TEST_F(PruningTest, TablesJoin) {

@@ -146,7 +146,7 @@ TEST_F(SeriesEndpoint, WritesCsv) {
   const http::Response response =
       ask({{"format", "csv"}, {"node", first_.node()}, {"to", std::to_string(kNoon)}});
   EXPECT_EQ(response.content_type, "text/csv; charset=utf-8");
-  EXPECT_EQ(response.body, "time,node,name,field,count,mean,min,max,tags\r\n" +
+  EXPECT_EQ(response.body, "time,node,device,field,count,mean,min,max,tags\r\n" +
                                std::to_string(kNoon) + "," + first_.node() +
                                ",node,t,2,2.0,1.0,3.0,{}\r\n");
 }
@@ -154,7 +154,7 @@ TEST_F(SeriesEndpoint, WritesCsv) {
 TEST_F(SeriesEndpoint, GivesTheValuesThatAreAskedFor) {
   const http::Response response = ask(
       {{"format", "csv"}, {"node", first_.node()}, {"bucket", "1d"}, {"values", "last,first,sum"}});
-  EXPECT_EQ(response.body, "time,node,name,field,last,first,sum,tags\r\n" +
+  EXPECT_EQ(response.body, "time,node,device,field,last,first,sum,tags\r\n" +
                                std::to_string(kNoon - 12 * kHour) + "," + first_.node() +
                                ",node,t,5,1,9.0,{}\r\n");
 }
@@ -167,7 +167,7 @@ TEST_F(SeriesEndpoint, SumsTheIncreaseOfEachSeriesByLocalMonth) {
                                        {"hold", "1h"},
                                        {"values", "increase,count,duration(3),percentile(0)"}});
   EXPECT_EQ(response.body,
-            "time,node,name,field,increase,count,duration(3),percentile(0),tags\r\n" +
+            "time,node,device,field,increase,count,duration(3),percentile(0),tags\r\n" +
                 std::to_string(kNoon - 13 * kHour) + ",,,t,8.0,6,3600.0,1.0,{}\r\n");
 }
 

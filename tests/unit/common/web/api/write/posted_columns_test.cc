@@ -9,7 +9,7 @@ namespace {
 std::optional<UtcMicros> time_of_posted(const std::string& time, const std::string& unit = "") {
   const auto posted =
       parse_posted_columns(R"({"stream": "air", "columns": ["time", "t"], "rows": [[)" + time +
-                           ", 1]]" + (unit.empty() ? "}" : R"(, "time_unit": ")" + unit + "\"}"));
+                           ", 1]]" + (unit.empty() ? "}" : R"(, "precision": ")" + unit + "\"}"));
   return posted.ok() ? std::optional(posted->readings.rows.time(0)) : std::nullopt;
 }
 
