@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 """Compares a gateway without a broker with VictoriaMetrics and InfluxDB, through their common API.
 
-    tests/bench/influxdb.py BIN_DIR [ingest] [single] [memory] [--minutes N]
+    tests/bench/influxdb.py BIN_DIR [home] [ingest] [single] [memory] [--days N] [--minutes N]
 
+home    400 entities for N days; a dashboard when fresh, after repeated batches, and after deletions
 ingest  processor time for six hours of 1,000 trucks, until the files are compacted
 single  writes of one point each from 16 clients, a second
 memory  peak memory with a year of 500 series, one point in N minutes, while a dashboard refreshes
 
-Needs Debian's influxdb and victoria-metrics. Exits with 1 if a figure misses its promise.
+Needs Debian's influxdb and victoria-metrics. All servers have their default settings. Prints JSON
+lines, and exits with 1 if a figure misses its bound or if the answers of the home differ.
 """
 import argparse
 import concurrent.futures
@@ -16,14 +18,35 @@ import http.client
 import json
 import math
 import os
+import pathlib
 import random
 import selectors
 import socket
+import statistics
 import subprocess
 import sys
 import tempfile
 import time
+import timeit
 import urllib.parse
+
+missed = []
+
+
+def figure(name, system, value, unit, at_most=None, at_least=None):
+    line = {"figure": name, "value": round(value, 3), "unit": unit, "system": system}
+    if at_most or at_least:
+        line["bound"] = at_most or at_least
+        if not (value <= at_most if at_most else value >= at_least):
+            missed.append(f"missed: {name} of {system} is {value:g}, and its bound is {line['bound']}")
+    print(json.dumps(line), flush=True)
+
+
+def compare(name, values, unit, rival, **bound):
+    """Prints the value of each system, and Dunlin's as a multiple of the rival's."""
+    for system, value in values.items():
+        figure(name, system, value, unit)
+    figure(name, f"dunlin/{rival}", values["dunlin"] / values[rival], "1", **bound)
 
 
 def free_port():
@@ -39,10 +62,9 @@ class Server(contextlib.AbstractContextManager):
         settings = {
             "dunlin": f'[node]\ndata_dir = "{here}/data"\n[http]\nlisten = "{address}"\n',
             "influxdb": f'reporting-enabled = false\nbind-address = "127.0.0.1:{free_port()}"\n'
-            f'[meta]\ndir = "{here}/meta"\n[monitor]\nstore-enabled = false\n'
-            f'[data]\ndir = "{here}/data"\nwal-dir = "{here}/wal"\nquery-log-enabled = false\n'
-            'cache-snapshot-write-cold-duration = "5s"\n'
-            f'[http]\nbind-address = "{address}"\nlog-enabled = false\n',
+            f'[meta]\ndir = "{here}/meta"\n'
+            f'[data]\ndir = "{here}/data"\nwal-dir = "{here}/wal"\n'
+            f'[http]\nbind-address = "{address}"\n',
         }
         with open(f"{here}/settings.toml", "w") as file:
             file.write(settings.get(name, ""))
@@ -56,9 +78,9 @@ class Server(contextlib.AbstractContextManager):
         if name != "victoria":
             self.query("CREATE DATABASE home")
 
-    def start(self):
+    def start(self, **environment):
         self.process = subprocess.Popen(self.command, stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL)
+                                        stderr=subprocess.DEVNULL, env=os.environ | environment)
         for _ in range(1200):
             with contextlib.suppress(OSError):
                 return self.request("GET", "/ping")
@@ -82,12 +104,14 @@ class Server(contextlib.AbstractContextManager):
             sys.exit(f"{self.name}: {path}: {answer}")
         return answer
 
-    def write(self, body):
-        self.request("POST", "/write?db=home&precision=s", body)
+    def write(self, body, precision="s"):
+        self.request("POST", f"/write?db=home&precision={precision}", body)
+
+    def ask(self, text):
+        return self.request("POST", "/query?db=home&epoch=ms&q=" + urllib.parse.quote(text))
 
     def query(self, text):
-        answer = self.request("POST", "/query?db=home&epoch=ms&q=" + urllib.parse.quote(text))
-        (result,) = json.loads(answer)["results"]
+        (result,) = json.loads(self.ask(text))["results"]
         if "error" in result:
             sys.exit(f"{self.name}: {text}: {result['error']}")
         return result.get("series", [])
@@ -101,15 +125,165 @@ class Server(contextlib.AbstractContextManager):
         with open(f"/proc/{self.process.pid}/status") as file:
             return int(file.read().partition("VmHWM:")[2].split()[0]) * 1024 / 1e6
 
+    def written_bytes(self):
+        with open(f"/proc/{self.process.pid}/io") as file:
+            return int(file.read().partition("write_bytes:")[2].split()[0])
+
+    def disk_bytes(self):
+        """Leaves out holes in files, and the statistics that InfluxDB keeps about itself."""
+        files = [path.stat() for path in pathlib.Path(self.folder.name).rglob("*")
+                 if path.is_file() and "_internal" not in path.parts]
+        return sum(min(file.st_size, file.st_blocks * 512) for file in files)
+
     def settle(self):
         """Waits until the server has been nearly idle for 12 s, so that its compaction counts."""
         if self.name == "victoria":
             self.request("GET", "/internal/force_flush")
-        while True:
-            before = self.seconds()
-            time.sleep(12)
-            if self.seconds() - before < 0.25:
-                return
+        # InfluxDB gathers statistics about itself even when it is idle.
+        used, idle = [], 1 if self.name == "influxdb" else 0.25
+        while len(used) < 13 or used[-1] - used[-13] >= idle:
+            used.append(self.seconds())
+            time.sleep(1)
+
+    def restart(self):
+        """Restarts the server. InfluxDB first packs its WAL, as it would after ten idle minutes."""
+        if self.name == "influxdb":
+            self.stop()
+            self.start(INFLUXDB_DATA_CACHE_SNAPSHOT_WRITE_COLD_DURATION="1s")
+            self.settle()
+        self.stop()
+        self.start()
+
+
+class Home:
+    """Plays Home Assistant, which writes a point whenever the state of an entity changes."""
+
+    # The number of entities, their class, their unit, the mean seconds between two changes, and
+    # the decimals of a value. An entity without a unit has a measurement of its own.
+    KINDS = [(12, "power", "W", 15, 1), (28, "energy", "kWh", 180, 3), (20, "voltage", "V", 200, 1),
+             (70, "temperature", "°C", 400, 1), (60, "humidity", "%", 700, 0),
+             (30, "illuminance", "lx", 900, 0), (80, "battery", "%", 20_000, 0),
+             (100, "motion", None, 3000, 0)]
+
+    def __init__(self, days):
+        self.dice, self.end = random.Random(3), int(time.time()) // 3600 * 3600
+        self.begin = self.end - days * 86400
+        points = sorted(point for count, *kind in self.KINDS for n in range(count)
+                        for point in self.changes(n, *kind))
+        self.points = len(points)
+        old = [line for at, line in points if at < self.end - 7200]
+        self.batches = self.bodies(old, 5000)
+        self.live = self.bodies([line for _, line in points[len(old):]], 3)
+        self.spikes = self.dice.sample([line for line in old if line.startswith(b"W,")], 100)
+
+    @staticmethod
+    def bodies(lines, size):
+        return [b"\n".join(lines[at:at + size]) for at in range(0, len(lines), size)]
+
+    def changes(self, number, kind, unit, pause, decimals):
+        """Yields the time and the line of each point of one entity."""
+        entity, at, level = f"{kind}_{number}", self.begin, self.dice.randrange(20, 500)
+        texts = f'device_class_str="{kind}",friendly_name_str="{kind.title()} in room {number}"'
+        while (at := at + 1 + self.dice.expovariate(1 / pause)) < self.end:
+            step = self.dice.choice((1, 1, 3, 9))  # odd, so that a binary sensor toggles
+            level = abs(level + (step if kind == "energy" or self.dice.random() < 0.5 else -step))
+            if unit:
+                state = (f'{unit},domain=sensor,entity_id={entity} state_class_str="measurement",'
+                         f"value={level / 10**decimals}")
+            else:
+                state = (f"binary_sensor.{entity},domain=binary_sensor,entity_id={entity} "
+                         f'state="{("off", "on")[level % 2]}",value={level % 2}')
+            yield at, f"{state},{texts} {int(at * 1e6)}000".encode()
+
+    def repeat_batches(self, server):
+        for body in self.batches[::20]:
+            server.write(body, "ns")
+
+    def delete_spikes(self, server):
+        for line in self.spikes:
+            entity, *_, at = line.decode().partition("entity_id=")[2].split()
+            server.query(f"DELETE FROM W WHERE entity_id = '{entity}' AND time = {at}")
+
+    def panels(self):
+        day, week, month = (f"time >= {self.end - days * 86400}s AND time < {self.end}s"
+                            for days in (1, 7, 30))
+        return [
+            'SHOW TAG VALUES FROM "%" WITH KEY = entity_id',
+            'SELECT last(value) FROM "%" WHERE entity_id =~ /^battery/ GROUP BY entity_id',
+            "SELECT last(state) FROM /^binary_sensor/",
+            f"SELECT state FROM \"binary_sensor.motion_7\" WHERE {week}",
+            f"SELECT value FROM W WHERE entity_id = 'power_3' AND {day}",
+            f'SELECT mean(value) FROM "°C" WHERE {day} GROUP BY time(15m), entity_id fill(none)',
+            f"SELECT mean(value) FROM W WHERE {week} GROUP BY time(1h), entity_id",
+            f"SELECT max(value), count(value) FROM W WHERE {month} GROUP BY time(1d)",
+            f"SELECT difference(last(value)) FROM kWh WHERE {month} GROUP BY time(1d), entity_id"]
+
+
+def same(one, other):
+    """Compares two answers. Sums may differ in their last digits."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one.keys() == other.keys() and all(same(one[key], other[key]) for key in one)
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(map(same, one, other))
+    if isinstance(one, (int, float)) and isinstance(other, (int, float)):
+        return abs(one - other) < 1e-6
+    return one == other
+
+
+def compare_dashboards(stage, panels, dunlin, influxdb):
+    def milliseconds(server, panel):
+        return 1000 * statistics.median(timeit.repeat(lambda: server.ask(panel), number=1, repeat=5))
+
+    ours, theirs = [], []
+    for panel in panels:
+        expected = influxdb.query(panel)
+        if not expected or not same(dunlin.query(panel), expected):
+            missed.append(f"the answers are empty or differ at the stage {stage}: {panel}")
+        ours.append(milliseconds(dunlin, panel))
+        theirs.append(milliseconds(influxdb, panel))
+        print(f"{ours[-1]:7.1f} ms, InfluxDB {theirs[-1]:7.1f} ms: {panel}", file=sys.stderr)
+    compare(f"home_dashboard_{stage}", {"dunlin": sum(ours), "influxdb": sum(theirs)}, "ms",
+            "influxdb", at_most=0.2)
+    figure(f"home_worst_panel_less_1_ms_{stage}", "dunlin/influxdb",
+           max((own - 1) / rival for own, rival in zip(ours, theirs)), "1", at_most=1)
+
+
+def fill_home(server, house):
+    """Writes all points, and returns the processor seconds that this took with compaction."""
+    for body in house.batches:
+        server.write(body, "ns")
+    server.settle()
+    before = server.written_bytes()
+    for body in house.live:
+        server.write(body, "ns")
+    figure("home_written_for_a_request", server.name,
+           (server.written_bytes() - before) / len(house.live) / 1000, "kB",
+           at_most=16 if server.name == "dunlin" else None)
+    if server.name == "dunlin":
+        server.settle()  # only Dunlin packs so few points at once
+    return server.seconds()
+
+
+def home(options):
+    house = Home(options.days)
+    figure("home_points", "all", house.points, "1")
+    with Server("victoria", options.programs) as victoria:
+        seconds = {"victoria": fill_home(victoria, house)}
+    with Server("dunlin", options.programs) as dunlin, Server("influxdb", options.programs) as influxdb:
+        both = dunlin, influxdb
+        seconds |= {server.name: fill_home(server, house) for server in both}
+        compare("home_processor_time", seconds, "s", "victoria", at_most=1.1)
+        influxdb.restart()
+        compare_dashboards("fresh", house.panels(), *both)
+        compare("home_disk_for_a_point", {each.name: each.disk_bytes() / house.points for each in both},
+                "B", "influxdb", at_most=0.5)
+        for stage, use in ("repeated", house.repeat_batches), ("deleted", house.delete_spikes):
+            for server in both:
+                use(server)
+            with concurrent.futures.ThreadPoolExecutor() as waiting:
+                list(waiting.map(Server.settle, both))
+            compare_dashboards(stage, house.panels(), *both)
+        figure("home_peak_memory", "dunlin", dunlin.peak_megabytes(), "MB", at_most=64)
 
 
 def truck_bodies():
@@ -138,11 +312,9 @@ def ingest(options):
         with Server(name, options.programs) as server:
             for body in bodies:
                 server.write(body)
-            print(f"{name}: {server.seconds():.1f} s until the last answer")
             server.settle()
             seconds[name] = server.seconds()
-    print(f"processor seconds to ingest: {seconds}")
-    return seconds["dunlin"] <= seconds["victoria"]
+    compare("trucks_processor_time", seconds, "s", "victoria", at_most=1)
 
 
 def single_writes(server, clients=16, duration=10):
@@ -179,8 +351,7 @@ def single(options):
     for name in "dunlin", "influxdb":
         with Server(name, options.programs) as server:
             rates[name] = single_writes(server)
-    print(f"single-point writes a second: {rates}")
-    return rates["dunlin"] >= rates["influxdb"]
+    compare("single_writes", rates, "1/s", "influxdb", at_least=1)
 
 
 def year_bodies(end, minutes):
@@ -215,37 +386,44 @@ def dashboard(end):
             f"SELECT value FROM \"W\" WHERE {one % 2} AND time >= {end - 7 * 86400}s"]
 
 
+def megabytes_for_dashboard(server, end):
+    with open(f"/proc/{server.process.pid}/clear_refs", "w") as file:
+        file.write("5")  # the peak counts from now on
+    panels = dashboard(end)
+    with concurrent.futures.ThreadPoolExecutor(len(panels)) as browser:
+        for refresh in range(20):
+            server.write(f"W,domain=sensor,entity_id=sensor_2 value=1 {end + refresh}")
+            assert all(browser.map(server.query, panels))
+    return server.peak_megabytes()
+
+
 def memory(options):
     end, peaks = int(time.time()) // 86400 * 86400, {}
-    panels = dashboard(end)
     for name in "dunlin", "influxdb":
         with Server(name, options.programs) as server:
             for body in year_bodies(end, options.minutes):
                 server.write(body)
             server.settle()
-            print(f"{name}: {server.peak_megabytes():.0f} MB while it took the year")
-            with open(f"/proc/{server.process.pid}/clear_refs", "w") as file:
-                file.write("5")  # the peak counts from now on
-            began = time.monotonic()
-            with concurrent.futures.ThreadPoolExecutor(len(panels)) as browser:
-                for refresh in range(20):
-                    server.write(f"W,domain=sensor,entity_id=sensor_2 value=1 {end + refresh}")
-                    assert all(browser.map(server.query, panels))
-            print(f"{name}: {(time.monotonic() - began) / 20:.2f} s for a refresh")
-            peaks[name] = round(server.peak_megabytes(), 1)
-    print(f"megabytes while a dashboard refreshes: {peaks}")
-    return peaks["dunlin"] <= min(50, peaks["influxdb"] / 3)
+            figure("year_import_memory", name, server.peak_megabytes(), "MB")
+            if name == "dunlin":
+                figure("year_dashboard_memory", name, megabytes_for_dashboard(server, end), "MB",
+                       at_most=50)
+            server.restart()  # InfluxDB still has the whole import in its cache
+            peaks[name] = megabytes_for_dashboard(server, end)
+    compare("year_dashboard_memory_after_restart", peaks, "MB", "influxdb", at_most=1 / 3)
 
 
 def main():
-    parts = {part.__name__: part for part in (ingest, single, memory)}
+    parts = {part.__name__: part for part in (home, ingest, single, memory)}
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("programs", type=os.path.abspath)
     parser.add_argument("parts", nargs="*", default=list(parts))
+    parser.add_argument("--days", type=int, default=30)
     parser.add_argument("--minutes", type=int, default=10)
     options = parser.parse_args()
-    missed = [name for name in options.parts if not parts[name](options)]
-    sys.exit("missed: " + ", ".join(missed) if missed else 0)
+    for name in options.parts:
+        parts[name](options)
+    sys.exit("\n".join(missed) or 0)
 
 
 if __name__ == "__main__":

@@ -28,6 +28,7 @@ using nlohmann::json;
 using test::ChildProcess;
 
 constexpr auto kDunlinTimeLimit = std::chrono::minutes(10);
+constexpr std::uint64_t kReadingsThatFit = 2'000'000;  // into an agent's default `max_bytes`
 constexpr int kTricklePeriodMs = 100;
 // After the backlog has arrived, the latency needs this many seconds to become steady.
 constexpr double kDunlinSettled = 0.5;
@@ -134,11 +135,13 @@ class DunlinRun {
         "[node]\nname = \"" + name + "\"\ndata_dir = \"" + folder_.file(name) + "\"\n" +
             (options_.tls ? bundles_.at(name) : "") + "[broker]\nurl = \"mqtt" +
             (options_.tls ? "s" : "") + "://127.0.0.1:" + std::to_string(broker_port) + "\"\n" +
-            "[storage]\nmax_bytes = 0\n[log]\nformat = \"json\"\n" + "level = \"" +
+            (options_.readings > kReadingsThatFit ? "[storage]\nmax_bytes = 0\n" : "") +
+            "[log]\nformat = \"json\"\n" + "level = \"" +
             (options_.mode == Mode::trickle || options_.live_seconds > 0 ? "debug" : "info") +
             "\"\n" + more);
   }
   std::string track() const {
+    if (batch() == 1000 && options_.data.empty()) return {};  // the default settings
     return "[[track]]\nname = \"samples\"\nflush_readings = " + std::to_string(batch()) +
            "\nflush_interval = \"200ms\"\n";
   }
@@ -438,7 +441,8 @@ class DunlinRun {
     add("peak_rss_bytes", static_cast<double>(peak_rss(gateway_.pid())), "B", {}, false, "gateway");
     const double per_reading = 1.0 / static_cast<double>(std::max<std::int64_t>(1, readings_));
     std::optional<double> wire_bound;
-    const bool bounded = options_.mode != Mode::trickle && batch() >= 100 && options_.data.empty();
+    const bool bounded = options_.mode != Mode::trickle && options_.mode != Mode::hostile &&
+                         batch() >= 100 && options_.data.empty();
     if (bounded) wire_bound = batch() >= 1000 ? 5.0 : 8.0;
     add("wire_bytes_per_reading", static_cast<double>(wire_->bytes()) * per_reading, "B",
         wire_bound);

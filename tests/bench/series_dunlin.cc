@@ -21,6 +21,8 @@ namespace {
 // A gateway packs the rest of a log some ten seconds after its last segment.
 constexpr Duration kPackedAfter = std::chrono::seconds(12);
 constexpr Duration kIngestStallsAfter = std::chrono::minutes(2);
+// Without any keys, a test::Member would shorten the flush interval.
+constexpr char kDefaultTrack[] = "# defaults\n";
 
 double thread_cpu_seconds() {
   timespec time{};
@@ -73,7 +75,7 @@ class SeriesRun {
   Result<Measured> run(bool one_agent) {
     DUNLIN_ASSIGN(fleet_, start_fleet(false));
     DUNLIN_ASSIGN(link_, ByteCounter::start(fleet_->broker().port()));
-    fleet_->add_gateway();
+    fleet_->add_gateway({.track_keys = kDefaultTrack});
     DUNLIN_TRY(fleet_->start());
     if (!test::eventually([&] { return gateway().get("/readyz").status == 200; }))
       return {Errc::timeout, "the gateway does not reach its broker"};
@@ -129,8 +131,8 @@ class SeriesRun {
 
   Result<void> feed_agent() {
     test::Member& agent = fleet_->add_agent("depot", {.broker_url = link_url(),
-                                                      .storage_keys = "max_bytes = 0\n",
-                                                      .track_keys = "flush_interval = \"5s\"\n",
+
+                                                      .track_keys = kDefaultTrack,
                                                       .environment = {"DUNLIN_HTTP__LISTEN="}});
     DUNLIN_TRY(agent.start());
     DUNLIN_TRY(for_each_batch(trucks_, [&](const std::vector<TruckRow>& rows) -> Result<void> {

@@ -115,15 +115,14 @@ Result<void> fill_sqlite(storage::Connection& db, const TruckOptions& trucks) {
 Result<Measured> measure_victoria(const TruckOptions& trucks, const TruckAnswers& answers) {
   test::TempDir folder;
   const std::uint16_t port = test::free_port();
+  const std::int64_t months = 1 + trucks.hours / (30 * 24);  // the default is 1
   DUNLIN_ASSIGN(
       test::ChildProcess server,
-      test::ChildProcess::start(
-          {.program = "victoria-metrics",
-           .args = {"-storageDataPath=" + folder.file("vm"),
-                    "-httpListenAddr=127.0.0.1:" + std::to_string(port), "-retentionPeriod=100y",
-                    "-search.disableCache", "-search.maxQueryDuration=10m",
-                    "-search.maxUniqueTimeseries=10000000"},
-           .output_file = folder.file("log")}));
+      test::ChildProcess::start({.program = "victoria-metrics",
+                                 .args = {"-storageDataPath=" + folder.file("vm"),
+                                          "-httpListenAddr=127.0.0.1:" + std::to_string(port),
+                                          "-retentionPeriod=" + std::to_string(months)},
+                                 .output_file = folder.file("log")}));
   DUNLIN_TRY(fill_victoria(port, trucks));
   Measured out;
   out.set("ingest_cpu", cpu_seconds_of(server.pid()), "s", "includes a forced merge");
