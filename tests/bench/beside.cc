@@ -91,8 +91,11 @@ Result<Figures> run_beside_queries(std::uint64_t seconds) {
     out.push_back({.figure = name, .value = usual, .unit = "ms", .system = "dunlin"});
     out.push_back(
         {.figure = name + "_beside_queries", .value = now, .unit = "ms", .system = "dunlin"});
-    out.push_back(
-        {.figure = name + "_ratio", .value = now / usual, .unit = "1", .system = "dunlin"});
+    out.push_back({.figure = name + "_ratio",
+                   .value = now / usual,
+                   .unit = "1",
+                   .system = "dunlin",
+                   .bound = share == 50 ? std::optional(1.2) : std::nullopt});
   }
   out.push_back({.figure = "answers_per_second",
                  .value = static_cast<double>(answers) / length,

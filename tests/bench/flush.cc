@@ -1,5 +1,7 @@
 #include "tests/bench/flush.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <fstream>
 #include <memory>
@@ -27,6 +29,7 @@ using std::chrono::milliseconds;
 // We measure the size of unmerged segments after this many flushes, before compaction merges them.
 constexpr std::uint64_t kFresh = 48;
 constexpr milliseconds kSettled{1500};
+constexpr double kFixedBytesMax = 320;
 
 // Makes the readings of a greenhouse as JSON lines.
 class Sensor {
@@ -173,6 +176,18 @@ std::string to_string(Shape shape) {
   return shape == Shape::steady ? "greenhouse" : shape == Shape::idle ? "constant" : "burst";
 }
 
+// Returns the disk bytes for a reading that comes after the kernel has written all dirty pages
+// back. By default, the kernel does so after 30 s.
+Result<double> written_for_a_rare_reading(Pair& pair, Sensor& sensor) {
+  constexpr int kReadings = 20;
+  const std::uint64_t before = pair.written();
+  for (int i = 0; i < kReadings; ++i) {
+    ::sync();
+    DUNLIN_TRY(pair.flush(sensor.lines(1)));
+  }
+  return static_cast<double>(pair.written() - before) / kReadings;
+}
+
 Result<void> measure(const FlushOptions& options, std::uint64_t interval,
                      std::vector<Figure>& figures) {
   const std::uint64_t rate = options.shape == Shape::burst ? 100 : 1;
@@ -216,7 +231,8 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   add("wire_bytes_per_reading", on_wire / readings, "B", "",
       bounded ? std::optional(8.0) : std::nullopt);
   add("wire_bytes_per_flush", on_wire / flushes, "B", "");
-  add("sent_bytes_per_flush", on_wire_sent / flushes, "B", "agent");
+  add("sent_bytes_per_flush", on_wire_sent / flushes, "B", "agent",
+      batch == 1 ? std::optional(kFixedBytesMax) : std::nullopt);
   add("flushed_bytes_per_reading", fresh, "B", "agent");
   int side = 0;
   for (const test::Member* member : {&pair.agent(), &pair.gateway()}) {
@@ -230,6 +246,9 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   add("written_bytes_per_flush", on_disk / flushes, "B", "agent");
   add("rss_bytes", resident, "B", "agent");
   add("write_amplification", on_disk / readings / fresh, "1", "agent");
+  if (batch > 1) return {};
+  DUNLIN_ASSIGN(const double rare, written_for_a_rare_reading(pair, sensor));
+  add("written_bytes_per_rare_reading", rare, "B", "agent", 10'000.0);
   return {};
 }
 
@@ -248,7 +267,7 @@ void add_fixed_cost(std::vector<Figure>& figures) {
   Figure figure = one;
   figure.figure = "flush_fixed_bytes";
   figure.value = one.value - marginal;
-  figure.bound = 320.0;
+  figure.bound = kFixedBytesMax;
   figures.push_back(std::move(figure));
 }
 

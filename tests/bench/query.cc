@@ -6,6 +6,7 @@
 #include <cmath>
 #include <filesystem>
 #include <functional>
+#include <map>
 
 #include "common/base/random.h"
 #include "common/query/query.h"
@@ -67,6 +68,7 @@ Result<double> best_time(const std::function<Result<void>()>& ask) {
 
 struct Question {
   std::string figure, sql;
+  std::optional<double> bound_ms = {};
 };
 
 Result<void> time_questions(const std::vector<Question>& questions, const std::string& system,
@@ -74,7 +76,11 @@ Result<void> time_questions(const std::vector<Question>& questions, const std::s
                             Figures& out) {
   for (const Question& question : questions) {
     DUNLIN_ASSIGN(const double took, best_time([&] { return ask(question.sql); }));
-    out.push_back({.figure = question.figure, .value = took, .unit = "ms", .system = system});
+    out.push_back({.figure = question.figure,
+                   .value = took,
+                   .unit = "ms",
+                   .system = system,
+                   .bound = question.bound_ms});
   }
   return {};
 }
@@ -91,7 +97,7 @@ Result<void> time_command(const Question& question, const test::TempDir& data_di
     if (end.si_status == 0) return {};
     return {Errc::io, "dunlin sql failed: " + sql};
   };
-  return time_questions({question}, "dunlin sql", ask, out);
+  return time_questions({Question{question.figure, question.sql, 10.0}}, "dunlin sql", ask, out);
 }
 
 std::uint64_t bytes_in(const std::filesystem::path& folder) {
@@ -173,9 +179,10 @@ Result<void> measure_dunlin(const QueryOptions& options, Figures& out) {
   DUNLIN_ASSIGN(const std::uint64_t log_bytes, finish_background_work(path, *node));
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
   std::vector<Question> questions = questions_to("stream_weather", options);
+  questions.front().bound_ms = 2.0;
   const std::string means = "SELECT time, mean, min, max FROM series('weather', 'temperature', '";
   questions.push_back({"mean_by_hour", means + "1h')"});
-  questions.push_back({"thousand_points", means + bucket_of_chart(options) + "')"});
+  questions.push_back({"thousand_points", means + bucket_of_chart(options) + "')", 20.0});
   questions.push_back({"mean_by_minute", means + "1m')"});
   // Skip full scans of large data sets. Scanning a year's 31 million readings takes minutes.
   std::erase_if(questions, [&](const Question& question) {
@@ -215,7 +222,7 @@ Result<void> measure_fleet(Figures& out) {
     DUNLIN_TRY(store.commit({.segments = std::move(segments)}));
   }
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
-  const Question latest{"latest_of_100_devices", "SELECT * FROM latest('stream1')"};
+  const Question latest{"latest_of_100_devices", "SELECT * FROM latest('stream1')", 2.0};
   DUNLIN_TRY(time_command(latest, folder, out));
   return time_questions(
       {latest}, "dunlin",
@@ -252,6 +259,18 @@ Result<void> measure_sqlite(const QueryOptions& options, Figures& out) {
         }
       },
       out));
+  for (const std::string scan : {"mean_of_all", "group_by_hour"}) {
+    std::map<std::string, double> took;  // by system
+    for (const Figure& each : out) {
+      if (each.figure == scan) took[each.system] = each.value;
+    }
+    if (!took.contains("dunlin")) continue;  // too many readings for a full scan
+    out.push_back({.figure = scan,
+                   .value = took["dunlin"] / took["sqlite"],
+                   .unit = "1",
+                   .system = "dunlin/sqlite",
+                   .bound = 1.0});
+  }
   out.push_back(size_of(bytes_in(folder.path()), options, "sqlite"));
   return {};
 }

@@ -202,6 +202,6 @@ function imitatePage(gateway, request, counts) {
   });
 }
 
-const parts = { overview: overview(1000, 1000), crowded: overview(5000), dashboard, nodes, year, live };
+const parts = { overview: overview(1000, 1000), crowded: overview(5000, 1000), dashboard, nodes, year, live };
 const chosen = process.argv.slice(2);
 for (const part of chosen.length ? chosen : Object.keys(parts)) await withFleet(parts[part]);

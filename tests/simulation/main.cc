@@ -111,7 +111,7 @@ int search(double minutes, std::uint64_t from) {
   return violations == 0 ? 0 : 1;
 }
 
-int seed_figures() {
+void print_seed_figures() {
   constexpr std::uint64_t kSeeds = 24;
   const double began = core_seconds();
   double node_hours = 0;
@@ -140,17 +140,16 @@ int seed_figures() {
     for (std::uint64_t seed = 1; seed <= kSeeds; ++seed)
       broken += scenario.run({.seed = seed}).problems.empty() ? 0 : 1;
     print(("violations_" + scenario.name).c_str(), broken, "1", 0.0, false);
-    violations += broken;
   }
-  return violations == 0 ? 0 : 1;
 }
 
-// Prints all figures, or one part of them.
+// Prints all figures, or one part of them. Returns 1 if one misses its bound.
 int figures(const std::string& part) {
   if (part.empty() || part == "gateway") print_gateway_figures();
   if (part.empty() || part == "fleet") print_fleet_figures();
   if (part.empty() || part == "gossip") print_gossip_figures();
-  return part.empty() || part == "seeds" ? seed_figures() : 0;
+  if (part.empty() || part == "seeds") print_seed_figures();
+  return bench::missed_a_bound() ? 1 : 0;
 }
 
 }  // namespace
