@@ -21,7 +21,7 @@ struct DiskState {
   std::uint64_t waiting_bytes = 0;    // bytes of the segments in the disk queue
 };
 
-// Maximum number of nodes that one event loop task adds to a NodeReport (performance.md).
+// Maximum number of nodes that one event loop task adds to a NodeReport.
 inline constexpr std::size_t kReportNodes = 1024;
 
 // A status report of a running node. In a large fleet it is not atomic: `nodes` is collected in

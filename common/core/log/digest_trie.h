@@ -45,7 +45,7 @@ DigestPair log_digest(const LogId& log, Seq head, const Hash& head_hash,
 // over the `missing` digests. Empty or all-zero input hashes to 16 zero bytes.
 //
 // Hashes are computed lazily and cached, so even const functions are not thread-safe. At 100,000
-// logs, the trie uses about 130 bytes per log (performance.md).
+// logs, the trie uses about 130 bytes per log.
 class DigestTrie {
  public:
   // Summarises one child of a trie node for comparison with a peer. The value is the first 8 bytes

@@ -5,7 +5,7 @@
 namespace dunlin::simulation {
 
 // Estimates a fleet's hardware requirements from a simulated run and from measurements of real
-// programs (docs/internals/performance.md).
+// programs (`dunlin-bench replicate` and `dunlin-bench security`).
 struct Needs {
   double memory_bytes = 0;
   double disk_bytes_a_year = 0;
