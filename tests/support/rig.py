@@ -1,4 +1,4 @@
-"""Runs the built programs in a temporary folder, for tests/hostile and tests/settings."""
+"""Runs the built programs in a temporary folder, for the tests that are written in Python."""
 import contextlib
 import http.client
 import http.server
