@@ -49,7 +49,10 @@ def corrections_cover_the_backlog():
     boot(device, image, offline=True)
     for v in 3, 4:
         device.write(f"air v={v}i")
-    server.sql("DELETE FROM air WHERE v IN (1, 3, 5)")
+    rig.eventually(lambda: expect(server.problems("offline"), "the device seems online"))
+    for where, warns in ("time < 5", False), ("v IN (1, 3, 5)", True):
+        answer = server.ask("/v1/sql", {"sql": "DELETE FROM air WHERE " + where})
+        same(where, "clock of pond" in json.dumps(answer), warns)
     server.sql("UPDATE air SET v = v + 100 WHERE v > 0")
     boot(device, offline=True).write("air v=5i")
     boot(device).write("air v=6i")
@@ -162,6 +165,25 @@ def rows_that_return_to_a_restored_file_cause_a_warning():
     rig.eventually(lambda: expect(warns(), "the answer does not warn"))
 
 
+def a_blank_card_warns_of_rows_without_times():
+    file, query = rig.folder / "gate.csv", "SELECT v FROM gate"
+    file.write_text("v\n1\n")
+
+    def warns():
+        return "may count twice" in json.dumps(server.ask("/v1/sql", {"sql": query}))
+
+    device = joined("gate", f'[[input]]\ntype = "csv"\nstream = "gate"\nfile = "{file}"\n'
+                            'follow = true\n')
+    await_values(query, [1])
+    expect(not warns(), "the first card causes a warning")
+    device.kill()
+    for each in [*device.data.glob("log.db*"), device.data / "backlogs"]:
+        each.unlink()
+    boot(device)
+    await_values(query, [1, 1])
+    rig.eventually(lambda: expect(warns(), "the answer does not warn"))
+
+
 def corrections_cover_withheld_readings():
     budget = 'link.budget = "500kB/month"'
     alarms = ('\n[[track]]\nname = "alarms"\nflush_readings = 1\nurgent = true\n'
@@ -199,6 +221,6 @@ with Rig() as rig:
     for test in (corrections_cover_the_backlog, the_last_write_of_a_point_wins,
                  a_loss_keeps_its_time_and_count, rows_that_are_read_again_cause_a_warning,
                  rows_that_return_to_a_restored_file_cause_a_warning,
-                 corrections_cover_withheld_readings):
+                 a_blank_card_warns_of_rows_without_times, corrections_cover_withheld_readings):
         test()
         print("ok", test.__name__)

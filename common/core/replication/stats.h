@@ -41,6 +41,7 @@ struct Stats {
   std::uint64_t epochs_begun = 0;   // how often a fork made this node start new logs
   std::uint64_t entries_moved = 0;  // entries moved from a forked log to a new one
   std::uint64_t clones = 0;         // announcements that revealed two machines with the same key
+  bool had_other_database = false;  // a gateway has named a log of ours that we did not know
   struct Unknown {
     std::uint64_t messages = 0;
     std::uint64_t fields = 0;      // unknown fields in known messages

@@ -483,6 +483,7 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
       held_back_.insert(item.log);
     }
     said.logs.push_back(item);
+    if (log == nullptr && item.log.epoch != c_.epoch) c_.stats.had_other_database = true;
     if (branch == BranchCheck::Branch::another || item.head > head || c_.receives(item.log)) {
       said.foreign.insert(item.log);
       const bool sealed =
@@ -626,6 +627,7 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     const LogRecord* log = c_.table.find(item.log);
     const Seq head = log == nullptr ? 0 : log->state.head();
     const bool former = item.log.epoch != c_.epoch;
+    if (log == nullptr && former) c_.stats.had_other_database = true;
     const BranchCheck::Branch branch =
         head == 0 && former ? BranchCheck::Branch::ours : branch_of(now, item);
     if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;

@@ -13,14 +13,17 @@ namespace dunlin::inputs {
 
 namespace {
 
+constexpr std::uint64_t kUnknownEpoch = UINT64_MAX;
+
 struct EpochProgress {
   std::uint64_t epoch = 0, entries = 0, acked = 0;
+  bool had_other_database = false;
 };
 
 Result<EpochProgress> epoch_progress(node::Node& node) {
   const auto report = node.report();
   if (report.epoch.value == 0) return Error{Errc::closed, "the node is stopping"};
-  EpochProgress progress{report.epoch.value, 0, 0};
+  EpochProgress progress{report.epoch.value, 0, 0, report.stats.had_other_database};
   for (const auto& each : report.nodes) {
     for (const auto& status : each.logs) {
       if (each.node != report.self || status.log.epoch != report.epoch ||
@@ -65,7 +68,7 @@ Result<void> Backlogs::load(const Database& database) {
     DUNLIN_ASSIGN(const std::string text, read_small_file(file));
     std::istringstream in(text);
     if (!(in >> state.epoch >> state.entries >> state.restored))
-      state.epoch = UINT64_MAX;  // damage means doubt
+      state.epoch = kUnknownEpoch;  // damage means doubt
     std::string stream;
     for (TimeSpan times; in >> std::quoted(stream) >> times.first >> times.last;)
       state.streams[stream] = times;
@@ -123,6 +126,8 @@ Result<void> Backlogs::check(Database& database, node::Node& node, bool reads_fi
     return save({epoch, 0, state_.epoch == 0 ? 0 : started(), {}});
   }
   DUNLIN_ASSIGN(const EpochProgress progress, epoch_progress(node));
+  // A blank card keeps its epoch, but lacks the read positions of the former card.
+  if (progress.had_other_database && state_.restored == 0) state_.epoch = kUnknownEpoch;
   if (progress.epoch == state_.epoch) {
     // Gateways acknowledge no new entry of a restored card in its old epoch.
     if (progress.acked <= state_.entries) return {};
