@@ -76,6 +76,7 @@ class CleaningSink final : public InputSink {
   }
   void discarded(const Discard& discard) override { sink_.discarded(discard); }
   void forget_news() override { deadband_.forget(); }
+  void doubt_copies(bool doubts) override { sink_.doubt_copies(doubts); }
   void doubt_times(const std::string& why) override { sink_.doubt_times(why); }
   void recovered() override { sink_.recovered(); }
   void waiting(std::optional<std::chrono::microseconds> timeout) override {

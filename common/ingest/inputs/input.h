@@ -84,6 +84,9 @@ class InputSink {
   // Says that stored readings may have wrong times. The status shows `why` for a day.
   virtual void doubt_times(const std::string& /*why*/) {}
 
+  // Sets whether the readings that append_new() skips may be new ones. The status counts those.
+  virtual void doubt_copies(bool) {}
+
   // Says that the cause of the errors so far is gone, although no reading has come yet.
   virtual void recovered() {}
 

@@ -12,6 +12,7 @@
 #include "common/base/config/tree.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
+#include "common/base/text.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
@@ -184,6 +185,7 @@ class Sampler::Runner final : public InputSink {
   void discarded(const Discard& discard) override;
   bool admits(const std::string& stream, bool quota_left) override;
   void doubt_times(const std::string& why) override;
+  void doubt_copies(bool doubts) override { doubts_copies_ = doubts; }
   void recovered() override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
   void waiting(std::optional<std::chrono::microseconds> timeout) override;
@@ -225,7 +227,7 @@ class Sampler::Runner final : public InputSink {
   const Clock::time_point started_at_ = Clock::now();
   std::stop_source stop_;
   std::thread thread_;
-  std::atomic<bool> caught_up_ = false;
+  std::atomic<bool> caught_up_ = false, doubts_copies_ = false;
   bool first_ = true;                       // no reading was stored yet
   std::atomic<std::uint64_t> refused_ = 0;  // all refused lines, rows and values
   std::set<std::string> granted_;           // the first streams; only for the input's thread
@@ -249,6 +251,8 @@ class Sampler::Runner final : public InputSink {
   std::string first_out_of_range_;
   std::string doubt_;  // why readings may have wrong times
   Clock::time_point doubted_at_;
+  std::uint64_t skipped_ = 0;  // readings that counted as copies, but may be new
+  Clock::time_point skipped_at_;
   bool crowded_ = false;  // a new stream was refused
   bool storing_ = false;
   bool ended_ = false;
@@ -292,12 +296,16 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
   std::optional<Error> left_out;
+  std::size_t copies = 0;
   Result<void> dropped;
   const auto write = [&](Database& database, node::Node& node) -> Result<void> {
     books_->on_readings(schema, rows, false, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, false));
     const auto append_kept = [&](const StreamSchema& fitting, Rows kept) -> Result<void> {
-      DUNLIN_TRY(database.append_new(fitting, std::move(kept), stop_.get_token()));
+      const std::size_t offered = kept.size();
+      DUNLIN_ASSIGN(const std::size_t fresh,
+                    database.append_new(fitting, std::move(kept), stop_.get_token()));
+      copies = offered - fresh;
       return {};
     };
     const Result<void> stored = append_what_fits(schema, rows, dropped, append_kept);
@@ -307,6 +315,14 @@ Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) 
     return {};
   };
   DUNLIN_TRY(store(schema, rows.size(), write));
+  if (copies > 0 && doubts_copies_) {
+    log::warn("readings_refused", {{"stream", schema.name},
+                                   {"error", "they equal stored ones, and count as copies"},
+                                   {"readings", copies}});
+    const std::lock_guard lock(mutex_);
+    skipped_ += copies;
+    skipped_at_ = Clock::now();
+  }
   if (left_out) {
     const std::string count = left_out->payload.substr(left_out->payload.rfind(':') + 1);
     report(schema.name, *left_out, std::strtoull(count.c_str(), nullptr, 10));
@@ -554,6 +570,14 @@ void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
         {Problem::Severity::notice, "times_uncertain",
          title() + " may have stored wrong times: " + doubt_ + ".",
          "Let the sensors send their time in UTC, and set `time` in the [[input]]."});
+  }
+  if (skipped_ > 0 && Clock::now() < skipped_at_ + std::chrono::days(1)) {
+    problems.push_back({Problem::Severity::notice, "readings_refused",
+                        title() + " took " + count_of(skipped_, "reading") +
+                            " after its start for copies, because stored ones have the same time, "
+                            "tags and values.",
+                        "A broker repeats messages after a crash. If two real readings can be "
+                        "equal, let sensors send milliseconds, and make topic levels tags."});
   }
   if (crowded_) {
     problems.push_back(

@@ -366,6 +366,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   DUNLIN_TRY(learn_metadata(stream, reading, sink));
   if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
   append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
+  if (!reading.time_us) ++stamped_;
   if (reading.reached) stream.rows.reached(source_, *reading.reached);
   if (!stream.queued) pending_.push_back(&stream);
   stream.queued = true;

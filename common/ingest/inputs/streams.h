@@ -55,6 +55,9 @@ class SelfDefiningStreams {
   // Returns whether add() would keep the time that the source has given to a reading.
   bool has_own_time(const Reading& reading, const Stamp& stamp) const;
 
+  // Returns how many readings add() has kept with the time `stamp`.
+  std::uint64_t stamped() const { return stamped_; }
+
   // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
   // it returns is `closed`.
   Result<void> flush(InputSink& sink);
@@ -98,6 +101,7 @@ class SelfDefiningStreams {
   const Times times_;
   std::string source_;
   bool repeated_ = false;
+  std::uint64_t stamped_ = 0;
   RepeatedHour repeated_hour_;
   std::size_t defined_ = 0;  // the definition_cost() of all versions of all streams
   std::unordered_map<std::string, Stream> streams_;

@@ -265,6 +265,8 @@ class MqttInput final : public Input {
   }
 
  private:
+  enum class Repeated { no, retained, perhaps };
+
   // Returns whether `filter` is needless. A broker may send a message once for each subscription.
   static bool covers(const TopicPattern& pattern, const std::string& filter) {
     return !filter.ends_with('#') && !pattern.filter().starts_with('$') &&
@@ -395,7 +397,7 @@ class MqttInput final : public Input {
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
       if (message.retained && !is_new) continue;
       if (!message.retained && in_flight_ > 0) --in_flight_;
-      DUNLIN_TRY(set_repeated(message.retained, sink));
+      DUNLIN_TRY(set_repeated(message.retained ? Repeated::retained : Repeated::no, sink));
       Result<void> taken = take(message, *pattern, sink);
       if (taken.ok()) continue;
       if (taken.error().code == Errc::closed) return taken;
@@ -408,12 +410,14 @@ class MqttInput final : public Input {
 
   // Switches the deduplication of readings against the log on or off. With it, a message
   // that has its own timestamp is stored only once, even after a crash.
-  Result<void> set_repeated(bool repeated, InputSink& sink) {
+  Result<void> set_repeated(Repeated repeated, InputSink& sink) {
     if (std::exchange(repeated_, repeated) == repeated) return {};
     DUNLIN_TRY(streams_.flush(sink));
     // position() flushes the log. During a run, `recent_` knows the messages that are not flushed.
-    if (repeated && !std::exchange(flushed_, true)) (void)sink.position(options_.transport.url);
-    streams_.set_repeated(repeated);
+    if (repeated != Repeated::no && !std::exchange(flushed_, true))
+      (void)sink.position(options_.transport.url);
+    streams_.set_repeated(repeated != Repeated::no);
+    sink.doubt_copies(repeated == Repeated::perhaps);
     return {};
   }
 
@@ -445,12 +449,11 @@ class MqttInput final : public Input {
     }
     Intake intake({FieldMap::applied(options_.map, options_.format, envelope), stream},
                   "topic " + excerpt(message.topic), streams_, sink);
-    bool has_time = false;
+    const std::uint64_t stamped = streams_.stamped();
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
       using enum RecentMessages::Kind;
       const auto kind =
           recent_.note({message.topic, message.payload, message.stamp.time_us}, timed);
-      has_time = true;
       const bool needs_order = RepeatedHour::needs_order(timed, message.stamp.time_us);
       if (needs_order && kind != unseen)
         sink.doubt_times("equal messages came late from the hour that repeats in autumn");
@@ -459,11 +462,13 @@ class MqttInput final : public Input {
       // After a crash, only the log knows the last messages. A forecast may be one of them.
       const bool old = started_.since_boot || *timed.time_us <= started_.time_us ||
                        *timed.time_us > message.stamp.time_us;
-      DUNLIN_TRY(set_repeated(message.retained || (kind == unseen && old && in_flight_ > 0), sink));
+      if (!message.retained && kind == unseen && old && in_flight_ > 0)
+        DUNLIN_TRY(set_repeated(Repeated::perhaps, sink));
       return true;
     });
     DUNLIN_TRY(intake.take_message(message.payload, message.stamp, std::move(parts.tags)));
-    if (message.delayed && !has_time && options_.transport.session_expiry == kSessionExpiry)
+    if (message.delayed && streams_.stamped() > stamped &&
+        options_.transport.session_expiry == kSessionExpiry)
       sink.doubt_times("messages that waited at the broker got the time of their arrival");
     return {};
   }
@@ -477,7 +482,8 @@ class MqttInput final : public Input {
   bool order_unsaved_ = false;  // the log cannot tell how far a series is in the repeated hour
   Stamp started_;
   int in_flight_ = 0;  // so many further messages may have reached an earlier run
-  bool repeated_ = false, flushed_ = false;
+  Repeated repeated_ = Repeated::no;
+  bool flushed_ = false;
   bool told_unheard_ = false;  // an announced topic outside of `topics` was reported
 };
 

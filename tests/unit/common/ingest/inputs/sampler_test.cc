@@ -182,6 +182,29 @@ TEST_F(SamplerTest, HidesTheValuesOfVariablesInErrors) {
   }
 }
 
+TEST_F(SamplerTest, CountsTheCopiesThatMayBeNewReadings) {
+  struct Doubting final : Input {
+    Result<void> run(InputSink& sink, std::stop_token) override {
+      Rows rows(1);
+      rows.begin_row(1'700'000'000'000'000);
+      rows.add_integer(7);
+      for (const bool doubts : {true, false, true, true}) {
+        DUNLIN_TRY(sink.position("flush"));
+        sink.doubt_copies(doubts);
+        DUNLIN_TRY(sink.append_new(kSchema, rows));
+      }
+      return {};
+    }
+  };
+  Sampler sampler(gate_);
+  sampler.start("mqtt", std::make_unique<Doubting>());
+  ASSERT_TRUE(test::eventually([&] { return sampler.states().at(0).state == "ended"; }));
+  sampler.supervise();
+  EXPECT_THAT(node::Node::of(*database_).problems().all(),
+              ::testing::Contains(
+                  ::testing::Field(&Problem::cause, ::testing::HasSubstr("took 2 readings"))));
+}
+
 TEST_F(SamplerTest, ReportsTheReadingsThatARollupMayCount) {
   struct Repeating final : Input {
     static Rows rows_at(std::initializer_list<std::int64_t> times) {
@@ -362,20 +385,20 @@ TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
   EXPECT_THAT(sampler.counts().out_of_range, ElementsAre(Pair("file", 1)));
 }
 
-TEST(MixedFields, ReportsPointsOnlyIfTheNumbersAreInAnotherDatabase) {
-  for (const std::string database : {"home", "shed"}) {
+TEST(MixedFields, ReportsPointsOnlyIfAWordIsHidden) {
+  for (const std::string text : {"open", "unavailable", "7.5"}) {
     const Field tag{std::string(kDatabaseTag), FieldType::tag};
     Rows number(2), word(2);
     number.begin_row(1);
     number.add_text("home");
     number.add_integer(1);
     word.begin_row(2);
-    word.add_text(database);
-    word.add_text("open");
+    word.add_text("home");
+    word.add_text(text);
     MixedFields mixed;
     mixed.take({"door", {tag, {"v", FieldType::int64}}}, number);
     mixed.take({"door", {tag, {"v", FieldType::text}}}, word);
-    EXPECT_EQ(mixed.problem().has_value(), database == "shed");
+    EXPECT_EQ(mixed.problem().has_value(), text == "open");
   }
 }
 

@@ -264,6 +264,7 @@ class SinkWithFolder final : public InputSink {
     return log.append(schema, std::move(rows), since_boot);
   }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {
+    if (doubts_copies) doubted_rows += rows.size();
     return log.append_new(schema, std::move(rows));
   }
   Result<Home> home() override { return Home{"node", folder_.file(".")}; }
@@ -272,9 +273,12 @@ class SinkWithFolder final : public InputSink {
   }
   void waiting(std::optional<std::chrono::microseconds>) override {}
   void doubt_times(const std::string&) override { ++doubts; }
+  void doubt_copies(bool on) override { doubts_copies = on; }
 
   test::FakeSink log;
   int doubts = 0;
+  bool doubts_copies = false;
+  std::size_t doubted_rows = 0;
 
  private:
   test::TempDir folder_;
@@ -317,14 +321,28 @@ TEST_F(MqttInputTest, ARestartChangesNeitherTimesNorWhatCountsOnce) {
   }
 }
 
+TEST_F(MqttInputTest, DoubtsCopiesAfterACrashUnlessTheyAreRetained) {
+  SinkWithFolder sink;
+  const auto made = input("time = 'at'\nretained = true\n");
+  {
+    const std::jthread run(
+        [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+    connected();
+    bus_.publish("zigbee2mqtt/x", R"({"v":1,"at":"2023-01-01"})");
+    bus_.publish("zigbee2mqtt/y", R"({"v":2,"at":"2023-01-01"})", true);
+  }
+  EXPECT_EQ(sink.doubted_rows, 1U);
+}
+
 TEST_F(MqttInputTest, SaysWhenItGuessesTheTimesOfABacklog) {
   SinkWithFolder sink;
-  const auto doubts = [&](int hours_away, bool live, const std::string& time) {
+  const auto doubts = [&](int hours_away, bool live, const std::string& time,
+                          const std::string& keys = "") {
     for (const auto& file : std::filesystem::directory_iterator(sink.home()->folder))
       std::filesystem::last_write_time(file,
                                        file.last_write_time() - std::chrono::hours(hours_away));
     const auto made =
-        input(time.empty() ? "" : "time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
+        input(time.empty() ? keys : "time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
     {
       const std::jthread run(
           [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
@@ -338,6 +356,7 @@ TEST_F(MqttInputTest, SaysWhenItGuessesTheTimesOfABacklog) {
   EXPECT_EQ(doubts(1, false, ""), 1);
   EXPECT_EQ(doubts(0, false, ""), 0);
   EXPECT_EQ(doubts(1, true, ""), 0);
+  EXPECT_EQ(doubts(1, false, "", "where = 'v = 2'\n"), 0) << "the message gives no reading";
   EXPECT_EQ(doubts(1, false, "2023-10-29 02:10"), 0);
   EXPECT_EQ(doubts(0, true, "2023-10-29 02:10"), 1);
 }
