@@ -591,6 +591,7 @@ class Planner {
           out_.lags.size() < kListedMax ? std::max<std::int64_t>(lags[node], 0) : 0;
       if (lags[node] < 0 || newest.second > out_.written_before - lag + kAheadMax)
         preview.wrong_clocks.insert(log.name);
+      preview.writers[log.log.node] = log.name;
       if (lag > 0) out_.lags[node] = lag;
       if (newest.second >= out_.written_before - lag)
         ahead.emplace(newest.second, std::pair(log.log, newest.first));

@@ -33,6 +33,8 @@ struct Preview {
   bool counted_all = true;  // false if counting took too long, so that there may be more
   // The selected devices whose clocks are wrong. The correction may miss what they have not sent.
   std::set<std::string> wrong_clocks = {};
+  // The names of the selected nodes, if their clocks decide what the correction covers.
+  std::map<NodeId, std::string> writers = {};
 };
 // Checks and completes a request, whose `time` is the present, and counts what it selects. Moves
 // the parts of its condition that test tags, devices and the time into their own members. Errors:

@@ -55,7 +55,39 @@ TEST(Corrections, InfluxQlWarnsOfAWrongClock) {
   }));
   ASSERT_TRUE(comes_to_have(desk.gateway, "1"));
   EXPECT_THAT(socket_of(desk.gateway).send({"POST", "/query?db=one&q=DELETE%20FROM%20air"})->body,
-              HasSubstr("wrong clock has affected pond"));
+              HasSubstr("The clock of pond"));
+}
+
+TEST(Corrections, ADeviceWarnsOfThemAndOfKindsUntilTheyAreUndone) {
+  DUNLIN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  Member& pond = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(pond.say("soil t=5i\nair t=127i\n") && comes_to_have(desk.gateway, "127"));
+  const auto warns = [&](const std::string& from) {
+    return pond.dunlin({"sql", "SELECT * FROM " + from}).text.find("This device") !=
+           std::string::npos;
+  };
+  const std::string made =
+      desk.gateway.dunlin({"reading", "delete", "air", "--where", "t > 100", "--yes"}).text;
+  ASSERT_TRUE(eventually([&] { return warns("air"); }));
+  for (const char* const from : {"samples", "air('1h')", "latest('air')"})
+    EXPECT_TRUE(warns(from)) << from;
+  EXPECT_THAT(pond.dunlin({"reading", "export", "air"}).text, HasSubstr("corrections of air."));
+  EXPECT_THAT(pond.dunlin({"reading", "export", "air", "--original"}).text, Not(HasSubstr("Note")));
+  const std::string later = "air WHERE time >= " + std::to_string(utc_now());
+  ASSERT_TRUE(pond.say("air t=1i\n") && comes_to_have(pond, "1 127"));
+  for (const char* const from : {"soil('1h')", "latest('air')", later.c_str()})
+    EXPECT_FALSE(warns(from)) << from;
+
+  ASSERT_TRUE(desk.does({"correction", "undo", word_after(made, "dunlin correction undo ")}));
+  EXPECT_TRUE(eventually([&] { return !warns("air"); }));
+  client::NodeClient gateway(client::socket_transport(desk.gateway.data_dir() + "/dunlin.sock", ""),
+                             "");
+  DUNLIN_ASSERT_OK(
+      gateway.send({"POST", "/v1/metadata", R"({"stream":"soil","field":"t","kind":"counter"})"}));
+  EXPECT_TRUE(eventually([&] { return warns("soil('1h')"); }));
+  EXPECT_FALSE(warns("soil('1h', 'max')"));
 }
 
 TEST(Corrections, SurviveAPartitionARestoreAndANewGateway) {

@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
+#include "common/node/peer_state.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/cursor.h"
 #include "common/web/api/fleet/plan_endpoints.h"
@@ -38,6 +39,7 @@ Result<query::Preview> prepare_correction(query::Reader& reader, const Correctio
                                           query::CorrectionRequest request) {
   if (request.correction.reason.size() > kReasonBytesMax)
     return {Errc::invalid_argument, "a reason has at most 1,000 bytes"};
+  std::map<NodeId, UtcMicros> away_since;
   if (writer.node != nullptr) {
     // The skew is measured over the network, so only a clear one counts.
     constexpr Duration kClear = std::chrono::seconds(2);
@@ -49,10 +51,18 @@ Result<query::Preview> prepare_correction(query::Reader& reader, const Correctio
     for (const replication::NodeStatus& node : report.nodes) {
       if (node.skew && std::chrono::abs(*node.skew) > kClear)
         request.correction.lags[node.node.to_string()] = -node.skew->count();
+      if (node::is_awaited(node, report) && node::is_away(node))
+        away_since[node.node] = node.last_seen;
     }
   }
   request.correction.time = utc_now();
-  return query::preview_correction(reader, std::move(request));
+  DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader, std::move(request)));
+  // The clock of an absent device may go wrong, and be right again before the device returns.
+  for (const auto& [id, since] : away_since) {
+    if (preview.writers.contains(id) && preview.correction.time_max > since)
+      preview.wrong_clocks.insert(preview.writers.at(id));
+  }
+  return preview;
 }
 
 Result<MadeCorrection> record_correction(const CorrectionWriter& writer, query::Preview preview,
@@ -294,9 +304,10 @@ SELECT c.id, c.readings, s.time, s.requested_by, s.reason FROM fleet_corrections
 }  // namespace
 
 std::string clock_warning(const std::set<std::string>& devices) {
-  return "A wrong clock has affected " + *devices.begin() +
+  return "The clock of " + *devices.begin() +
          (devices.size() > 1 ? " and " + std::to_string(devices.size() - 1) + " more" : "") +
-         ", so this may miss readings that have not arrived yet. Check them later.";
+         " was wrong or cannot be checked now, so this may miss readings that have not arrived "
+         "yet. Check them later.";
 }
 
 Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWriter& writer,
