@@ -26,6 +26,8 @@ constexpr const char* kDeletions[] = {
 constexpr const char* kDeletionsOfNodes[] = {
     "DELETE FROM streams WHERE node NOT IN (SELECT node FROM logs)",
     "DELETE FROM anchors WHERE node NOT IN (SELECT node FROM logs)",
+    ("DELETE FROM meta WHERE key GLOB 'name *' AND substr(key, 6, length(key) - 22)"
+     " NOT IN (SELECT lower(hex(node)) FROM logs)"),
     "DELETE FROM nodes WHERE node NOT IN (SELECT node FROM logs)",
 };
 

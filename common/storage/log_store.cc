@@ -53,6 +53,41 @@ Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_
   return std::optional<Difference>();
 }
 
+// Gives a node the newest name among its epochs that are not sealed, in whatever order they arrive.
+// Clocks alone would not do, because a blank card may start in 1970. Returns the name, or "" if
+// the segment has no bearing on it.
+Result<std::string> settle_name(Connection& db, const SegmentRecord& segment,
+                                const LogState& state) {
+  if (segment.control.empty()) return std::string();
+  const LogId& log = segment.info.log;
+  const std::string prefix = "name " + log.node.to_string() + " ";
+  bool affected = false;
+  for (const Entry& entry : segment.control) {
+    for (const Op& op : entry.ops) {
+      if (const auto* open = std::get_if<Open>(&op)) {
+        affected = true;
+        if (state.sealed() && entry.seq <= state.sealed()->last) continue;
+        DUNLIN_TRY(
+            db.run("INSERT INTO meta(key, value) VALUES(?1, printf('%016x ', ?2) || ?3)"
+                   " ON CONFLICT(key) DO UPDATE SET value = max(value, excluded.value)",
+                   prefix + epoch_text(log.epoch), entry.hlc.value, open->name));
+      } else if (const auto* seal = std::get_if<Seal>(&op); seal && seal->track == kControlTrack) {
+        affected = true;
+        DUNLIN_TRY(db.run("DELETE FROM meta WHERE key = ?1", prefix + epoch_text(seal->epoch)));
+      }
+    }
+  }
+  if (!affected) return std::string();
+  DUNLIN_ASSIGN(Statement newest, db.prepare("SELECT ifnull(substr(max(value), 18), '') FROM meta"
+                                             " WHERE key > ?1 AND key < ?1 || 'g'",
+                                             prefix));
+  DUNLIN_TRY(newest.step());
+  std::string name(newest.text(0));
+  if (!name.empty())
+    DUNLIN_TRY(db.run("UPDATE nodes SET name = ?2 WHERE node = ?1", log.node.bytes, name));
+  return name;
+}
+
 // Once this many losing versions of a conflicting log are stored, we ignore further ones.
 constexpr std::uint64_t kForksKeptPerLog = 16;
 
@@ -285,6 +320,9 @@ Result<WriteOutcome> LogStore::store_segment(const SegmentRecord& segment,
   DUNLIN_TRY(insert(row, won ? *won : segment));
   changed[info.log] = std::move(row);
   DUNLIN_TRY(apply_control(won ? *won : segment, changed));
+  if (!options_.authority && info.log.node != node_) {
+    DUNLIN_ASSIGN(outcome.name, settle_name(db_, segment, changed.at(info.log).state));
+  }
   return outcome;
 }
 
@@ -411,6 +449,10 @@ Result<void> LogStore::apply_control(const SegmentRecord& segment,
   for (const Entry& entry : segment.control) {
     for (const Op& op : entry.ops) {
       if (const auto* open = std::get_if<Open>(&op)) {
+        // One of our former logs has come back, perhaps with a former name.
+        if (log.node == node_ && log.epoch != epoch_ &&
+            rows_.contains({node_, epoch_, kControlTrack}))
+          continue;
         // In a fleet with an authority, only its certificate names another member.
         const bool names_itself =
             !options_.authority || log.node == options_.authority || log.node == node_;

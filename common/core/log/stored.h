@@ -106,6 +106,7 @@ struct WriteOutcome {
   // Set if this fork needs no report: it was recorded before, or the log has too many recorded
   // forks.
   bool known = false;
+  std::string name = {};  // the present name of the log's node, if the segment may have changed it
 };
 
 struct StoredSegment {

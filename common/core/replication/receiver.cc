@@ -519,6 +519,7 @@ std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& b
     if (won || outcome.kind == WriteOutcome::Kind::fork) on_branch(segment.info, outcome);
     if (outcome.kind == WriteOutcome::Kind::stored || won || unheard) {
       admit(now, segment);
+      if (!outcome.name.empty()) c_.table.nodes[segment.info.log.node].name = outcome.name;
       news.push_back(segment);
     } else if (duplicate) {
       c_.stats.duplicates += 1;

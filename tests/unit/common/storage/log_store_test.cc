@@ -113,6 +113,29 @@ class LogStoreTest : public testing::Test {
   std::unique_ptr<Verifier> verifier_;
 };
 
+TEST_F(LogStoreTest, ALateLogBringsNoFormerNameBack) {
+  const auto name_after = [&](security::NodeKey& key, std::uint64_t epoch, std::uint64_t millis,
+                              const std::string& name, std::vector<Op> ops = {}) {
+    LogStore store = open();
+    const LogId id{key.node(), Epoch{epoch}, kControlTrack};
+    ops.insert(ops.begin(), Open{key.public_key(), name});
+    Chain entries;
+    EXPECT_TRUE(entries.add({1, Hlc::of(millis, 0), ops}, chain_start(id)).ok());
+    commit_one(store, build_segments(id, chain_start(id), 0, entries, key).value().front());
+    const std::vector<KnownNode> nodes = store.load().value().nodes;
+    return std::ranges::find(nodes, key.node(), &KnownNode::node)->name;
+  };
+  for (security::NodeKey* const key : {own_.get(), key_.get()}) {
+    EXPECT_EQ(name_after(*key, 77, 2000, "new"), "new");
+    EXPECT_EQ(name_after(*key, 78, 1000, "old"), "new");
+  }
+  std::vector<Op> seals;
+  for (const unsigned epoch : {77U, 78U, 79U})
+    seals.emplace_back(Seal{Epoch{epoch}, kControlTrack, 1, {}});
+  EXPECT_EQ(name_after(*key_, 5, 1, "without-clock", seals), "without-clock");
+  EXPECT_EQ(name_after(*key_, 79, 3000, "sealed"), "without-clock");
+}
+
 TEST_F(LogStoreTest, CommitsSurviveReopening) {
   const auto entries = chain(20);
   {
