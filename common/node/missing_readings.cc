@@ -61,7 +61,7 @@ std::string doubt_of_corrections(const NodeReport& report) {
 std::map<LogId, IntervalSet> valid_but_missing(const NodeStatus& node, const Revoke& revoke) {
   std::map<LogId, std::set<Seq>> ends;
   for (const Revoke::End& end : revoke.ends) {
-    if (end.last > 0 && !is_kept_whole(end.track) && end.track != kWithheldTrack)
+    if (!is_kept_whole(end.track) && end.track != kWithheldTrack)
       ends[{node.node, end.epoch, end.track}].insert(end.last);
   }
   std::map<LogId, IntervalSet> all;

@@ -173,7 +173,8 @@ Result<void> Members::check(const SegmentInfo& info, bool vouched) const {
   // After the last valid entry of a log, the revocation may name the entry before each gap.
   const std::vector<Revoke::End>& ends = revoked->second.revoke.ends;
   const auto named = std::ranges::find_if(ends, [&](const Revoke::End& end) {
-    return end.epoch == info.log.epoch && end.track == info.log.track && end.last == info.last;
+    return end.epoch == info.log.epoch && end.track == info.log.track && end.last == info.last &&
+           end.hash != Hash{};
   });
   const bool valid = info.last <= end_of(info.log)->last;
   if (named != ends.end() ? named->hash == info.after : vouched && valid) return {};

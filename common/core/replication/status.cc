@@ -18,6 +18,15 @@ std::vector<std::pair<Seq, Hash>> entries_before_gaps(const LogState& state, std
     if (!entries.empty()) further -= 1;
     entries.emplace_back(run.last, run.after);
   }
+  if (state.id().track == kWithheldTrack || state.complete() >= state.head()) return entries;
+  // A gap may also begin the log, or follow lost or truncated entries, whose hashes we lack.
+  const IntervalSet held = state.held(), missing = state.missing();
+  for (const Interval& gap : missing.intervals()) {
+    if (is_kept_whole(state.id().track) || further == 0) break;
+    if (held.contains(gap.first - 1)) continue;
+    further -= 1;
+    entries.emplace_back(gap.first - 1, Hash{});
+  }
   return entries;
 }
 

@@ -132,6 +132,16 @@ TEST_F(AnswerCompleteness, MissingChangesOfAGatewayMayBeCorrections) {
   EXPECT_NE(between(0, 5)["note"].dump().find("may lack corrections"), std::string::npos);
 }
 
+TEST_F(AnswerCompleteness, NobodyAwaitsTheBacklogThatARevokedDeviceNeverSent) {
+  device().revoked = true;
+  device().logs[1].missing.insert(Interval{1, 2});
+  node_.told.nodes.push_back({.node = NodeId{{77}}, .name = "second", .role = Role::gateway});
+  const Revoke revoke{device().node,
+                      {{Epoch{1}, kSamplesTrack, 3, {}}, {Epoch{1}, kSamplesTrack, 0, {}}}};
+  ASSERT_TRUE(store_->commit({.revocations = {{Hlc{1}, revoke}}}).ok());
+  EXPECT_EQ(between(0, 60)["behind"], 0);
+}
+
 TEST_F(AnswerCompleteness, ARevocationTellsWhichEntriesAreStillToCome) {
   device().revoked = true;
   NodeId peer;

@@ -282,6 +282,18 @@ TEST_F(PresenceTest, TheLastSeenTimeIsStored) {
   EXPECT_EQ(known(peer_.node())->last_seen, corrected);
 }
 
+TEST_F(PresenceTest, TheStatusNamesAGapThatBeginsALog) {
+  start_linked();
+  greet(peer_, Role::agent);
+  const SegmentRecord open = peer_.open();
+  peer_.samples(4);
+  for (const SegmentRecord& record : {open, peer_.samples(2)}) {
+    hear_live(peer_, {record});
+    serve();
+  }
+  EXPECT_EQ(status(peer_.log()).before_gaps, (std::vector<std::pair<Seq, Hash>>{{0, Hash{}}}));
+}
+
 TEST_F(PresenceTest, AClaimedHeadIsNoLagForEver) {
   start_linked();
   greet(peer_, Role::agent, {{Epoch{5}, kSamplesTrack, 7}});
