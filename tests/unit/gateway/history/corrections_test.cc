@@ -582,6 +582,25 @@ TEST_F(RolledUpPoints, CannotBeSelectedByAFieldThatCameLater) {
   }
 }
 
+TEST_F(RolledUpPoints, WarnIfAnotherGatewaySelectsThemByAFieldThatCameLater) {
+  define(true);
+  write({{kMidnight, "hall", 1}}, 1);
+  deliver();
+  expire();
+  write({{kMidnight, "hall", {}, 7}});
+  deliver();
+  pack();
+  query::Correction elsewhere = try_correct("DELETE FROM air WHERE b > 100").value().correction;
+  elsewhere.condition = "b = 7";
+  for (int step = 0; step < 2; ++step) {
+    EXPECT_THAT(warnings(), ElementsAre()) << step;
+    ASSERT_TRUE(record("delete", R"(["air"])", elsewhere.details()).ok());
+    EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow"))) << step;
+    undo(records_);
+    expire();
+  }
+}
+
 TEST_F(RolledUpPoints, WarnIfAnotherGatewayJoinsThem) {
   define(true);
   origin_.define(3, 1,
@@ -812,6 +831,27 @@ TEST_F(CorrectedReadings, RollupsThatWereNotCheckedRefuseTheRequest) {
   EXPECT_FALSE(query::check_undo(reader(), "1").ok());
   EXPECT_EQ(refusal("DELETE FROM air WHERE time > " + std::to_string(kMidnight + kHour)),
             "accepted");
+}
+
+TEST_F(CorrectedReadings, AMarkOfAllReadingsSparesLaterOnesAndEndsWithItsDeletion) {
+  define();
+  origin_.define(3, 1, {"@repeats", {{"stream", FieldType::tag}, {"last", FieldType::int64}}});
+  Samples mark{3, {}, kStart, Rows(2)};
+  mark.rows.begin_row(kStart);
+  mark.rows.add_text("@all");
+  mark.rows.add_integer(kStart);
+  origin_.append({mark});
+  write({{kStart, "hall", 1}, {kStart + 30 * kHour, "hall", 2}});
+  deliver();
+  const auto warnings_from = [&](std::int64_t time) {
+    reader().read_set() = {};
+    ask("SELECT room FROM air WHERE time >= " + std::to_string(time));
+    return reader().read_set().warnings().size();
+  };
+  EXPECT_EQ(warnings_from(kStart), 1u);
+  EXPECT_EQ(warnings_from(kStart + 25 * kHour), 0u);
+  EXPECT_EQ(correct("DELETE FROM \"stream_@repeats\" WHERE time > 0"), 1u);
+  EXPECT_EQ(warnings_from(kStart), 0u);
 }
 
 TEST_F(CorrectedReadings, TheStatusNamesRowsThatABlankCardHasReadAgain) {
