@@ -95,8 +95,11 @@ class Server(contextlib.AbstractContextManager):
         self.stop()
         self.folder.cleanup()
 
-    def request(self, method, path, body=None):
+    def request(self, method, path, body=None, as_operator=False):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, 600)) as link:
+            if as_operator and self.name == "dunlin":
+                link.sock = socket.socket(socket.AF_UNIX)
+                link.sock.connect(f"{self.folder.name}/data/dunlin.sock")
             link.request(method, path, body)
             reply = link.getresponse()
             answer = reply.read()
@@ -108,7 +111,8 @@ class Server(contextlib.AbstractContextManager):
         self.request("POST", f"/write?db=home&precision={precision}", body)
 
     def ask(self, text):
-        return self.request("POST", "/query?db=home&epoch=ms&q=" + urllib.parse.quote(text))
+        return self.request("POST", "/query?db=home&epoch=ms&q=" + urllib.parse.quote(text),
+                            as_operator=text.startswith("DELETE"))
 
     def query(self, text):
         (result,) = json.loads(self.ask(text))["results"]
@@ -366,6 +370,8 @@ def year_bodies(end, minutes):
         if len(lines) >= 10_000:
             yield "\n".join(lines).encode()
             lines.clear()
+    if lines:
+        yield "\n".join(lines).encode()
 
 
 def dashboard(end):
