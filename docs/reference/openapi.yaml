@@ -790,9 +790,9 @@ paths:
                 group_wait: {type: string}
                 repeat: {type: string}
                 resend: {type: string}
-                time_zone: *oneOrMore
+                timezone: *oneOrMore
                 console_url: {type: string}
-            example: {type: ntfy, url: "http://127.0.0.1:1/freezers", time_zone: "+01:00"}
+            example: {type: ntfy, url: "http://127.0.0.1:1/freezers", timezone: "+01:00"}
       responses: *object
     post:
       operationId: testChannel

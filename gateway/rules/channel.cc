@@ -19,11 +19,11 @@ Duration interval_in(config::Table& table, const char* key, Duration fallback = 
 Audience audience_in(config::Table& table) {
   Result<TimeZone> zone = TimeZone::from("local");
   if (!zone.ok()) zone = TimeZone();
-  for (const std::string& name : table.text_or_texts("time_zone")) {
+  for (const std::string& name : table.text_or_texts("timezone")) {
     zone = TimeZone::from(name);
     if (zone.ok()) break;
   }
-  if (!zone.ok()) table.add_error("time_zone", zone.error().context);
+  if (!zone.ok()) table.add_error("timezone", zone.error().context);
   std::string url = table.text("console_url");
   const auto unfit = [](char c) {
     return c <= ' ' || c > '~' || std::string_view("\"#<>?@").find(c) != std::string_view::npos;

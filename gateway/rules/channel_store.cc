@@ -14,8 +14,8 @@ namespace {
 constexpr std::size_t kChannelSettingsBytesMax = 8 << 10;
 // A client may name no file, and may choose neither the headers nor the body of a request.
 constexpr std::string_view kKeysOfClients[] = {
-    "type",  "url",      "plain",   "username",   "password", "token",  "from",      "to",
-    "topic", "protocol", "timeout", "group_wait", "repeat",   "resend", "time_zone", "console_url"};
+    "type",  "url",      "plain",   "username",   "password", "token",  "from",     "to",
+    "topic", "protocol", "timeout", "group_wait", "repeat",   "resend", "timezone", "console_url"};
 
 std::string setting_in(const nlohmann::json& keys, const char* key) {
   return keys.contains(key) && keys.at(key).is_string() ? keys.at(key).get<std::string>() : "";
@@ -39,7 +39,7 @@ Result<void> check_keys_of_client(const nlohmann::json& keys) {
     if (std::ranges::count(kKeysOfClients, std::string_view(key)) == 0)
       return {Errc::invalid_argument,
               foreign_text(key) + " is unknown, or only a configuration file may set it"};
-    const bool is_list = (key == "to" || key == "time_zone") && value.is_array();
+    const bool is_list = (key == "to" || key == "timezone") && value.is_array();
     const bool fits = key == "plain"      ? value.is_boolean()
                       : key == "protocol" ? value.is_number_integer()
                       : is_list           ? std::all_of(value.begin(), value.end(), is_line)

@@ -11,7 +11,7 @@ export interface Channel {
 interface Settings {
   type?: string; server?: string; has_password?: boolean; has_token?: boolean; plain?: boolean;
   username?: string; from?: string; to?: string | string[]; topic?: string; repeat?: string;
-  time_zone?: string | string[]; console_url?: string;
+  timezone?: string | string[]; console_url?: string;
 }
 
 const TYPES: Record<string, [label: string, example: string, hint: string, keys: string]> = {
@@ -31,7 +31,7 @@ const TYPES: Record<string, [label: string, example: string, hint: string, keys:
 const PLAIN = "Allow a connection without encryption";
 const LABELS: Record<string, string> = {
   url: "Address", username: "User name", password: "Password", token: "Access token",
-  from: "Sender", to: "Recipients", topic: "Topic", time_zone: "Time zone",
+  from: "Sender", to: "Recipients", topic: "Topic", timezone: "Time zone",
   console_url: "Links lead to",
 };
 
@@ -74,14 +74,14 @@ async function openEditor(onSaved: (name: string) => unknown, given?: Channel) {
   const { server, has_password, has_token, ...stored }: Settings =
     edits ? await request<Settings>("GET", pathOf(given.channel)) : {};
   const taken = new Set((await listChannels()).map(each => each.channel));
-  const zones = [stored.time_zone ?? ownZone()].flat();
+  const zones = [stored.timezone ?? ownZone()].flat();
   const initial: Record<string, unknown> = {
-    topic: "dunlin/alerts", console_url: new URL(".", location.href), ...stored, time_zone: zones[0],
+    topic: "dunlin/alerts", console_url: new URL(".", location.href), ...stored, timezone: zones[0],
   };
   const kept: Record<string, unknown> = { url: edits, password: has_password, token: has_token };
   const inputs = Object.fromEntries(Object.keys(LABELS).map(key => [key, h("input", {
     value: String(initial[key] ?? ""), spellcheck: "false", autocapitalize: "off",
-    required: ["url", "to", "topic", "time_zone"].includes(key) && !kept[key],
+    required: ["url", "to", "topic", "timezone"].includes(key) && !kept[key],
     ...(key === "password" || key === "token" ? { type: "password", autocomplete: "new-password" }
       : { autocomplete: "off" }),
   })]));
@@ -131,7 +131,7 @@ async function openEditor(onSaved: (name: string) => unknown, given?: Channel) {
     const all: Record<string, unknown> = {
       ...stored, type: type.value, url: text("url") || undefined,
       plain: plain.checked && !plainField.hidden, repeat: repeat.value || undefined,
-      time_zone: text("time_zone") === zones[0] ? zones : text("time_zone"),
+      timezone: text("timezone") === zones[0] ? zones : text("timezone"),
       console_url: text("console_url"),
     };
     for (const key of keys()) all[key] = text(key) || undefined;
@@ -167,7 +167,7 @@ async function openEditor(onSaved: (name: string) => unknown, given?: Channel) {
       h("div", { class: "rule-pair" }, field("Type", type), field("Name", name)),
       labelled("url", hint), plainField, details,
       h("div", { class: "rule-pair" }, field("Repeat alerts", repeat),
-        labelled("time_zone")),
+        labelled("timezone")),
       labelled("console_url", linkHint), outcome),
   });
 }

@@ -32,7 +32,7 @@ TEST_F(ChannelStoreTest, ReadsNoFilesAndNoEnvironment) {
     EXPECT_THAT(put(url_ + ", \"" + key + "\": \"/etc/passwd\""),
                 HasSubstr("only a configuration"));
   EXPECT_THAT(put(R"("url": "file:///etc/passwd")"), HasSubstr("url: should be"));
-  EXPECT_THAT(put(url_ + R"(, "time_zone": "../../../etc/passwd")"), HasSubstr("not a time zone"));
+  EXPECT_THAT(put(url_ + R"(, "timezone": "../../../etc/passwd")"), HasSubstr("not a time zone"));
   EXPECT_THAT(put(url_ + R"(, "token": "a\r\nX: b")"), HasSubstr("several lines"));
   EXPECT_THAT(put(url_ + R"(, "console_url": "javascript:1")"), HasSubstr("console_url: should"));
   ASSERT_EQ(put(url_ + R"(, "console_url": "http://a/${PATH}$${PATH}")"), "");
@@ -78,10 +78,9 @@ TEST_F(ChannelStoreTest, ReportsEachChannelThatItCannotUse) {
 TEST_F(ChannelStoreTest, EachFormatHasTheLocalTimeAndALink) {
   using testing::HasSubstr;
   for (const char* type : {"webhook", "ntfy", "slack", "discord", "alertmanager"}) {
-    ASSERT_EQ(
-        put(url_ + R"(, "time_zone": ["No/Where", "-03:30"], "console_url": "http://pi/d", )" +
-            "\"type\": \"" + type + "\""),
-        "");
+    ASSERT_EQ(put(url_ + R"(, "timezone": ["No/Where", "-03:30"], "console_url": "http://pi/d", )" +
+                  "\"type\": \"" + type + "\""),
+              "");
     const ConfiguredChannel& made = store_.channels().at("ops");
     const Message alert =
         message_of({"f", "a b", "01", "pond"},
