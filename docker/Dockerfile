@@ -29,7 +29,7 @@ FROM ${BASE} AS runtime
 RUN apt-get update -q && \
     DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
       ca-certificates libcbor0.8 libcpp-httplib0.11 libmodbus5 libpaho-mqtt1.3 libpaho-mqttpp3-1 \
-      libcctz2 libprometheus-cpp-core1.0 libsqlite3-0 libssl3 libtomlplusplus3 && \
+      libcctz2 libprometheus-cpp-core1.0 libsqlite3-0 libssl3 libtomlplusplus3 libzstd1 && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/* /var/log/* && \
     rm /usr/bin/openssl /usr/lib/*/libpaho-mqtt3[ac].so* /usr/lib/*/libpaho-mqtt3cs.so* \
       /var/lib/dpkg/info/libssl3*.symbols /var/lib/dpkg/status-old && \

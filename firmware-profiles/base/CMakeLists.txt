@@ -9,7 +9,7 @@ install(TARGETS dunlin dunlin-agent dunlin-agent-http dunlin-agent-tables dunlin
 # Licences and versions of libraries that are built into the device's programs.
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION share/doc/dunlin RENAME copyright
   COMPONENT firmware EXCLUDE_FROM_ALL)
-foreach(package libcli11-dev libjs-dygraphs libmbedtls-dev libzstd-dev nlohmann-json3-dev)
+foreach(package libcli11-dev libjs-dygraphs libmbedtls-dev nlohmann-json3-dev)
   set(about ${CMAKE_SYSROOT}/usr/share/doc/${package})
   install(FILES ${about}/copyright ${about}/changelog.Debian.gz DESTINATION share/doc/${package}
     COMPONENT firmware EXCLUDE_FROM_ALL)

@@ -63,7 +63,7 @@ TEST_F(ImageFile, InspectShowsTheContent) {
   std::map<std::string, image::Manifest::Content> contents;
   for (const auto& each : inspected.slots[0].manifest.contents) contents[each.package] = each;
   for (const char* each : {"dunlin", "busybox-static", "libc6", "libssl3", "openntpd",
-                           "libmbedtls-dev", "libzstd-dev", "nlohmann-json3-dev"})
+                           "libmbedtls-dev", "libzstd1", "nlohmann-json3-dev"})
     EXPECT_FALSE(contents[each].version.empty()) << each;
   EXPECT_EQ(contents["dunlin"].licences, std::vector<std::string>{"Apache-2.0"});
   EXPECT_THAT(contents["libmbedtls-dev"].licences, testing::Contains("Apache-2.0"));

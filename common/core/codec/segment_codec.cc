@@ -41,10 +41,12 @@ Bytes compress(const EncodedColumns& columns) {
   std::size_t numbers = 0;
   for (const auto& block : columns.blocks) numbers += block.end - block.begin;
   const auto set = [](ZSTD_cParameter parameter, int value) {
-    DUNLIN_CHECK(!ZSTD_isError(ZSTD_CCtx_setParameter(context.get(), parameter, value)));
+    return !ZSTD_isError(ZSTD_CCtx_setParameter(context.get(), parameter, value));
   };
-  set(ZSTD_c_compressionLevel, numbers > size / 8 * 7 ? kCompressNumbersLevel : kCompressLevel);
-  set(ZSTD_c_literalCompressionMode, ZSTD_ps_enable);
+  // The level for numbers needs this experimental parameter, which a later libzstd may refuse.
+  const bool has_huffman = set(ZSTD_c_literalCompressionMode, ZSTD_ps_enable);
+  DUNLIN_CHECK(set(ZSTD_c_compressionLevel,
+                   has_huffman && numbers > size / 8 * 7 ? kCompressNumbersLevel : kCompressLevel));
   ZSTD_CCtx_setPledgedSrcSize(context.get(), size);
 
   constexpr std::size_t kBlockHeader = 3;

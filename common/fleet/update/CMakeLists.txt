@@ -1,8 +1,8 @@
 dunlin_library(update COLD
   SOURCES blobs.cc files.cc handover.cc release.cc transfer.cc
   DEPS dunlin::codec dunlin::fleet dunlin::security)
-# A library of its own keeps zstd's code for patches out of agents and gateways.
+# A library of its own keeps the code for patches out of agents and gateways.
 dunlin_library(patch COLD
   SOURCES patch.cc
   DEPS dunlin::base
-  PRIVATE_DEPS zstd::libzstd_static)
+  PRIVATE_DEPS zstd::libzstd_shared)

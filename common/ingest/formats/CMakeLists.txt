@@ -14,7 +14,7 @@ dunlin_library(format_table
 dunlin_library(export_format
   SOURCES export_format.cc
   DEPS dunlin::format_table
-  PRIVATE_DEPS ZLIB::ZLIB zstd::libzstd_static)
+  PRIVATE_DEPS ZLIB::ZLIB zstd::libzstd_shared)
 dunlin_library(gunzip
   SOURCES gunzip.cc
   DEPS dunlin::base
