@@ -4,6 +4,7 @@
 
 #include "common/base/config/table.h"
 #include "common/node/feature/context.h"
+#include "common/series/rewrite.h"
 #include "common/tables/service/agreement.h"
 
 namespace dunlin::gateway {
@@ -15,6 +16,8 @@ using feature::Permission;
 struct Setup {
   DatabaseOptions& database;
   table::StartAgreement agreement = {};  // writes the agreed tables; may be empty
+  // A feature after `history` may set this function. Compaction calls it on its own thread.
+  query::OnRewrite* on_rewrite = nullptr;
 };
 
 // A part of the gateway that attaches to the running node (CONTRIBUTING.md, "Add an endpoint").

@@ -2,6 +2,8 @@
 
 #include <bit>
 
+#include "common/series/datum.h"
+
 namespace dunlin::query {
 
 namespace {
@@ -41,8 +43,9 @@ WantedFields PointReplay::everything(const WantedFields& of_stream) {
   return {.stream = of_stream.stream, .entries = true, .table = of_stream.table, .rows = true};
 }
 
-PointReplay::PointReplay(Corrector& corrector, const Catalog::Log& log, SegmentRows& own)
-    : corrector_(corrector) {
+PointReplay::PointReplay(Corrector& corrector, const Catalog::Log& log, SegmentRows& own,
+                         const OnRewrite& on_rewrite)
+    : corrector_(corrector), on_rewrite_(on_rewrite) {
   list(sources_.emplace_back(Source{&log, &own}), writes_);
   std::ranges::sort(writes_, {}, kPointOf);
   std::set<const Catalog::Stream*> streams;
@@ -252,6 +255,7 @@ void PointReplay::merge_point(std::span<Write* const> writes, bool copy) {
     Write* write = nullptr;
     std::size_t field = 0;
     bool filled = false;
+    Value last = {};  // only for `on_rewrite_`
   };
   const std::vector<Write*> heirs = heirs_among(writes);
   Write* const first = heirs.front();
@@ -282,6 +286,16 @@ void PointReplay::merge_point(std::span<Write* const> writes, bool copy) {
       if (names[i] < 0 || !write->has(i)) continue;
       Holder& holder = holders[static_cast<std::size_t>(names[i])];
       const bool wins = !std::exchange(holder.filled, true);
+      if (on_rewrite_) {
+        const Catalog::Shape& shape = *write->columns->shape;
+        const Catalog::Log& log = *write->source->log;
+        Value value = stored_value(write->columns->fields[i], write->row, shape.fields[i]);
+        if (wins) {
+          holder.last = std::move(value);
+        } else {
+          on_rewrite_({shape.stream->name, log.name, log.log, write->seq(), value != holder.last});
+        }
+      }
       if (holder.write == write) continue;
       if (copy && wins) {
         write->gone = false;

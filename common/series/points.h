@@ -3,6 +3,7 @@
 #include <deque>
 
 #include "common/series/corrector.h"
+#include "common/series/rewrite.h"
 
 namespace dunlin::query {
 
@@ -18,8 +19,9 @@ class PointReplay {
  public:
   static WantedFields everything(const WantedFields& of_stream);
 
-  // The arguments must outlive the object.
-  PointReplay(Corrector& corrector, const Catalog::Log& log, SegmentRows& own);
+  // The arguments must outlive the object. run() calls `on_rewrite`, unless that is empty.
+  PointReplay(Corrector& corrector, const Catalog::Log& log, SegmentRows& own,
+              const OnRewrite& on_rewrite);
 
   // Returns whether a neighbour with these times may matter.
   bool needs(TimeSpan times) const;
@@ -67,6 +69,7 @@ class PointReplay {
   void merge_point(std::span<Write* const> writes, bool copy);
 
   Corrector& corrector_;
+  const OnRewrite& on_rewrite_;
   std::deque<Source> sources_;  // the own one comes first
   std::deque<SegmentRows> copies_;
   std::vector<const Correction*> corrections_;  // those that may matter, in their order

@@ -398,6 +398,10 @@ Result<void> Resolver::drop_late(const Chunk& of_rollups, SegmentRows& rows, Sta
     }
   }
   if (!late.empty()) snapshot_.read_set.add_gap(gap, shape.stream->name, of_rollups.log->name);
+  if (!late.empty() && on_rewrite_) {
+    const Catalog::Log& log = *of_rollups.log;
+    on_rewrite_({shape.stream->name, log.name, log.log, of_rollups.info.entries.last, true});
+  }
   rows.change(std::move(late));
   return {};
 }
@@ -405,7 +409,7 @@ Result<void> Resolver::drop_late(const Chunk& of_rollups, SegmentRows& rows, Sta
 // Sets the `states` that are late or purged, unless there are none.
 Result<void> Resolver::replay(const Catalog::Log& log, const Neighbours& neighbours,
                               SegmentRows& rows, States& states) {
-  PointReplay points(corrector_, log, rows);
+  PointReplay points(corrector_, log, rows, on_rewrite_);
   SegmentRows other;
   for (const Mixed* const each : neighbours.mixed) {
     if (!points.needs(each->times)) continue;

@@ -61,6 +61,7 @@ class Resolver {
   void allow_replaced_points(bool allow) { as_written_ = allow; }  // see ScanFilter::as_written
   // `tell` learns the names of the streams of PointReplay::split().
   void on_split(std::function<void(const std::string&)> tell) { on_split_ = std::move(tell); }
+  void on_rewrite(OnRewrite tell) { on_rewrite_ = std::move(tell); }
 
  private:
   // A head segment, or a chunk of mixed series.
@@ -123,6 +124,7 @@ class Resolver {
   const WantedFields all_;
   const bool head_;
   bool as_written_ = false;
+  OnRewrite on_rewrite_;
   std::function<void(const std::string&)> on_split_;
   std::map<std::string_view, Device> devices_;  // by node; filled at the first point
   std::unordered_map<std::int64_t, std::shared_ptr<const Digest>> digests_;  // by Mixed::key()

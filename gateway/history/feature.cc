@@ -29,8 +29,9 @@ const char* test_pack_file() {
 // Runs the compactor on a thread of its own.
 class Compaction {
  public:
-  explicit Compaction(Context& context)
+  Compaction(Context& context, query::OnRewrite on_rewrite)
       : context_(context),
+        on_rewrite_(std::move(on_rewrite)),
         rules_(*context.find<retention::Rules>()),
         exempt_(*context.find<retention::ExemptRoom>()),
         thread_(start()) {}
@@ -60,6 +61,7 @@ class Compaction {
     options.may_truncate = std::bind_front(&history::Copier::may_truncate, &peers_->copier());
     options.release = std::bind_front(&node::Disk::truncate, &disk);
     options.may_expire = context_.config().database.may_expire;
+    options.on_rewrite = on_rewrite_;
     options.self = disk.options().node;
     options.on_burst = std::bind_front(&Compaction::respond_to, this);
     // A stalled request waits twice as long, so none fails for this.
@@ -163,6 +165,7 @@ class Compaction {
   }
 
   Context& context_;
+  const query::OnRewrite on_rewrite_;
   std::unique_ptr<history::PeerLink> peers_;
   history::Scrubber scrubber_{context_.log_path(), [this](const auto& task) {
                                 return context_.disk().use_store(task, false);
@@ -179,14 +182,16 @@ class Compaction {
 
 // Stores readings by series and time (docs/internals/history.md).
 Feature history_feature(config::Table&) {
-  return {.start = [](Context& context) -> Result<void> {
-    Compaction& compaction = context.keep(std::make_unique<Compaction>(context));
+  const auto on_rewrite = std::make_shared<query::OnRewrite>();
+  const auto start = [on_rewrite](Context& context) -> Result<void> {
+    Compaction& compaction = context.keep(std::make_unique<Compaction>(context, *on_rewrite));
     context.on_metrics([&compaction](telemetry::MetricsPage& page) {
       page.gauge("dunlin_compaction_pending", "Logs whose readings wait to be compacted.")
           .add(compaction.pending());
     });
     return {};
-  }};
+  };
+  return {[on_rewrite](Setup& setup) { setup.on_rewrite = on_rewrite.get(); }, start};
 }
 
 }  // namespace dunlin::gateway

@@ -81,8 +81,9 @@ Result<void> Job::commit_if_large() {
 }
 
 query::Resolver& Job::resolver() {
-  if (!resolver_)
-    resolver_.emplace(snapshot_, query::WantedFields(), false).on_split(options.on_split);
+  if (resolver_) return *resolver_;
+  resolver_.emplace(snapshot_, query::WantedFields(), false).on_split(options.on_split);
+  resolver_->on_rewrite(options.on_rewrite);
   return *resolver_;
 }
 

@@ -5,6 +5,7 @@
 
 #include "common/core/log/writer.h"
 #include "common/series/retention.h"
+#include "common/series/rewrite.h"
 #include "common/storage/log_store.h"
 
 namespace dunlin::gateway::history {
@@ -55,6 +56,8 @@ struct Options {
   Duration warning_time = {};
   // Learns of a stream in which the writes of a point remain several rows. May be empty.
   std::function<void(const std::string&)> on_split = {};
+  // Learns of replaced values of points, at times more than once. May be empty.
+  query::OnRewrite on_rewrite = {};
 };
 
 }  // namespace dunlin::gateway::history

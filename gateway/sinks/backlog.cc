@@ -375,6 +375,13 @@ bool Backlog::is_settled(const LogId& log, const Interval& entries, bool may_rep
   return found->second.progress.undelivered(asked).empty();
 }
 
+bool Backlog::skips(const LogId& log, Seq seq) const {
+  const auto found = logs_.find(log);
+  if (found == logs_.end()) return false;
+  const Progress& progress = found->second.progress;
+  return progress.skipped.contains(seq) && !progress.taken.contains(seq);
+}
+
 Entries Backlog::whole_entries() const {
   Entries all;
   for (const auto& [id, log] : logs_) {

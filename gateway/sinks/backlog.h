@@ -101,7 +101,8 @@ class Backlog {
   // Returns whether the sink no longer needs these entries: they are delivered, excluded, revoked
   // or skipped. With `may_replay`, it still needs skipped entries.
   bool is_settled(const LogId& log, const Interval& entries, bool may_replay = false) const;
-  Entries whole_entries() const;  // those of which the output has all readings
+  bool skips(const LogId& log, Seq seq) const;  // only a replay would send the entry
+  Entries whole_entries() const;                // those of which the output has all readings
   // Returns whether the output has entries of a log before the first that the gateway holds.
   bool output_is_older() const;
   // Returns the progress of all logs. With `unconfirmed`, an entry also counts as taken if it may

@@ -65,6 +65,11 @@ class Sinks {
 void Sinks::prepare(Setup& setup) {
   for (const SinkConfig& config : configs_)
     sinks_.push_back(std::make_unique<Sink>(config, setup.database));
+  if (!sinks_.empty()) {
+    *setup.on_rewrite = [this](const query::Rewrite& rewrite) {
+      for (const std::unique_ptr<Sink>& sink : sinks_) sink->point_rewritten(rewrite);
+    };
+  }
   // Retention by age may delete only entries that no sink still needs.
   setup.database.may_expire = [this](const LogId& log, const Interval& entries) {
     return std::ranges::all_of(sinks_,
@@ -164,6 +169,13 @@ void Sinks::add_status(feature::Status& status) const {
       out.push_back(
           {notice, "sink_not_corrected", subject + " " + failure + ".",
            "Correct the output by hand if you need that. This notice ends after a week."});
+    if (!sink.rewritten.empty())
+      out.push_back(
+          {notice, "sink_not_corrected",
+           subject +
+               " may keep earlier values of points that were written again, as in the stream " +
+               foreign_text(sink.rewritten) + ".",
+           "Ask the gateway for these points. This notice ends after a week."});
     if (sink.lost_entries > 0)
       out.push_back(
           {notice, "sink_lost",
@@ -236,6 +248,12 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
   DUNLIN_ASSIGN(const auto logs, StoredLogs::open(log_path_, {}));
   DUNLIN_ASSIGN(const Entries entries, logs->entries_since(from));
   DUNLIN_ASSIGN(const std::uint64_t count, sink->replay(entries, again == "true"));
+  if (count > 0 && sink->config().output.keeps != OutputConfig::Keeps::last_write) {
+    DUNLIN_ASSIGN(const auto corrections, query::CorrectionWatch(log_path_).get());
+    logs->follow(corrections);
+    DUNLIN_TRY(logs->changed(true));
+    DUNLIN_TRY(logs->find_rewrites(from, std::bind_front(&Sink::point_rewritten, sink)));
+  }
   return SqlResult{{"entries"}, {{static_cast<std::int64_t>(count)}}};
 }
 

@@ -122,6 +122,7 @@ struct OutputUser {
   std::string filter;  // a hash of the sink's filter, in hex
   std::string folder;  // exists, and belongs to this sink
   std::stop_token stop;
+  std::string log_path = {};  // of the gateway
   // An output whose system cannot keep cursors saves its own progress with these two. The text is
   // in the sink's progress.db, and is empty at first. Saving is durable.
   std::function<Result<std::string>()> load_state = {};
@@ -141,6 +142,9 @@ struct OutputConfig {
   bool replaces = false;        // the output implements replace()
   // After a failure, the output may have rows of entries that its cursors lack.
   bool keeps_unconfirmed = false;
+  // Which values the output keeps of a point that is written again.
+  enum class Keeps { last_write, any_write, each_write };
+  Keeps keeps = Keeps::last_write;
 };
 
 // A reading counts as dated in the future if its time is more than this ahead of the gateway's

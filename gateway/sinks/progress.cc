@@ -105,20 +105,12 @@ Result<void> ProgressFile::set_time(std::string_view name, UtcMicros time) {
   return storage::write_meta(db_, name, std::to_string(time));
 }
 
-Result<std::string> ProgressFile::output_state() {
-  return storage::read_meta(db_, "output");
+Result<std::string> ProgressFile::text(std::string_view name) {
+  return storage::read_meta(db_, name);
 }
 
-Result<void> ProgressFile::set_output_state(std::string_view state) {
-  return storage::write_meta(db_, "output", state);
-}
-
-Result<std::string> ProgressFile::followed() {
-  return storage::read_meta(db_, "corrections");
-}
-
-Result<void> ProgressFile::set_followed(std::string_view text) {
-  return storage::write_meta(db_, "corrections", text);
+Result<void> ProgressFile::set_text(std::string_view name, std::string_view value) {
+  return storage::write_meta(db_, name, value);
 }
 
 Result<void> ProgressFile::write_rows(const ProgressByLog& changed) {

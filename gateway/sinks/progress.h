@@ -45,12 +45,9 @@ class ProgressFile {
   // Returns a named timestamp, or 0 if it was never set. "added" is when the file was created.
   Result<UtcMicros> time(std::string_view name);
   Result<void> set_time(std::string_view name, UtcMicros time);
-  // These two read and replace the state of the output; see OutputUser.
-  Result<std::string> output_state();
-  Result<void> set_output_state(std::string_view state);
-  // These two read and replace the text that says which corrections the sink has followed.
-  Result<std::string> followed();
-  Result<void> set_followed(std::string_view text);
+  // Returns a named text, or "" if it was never set.
+  Result<std::string> text(std::string_view name);
+  Result<void> set_text(std::string_view name, std::string_view value);
 
  private:
   explicit ProgressFile(storage::Connection db) : db_(std::move(db)) {}

@@ -26,6 +26,7 @@ constexpr Duration kCursorsEvery = 1min;
 constexpr Duration kStuckAfter = 30s;
 // For this long, retention by age keeps what a new sink has skipped, so that a replay can follow.
 constexpr Duration kTimeToReplay = 24h;
+constexpr Duration kRewriteShownFor = 7 * 24h;
 constexpr std::size_t kErasedLogsMax = 100;
 constexpr Backoff kReconnect{250ms, 4s};
 constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
@@ -138,13 +139,20 @@ Result<void> Sink::open() {
   DUNLIN_ASSIGN(const UtcMicros added, file.time("added"));
   DUNLIN_ASSIGN(const UtcMicros behind, file.time("behind"));
   DUNLIN_ASSIGN(const std::vector<Quota::Charge> charges, file.charges());
-  DUNLIN_ASSIGN(const std::string followed, file.followed());
+  DUNLIN_ASSIGN(const std::string followed, file.text("corrections"));
+  DUNLIN_ASSIGN(const std::string rewritten, file.text("rewritten"));
+  DUNLIN_ASSIGN(const UtcMicros rewritten_at, file.time("rewritten_at"));
   correcting_.restore(followed);
   if (config_.output.takes_tables) quota_.emplace(config_.limits, charges);
   if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
   const std::scoped_lock lock(save_mutex_, mutex_);
   added_ = added;
   saved_behind_ = behind;
+  saved_rewritten_at_ = rewritten_at;
+  if (rewritten_at_ == 0) {
+    state_.rewritten = rewritten;
+    rewritten_at_ = rewritten_at;
+  }
   file_.emplace(std::move(file));
   backlog_.emplace(writer_, std::exchange(at_start_, {}), config_.output.deletes);
   return {};
@@ -210,6 +218,13 @@ Result<void> Sink::save() {
   if (std::abs(behind - saved_behind_) > kScanEvery.count()) {
     DUNLIN_TRY(file_->set_time("behind", behind));
     saved_behind_ = behind;
+  }
+  const auto [rewritten, rewritten_at] =
+      locked([this](Backlog&) { return std::pair(state_.rewritten, rewritten_at_); });
+  if (std::abs(rewritten_at - saved_rewritten_at_) > Duration(1h).count()) {
+    DUNLIN_TRY(file_->set_text("rewritten", rewritten));
+    DUNLIN_TRY(file_->set_time("rewritten_at", rewritten_at));
+    saved_rewritten_at_ = rewritten_at;
   }
   const ProgressByLog changed = locked([](Backlog& backlog) { return backlog.unsaved(); });
   if (changed.empty()) return {};
@@ -363,7 +378,7 @@ Result<void> Sink::correct(std::size_t weight_max) {
   };
   const auto keep = [this](const std::string& text) -> Result<void> {
     std::unique_lock lock(save_mutex_);
-    const Result<void> saved = file_->set_followed(text);
+    const Result<void> saved = file_->set_text("corrections", text);
     lock.unlock();
     if (!saved.ok()) complain("cannot save the sink's progress: " + saved.error().context);
     return {};
@@ -533,6 +548,20 @@ void Sink::readings_stored() {
   if (!std::exchange(stored_, true)) wake_.notify_one();
 }
 
+void Sink::point_rewritten(const query::Rewrite& rewrite) {
+  using enum OutputConfig::Keeps;
+  if (config_.output.keeps == last_write || (config_.output.keeps == any_write && !rewrite.differs))
+    return;
+  std::string stream(rewrite.stream);
+  if (!config_.filter.takes_stream(stream) ||
+      !config_.filter.devices.matches(std::string(rewrite.device)))
+    return;
+  const std::lock_guard lock(mutex_);
+  if (backlog_ && backlog_->skips(rewrite.log, rewrite.seq)) return;
+  state_.rewritten = std::move(stream);
+  rewritten_at_ = utc_now();
+}
+
 SinkState Sink::state() const {
   const std::lock_guard lock(mutex_);
   SinkState state = state_;
@@ -541,6 +570,7 @@ SinkState Sink::state() const {
   state.not_corrected = correcting_.failures();
   if (config_.output.takes_tables)
     state.lag = std::max<Duration>(state.lag, now - tables_.waits_since().value_or(now));
+  if (utc_now() - rewritten_at_ > kRewriteShownFor.count()) state.rewritten.clear();
   if (state.up) state.error.clear();
   if (now - complained_at_ > kComplaintShownFor) state.problem = lasting_problem_;
   return state;
@@ -583,15 +613,15 @@ Result<std::uint64_t> Sink::replay(const Entries& entries, bool again) {
 Result<std::unique_ptr<Output>> Sink::connect(const std::stop_token& stop) const {
   std::unique_lock lock(mutex_);
   if (!backlog_) return kSinkStarts;
-  OutputUser user{config_.name, writer_, filter_hash_, folder_, stop};
+  OutputUser user{config_.name, writer_, filter_hash_, folder_, stop, log_path_};
   lock.unlock();
   user.load_state = [this] {
     const std::lock_guard saving(save_mutex_);
-    return file_->output_state();
+    return file_->text("output");
   };
   user.save_state = [this](std::string_view state) {
     const std::lock_guard saving(save_mutex_);
-    return file_->set_output_state(state);
+    return file_->set_text("output", state);
   };
   return config_.output.connect(user);
 }

@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "common/base/telemetry/rate_limit.h"
+#include "common/series/rewrite.h"
 #include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
 #include "gateway/sinks/correcting.h"
@@ -21,6 +22,7 @@ struct SinkState {
   std::uint64_t waiting_entries = 0, replay_entries = 0, skipped_entries = 0, lost_entries = 0;
   std::uint64_t readings = 0, refused_readings = 0, failures = 0;
   std::vector<std::string> not_corrected = {};  // see Correcting::failures()
+  std::string rewritten = {};  // a stream of which the output has lately kept replaced points
 };
 
 // Feeds one output from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
@@ -36,6 +38,8 @@ class Sink {
   void run(const std::string& gateway, const std::stop_token& stop, node::NodeView* node = nullptr);
   void readings_stored();
   void table_changed(const std::string& table) { tables_.changed(table); }
+  // Sets SinkState::rewritten if the output may keep the replaced value.
+  void point_rewritten(const query::Rewrite& rewrite);
 
   const SinkConfig& config() const { return config_; }
   SinkState state() const;
@@ -120,6 +124,7 @@ class Sink {
   mutable std::mutex save_mutex_;  // lock it before mutex_
   // Since when entries have been waiting, as last saved in the file. Guarded by save_mutex_.
   UtcMicros saved_behind_ = 0;
+  UtcMicros saved_rewritten_at_ = 0;          // guarded by save_mutex_
   mutable std::optional<ProgressFile> file_;  // guarded by save_mutex_
 
   mutable std::mutex mutex_;  // guards the members below
@@ -132,6 +137,7 @@ class Sink {
   Instant complained_at_{};
   std::string lasting_problem_;  // shown while there is no recent complaint
   UtcMicros added_ = 0;          // when the sink first ran
+  UtcMicros rewritten_at_ = 0;   // when SinkState::rewritten was set
 };
 
 }  // namespace dunlin::gateway

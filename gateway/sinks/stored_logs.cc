@@ -304,4 +304,23 @@ WHERE track NOT IN (0, 2) AND (time_max >= ?1 AND time_min <= min(?2, time_max) 
   return entries;
 }
 
+Result<void> StoredLogs::find_rewrites(UtcMicros time, const query::OnRewrite& tell) {
+  DUNLIN_ASSIGN(const bool has_history, storage::has_history(follower_.db()));
+  if (!has_history) return {};
+  const auto report = [&](const storage::ChunkInfo& chunk) -> Result<void> {
+    const query::Catalog::Shape* const shape =
+        catalog_->definition(chunk.log.node, chunk.log.epoch, chunk.definition);
+    if (shape != nullptr && shape->has_points())
+      tell({shape->stream->name, name_of(chunk.log.node), chunk.log, chunk.entries.last, true});
+    return {};
+  };
+  using State = storage::ChunkInfo::State;
+  return storage::History(follower_.db())
+      .for_each<storage::ChunkInfo>(report,
+                                    "SELECT record, max(time_max) FROM history_index"
+                                    " WHERE state IN (?, ?) AND time_max >= ? GROUP BY series",
+                                    static_cast<std::int64_t>(State::shadowed),
+                                    static_cast<std::int64_t>(State::late), time);
+}
+
 }  // namespace dunlin::gateway

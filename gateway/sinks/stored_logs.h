@@ -3,6 +3,7 @@
 #include <limits>
 
 #include "common/series/follower.h"
+#include "common/series/rewrite.h"
 #include "gateway/sinks/sink_config.h"
 
 namespace dunlin::gateway {
@@ -65,6 +66,9 @@ class StoredLogs {
 
   // Returns the entries of all segments and ranges that may have readings from `time` to `until`.
   Result<Entries> entries_since(UtcMicros time, UtcMicros until = TimeSpan().last);
+  // Reports the newest hidden points of each series from `time` on. History does not record why it
+  // hides them, so they may also be deleted, or merged without a change. Call changed() first.
+  Result<void> find_rewrites(UtcMicros time, const query::OnRewrite& tell);
 
  private:
   StoredLogs(std::string path, query::Follower follower, SinkFilter filter)

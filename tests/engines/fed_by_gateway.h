@@ -48,6 +48,9 @@ class FedByGateway : public testing::Test {
     return eventually([&] { return gateway->log().find(text) != std::string::npos; },
                       std::chrono::seconds(60));
   }
+  bool reports(const std::string& text) const {
+    return gateway_->get("/v1/status").body.find(text) != std::string::npos;
+  }
   // Calls `ask` until it returns `wanted` or the time is up. Returns the last answer.
   static std::string await_answer(const std::function<std::string()>& ask,
                                   const std::string& wanted) {

@@ -123,5 +123,48 @@ TEST_F(PointsInSink, ClickHouseAnswersWithTheLastValueOfEachField) {
   expect_history();
 }
 
+TEST_F(PointsInSink, TheStatusNamesOutputsThatKeepAReplacedValue) {
+  const TempDir folder;
+  const auto files = [&](const std::string& name) {
+    return "type = 'files'\nfolder = '" + folder.file(name) + "'\n";
+  };
+  // Only `store` and `samples` have the stream and cannot replace. The servers need not exist.
+  ASSERT_NO_FATAL_FAILURE(start_fleet(
+      files("store") + "[[sink]]\nname = 'narrow'\nstreams = 'sea'\n" + files("narrow") +
+      "[[sink]]\nname = 'samples'\ntype = 'prometheus'\nurl = 'http://127.0.0.1:1'\n"
+      "[[sink]]\nname = 'rows'\ntype = 'postgresql'\nurl = 'postgresql://127.0.0.1:1/x'\n"));
+  restart_gateway([&](Member::Options& options) {
+    options.environment = {"DUNLIN_TEST_PACK_FILE=" + folder.file("pack")};
+  });
+  const auto named = [&] {
+    std::string names;
+    for (const std::string name : {"store", "narrow", "samples", "rows", "later"})
+      names += reports(name + " may keep earlier values") ? name + " " : "";
+    return names;
+  };
+  const auto named_after = [&](const std::string& fields) {
+    EXPECT_EQ(
+        http_post(gateway_->http_port(), "/write?db=home", "air " + fields + " 1780272000000000000")
+            .value()
+            .status,
+        204);
+    const std::string request = folder.write("pack", "");
+    EXPECT_TRUE(eventually([&] { return !std::filesystem::exists(request); }));
+    return named();
+  };
+  EXPECT_EQ(named_after("t=1.5"), "");
+  EXPECT_EQ(named_after("h=2"), "") << "Telegraf writes some points in parts";
+  EXPECT_EQ(named_after("t=1.5"), "store ");
+  EXPECT_EQ(named_after("t=3"), "store samples ");
+  restart_gateway([&](Member::Options& options) {
+    options.more += "[[sink]]\nname = 'later'\n" + files("later");
+  });
+  ASSERT_TRUE(eventually([&] { return sink_metric(*gateway_, "up", "later") == 1; }));
+  EXPECT_SOON(named(), "store samples ");
+  EXPECT_EQ(named_after("t=4"), "store samples ") << "the new sink has only the last write";
+  ASSERT_EQ(gateway_->dunlin({"sink", "replay", "later", "--from", "2020-01-01"}).code, 0);
+  EXPECT_EQ(named(), "store samples later ");
+}
+
 }  // namespace
 }  // namespace dunlin::test

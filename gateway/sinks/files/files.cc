@@ -399,7 +399,8 @@ OutputConfig read_files(config::Table& table, Duration timeout) {
           },
           // Each write is compressed on its own, so fewer writes give smaller files.
           .gather = table.duration("interval", std::chrono::seconds(10)),
-          .takes_tables = true};
+          .takes_tables = true,
+          .keeps = OutputConfig::Keeps::each_write};
 }
 
 }  // namespace dunlin::gateway

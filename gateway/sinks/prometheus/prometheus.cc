@@ -184,7 +184,8 @@ OutputConfig read_prometheus(config::Table& table, Duration timeout) {
             return {std::make_unique<remote_write::RemoteWrite>(options, user)};
           },
           .batch_readings = 20'000,
-          .gather = std::chrono::seconds(1)};
+          .gather = std::chrono::seconds(1),
+          .keeps = OutputConfig::Keeps::any_write};
 }
 
 }  // namespace dunlin::gateway
