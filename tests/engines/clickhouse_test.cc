@@ -197,7 +197,7 @@ TEST_F(ClickHouseSink, ReportsAReplacedReplicaButNotARestartedOne) {
   servers_->kill(1);
   std::filesystem::remove_all(servers_->data(1));
   DUNLIN_ASSERT_OK(servers_->start());
-  EXPECT_TRUE(eventually([&] { return reports("shards or replicas"); }, std::chrono::seconds(60)));
+  EXPECT_TRUE(eventually([&] { return reports("shards or replicas"); }));
 }
 
 TEST_F(ClickHouseSink, NoticesARestoreRightBeforeItsHeartbeat) {

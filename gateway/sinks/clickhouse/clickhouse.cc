@@ -20,6 +20,7 @@ constexpr std::uint32_t kProbeSecondsMin = 2, kProbeSecondsMax = 120;
 // Each shard keeps this many heartbeats of a gateway. With only one, the sink would miss a restore
 // between the read of a heartbeat and the write of the next.
 constexpr std::uint32_t kBeatsKept = 2;
+constexpr char kLayoutLine[] = "shards: ";
 
 // Returns whether two values of Clock::started differ by more than their rounding.
 bool is_other_start(std::uint32_t a, std::uint32_t b) {
@@ -75,12 +76,19 @@ class ClickHouse final : public Output {
       probed_ = clock_.now;
       probe_seconds_ = std::min(2 * probe_seconds_, kProbeSecondsMax);
     }
+    if (first || heartbeat.rewound || clock_.now - surveyed_ >= cursors_.window()) {
+      if (!first) DUNLIN_TRY(read_cluster());
+      // Look before the repair, which skips a new replica while ZooKeeper lists the old one.
+      DUNLIN_ASSIGN(const bool blank, check_topology());
+      heartbeat.rewound |= blank && !first;
+      surveyed_ = blank ? 0 : clock_.now;
+    }
+    heartbeat.problem = topology_problem_;
     if (first || heartbeat.rewound) DUNLIN_TRY(schema_.repair());
     DUNLIN_ASSIGN(const bool lost, read_writers(heartbeat));
     if (lost) DUNLIN_TRY(cursors_.distrust());
     heartbeat.rewound |= lost;
     if (heartbeat.rewound) readings_.forget_units();
-    DUNLIN_ASSIGN(heartbeat.problem, check_topology());
     DUNLIN_TRY(write_writer(behind, lost || serial_ == 0 ? kBeatsKept : 1));
     const auto is_before = [&](const Writer& other) { return other.id < user_.writer; };
     if (clock_.now - settled_ >= cursors_.window() &&
@@ -247,11 +255,14 @@ class ClickHouse final : public Output {
       slots_ = {0};
       return {};
     }
-    DUNLIN_ASSIGN(const std::vector<Row> shards,
-                  client_.select("SELECT any(shard_weight), count() FROM system.clusters WHERE "
-                                 "cluster = " +
-                                     literal(cluster_) + " GROUP BY shard_num ORDER BY shard_num",
-                                 2));
+    DUNLIN_ASSIGN(
+        const std::vector<Row> shards,
+        client_.select("SELECT any(shard_weight), count(), sum(cityHash64(host_name, port))"
+                       " FROM system.clusters WHERE cluster = " +
+                           literal(cluster_) + " GROUP BY shard_num ORDER BY shard_num",
+                       3));
+    slots_.clear();
+    topology_ = kLayoutLine;
     std::uint32_t slot = 0;
     std::size_t servers = 0;
     for (const Row& shard : shards) {
@@ -260,9 +271,11 @@ class ClickHouse final : public Output {
       if (weight > 0) slots_.push_back(slot);
       slot += weight;
       servers += replicas;
-      topology_ += std::to_string(weight) + "x" + std::to_string(replicas) + " ";
+      topology_ +=
+          std::to_string(weight) + "x" + std::to_string(replicas) + "@" + shard.cells[2] + " ";
     }
     total_weight_ = slot;
+    has_replicas_ = servers > shards.size();
     if (slots_.empty())
       return {Errc::config, "ClickHouse has no cluster " + cluster_ + "; see system.clusters"};
     if (servers == urls_) return {};
@@ -270,17 +283,44 @@ class ClickHouse final : public Output {
                               " servers; let url name each of them once"};
   }
 
-  // Returns a problem while the cluster differs from the one that a file remembers, and else "".
-  Result<std::string> check_topology() const {
-    if (cluster_.empty()) return std::string();
+  // Sets `topology_problem_`, and returns whether a replica lacks the sink's tables.
+  //
+  // A file has a line for each layout of the cluster and for each replica that the sink has seen.
+  // The time at which a replica has created the cursors tells it from a successor of the same name.
+  // A server without replicas needs no line, because it loses its cursors with its readings.
+  Result<bool> check_topology() {
+    if (cluster_.empty()) return false;
     const std::string path = user_.folder + "/topology";
-    std::string known;
-    std::getline(std::ifstream(path), known);
-    if (known.empty()) DUNLIN_TRY(overwrite_small_file(path, topology_ + "\n"));
-    if (known.empty() || known == topology_) return std::string();
-    return "the shards or replicas have changed, which can lose or double rows; check the sink, "
-           "and then delete " +
-           path;
+    std::set<std::string> seen;
+    std::ifstream file(path);
+    for (std::string line; std::getline(file, line);) seen.insert(line);
+    const std::size_t known = seen.size(), expected = 1 + (has_replicas_ ? urls_ : 0);
+    seen.insert(topology_);
+    bool blank = false;
+    const std::string identity =
+        "SELECT (SELECT arraySort(groupArray(concat(macro, '=', substitution))) FROM system.macros"
+        " WHERE macro IN ('shard', 'replica')), toUInt32(metadata_modification_time)"
+        " FROM system.tables WHERE name = 'dunlin_cursors__local' AND database = " +
+        literal(client_.database());
+    const auto identify = [&](Client& server) -> Result<void> {
+      DUNLIN_ASSIGN(const std::vector<Row> rows, server.select(identity, 2));
+      blank |= rows.empty();
+      if (!rows.empty()) seen.insert(joined(rows[0].cells));
+      return {};
+    };
+    if (has_replicas_) DUNLIN_TRY(schema_.on_each_server(identify));
+    if (blank && known >= expected) seen.insert("a blank replica");
+    if (seen.size() > known)
+      DUNLIN_TRY(
+          overwrite_small_file(path, joined(std::vector(seen.begin(), seen.end()), "\n") + "\n"));
+    const auto is_layout = [](const std::string& line) { return line.starts_with(kLayoutLine); };
+    topology_problem_.clear();
+    if (seen.size() > expected || std::ranges::count_if(seen, is_layout) > 1)
+      topology_problem_ =
+          "the shards or replicas have changed, which can lose or double rows; check the sink, and "
+          "then delete " +
+          path;
+    return blank;
   }
 
   Result<Clock> read_clock() {
@@ -364,8 +404,11 @@ class ClickHouse final : public Output {
   Readings readings_{client_, schema_};
   std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
   std::uint32_t total_weight_ = 1;    // keys that differ by this select the same shard
-  std::string topology_;              // the weight and the number of replicas of each shard
-  Clock clock_;                       // ClickHouse's clock at the last heartbeat()
+  std::string topology_;              // the weight and the servers of each shard
+  std::string topology_problem_;
+  bool has_replicas_ = false;
+  std::uint32_t surveyed_ = 0;  // the time of the last check_topology()
+  Clock clock_;                 // ClickHouse's clock at the last heartbeat()
   std::uint32_t settled_ = 0, probed_ = 0, probe_seconds_ = kProbeSecondsMin;
   std::uint64_t serial_ = 0, followed_serial_ = 0;
 };
@@ -388,7 +431,8 @@ OutputConfig read_clickhouse(config::Table& table, Duration timeout) {
           .takes_tables = true,
           .answers_series = true,
           .replaces = true,
-          .keeps_unconfirmed = true};
+          .keeps_unconfirmed = true,
+          .keeps = OutputConfig::Keeps::each_write};
 }
 
 }  // namespace dunlin::gateway
