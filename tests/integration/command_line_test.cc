@@ -211,7 +211,7 @@ TEST_F(CommandLine, AnAppendedReadingSurvivesACrashAndIsExported) {
   ASSERT_TRUE(
       prints(R"sh(echo "SELECT stream, value FROM latest('*', 't')" | dunlin sql --format csv)sh",
              "air,-1.*soil,7"));
-  ASSERT_TRUE(prints("dunlin reading export air | wc -l", "^4"));
+  ASSERT_TRUE(prints("dunlin reading export air | wc -l", "type of ok.\n4\n"));
   EXPECT_EQ(sh("dunlin reading export air --from '2026-01-01 10:30' --to 2026-01-02 | tr -d '\\r'"),
             "time,name,t,note,n,ok\n2026-01-01T10:30:00.000000Z,agent,22.5,,,\n");
   EXPECT_EQ(sh("dunlin reading export air --to '2026-01-01 10:01' --format line"),

@@ -54,7 +54,10 @@ def send_influxql(node, text):
 def send_command(command):
     done = dunlin(*shlex.split(command)[1:])
     rows = [json.loads(line) for line in done.stdout.splitlines()]
-    return rows, done.stderr.replace("The stream has no such readings in this time.", "").strip()
+    # No other route has these notes.
+    own = ("The stream has no such readings", "Note: The export leaves out units and kinds",
+           "Note: Only the format")
+    return rows, " ".join(line for line in done.stderr.splitlines() if not line.startswith(own))
 
 
 def command(*words, options):

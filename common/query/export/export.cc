@@ -6,6 +6,7 @@
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/export_format.h"
 #include "common/query/aggregate_scan.h"
+#include "common/series/metadata.h"
 
 namespace dunlin::query {
 
@@ -74,11 +75,41 @@ Value rounded(Value value) {
   return value;
 }
 
+// Names the fields that have a unit or a kind, for which no format has a place.
+void warn_of_lost_units(Snapshot& snapshot, const Catalog::Stream& stream) {
+  const auto check = [&](const std::string& field, const std::string& unit, FieldKind kind) {
+    std::string lost = unit;
+    if (kind > FieldKind::measurement) lost.append(unit.empty() ? "" : " ").append(to_string(kind));
+    if (!lost.empty())
+      snapshot.read_set.warn("The export leaves out units and kinds:", field + " (" + lost + ")");
+  };
+  std::set<const Catalog::Shape*> seen;
+  for (const auto& [index, id] : snapshot.catalog->definitions_of(stream)) {
+    const Catalog::Shape* const shape = snapshot.catalog->logs()[index].definitions->at(id);
+    if (!seen.insert(shape).second) continue;
+    for (std::size_t i = 0; const Field& field : shape->fields) {
+      if (shape->shows(i++)) check(field.name, field.unit, field.kind);
+    }
+  }
+  for (const auto& [key, row] : snapshot.metadata->rows()) {
+    if (key.stream == stream.name)
+      check(key.field, row.unit.value_or(""), row.kind.value_or(FieldKind::unknown));
+  }
+}
+
+bool looks_like_no_text(std::string_view text) {
+  double number = 0;
+  const char* const end = text.data() + text.size();
+  return text == "true" || text == "false" ||
+         (!text.empty() && std::from_chars(text.data(), end, number).ptr == end);
+}
+
 struct ExportPage {
   Result<void> parse(const json& asked);
   Result<void> open(Snapshot& snapshot);
   Result<void> select_devices(Snapshot& snapshot);
   Result<void> warn_of_unknown_times(Snapshot& snapshot) const;
+  void warn_of_lost_values(ReadSet& read_set, const Reading& reading) const;
   Result<void> add_windows(Snapshot& snapshot);
   Result<void> add_newest(Snapshot& snapshot);
   Result<void> add_readings(Snapshot& snapshot, Selector& window);
@@ -97,6 +128,7 @@ struct ExportPage {
   std::optional<ExportFormat> format;
   std::set<std::pair<std::string, std::string>> devices;
   std::set<const Catalog::Shape*> shapes;  // of these devices
+  std::set<std::string> booleans;          // the names of such fields
   std::string text;
   std::int64_t rows = 0;
 };
@@ -145,6 +177,7 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
   std::string names;
   for (const Field& each : columns) {
     names += each.name + '\n';
+    if (each.type == FieldType::boolean) booleans.insert(each.name);
     if (each.type == FieldType::tag) known.push_back(each.name);
     const auto column = std::ranges::find(stream.columns, each.name, &Catalog::Column::name);
     if (request.bucket == 0 && column != stream.columns.end() && column->is_field)
@@ -170,6 +203,7 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
   format.emplace(format_name, columns, zone);
   if (at.one_device) format->omit_device_of_points();
   if (is_first) text = format->header();
+  if (is_first && !newest) warn_of_lost_units(snapshot, stream);
   return is_first && newest != 0 ? warn_of_unknown_times(snapshot) : Result<void>();
 }
 
@@ -237,6 +271,19 @@ Result<void> ExportPage::warn_of_unknown_times(Snapshot& snapshot) const {
           log->name.empty() ? log->node : log->name);
   }
   return {};
+}
+
+void ExportPage::warn_of_lost_values(ReadSet& read_set, const Reading& reading) const {
+  static const std::string kTypes = "Only the format `line` keeps the type of";
+  const bool csv = format_name == "csv", line = format_name == "line";
+  for (const auto& [name, value] : reading.fields) {
+    const auto* const word = std::get_if<std::string>(&value);
+    if (word != nullptr ? csv && looks_like_no_text(*word) : !line && booleans.contains(name))
+      read_set.warn(kTypes, name);
+    const auto* const real = std::get_if<double>(&value);
+    if (real != nullptr && !csv && !std::isfinite(*real))
+      read_set.warn("Only the format `csv` keeps the infinite values of", name);
+  }
 }
 
 Result<void> ExportPage::add_windows(Snapshot& snapshot) {
@@ -350,6 +397,7 @@ Result<void> ExportPage::add_readings(Snapshot& snapshot, Selector& window) {
           reading.fields.emplace_back(fields.column(i).name, batch->fields[i][row].value());
       }
       if (!format->has_all_of(reading)) return {Errc::corrupt, "a series has an undeclared tag"};
+      if (!newest) warn_of_lost_values(snapshot.read_set, reading);
       text += format->line(reading);
       rows += 1;
     }

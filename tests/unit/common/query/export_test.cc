@@ -150,6 +150,31 @@ TEST_P(TaggedExport, LeavesOutNothingSilently) {
   EXPECT_THAT(lines({})[0], testing::HasSubstr("more than 1,900 fields"));
 }
 
+TEST_P(TaggedExport, SaysWhatItsFormatCannotHold) {
+  lines({});
+  EXPECT_THAT(warnings_, testing::HasSubstr(R"("warnings":[])"));
+  origin_.define(2, 1,
+                 {"gas",
+                  {{"v", FieldType::float64, "L", 0, FieldKind::counter},
+                   {"code", FieldType::text},
+                   {"word", FieldType::text},
+                   {"open", FieldType::boolean}}});
+  Samples samples{.stream = 2, .boot = {}, .base = kStart, .rows = Rows(4)};
+  samples.rows.begin_row(kStart);
+  samples.rows.add_real(std::numeric_limits<double>::infinity());
+  samples.rows.add_text("007");
+  samples.rows.add_text("7 up");
+  samples.rows.add_boolean(true);
+  origin_.append({samples});
+  origin_.flush();
+  lines({{"stream", "gas"}, {"format", "line"}});
+  EXPECT_THAT(warnings_, testing::HasSubstr("units and kinds: v (L counter)."));
+  EXPECT_THAT(warnings_, testing::HasSubstr("infinite values of v."));
+  EXPECT_THAT(warnings_, testing::Not(testing::HasSubstr("the type")));
+  lines({{"stream", "gas"}});
+  EXPECT_THAT(warnings_, testing::HasSubstr("the type of code, open."));
+}
+
 INSTANTIATE_TEST_SUITE_P(Tag, TaggedExport, testing::Values("room", "name"));
 
 }  // namespace
