@@ -63,6 +63,8 @@ std::string_view notice_name(Notice::Kind kind) {
       return "entries_lost";
     case Notice::Kind::reduced:
       return "readings_reduced_to_summaries";
+    case Notice::Kind::labels_dropped:
+      return "labels_dropped";
     case Notice::Kind::peer_up:
       return "peer_up";
     case Notice::Kind::peer_down:
@@ -925,6 +927,14 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
                                      "minutes online. They may still arrive.",
                                      "A slow or paid link catches up by itself. Otherwise read the "
                                      "gateway's log, and restart the agent."});
+  }
+  if (notice.kind == Notice::Kind::labels_dropped) {
+    problems_.set(
+        "labels_dropped",
+        {Problem::Severity::notice, "labels_dropped",
+         "The stream " + foreign_text(notice.detail) +
+             " has no room for the labels and states of its last fields.",
+         "Its readings are stored. Shorten these texts, or set them in the console instead."});
   }
   const std::string_view name = notice_name(notice.kind);
   const std::string peer = notice.node.to_string();

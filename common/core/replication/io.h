@@ -192,6 +192,7 @@ struct Notice {
     former_backlog_settled,  // no such entry waits; may come without the notice above
     lost,
     reduced,
+    labels_dropped,  // the detail is the name of the stream
     peer_up,
     peer_down,
     caught_up,

@@ -445,6 +445,8 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   // All checks are done. From here on nothing fails.
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   if (fresh) {
+    if (fresh->labels_dropped)
+      c_.notice(Notice::Kind::labels_dropped, c_.self(), append.schema.name);
     if (fresh->latest.id > last_stream_id_) {
       add_definition(now, *fresh);
       for_other_writers([](StreamMapping& other) { other.incoming = {}; });  // they map anew
@@ -465,6 +467,8 @@ Result<void> Origin::buffer_sparse(const Moment& now, const Append& append, Spar
                 stream.map(append.schema, append.rows, last_stream_id_, afford));
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   for (const SparseStream::Batch& batch : mapped.batches) {
+    if (batch.mapping.labels_dropped)
+      c_.notice(Notice::Kind::labels_dropped, c_.self(), append.schema.name);
     if (batch.mapping.latest.id <= last_stream_id_) continue;
     add_definition(now, batch.mapping);
     list_sparse_fields(batch.mapping.latest, streams_[{append.schema.name, append.token}]);

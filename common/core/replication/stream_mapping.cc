@@ -137,16 +137,20 @@ Result<void> check_limits(const StreamSchema& next) {
 }
 
 // Drops the labels and states for which an entry has no room, so that they never cost a reading.
-void shed_labels(StreamSchema& schema) {
+// Returns whether it has dropped any.
+bool shed_labels(StreamSchema& schema) {
+  bool dropped = false;
   std::size_t bytes = 1024;  // an upper bound of the definition's size
   for (const Field& field : schema.fields) bytes += 12 + field.name.size() + field.unit.size();
   for (Field& field : schema.fields) {
     bytes += field.label.size();
     for (const StateName& state : field.states) bytes += 5 + state.value.size() + state.name.size();
     if (bytes <= kEntryOpsBytesMax) continue;
+    dropped = dropped || !field.label.empty() || !field.states.empty();
     field.label.clear();
     field.states.clear();
   }
+  return dropped;
 }
 
 std::set<std::string_view> field_names_of(const StreamSchema& schema) {
@@ -225,7 +229,7 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
     }
   }
   DUNLIN_TRY(check_limits(next));
-  shed_labels(next);
+  mapping.labels_dropped = shed_labels(next);
   next.fields.shrink_to_fit();
   mapping.defines = !known || next != latest.schema;
   if (mapping.defines) {

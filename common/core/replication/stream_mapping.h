@@ -18,7 +18,8 @@ struct StreamMapping {
   // For each incoming field, the power of ten that scales its values to the decimal places of the
   // stream's latest schema.
   std::vector<int> shifts;
-  bool identity = false;  // the incoming rows can be stored without conversion
+  bool identity = false;        // the incoming rows can be stored without conversion
+  bool labels_dropped = false;  // the schema has no room for some labels or states
 };
 
 // Maps the fields of incoming rows to the stream's stored schema `latest`, whose id is 0 for a new

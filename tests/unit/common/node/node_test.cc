@@ -685,6 +685,17 @@ TEST_F(NodeTest, AReplacedCallbackIsNeverCalledAgain) {
   EXPECT_EQ(first, 1);
 }
 
+TEST_F(NodeTest, SaysThatAStreamHasNoRoomForItsLabels) {
+  start();
+  Field field;
+  for (int i = 0; i < 16; ++i) field.states.push_back({std::to_string(i), std::string(32, 'x')});
+  StreamSchema schema{"doors", {}};
+  for (int i = 0; i < 200; ++i) schema.fields.emplace_back(field).name = std::to_string(i);
+  ASSERT_TRUE(node_->append(schema, Rows(200), false, {}).ok());
+  ASSERT_TRUE(eventually([&] { return node_->report().problems.size() == 1; }));
+  EXPECT_EQ(node_->report().problems[0].code, "labels_dropped");
+}
+
 TEST_F(NodeTest, RefusesAPeerOfAnOlderProtocolAndListsItWhileItIsOnline) {
   start_gateway();
   wire_->events().on_connected();
