@@ -84,6 +84,21 @@ TEST_F(HomeAssistantSink, AnnouncesEachFieldWithItsUnitAndClass) {
   EXPECT_EQ(configs("sensor").size(), 6U);
 }
 
+TEST_F(HomeAssistantSink, UsesTheUnitsAndKindsOfTheConsole) {
+  start();
+  for (const char* const row : {R"({"stream":"air","field":"gas","kind":"counter","unit":"L"})",
+                                R"({"stream":"air","field":"vane","kind":"direction"})"})
+    ASSERT_EQ(http_post(gateway_->http_port(), "/v1/metadata", row)->status, 200);
+  ASSERT_EQ(gateway_->stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(agent_->say("air gas=1i,vane=359i\n"));
+  ASSERT_TRUE(await_metric("readings_total", 1));
+  auto sensors = configs("sensor");
+  EXPECT_EQ(sensors["air gas"]["state_class"], "total_increasing");
+  EXPECT_EQ(sensors["air gas"]["unit_of_measurement"], "L");
+  EXPECT_FALSE(sensors.at("air vane").contains("state_class"));
+}
+
 TEST_F(HomeAssistantSink, FollowsCorrections) {
   start();
   ASSERT_TRUE(agent_->say("air,room=hall n=1i\nair,room=loft n=2i\nair n=3i,spike=655i\n"));

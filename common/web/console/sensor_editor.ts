@@ -62,7 +62,8 @@ function fieldForm(field: Field, sensor?: Scope, latest?: Value) {
   showNames();
   let changed = false;
   const element = h("div", { class: "field-form", oninput: () => (changed = true) },
-    labelled("Label", label), labelled("Unit", unit, "Values stay as they are."),
+    labelled("Label", label),
+    labelled("Unit", unit, "Values stay as they are. Of the sinks, only Home Assistant gets it."),
     labelled("Kind", kind), labelled("Applies to", scopes), names,
     h("label", { class: "row" }, first, "Show first on the card"));
 

@@ -10,6 +10,7 @@
 #include "common/base/wall_clock.h"
 #include "common/node/daemon/broker_access.h"
 #include "common/security/keys.h"
+#include "common/series/metadata.h"
 #include "common/series/totals.h"
 #include "gateway/sinks/output.h"
 #include "gateway/sinks/series_limit.h"
@@ -22,6 +23,7 @@ constexpr std::size_t kEntitiesMax = 20'000;
 constexpr std::size_t kUnconfirmedMax = 100;  // brokers drop messages when their queue is full
 constexpr std::size_t kStateTextMax = 255;    // Home Assistant refuses longer states
 constexpr std::size_t kTagsInNameMax = 200;
+constexpr Duration kMetadataAgeMax = std::chrono::seconds(10);
 constexpr std::string_view kStateStart = R"({"time":)";
 
 struct HomeUnit {
@@ -164,7 +166,9 @@ nlohmann::ordered_json home_value(const query::Value& value, FieldType type) {
 }
 
 void describe_number(const Field& field, nlohmann::ordered_json& config) {
-  config["state_class"] = field.kind == FieldKind::counter ? "total_increasing" : "measurement";
+  // With a class, Home Assistant would keep arithmetic means of directions and states.
+  if (field.kind != FieldKind::direction && field.kind != FieldKind::state)
+    config["state_class"] = field.kind == FieldKind::counter ? "total_increasing" : "measurement";
   // Line protocol declares six decimals, whatever the sensor resolves.
   if (field.type == FieldType::decimal && field.decimals < 6)
     config["suggested_display_precision"] = field.decimals;
@@ -189,6 +193,7 @@ class HomeAssistant final : public Output, private TransportEvents {
       : options_(options),
         stop_(user.stop),
         folder_(user.folder),
+        log_path_(user.log_path),
         status_topic_(options.topic + "/status") {}
   ~HomeAssistant() override {
     if (!transport_) return;
@@ -198,6 +203,10 @@ class HomeAssistant final : public Output, private TransportEvents {
 
   Result<Heartbeat> heartbeat(bool) override {
     if (!transport_) DUNLIN_TRY(connect());
+    if (steady_now() >= metadata_until_) {
+      DUNLIN_ASSIGN(metadata_, query::Metadata::beside(log_path_));
+      metadata_until_ = steady_now() + kMetadataAgeMax;
+    }
     DUNLIN_TRY(flush());
     return Heartbeat{.problem = options_.limit->maintain(folder_, utc_now())};
   }
@@ -343,8 +352,10 @@ class HomeAssistant final : public Output, private TransportEvents {
     if (state != entity.state) entity.replaces = block.is_point(series.rows.front());
     entity.newest = newest;
     entity.state = std::move(state);
-    if (entity.config.empty() || entity.field != field || entity.device_name != block.log->name)
-      describe(block, series.tags, field, topic, entity);
+    const Field shown = metadata_.describe(block.part.columns->shape->stream->name, block.log->name,
+                                           series.tags, field);
+    if (entity.config.empty() || entity.field != shown || entity.device_name != block.log->name)
+      describe(block, series.tags, shown, topic, entity);
     return true;
   }
 
@@ -488,12 +499,14 @@ class HomeAssistant final : public Output, private TransportEvents {
 
   const HomeOptions options_;
   const std::stop_token stop_;
-  const std::string folder_, status_topic_;
+  const std::string folder_, log_path_, status_topic_;
   const std::string no_echo_ =
       "messages do not come back from the broker; let the gateway write "
       "and read " +
       options_.topic + "/# and " + options_.prefix + "/#";
   std::map<std::string, Entity> configs_sent_;  // the configurations sent on this connection
+  query::Metadata metadata_;
+  Instant metadata_until_{};
 
   std::mutex mutex_;  // guards the members up to the transport
   std::condition_variable_any changed_;
