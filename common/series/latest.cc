@@ -23,6 +23,30 @@ std::optional<Point> mean_of(std::span<const NearValue> totals) {
                numbers[1] == numbers[2] ? totals[1].value : Value(numbers[3] / numbers[0])};
 }
 
+// Warns if retention may have deleted all readings of a series. An agent keeps no trace of its
+// tags.
+Result<void> note_expired_series(SeriesSet& set) {
+  const Catalog::Stream& stream = *set.fields().stream;
+  const auto is_open_tag = [&](const Catalog::Column& column) {
+    return column.is_tag && std::ranges::none_of(set.selector().where, [&](const auto& condition) {
+             return condition.key == column.declared && condition.values.size() == 1;
+           });
+  };
+  DUNLIN_ASSIGN(const auto gaps, set.gaps(set.selector().range()));
+  for (const ChunkIndex::FoundGap& found : gaps) {
+    const auto is_left = [&](const Series& each) { return each.log->node == found.log->node; };
+    if (std::ranges::none_of(set.series(), is_left)) {
+      set.index().note(found);
+    } else if (std::ranges::any_of(stream.columns, is_open_tag)) {
+      set.context().read_set.warn(
+          "Retention has deleted older readings, so the answer omits any series without newer ones "
+          "in",
+          stream.declared);
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<void> LatestValues::start(bool summaries) {
@@ -33,7 +57,10 @@ Result<void> LatestValues::start(bool summaries) {
   DUNLIN_TRY(set_.open(has_tags ? SegmentScan::Enough()
                                 : std::bind_front(&LatestValues::knows_all, this)));
   DUNLIN_TRY(values_.find_gaps());
-  return read_head();
+  DUNLIN_TRY(read_head());
+  if (set_.context().catalog->has_history() || set_.fields().stream->declared.starts_with('@'))
+    return {};
+  return note_expired_series(set_);
 }
 
 Result<void> LatestValues::read_head() {

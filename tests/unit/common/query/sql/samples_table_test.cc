@@ -521,6 +521,29 @@ TEST_F(SamplesTableTest, AnAgentSaysThatRetentionHasCutAnAnswer) {
     EXPECT_EQ(warnings("SELECT * FROM " + whole), Lines()) << whole;
 }
 
+TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
+  Origin origin(*store_, 1);
+  origin.define(1, 1, {"gone", {kTemperature}});
+  origin.define(2, 1, {"air", {kTemperature, {"room", FieldType::tag}}});
+  origin.append({integers(1, {{kStart, {100}}})});
+  for (std::int64_t room = 1; room <= 2; ++room) {
+    Samples samples{.stream = 2, .boot = {}, .base = kStart + room, .rows = Rows(2)};
+    samples.rows.begin_row(kStart + room);
+    samples.rows.add_integer(100);
+    samples.rows.add_text(std::to_string(room));
+    origin.append({samples});
+    origin.flush();
+  }
+  const auto warnings = [&](const std::string& table) {
+    return Reader::open(path_)->query("SELECT * FROM " + table).value().warnings;
+  };
+  EXPECT_EQ(warnings("latest('*')"), Lines());
+  const auto old = store_->oldest(origin.log(), 1).value();
+  ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
+  EXPECT_THAT(warnings("latest('gone')"), testing::ElementsAre(testing::HasSubstr("Retention")));
+  EXPECT_THAT(warnings("latest('air')"), testing::ElementsAre(testing::HasSubstr("any series")));
+}
+
 // A revocation names the last valid entry of a node's log. Queries ignore later readings, even if
 // they share a segment with valid ones.
 TEST_F(SamplesTableTest, ReadingsBeyondARevocationDoNotCount) {
