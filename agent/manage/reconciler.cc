@@ -1,6 +1,7 @@
 #include "agent/manage/reconciler.h"
 
 #include <sys/eventfd.h>
+#include <sys/stat.h>
 
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
@@ -8,6 +9,7 @@
 #include "common/fleet/problems.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
+#include "common/series/overrides.h"
 
 namespace dunlin::agent {
 
@@ -16,6 +18,15 @@ namespace {
 constexpr char kDesiredFile[] = "desired";
 constexpr std::size_t kArrivedMax = 4;
 constexpr Duration kTryAgain = std::chrono::seconds(10);
+
+// Writes the overrides to the file in which all readers of the log look for them.
+Result<void> store_overrides(const std::string& path, ByteView overrides) {
+  const Result<std::string> stored = read_small_file(path);
+  if (stored.ok() ? *stored == as_text(overrides) : overrides.empty()) return {};
+  DUNLIN_TRY(security::write_private_file(path, as_text(overrides)));
+  (void)::chmod(path.c_str(), 0644);  // a user who cannot read the file gets a warning
+  return {};
+}
 
 }  // namespace
 
@@ -116,6 +127,7 @@ Result<void> Reconciler::receive(ByteView bytes) {
       report_received();
     return {};
   }
+  DUNLIN_TRY(store_overrides(device_.file(query::kOverridesFile), message.state.overrides));
   DUNLIN_TRY(security::write_private_file(device_.file(kDesiredFile), as_text(bytes)));
   const bool first = !desired_;
   desired_ = std::move(message);

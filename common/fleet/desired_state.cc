@@ -13,8 +13,17 @@ constexpr std::uint64_t kFormat = 1;
 // The signature covers this prefix, too, so that it is not valid for any other kind of message.
 constexpr std::string_view kSignedAs = "dunlin desired state 1\n";
 
+void write_update(CborWriter& w, const std::optional<Update>& update) {
+  if (!update) return w.null();
+  w.array(4);
+  w.text(update->rollout);
+  w.text(update->manifest);
+  w.integer(update->healthy_for.count());
+  w.integer(update->rollback_after.count());
+}
+
 void write_state(CborWriter& w, const DesiredState& state) {
-  w.array(5);
+  w.array(state.overrides.empty() ? 5U : 6U);
   write_settings(w, state.settings);
   w.integer(state.settings_time);
   w.array(state.rules.size());
@@ -26,12 +35,8 @@ void write_state(CborWriter& w, const DesiredState& state) {
   }
   w.array(state.commands.size());
   for (const Command& command : state.commands) write_command(w, command);
-  if (!state.update) return w.null();
-  w.array(4);
-  w.text(state.update->rollout);
-  w.text(state.update->manifest);
-  w.integer(state.update->healthy_for.count());
-  w.integer(state.update->rollback_after.count());
+  write_update(w, state.update);
+  if (!state.overrides.empty()) w.bytes(state.overrides);
 }
 
 Result<void> read_texts(CborReader& r, std::initializer_list<std::string*> texts) {
@@ -61,7 +66,8 @@ Result<Update> read_update(CborReader& r) {
 
 Result<DesiredState> read_state(CborReader& r) {
   DesiredState state;
-  DUNLIN_TRY(r.array_of(5));
+  DUNLIN_ASSIGN(const std::uint64_t items, r.array());
+  if (items != 5 && items != 6) return r.error(Errc::malformed, "a state has 5 or 6 items");
   DUNLIN_ASSIGN(state.settings, read_settings(r));
   DUNLIN_ASSIGN(state.settings_time, read_microseconds(r));
   DUNLIN_ASSIGN(const std::uint64_t rules, r.array());
@@ -78,6 +84,10 @@ Result<DesiredState> read_state(CborReader& r) {
     DUNLIN_TRY(r.null());
   } else {
     DUNLIN_ASSIGN(state.update, read_update(r));
+  }
+  if (items == 6) {
+    DUNLIN_ASSIGN(const ByteView overrides, r.bytes());
+    state.overrides.assign(overrides.begin(), overrides.end());
   }
   return state;
 }

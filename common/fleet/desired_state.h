@@ -61,6 +61,7 @@ struct DesiredState {
   std::vector<Rule> rules = {};
   std::vector<Command> commands = {};
   std::optional<Update> update = {};
+  Bytes overrides = {};  // encoded query::Overrides
   bool operator==(const DesiredState&) const = default;
 };
 

@@ -68,6 +68,22 @@ void warn_of_overruled_direction(Snapshot& context, const Selector& selector,
   }
 }
 
+// Warns on a device if gateways give one of the fields another kind.
+void warn_of_unknown_kinds(Snapshot& context, const Selector& selector,
+                           const ChosenFields& fields) {
+  for (const Override& each : context.overrides) {
+    for (std::size_t i = 0; i < fields.columns.size() && each.kind != FieldKind::unknown; ++i) {
+      const std::string& name = fields.column(i).declared;
+      if (!each.stream.empty() && (each.stream != fields.stream->declared || each.field != name))
+        continue;
+      const ChosenFields field{fields.stream, {fields.columns[i]}, fields.table};
+      if (FieldKinds(context, field).possible(selector) == std::set{each.kind}) continue;
+      context.read_set.warn(
+          "This device lacks the kinds that were set at a gateway, so name the aggregate of", name);
+    }
+  }
+}
+
 }  // namespace
 
 AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields)
@@ -98,6 +114,7 @@ SeriesRequest AggregateScan::with_choices(SeriesRequest request) {
                          : !possible.contains(FieldKind::direction))
     kinds_.reset();
   if (!request.has_auto()) return request;
+  warn_of_unknown_kinds(context_, request, fields_);
   if (possible.size() > 1 && request.group_by) possible.insert(FieldKind::measurement);
   for (const FieldKind kind : possible) {
     choices_[kind] = request.aggregates.size();

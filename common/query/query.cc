@@ -629,7 +629,13 @@ Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) 
     const Result<bool> current = catalog_is_current();
     const bool serves = !catalog->is_partial() || (sql != nullptr && *sql == catalog_sql);
     if (current.ok() && *current && serves) {
-      if (!catalog->has_history()) return {};
+      if (!catalog->has_history()) {
+        context.overrides = overrides_beside(path);
+        if (originals || !corrections->empty())  // an agent with tables has the corrections
+          std::erase_if(context.overrides,
+                        [](const Override& each) { return each.kind == FieldKind::unknown; });
+        return {};
+      }
       // Without a cache, the scans meet the error themselves if it concerns them.
       if (const auto cache = ScanCache::open(db); cache.ok()) context.cache = *cache;
       return {};

@@ -5,7 +5,7 @@ dunlin_library(series CORE
     rolled_points.cc rollup_builder.cc rollup_codec.cc rollup_update.cc
     segment_rows.cc segment_scan.cc series_set.cc summary_head.cc
     tail.cc time_functions.cc time_scan.cc totals.cc read_set.cc repeats.cc withheld.cc
-    archive_scan.cc rebuilt_entries.cc scan_cache.cc metadata.cc
+    archive_scan.cc rebuilt_entries.cc scan_cache.cc metadata.cc overrides.cc
   DEPS dunlin::storage dunlin::telemetry
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 

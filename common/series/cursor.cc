@@ -31,6 +31,7 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
           .joined = hints.joined,
           .latest = hints.order == latest,
           .empty_readings = hints.empty_readings,
+          .plain_rows = hints.plain_rows,
           .join = hints.join,
           .with_values = hints.with_values};
 }
@@ -59,6 +60,7 @@ Result<void> SeriesCursor::start() {
                 latest_ ? selector.time_max : selector.time_min, selector.time_max});
   warn_of_hidden_columns(set_.context(), *set_.fields().stream);
   if (latest_) return latest_->start(!hints_.raw_only);
+  warn_of_unknown_corrections(set_.context(), set_.fields().stream->declared, selector.range());
 
   const ScanFilter raw = set_.filter(selector.range());
   const auto take_summary = [this](const PeriodSummary& summary) -> Result<bool> {

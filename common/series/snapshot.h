@@ -5,6 +5,7 @@
 #include "common/base/request_budget.h"
 #include "common/series/archive.h"
 #include "common/series/catalog.h"
+#include "common/series/overrides.h"
 #include "common/series/read_set.h"
 
 namespace dunlin::query {
@@ -28,6 +29,7 @@ struct Snapshot {
   const Metadata* metadata = nullptr;     // null stands for no rows
   // The names of all columns that the running SQL reads, if they are known.
   std::optional<std::set<std::string>> read_columns = {};
+  Overrides overrides = {};  // what only gateways know; empty on a gateway
 
   Result<void> check_time() const {
     if (!expired()) return {};

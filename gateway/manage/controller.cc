@@ -17,6 +17,7 @@ using std::chrono::seconds;
 
 constexpr Duration kLookForReports = std::chrono::milliseconds(100);
 constexpr Duration kLookAtNodes = seconds(2);
+constexpr Duration kLookForStreams = seconds(60);
 constexpr Duration kResumeAfter = std::chrono::milliseconds(5);  // while the connection is full
 // After a connect, the gateway needs this long to learn of table changes that it has missed.
 constexpr Duration kCatchUpFirst = seconds(1);
@@ -72,6 +73,15 @@ void hand_over(const query::Replacements& replacements, std::map<NodeId, fleet::
   }
 }
 
+// Returns whether a device reports settings or rules from a gateway.
+bool follows_a_plan(const fleet::Device& device) {
+  return std::ranges::any_of(device.reports, [](const auto& each) {
+    const fleet::Report& report = each.second.report;
+    return report.kind == "settings" ? !report.data.empty()
+                                     : report.kind == "rule" && report.state != "removed";
+  });
+}
+
 }  // namespace
 
 bool TableWait::lasts(const node::NodeReport& report) {
@@ -89,6 +99,7 @@ bool TableWait::lasts(const node::NodeReport& report) {
 
 fleet::DesiredState FleetView::desired_for(const fleet::Device& device, UtcMicros now) const {
   fleet::DesiredState state = plan.desired_for(device, now);
+  state.overrides = query::encode_overrides(overrides.of(device));
   const fleet::Plan::Rollout* const rollout = plan.rollout_for(device);
   const auto step = rollout == nullptr ? rollouts.end() : rollouts.find(rollout->update.rollout);
   if (step != rollouts.end() && step->second.offered.contains(device.node))
@@ -238,9 +249,11 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     }
     Result<query::Replacements> replacements = query::Replacements::beside(log_path_);
     const auto corrections = corrections_.applied();
-    if (!replacements.ok() || !corrections.ok()) {
+    const Result<query::Metadata> metadata = query::Metadata::beside(log_path_);
+    if (!replacements.ok() || !corrections.ok() || !metadata.ok()) {
       lock.lock();
       plan_changed_ = true;
+      if (!metadata.ok()) return metadata.error();
       return replacements.ok() ? corrections.error() : replacements.error();
     }
     view_.plan = *std::move(read);
@@ -248,6 +261,11 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     mark_renamed_rules(*view_.corrections, view_.plan);
     had_plan_ = had_plan_ || !view_.plan.empty();
     view_.replacements = *std::move(replacements);
+    if (view_.overrides.set(*view_.corrections, metadata->rows())) find_devices_at_ = {};
+  }
+  if (now.mono >= find_devices_at_) {
+    find_devices_at_ = now.mono + kLookForStreams;
+    DUNLIN_TRY(view_.overrides.find_devices(log_path_, signer_->node()));
   }
   if (reports_ == nullptr) {
     DUNLIN_ASSIGN(reports_,
@@ -362,7 +380,8 @@ bool Controller::is_due(const fleet::Device& device, const fleet::DesiredState& 
   const fleet::Device::Heard* const received = device.heard("received");
   // A new gateway with empty tables must not take the devices' settings away, unless their signer
   // was revoked.
-  if (!had_plan_ && (received == nullptr || received->report.state != "revoked")) return false;
+  const bool knows = had_plan_ || (view_.overrides.has_devices() && !follows_a_plan(device));
+  if (!knows && (received == nullptr || received->report.state != "revoked")) return false;
   const auto published = published_.find(device.node);
   if (published == published_.end()) return received != nullptr || state != fleet::DesiredState();
   const std::string digest = fleet::digest_of(state);

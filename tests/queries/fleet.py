@@ -261,7 +261,8 @@ class Fleet:
             self.gateway.settings = '[[track]]\nname = "samples"\nmax_bytes = 1\n'
             self.start()
         self.pack()
-        assert not self.gateway.http("/v1/sql", {"sql": "SELECT 1 FROM samples LIMIT 1"})["rows"]
+        readings = "SELECT 1 FROM samples WHERE stream <> '@reports' LIMIT 1"
+        assert not self.gateway.http("/v1/sql", {"sql": readings})["rows"]
 
     def compact_agent(self):
         """Adds small segments until the agent merges its segments."""

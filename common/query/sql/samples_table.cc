@@ -671,7 +671,14 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   if (filter.wanted.table && filter.wanted.stream) {
     Snapshot& context = *cursor.table().context;
     const auto table = context.catalog->tables().find(*filter.wanted.stream);
-    if (table != context.catalog->tables().end()) warn_of_hidden_columns(context, table->second);
+    if (table != context.catalog->tables().end()) {
+      warn_of_hidden_columns(context, table->second);
+      warn_of_unknown_corrections(context, table->second.declared,
+                                  {filter.time_min, filter.time_max});
+    }
+  } else {
+    warn_of_unknown_corrections(*cursor.table().context, filter.wanted.stream.value_or(""),
+                                {filter.time_min, filter.time_max});
   }
   const std::tuple asked(filter.wanted.stream, question.node ? question.node : question.name,
                          filter.time_min, filter.time_max);
@@ -770,13 +777,10 @@ void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::siz
   const std::size_t row = cursor.reading.at;
   if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
   const Datum value = meaning_of(column, row, declared, traits.numeric && !cursor.as_stored);
-  if (value.is_null() && traits.numeric_by_others && column.tag(row) == CellTag::text &&
-      cursor.noted_words.insert(&declared).second) {
-    cursor.table().context->read_set.warn(
-        "Some words are NULL, because another device or token has numbers in that field. The "
-        "argument 'stored' shows the words of",
-        declared.name);
-  }
+  if (value.is_null() && column.tag(row) == CellTag::text &&
+      !cursor.noted_words.contains(&declared) &&
+      cursor.table().context->read_set.add_hidden_word(declared.name, column.text(row)))
+    cursor.noted_words.insert(&declared);
   if (value.is_null()) return;
   if (traits.several_units && cursor.noted_units.insert(&declared).second)
     cursor.table().context->note_unit(*columns.shape, field);

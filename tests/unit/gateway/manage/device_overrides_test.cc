@@ -1,0 +1,35 @@
+#include "gateway/manage/device_overrides.h"
+
+#include <gmock/gmock.h>
+
+#include "tests/unit/common/storage/fleet_fixture.h"
+
+namespace dunlin::gateway {
+namespace {
+
+class DeviceOverridesTest : public storage::fleet::FleetTest {};
+
+TEST_F(DeviceOverridesTest, ADeviceLearnsOnlyWhatConcernsItsStreams) {
+  storage::fleet::Origin origin(*store_, 1);
+  origin.define(1, 1, {"air", {{"t"}}});
+  const auto told = [&](const query::Correction& correction, const query::Metadata::Rows& rows) {
+    DeviceOverrides overrides;
+    overrides.set({correction}, rows);
+    EXPECT_TRUE(overrides.find_devices(path_, {}).ok());
+    return overrides.of({origin.log().node, "pond"});
+  };
+  EXPECT_THAT(told({.streams = {"soil"}}, {}), testing::IsEmpty());
+  EXPECT_THAT(told({.streams = {"air"}, .nodes = {"another"}}, {}), testing::IsEmpty());
+  const query::Overrides one = told({.streams = {"air"}, .time_min = 5, .written_before = 9}, {});
+  EXPECT_EQ(to_hex(query::encode_overrides(one)), "856361697200600509");
+
+  query::Metadata::Rows rows;
+  rows[{"air", "t"}].label = "Warmth";
+  rows[{"air", "t", "shed"}].kind = FieldKind::state;
+  EXPECT_THAT(told({}, rows), testing::IsEmpty());
+  for (int i = 0; i < 100; ++i) rows[{"air", std::to_string(i)}].kind = FieldKind::counter;
+  EXPECT_EQ(told({}, rows).at(32), query::Override{.kind = FieldKind::counter});
+}
+
+}  // namespace
+}  // namespace dunlin::gateway
