@@ -26,11 +26,14 @@ inline constexpr FleetTable kFleetTables[] = {
          "CREATE TABLE fleet_rules(name TEXT PRIMARY KEY, condition TEXT, scope TEXT DEFAULT"
          " 'fleet', notify TEXT, switch TEXT, requested_by TEXT, time INTEGER) WRITERS operator",
      .replaces_rows = true},
-    {"fleet_alerts",
-     "CREATE TABLE fleet_alerts(rule TEXT, node TEXT, channel TEXT, state TEXT, condition TEXT,"
-     " evaluator TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
-     " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
-     " WRITERS operator MERGE versions"},
+    {.name = "fleet_alerts",
+     .definition =
+         "CREATE TABLE fleet_alerts(rule TEXT, node TEXT, channel TEXT, state TEXT, condition TEXT,"
+         " evaluator TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value "
+         "TEXT,"
+         " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
+         " WRITERS operator MERGE versions",
+     .replaces_rows = true},  // so the later write wins, whatever its version
     {.name = "fleet_silences",
      .definition = "CREATE TABLE fleet_silences(rule TEXT, device TEXT, tags TEXT, kind TEXT,"
                    " expires INTEGER, reason TEXT, requested_by TEXT, time INTEGER,"

@@ -195,7 +195,6 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
                         : connects_ == 0          ? kAwaitBroker
                                                   : kLearnFirst;
   if (table_wait_.lasts(report) || now < connected_at_ + wait) return recorded;
-  reinstate_last_deliveries();
   for (auto& [name, notifier] : notifiers_)
     notifier.offer(notifications_for(name), rank_in(report, name), now);
   offered_at_ = now;
@@ -252,21 +251,8 @@ Result<void> Alerts::reread_notified(Instant now) {
     if (notifiers_.contains(key.channel) && (known == notified_.end() || known->second != alert))
       notifiers_.at(key.channel).hear_of_other(now);
   }
-  if (notified_.empty()) own_deliveries_ = fresh;
   notified_ = std::move(fresh);
   return {};
-}
-
-void Alerts::reinstate_last_deliveries() {
-  std::erase_if(own_deliveries_, [this](const auto& each) {
-    const auto& [key, own] = each;
-    const auto row = notified_.find(key);
-    if (row == notified_.end() || !notifiers_.contains(key.channel)) return true;
-    if (row->second.recorded == own.recorded) return false;
-    if (row->second.recorded < own.recorded && own.recorded <= horizon_)
-      row->second = unrecorded_[key] = own;
-    return true;  // only once, because the other gateway's clock may be behind
-  });
 }
 
 Result<void> Alerts::record(Instant now) {
@@ -276,7 +262,7 @@ Result<void> Alerts::record(Instant now) {
       // A delivery counts as later than the one that it follows, even if this clock is behind.
       const UtcMicros previous = notified_[key].recorded;
       alert.recorded = std::max(utc_now(), previous <= horizon_ ? previous + 1 : 0);
-      notified_[key] = unrecorded_[key] = own_deliveries_[key] = alert;
+      notified_[key] = unrecorded_[key] = alert;
     }
   }
   for (; !unrecorded_.empty(); unrecorded_.erase(unrecorded_.begin())) {

@@ -43,9 +43,6 @@ class Alerts {
   Result<void> reread_notified(Instant now);
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
-  // Records a delivery once more if an earlier one has replaced it. That happens when gateways
-  // could not reach each other, because the table keeps the row with the most versions.
-  void reinstate_last_deliveries();
   // Deletes the oldest rows about series that have ended, if the table has many of them.
   Result<void> prune();
   Notifier::Notifications notifications_for(const std::string& channel) const;
@@ -94,8 +91,6 @@ class Alerts {
   std::map<std::string, Notifier> notifiers_;  // by channel
   fleet::NotifiedAlerts notified_;             // the last delivered alerts, including `unrecorded_`
   fleet::NotifiedAlerts unrecorded_;           // delivered alerts that are not in the table yet
-  // The deliveries of this gateway, and the first rows that it read, until others replace them.
-  fleet::NotifiedAlerts own_deliveries_;
   std::vector<rules::Silence> silences_;
   Instant offered_at_{};   // the time of the manager's state that the notifiers were last offered
   UtcMicros horizon_ = 0;  // see horizon_of()

@@ -22,6 +22,8 @@ constexpr int kGroupWaitsMax = 12;
 // While other gateways keep delivering, this gateway postpones its turn for a message by at most
 // this long. The others may not know of that message.
 constexpr Duration kYieldMax = std::chrono::minutes(10);
+// A rule has a problem while one of its messages has been due for this long.
+constexpr Duration kMessageLagMax = std::chrono::minutes(1);
 
 }  // namespace
 
@@ -70,6 +72,7 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
     std::pair<std::size_t, Instant> turn = {};
   };
   noisy_.clear();
+  lagging_.clear();
   std::map<std::pair<std::string_view, std::string_view>, std::size_t> of_nodes;
   for (const auto& [key, notification] : notifications) {
     if ((of_nodes[{key.rule, key.node}] += notification.message.json.size()) > kQuietBytesMax)
@@ -109,8 +112,10 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
     // gateway's tables are not complete yet.
     const int turns =
         static_cast<int>(rank) + (first.alert.state == rules::State::withdrawn ? 1 : 0);
-    return now <
-           std::clamp(other_at_, ready, ready + kYieldMax) + turns * (channel_.timeout * 3 / 2);
+    const Instant due_at =
+        std::clamp(other_at_, ready, ready + kYieldMax) + turns * (channel_.timeout * 3 / 2);
+    if (now > due_at + kMessageLagMax) lagging_.insert(group.members[0]->first.rule);
+    return now < due_at;
   });
   // All gateways but the first deliver in reverse order. That avoids duplicates if the first
   // gateway is still working through the same notifications.
@@ -171,7 +176,10 @@ std::string Notifier::problem(const std::string& rule) const {
   const auto failed = std::ranges::any_of(waiting_, [&](const auto& each) {
     return each.first.rule == rule && (each.second.failed || back_off_ > Duration());
   });
-  return failed ? "the channel " + name_ + " fails, and Dunlin keeps trying: " + error_ : "";
+  if (failed) return "the channel " + name_ + " fails, and Dunlin keeps trying: " + error_;
+  if (!lagging_.contains(rule)) return "";
+  return "its alerts have waited over a minute for the channel " + name_ +
+         "; give vital sensors their own rule";
 }
 
 }  // namespace dunlin::gateway

@@ -51,7 +51,7 @@ class Notifier {
     return channel_.resend > Duration() && !sent_at_.contains(key);
   }
   bool idle() const { return waiting_.empty() && !outcome_.valid(); }
-  // Returns why deliveries of this rule fail, or "".
+  // Returns why deliveries of this rule fail or lag, or "".
   std::string problem(const std::string& rule) const;
 
  private:
@@ -77,7 +77,8 @@ class Notifier {
   std::map<Key, Instant> sent_at_;            // the deliveries of the last `resend` period
   std::map<std::string, Instant> served_at_;  // the last delivery of each rule, while alerts wait
   std::set<std::pair<std::string, std::string>> noisy_;  // rules and nodes, of the last batch
-  bool noisy_first_ = false;  // the last batch has failed before their turn
+  std::set<std::string> lagging_;  // the rules with a message that has long been due
+  bool noisy_first_ = false;       // the last batch has failed before their turn
   Instant other_at_{}, retry_at_{};
   Duration back_off_{};
   std::string error_;  // the error of the last failed delivery

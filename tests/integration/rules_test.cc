@@ -213,7 +213,11 @@ TEST(Rules, AMessageWithANewIdCorrectsAGatewayThatWasCutOff) {
   late.status = 503;
   EXPECT_EQ(late.alerts().at(0)["id"], webhook.alerts()[0]["id"]);
 
+  // Its row suffices, even if the gateway returns without the channel.
+  stale.kill();
+  stale.configure([](Member::Options& options) { options.more.clear(); });
   DUNLIN_ASSERT_OK(fleet.broker().restart());
+  DUNLIN_ASSERT_OK(stale.start());
   DUNLIN_HEARS(webhook, "warm firing on pond; warm ok on pond; warm ok on pond; ");
   EXPECT_NE(webhook.alerts()[2]["id"], webhook.alerts()[1]["id"]) << "receivers ignore known ids";
 }

@@ -169,6 +169,32 @@ TEST(Notifier, TheRulesOfOneDeviceTakeTurns) {
   EXPECT_EQ(served.size(), 3U);
 }
 
+TEST(Notifier, ARuleHasAProblemWhileItsAlertsQueueUp) {
+  struct Willing : Channel {
+    Result<void> deliver(const Message&, const std::stop_token&) override { return {}; }
+  };
+  Notifier::Notifications waiting;
+  for (int i = 0; i < 500; ++i) {
+    const rules::Alert alert{rules::State::firing};
+    const std::string series = R"({"unit":")" + std::to_string(i) + "\"}";
+    waiting[{"ops", "warm", "home", series}] = {
+        alert, message_of({"f", "warm", "home", "home", series}, alert, nullptr)};
+  }
+  Notifier notifier("ops", {std::make_shared<Willing>(), {}}, [] {});
+  const auto problem_at = [&](int second) {
+    const Instant now{std::chrono::seconds(second)};
+    notifier.offer(waiting, 0, now);
+    notifier.stop();
+    for (const auto& each : notifier.collect(now)) waiting.erase(each.first);
+    return notifier.problem("warm");
+  };
+  EXPECT_EQ(problem_at(1), "");
+  EXPECT_NE(problem_at(62).find("waited"), std::string::npos);
+  EXPECT_EQ(notifier.problem("other"), "");
+  waiting.clear();
+  EXPECT_EQ(problem_at(63), "");
+}
+
 TEST(TableWait, EndsAfterAMinuteOfNewGapsAndMayIgnoreAgents) {
   const auto gap_at = [](int second, Role role) {
     node::NodeReport report;
