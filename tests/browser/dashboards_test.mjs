@@ -62,6 +62,21 @@ scenario('every gateway shows the pinned panels in the chosen order', async (fle
   await shows(other, '.chart-axes button, .dashboard b', ['°C', '°F', '20 °C', '68 °F', '20 °C']);
 });
 
+scenario('a panel says that a rename took one of its names', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await gateway.write(['left', 'right'].map((side) => `tank,side=${side} level=3 ${Date.now()}`));
+  await eventually(() => addPanel(gateway, 'all', 'value', 'stream=tank&field=level'));
+  await addPanel(gateway, 'both', 'chart', 'stream=tank&field=level&tag.side=left&tag.side=right');
+  await addPanel(gateway, 'count', 'sql', "SELECT count(*) FROM tank WHERE side = 'left'");
+  const page = await browser.open(`${gateway.url}#/dashboards`);
+  await shows(page, '.dashboard td', ['1']);
+  gateway.dunlin('stream', 'rename', 'tank', '--tag', 'side=left', 'port', '--yes');
+  await shows(page, '.dashboard-tools .warning',
+    Array(2).fill('“left” is now “port”, so this panel may lack readings. Pin it again.'));
+  gateway.dunlin('stream', 'rename', 'tank', '--tag', 'side=port', 'left', '--yes');
+  await shows(page, '.dashboard-tools .warning', []);
+}, { alone: true });
+
 scenario('a panel never writes with the rights of its viewer', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await gateway.write([`tank level=3 ${Date.now()}`]);

@@ -1,11 +1,12 @@
 // Dashboards: named pages of pinned charts, values and results of queries.
 import { session, sql } from "../api";
+import { mayBeCorrected } from "../chart_query";
 import { ask, field, notify } from "../dialog";
 import { button, fill, h, heading, placeholder, toggle, update } from "../dom";
 import { isGateway, now } from "../fleet";
 import { DAY, SECOND, count, moment } from "../format";
 import { Page } from "../page";
-import { panelOf } from "./dashboard_panels";
+import { allRenames, panelOf, renameWarning } from "./dashboard_panels";
 import { Pinned, addressOf, allPinned, dashboardChoice, endOf, store, viewChoice } from "./pin";
 import { TimeWindow } from "./time_window";
 import "./dashboards.css";
@@ -86,6 +87,7 @@ export function dashboards(page: Page) {
   const grid = h("div", { class: "dashboard" }), rest = h("section");
   const cells = new Map<string, { element: HTMLElement; tools: HTMLElement; life: Page }>();
   let name = page.params.get("name") ?? "", all: Pinned[] = [];
+  let renames: Awaited<ReturnType<typeof allRenames>> = [];
   let editing = false, wall = page.params.has("wall");
   let awake: Promise<{ release(): void } | undefined> | undefined;
 
@@ -148,7 +150,9 @@ export function dashboards(page: Page) {
       element.dataset.columns = String((panel.kind === "value" ? 1 : 2) * (panel.wide ? 2 : 1));
       if (grid.children[index] !== element) grid.insertBefore(element, grid.children[index] ?? null);
       if (element.contains(focused)) focused.focus();  // moving an element takes its focus
-      update(tools, editing && toolsOf(panel, index, shown.length));
+      const renamed = renameWarning(panel, renames);
+      update(tools, renamed && h("span", { class: "warning" }, renamed),
+        editing && toolsOf(panel, index, shown.length));
     });
     grid.style.setProperty("--columns", String(columnsFor(shown.length)));
   }
@@ -179,7 +183,7 @@ export function dashboards(page: Page) {
   }
 
   const load = page.task(async () => {
-    all = await allPinned();
+    [all, renames] = await Promise.all([allPinned(), allRenames()]);
     if (page.signal.aborted) return;
     const last = localStorage.getItem("dashboard") ?? "";
     name ||= namesOf(all).includes(last) ? last : all[0]?.dashboard ?? "";
@@ -194,7 +198,8 @@ export function dashboards(page: Page) {
   addEventListener("keydown", event => wall && event.key === "Escape" && setWall(false), { signal });
   addEventListener("resize", show, { signal });
   page.every(10 * SECOND, () => wall && show());
-  page.on("tables", tables => (!tables.length || tables.includes("fleet_dashboards")) && load.soon());
+  page.on("tables", tables =>
+    (mayBeCorrected(tables) || tables.includes("fleet_dashboards")) && load.soon());
   signal.addEventListener("abort", () => {
     showWall(false);
     showPanels([]);

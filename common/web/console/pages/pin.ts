@@ -9,7 +9,7 @@ import { PRESETS, TimeWindow } from "./time_window";
 export type Kind = "chart" | "value" | "sql" | "sql-chart";
 export interface Pinned {
   id: string; dashboard: string; position: number; kind: Kind; title: string; query: string;
-  wide: number;
+  wide: number; time?: number;
 }
 
 // Returns all panels in their order. Anybody may have written the rows with SQL, so the query
@@ -17,7 +17,7 @@ export interface Pinned {
 export const allPinned = async () => records<Pinned>(await sql(`
   SELECT id, ifnull(dashboard, '') AS dashboard, ifnull(position, 0) AS position,
     ifnull(kind, '') AS kind, ifnull(title, '') AS title, ifnull(query, '') AS query,
-    ifnull(wide, 0) AS wide
+    ifnull(wide, 0) AS wide, ifnull(time, 0) AS time
   FROM tables.fleet_dashboards ORDER BY 2, 3, id`));
 
 export async function store(panels: Pinned[]) {
