@@ -107,8 +107,10 @@ class FleetTimeline {
   http::Response answer(const http::Request& request) {
     const Result<SqlResult> rows = list(request);
     http::Response response = respond(rows);
+    if (!rows.ok()) return response;
+    response.body.insert(1, "\"look_seconds\":" + std::to_string(look_seconds_.load()) + ",");
     const std::lock_guard lock(mutex_);
-    if (!rows.ok() || problem_.empty()) return response;
+    if (problem_.empty()) return response;
     const std::string problem =
         nlohmann::json(problem_).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
     response.body.insert(1, "\"problem\":" + problem + ",");
@@ -126,7 +128,10 @@ class FleetTimeline {
     };
     if (steady_now() >= next_look_) {
       const Result<Duration> pause = happenings_.look();
-      if (succeeds(pause)) next_look_ = steady_now() + *pause;
+      if (succeeds(pause)) {
+        next_look_ = steady_now() + *pause;
+        look_seconds_ = static_cast<int>(std::chrono::ceil<std::chrono::seconds>(*pause).count());
+      }
     }
     succeeds(changes_.read_logs());
     if (rows_changed_.exchange(false) && !succeeds(changes_.read_rows())) rows_changed_ = true;
@@ -151,6 +156,7 @@ class FleetTimeline {
   ChangeRecorder changes_;
   HappeningRecorder happenings_;
   Instant next_look_{};
+  std::atomic<int> look_seconds_ = 1;  // the time between two looks
   std::atomic<bool> rows_changed_ = true;
 
   std::mutex mutex_;
