@@ -46,10 +46,21 @@ Result<int> save_snapshot(const NodeArguments& args) {
   return kOk;
 }
 
+bool counts_link(const std::string& snapshot) {
+  auto db = storage::Connection::open(log_file_in(snapshot), SQLITE_OPEN_READONLY);
+  if (!db.ok()) return false;
+  const auto rows = db->query_integer("SELECT count(*) FROM meta WHERE key = 'link'");
+  return rows.ok() && *rows > 0;
+}
+
 Result<int> restore_snapshot(const NodeArguments& args) {
   DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(args.file, args.node.data_dir));
   if (!sound)
     std::puts("The snapshot is damaged. The program will repair it; then see `dunlin fleet gaps`.");
+  if (counts_link(args.file))
+    std::puts(
+        "The count of the link's bytes goes back to the snapshot. If this agent has a budget, "
+        "lower it for this month by the bytes used since.");
   std::printf("Restored %s. You can start the program now.\n", args.node.data_dir.c_str());
   return kOk;
 }

@@ -1,6 +1,8 @@
 // A device on a small budget sends summaries, and the operator fetches its raw readings.
 #include <gmock/gmock.h>
 
+#include <filesystem>
+
 #include "common/base/random.h"
 #include "common/base/wall_clock.h"
 #include "tests/integration/desk.h"
@@ -92,6 +94,12 @@ TEST(Withheld, SummariesAnswerUntilTheOperatorFetchesTheReadings) {
   EXPECT_TRUE(after_replication([&] { return raw() == written; })) << pump.log();
   EXPECT_THAT(gateway.dunlin({"command", "run", "pump", "unmetered", "0"}).text,
               HasSubstr("no longer unmetered"));
+
+  const std::string saved = fleet.folder().file("saved");
+  ASSERT_EQ(pump.dunlin({"snapshot", "save", saved}).code, 0);
+  pump.kill();
+  std::filesystem::remove_all(pump.data_dir());
+  EXPECT_THAT(pump.dunlin({"snapshot", "restore", saved}).text, HasSubstr("budget"));
 }
 
 }  // namespace
