@@ -1,5 +1,8 @@
 #include "common/base/text.h"
 
+#include <algorithm>
+#include <array>
+
 namespace dunlin {
 
 namespace {
@@ -27,6 +30,20 @@ std::string lower(std::string_view text) {
   std::string out(text);
   for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
   return out;
+}
+
+bool is_missing(std::string_view text) {
+  constexpr std::array<std::string_view, 13> kWords = {
+      "",  "na", "n/a", "#n/a",     "nan",     "inf",        "null",
+      "-", "--", "---", "infinity", "unknown", "unavailable"};
+  constexpr std::size_t kSizeMax = 11;
+  if (text.size() > kSizeMax) return false;
+  if (text.size() > 3 && text != "---" && (text.front() == '-' || text.front() == '+'))
+    text.remove_prefix(1);
+  std::array<char, kSizeMax> small{};
+  std::transform(text.begin(), text.end(), small.begin(),
+                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c | 0x20) : c; });
+  return std::ranges::find(kWords, std::string_view(small.data(), text.size())) != kWords.end();
 }
 
 std::string double_quoted(std::string_view text) {

@@ -11,6 +11,10 @@ namespace dunlin {
 // Converts ASCII letters to lower case, whatever the locale.
 std::string lower(std::string_view text);
 
+// Returns whether `text` means a missing value: empty, NA, NaN, Inf, null and the like, in any
+// case.
+bool is_missing(std::string_view text);
+
 // Puts a text in double quotes and doubles those within it, as SQL names and CSV cells need.
 std::string double_quoted(std::string_view text);
 

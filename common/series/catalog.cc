@@ -136,10 +136,6 @@ class ColumnLayout {
  public:
   // Call it once for each schema of a node, and for one node after the other.
   void add(const NodeId& node, Catalog::Shape& shape) { declared_.emplace_back(node, &shape); }
-  // Notes that a writer, which is a node or one of its tokens, has this schema.
-  void add_writer(std::size_t writer, Catalog::Shape& shape) {
-    writers_.emplace_back(writer, &shape);
-  }
 
   // Fills `out` and the placements of the schemas. Adds the nodes that lose columns to `crowded`.
   void build(bool table, const PurgedShapes& purged, const UnusedShapes& unused,
@@ -193,8 +189,6 @@ class ColumnLayout {
   }
 
  private:
-  using Written = std::pair<std::size_t, Catalog::Shape*>;
-
   void set_traits(const PurgedShapes& purged) const {
     struct Declared {
       bool number = false, tag = false;
@@ -224,29 +218,6 @@ class ColumnLayout {
         shape->traits.push_back({number && !as.tag, as.units.size() > 1});
       }
     }
-    std::vector<Written> sorted = writers_;
-    std::ranges::sort(sorted, {}, &Written::first);
-    for (std::size_t first = 0, end = 0; first < sorted.size(); first = end) {
-      while (end < sorted.size() && sorted[end].first == sorted[first].first) ++end;
-      mark_numeric_by_others(std::span(sorted).subspan(first, end - first));
-    }
-  }
-
-  // Takes the schemas of one writer.
-  static void mark_numeric_by_others(std::span<const Written> own) {
-    std::multimap<std::string_view, Catalog::Shape::Traits*> texts;
-    for (const auto& [writer, shape] : own) {
-      for (std::size_t i = 0; i < shape->fields.size(); ++i) {
-        if (shape->traits[i].numeric && shape->fields[i].type == FieldType::text)
-          texts.emplace(shape->fields[i].name, &shape->traits[i]);
-      }
-    }
-    for (const auto& [writer, shape] : own) {
-      for (const Field& field : shape->fields) {
-        if (field.type <= FieldType::decimal) texts.erase(field.name);
-      }
-    }
-    for (const auto& [name, traits] : texts) traits->numeric_by_others = true;
   }
 
   struct Name {
@@ -291,7 +262,6 @@ class ColumnLayout {
   }
 
   std::vector<std::pair<NodeId, Catalog::Shape*>> declared_;
-  std::vector<Written> writers_;
 };
 
 int place_of(const std::vector<Field>& fields, const std::string& name) {
@@ -733,17 +703,13 @@ class Catalog::Builder {
       return cost <= kOriginDefinitionsMax && repeats <= kRepeatedDefinitionsMax;
     }
   };
-  struct WriterShapes {
-    std::size_t number = 0;
-    std::unordered_set<const Shape*> all = {};
-  };
   struct Account {
     std::optional<NodeId> node = {};
     storage::DefinitionIds unused = {}, purged = {};
     // `with_unused` begins with all used definitions, so the others get only the room that is left.
     Usage used = {}, with_unused = {};
     std::unordered_set<const Shape*> shapes = {};
-    std::map<std::string, WriterShapes> writers = {};  // by token
+    std::map<std::string, std::size_t> writers = {};  // a number for each token
   };
 
   // The next three functions take a row of the table `streams`.
@@ -829,10 +795,8 @@ class Catalog::Builder {
       purged_.erase(shape);
       unused_.erase(shape);
     }
-    WriterShapes& writer = account_.writers[std::string(split_define(select.blob(3)).token)];
-    if (writer.all.empty()) writer.number = ++writer_count_;
-    if (writer.all.insert(shape).second)
-      stream_layouts_[shape->stream->name].add_writer(writer.number, *shape);
+    std::size_t& writer = account_.writers[std::string(split_define(select.blob(3)).token)];
+    if (writer == 0) writer = ++writer_count_;
     if (account_.shapes.insert(shape).second) {
       stream_layouts_[shape->stream->name].add(node, *shape);
       declarations_.emplace_back(node, shape);
@@ -844,8 +808,8 @@ class Catalog::Builder {
       for (const Field& field : shape->fields) {
         if (own || unused || !names_a_direction(field.name)) continue;
         const auto owner =
-            first_writers_.try_emplace({node, shape->stream->name, field.name}, writer.number);
-        first = first && owner.first->second == writer.number;
+            first_writers_.try_emplace({node, shape->stream->name, field.name}, writer);
+        first = first && owner.first->second == writer;
       }
       std::pair<int, std::int64_t> rank(own ? 3 : unused ? 0 : 2, select.integer(5));
       if (!first) rank = {1, -std::ssize(kind_ranks_)};

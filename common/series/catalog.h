@@ -111,9 +111,8 @@ class Catalog {
     int database_tag = -1, nanos_field = -1;  // the places of `_db` and `_ns` (log/points.h), or -1
     // What all schemas of the stream together say about each field.
     struct Traits {
-      bool numeric = false;            // some declare it as a number, and none as a tag
-      bool several_units = false;      // they disagree on its unit
-      bool numeric_by_others = false;  // a node with this schema has never declared it as a number
+      bool numeric = false;        // some declare it as a number, and none as a tag
+      bool several_units = false;  // they disagree on its unit
     };
     std::vector<Traits> traits = {};
     bool suggests_kinds = false;  // a field has a kind, or the name of a direction

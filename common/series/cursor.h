@@ -58,6 +58,7 @@ class SeriesCursor {
     // in any field and at any time. They form a group only if the head has them too.
     std::function<Result<void>(const SeriesName&)> with_values = {};
     bool empty_readings = false;  // a merged group also has the readings without a chosen value
+    bool plain_rows = false;      // warn of each word that a field of numbers hides
     std::size_t bytes_max = 0;    // of sorted readings in memory; 0 chooses it
 
     // In the order `any`, lets archives add the count, sum, minimum and maximum of each bucket.

@@ -1,5 +1,6 @@
 #include "common/series/read_set.h"
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::query {
@@ -62,6 +63,15 @@ bool ReadSet::has_room(std::string_view sentence) const {
 
 void ReadSet::warn(const std::string& sentence, std::string example) {
   if (has_room(sentence)) examples_[sentence].insert(std::move(example));
+}
+
+bool ReadSet::add_hidden_word(const std::string& field, std::string_view word) {
+  if (is_missing(word)) return false;
+  warn(
+      "Some words are NULL, because their field also has numbers. The argument 'stored' of SQL, "
+      "or ::string in InfluxQL, shows the words of",
+      field);
+  return true;
 }
 
 void ReadSet::add_unit(const std::string& field, const std::string& unit) {

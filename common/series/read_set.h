@@ -73,6 +73,9 @@ struct ReadSet {
   // Adds a warning. The answer shows the sentence once, with its first few examples at its end.
   void warn(const std::string& sentence, std::string example);
   bool has_room(std::string_view sentence) const;  // whether a further example would show
+  // Warns that rows leave out a word in a field of numbers. Returns false instead if the word only
+  // means a missing value, such as "unavailable".
+  bool add_hidden_word(const std::string& field, std::string_view word);
   void add_unit(const std::string& field, const std::string& unit);
   // Returns all warnings of the scans, as sentences for people. Every route must pass them on.
   std::vector<std::string> warnings() const;

@@ -267,14 +267,16 @@ void SeriesSet::merge_points() {
 void SeriesSet::use_schema(const Catalog::Shape& shape) {
   if (std::exchange(shape_, &shape) == &shape) return;
   tag_places_.clear();
-  field_places_.clear();
-  numeric_.clear();
+  field_places_.assign(width(), ~std::size_t{0});
+  numeric_.assign(width(), false);
   for (std::size_t i = 0; i < shape.fields.size(); ++i) {
     if (shape.fields[i].type == FieldType::tag) tag_places_.push_back(i);
   }
+  const Catalog::Placement& places = fields_.table ? shape.in_table : shape.in_stream;
   for (std::size_t i = 0; i < width(); ++i) {
-    field_places_.push_back(static_cast<std::size_t>(field_in(shape, i)));
-    numeric_.push_back(is_numeric(shape, i));
+    if (places.field_at(fields_.columns[i]) < 0) continue;
+    field_places_[i] = static_cast<std::size_t>(field_in(shape, i));
+    numeric_[i] = is_numeric(shape, i);
   }
   has_several_units_ = std::ranges::any_of(shape.traits, &Catalog::Shape::Traits::several_units);
 }
@@ -368,6 +370,12 @@ void SeriesSet::append(Series& series, const Run& run, bool provenance, Batch& o
         columns.fields[field], shape_->fields[field], numeric_[i] != 0, run.begin, run.end);
     series.with_values |= std::uint64_t{found.values} << i % 64;
     series.with_words |= std::uint64_t{found.words} << i % 64;
+    for (std::size_t row = run.begin; found.words && options_.plain_rows && row < run.end; ++row) {
+      const FieldColumn& cells = columns.fields[field];
+      if (cells.tag(row) == CellTag::text && !number_in_text(cells.text(row)) &&
+          context_.read_set.add_hidden_word(shape_->fields[field].name, cells.text(row)))
+        break;
+    }
     // Of the candidates for a latest value or a neighbour, only the winner's unit matters.
     if (has_several_units_ && found.values && !options_.latest &&
         selector_.range().contains(out.times[known]))

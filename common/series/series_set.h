@@ -71,7 +71,8 @@ class SeriesSet {
     // Load Indexed::newest. Also keep points that later ones replace, until merge_points().
     bool latest = false;
     bool empty_readings = false;  // keep readings without a value in spite of `provenance`
-    JoinUntil join = {};          // see SeriesCursor::Hints
+    bool plain_rows = false;      // see SeriesCursor::Hints
+    JoinUntil join = {};          // the same
     std::function<Result<void>(const SeriesName&)> with_values = {};  // the same
   };
   // `context` must outlive the set.

@@ -4,6 +4,7 @@
 #include <array>
 #include <optional>
 
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/ingest/formats/number.h"
@@ -92,20 +93,6 @@ std::vector<std::string> tags_key(config::Table& table, const std::vector<std::s
     }
   }
   return tags;
-}
-
-bool is_missing(std::string_view text) {
-  constexpr std::array<std::string_view, 13> kWords = {
-      "",  "na", "n/a", "#n/a",     "nan",     "inf",        "null",
-      "-", "--", "---", "infinity", "unknown", "unavailable"};
-  constexpr std::size_t kSizeMax = 11;
-  if (text.size() > kSizeMax) return false;
-  if (text.size() > 3 && text != "---" && (text.front() == '-' || text.front() == '+'))
-    text.remove_prefix(1);
-  std::array<char, kSizeMax> lower{};
-  std::transform(text.begin(), text.end(), lower.begin(),
-                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c | 0x20) : c; });
-  return any_of(std::string_view(lower.data(), text.size()), kWords);
 }
 
 Result<bool> parse_boolean(std::string_view text) {

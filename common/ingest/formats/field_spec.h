@@ -32,10 +32,6 @@ Result<void> check_measurement(std::string_view name);
 std::vector<std::string> tags_key(config::Table& table,
                                   const std::vector<std::string>& allowed = {});
 
-// Returns whether `text` means a missing value: empty, NA, NaN, Inf, null and the like, in any
-// case.
-bool is_missing(std::string_view text);
-
 // Parses `text` as the type of `value`'s field, and rounds decimals to the field's resolution.
 // Returns `malformed` if the text does not fit that type; `value` then holds the text with a
 // guessed type. As an exception, non-numeric text in a numeric field becomes a missing value,

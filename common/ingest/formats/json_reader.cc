@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/request_budget.h"
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/core/log/limits.h"
 #include "common/ingest/formats/form.h"

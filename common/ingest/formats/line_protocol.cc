@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/core/log/points.h"
 #include "common/ingest/formats/field_spec.h"

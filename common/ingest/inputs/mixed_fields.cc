@@ -2,22 +2,17 @@
 
 #include <algorithm>
 
+#include "common/base/text.h"
 #include "common/core/log/points.h"
 
 namespace dunlin::inputs {
 
 void MixedFields::take(const StreamSchema& schema, const Rows& rows) {
   constexpr std::size_t kWatchedMax = 2048, kExampleBytes = 41;
-  const auto tag = std::ranges::find(schema.fields, kDatabaseTag, &Field::name);
-  const bool are_points = tag != schema.fields.end();
+  const bool are_points = std::ranges::count(schema.fields, kDatabaseTag, &Field::name) > 0;
   if (!rows.complete() || rows.fields() != schema.fields.size()) return;
   const std::lock_guard lock(mutex_);
   const std::hash<std::string_view> hash;
-  const auto database_of = [&](std::size_t row) -> std::size_t {
-    if (!are_points) return 0;
-    const Cell& cell = rows.cell(row, static_cast<std::size_t>(tag - schema.fields.begin()));
-    return cell.kind == Cell::Kind::text ? hash(rows.text(cell)) : 0;
-  };
   auto& watched = are_points ? point_fields_ : fields_;
   for (std::size_t i = 0; i < rows.fields() && !problem_; ++i) {
     const Field& field = schema.fields[i];
@@ -27,24 +22,20 @@ void MixedFields::take(const StreamSchema& schema, const Rows& rows) {
     Seen& seen = watched[key];
     for (std::size_t row = 0; row < rows.size(); ++row) {
       const Cell& cell = rows.cell(row, i);
-      if ((cell.kind == Cell::Kind::integer || cell.kind == Cell::Kind::real) && !seen.number) {
-        seen.number = true;
-        seen.number_in = database_of(row);
-      }
-      if (cell.kind == Cell::Kind::text && seen.text.empty()) {
-        seen.text = rows.text(cell).substr(0, kExampleBytes);
-        seen.text_in = database_of(row);
-      }
+      if (cell.kind == Cell::Kind::integer || cell.kind == Cell::Kind::real) seen.number = true;
+      if (cell.kind != Cell::Kind::text || !seen.text.empty()) continue;
+      const std::string_view text = rows.text(cell);
+      if (!are_points || !(is_missing(text) || number_from<double>(text)))
+        seen.text = text.substr(0, kExampleBytes);
     }
-    if (!seen.number || seen.text.empty() || (are_points && seen.number_in == seen.text_in))
-      continue;
+    if (!seen.number || seen.text.empty()) continue;
     problem_ = {
         Problem::Severity::notice, "texts_among_numbers",
         "The field " + foreign_text(field.name) + " of " + foreign_text(schema.name) +
             " has numbers, and texts such as " + foreign_text(seen.text) +
             ". SQL shows words among numbers as NULL; STREAM('stored') has them.",
         are_points
-            ? "Databases share the type of a field. Give the field another name in one."
+            ? "A field has one type in all databases. Write the words to another field."
             : "Give the field a `type`, or list its words in `missing`, in [input.clean.FIELD]."};
   }
 }

@@ -11,8 +11,7 @@ namespace dunlin::inputs {
 
 // Finds a field that gets both numbers and texts, because SQL shows words among numbers as NULL.
 // Watches the first 2,048 fields since the program started, and as many of points. Points often
-// have words such as "unavailable", so they count only if the numbers are in another database.
-// Thread-safe.
+// have words such as "unavailable", which mean no value and so do not count. Thread-safe.
 class MixedFields {
  public:
   void take(const StreamSchema& schema, const Rows& rows);
@@ -22,8 +21,7 @@ class MixedFields {
  private:
   struct Seen {
     bool number = false;
-    std::string text;                        // the beginning of the first text
-    std::size_t number_in = 0, text_in = 0;  // hashes of the databases of the first ones
+    std::string text;  // the beginning of the first text
   };
 
   std::mutex mutex_;

@@ -206,8 +206,11 @@ Result<void> Pass::start() {
                                                    : oldest_first;
   const bool expired =
       std::ranges::any_of(tracks_, std::bind_front(takes_rollups, std::cref(selection_)));
-  cursor_.emplace(context, std::move(request), slots_.fields,
-                  query::SeriesCursor::Hints{.order = order, .expired = expired});
+  const bool plain_rows = std::ranges::all_of(
+      tracks_, [](const Track* track) { return track->call.reduce == Reduce::none; });
+  cursor_.emplace(
+      context, std::move(request), slots_.fields,
+      query::SeriesCursor::Hints{.order = order, .expired = expired, .plain_rows = plain_rows});
   return {};
 }
 
