@@ -104,6 +104,9 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& path) {
 }
 
 Result<void> Store::create() {
+  // Check the version first, because setting auto_vacuum writes to the file.
+  DUNLIN_ASSIGN(const std::int64_t version,
+                storage::read_version(db_, kTablesFile, storage::kTablesFormat));
   // Commits need not be durable. If a crash loses a transaction, it also loses the record that its
   // log entries were applied, so they are applied again.
   DUNLIN_TRY(db_.execute("PRAGMA auto_vacuum = INCREMENTAL; PRAGMA legacy_alter_table = ON"));
@@ -113,8 +116,6 @@ Result<void> Store::create() {
                   // Writes modify the same pages repeatedly. With a longer WAL, checkpoints copy
                   // those pages into the database less often.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
-  DUNLIN_ASSIGN(const std::int64_t version,
-                storage::read_version(db_, kTablesFile, storage::kTablesFormat));
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));
