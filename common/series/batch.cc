@@ -53,6 +53,10 @@ ValueColumn::Appended ValueColumn::append(const FieldColumn& cells, const Field&
 }
 
 void ValueColumn::append(const ValueColumn& other, std::span<const std::uint32_t> rows) {
+  if (bits_.empty()) {
+    bits_.reserve(rows.size());
+    types_.reserve(rows.size());
+  }
   for (const std::uint32_t row : rows) {
     if (other.types_[row] == kText) {
       append(other[row]);
@@ -64,6 +68,11 @@ void ValueColumn::append(const ValueColumn& other, std::span<const std::uint32_t
 }
 
 void ValueColumn::append_missing(std::size_t count) {
+  if (count == 1) {  // usual among sparse fields, and much faster than resize()
+    bits_.push_back(0);
+    types_.push_back(kMissing);
+    return;
+  }
   bits_.resize(bits_.size() + count);
   types_.resize(bits_.size(), kMissing);
 }

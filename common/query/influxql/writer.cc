@@ -1,5 +1,6 @@
 #include "common/query/influxql/writer.h"
 
+#include <algorithm>
 #include <charconv>
 #include <chrono>
 #include <cmath>
@@ -16,8 +17,9 @@ constexpr std::size_t kPartBytes = 64 << 10;
 constexpr std::ptrdiff_t kNumberBytesMax = 32;
 
 // Writes a finite number as InfluxDB does, which has an exponent only for extreme sizes. Returns
-// the end of its text.
-char* put_number(char* at, const Datum& value) {
+// the end of its text. Without `flatten`, the linker takes the slow std::to_chars of a library that
+// is compiled for size.
+[[gnu::flatten]] char* put_number(char* at, const Datum& value) {
   char* const end = at + kNumberBytesMax;
   if (value.kind == Type::integer) return std::to_chars(at, end, value.integer).ptr;
   const double size = std::fabs(value.real);
@@ -149,7 +151,7 @@ void Writer::add_other(const Datum& value) {
 
 Result<void> Writer::add_row(std::optional<std::int64_t> time, std::span<const Datum> values) {
   if (rows_ == 0 || rows_ == format_.chunk_rows) open_series();
-  // Most rows have only numbers, and reach `out_` in one piece.
+  // Most rows have only numbers and nulls, and reach `out_` in one piece.
   char piece[8 * kNumberBytesMax];
   char* at = piece;
   const auto flush = [&] {
@@ -169,8 +171,10 @@ Result<void> Writer::add_row(std::optional<std::int64_t> time, std::span<const D
     if (time || &value != &values.front()) *at++ = ',';
     const bool is_number = value.is_number() && std::isfinite(value.number());
     if (is_number) at = put_number(at, value);
-    if (!is_number || std::end(piece) - at < kNumberBytesMax + 2) flush();
-    if (!is_number) add_other(value);
+    if (value.is_null() && !format_.csv) at = std::copy_n("null", 4, at);
+    const bool is_other = !is_number && !value.is_null();
+    if (is_other || std::end(piece) - at < kNumberBytesMax + 2) flush();
+    if (is_other) add_other(value);
   }
   *at++ = format_.csv ? '\n' : ']';
   flush();
