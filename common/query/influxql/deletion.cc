@@ -24,16 +24,16 @@ Error only_tags() {
 Result<std::string> device_tag_in_sql(const std::string& key, const Measurement& measurement) {
   std::set<std::string> others;
   bool shows_author = false;
-  DUNLIN_TRY(
-      measurement.for_each_series({}, [&](const query::SeriesName& series, const SeriesTags& tags) {
-        const std::string_view shown = tags.value(key);
-        const std::string prefix = std::string(series.device) + "/";
-        if (shown.starts_with(prefix) && measurement.is_device(shown.substr(prefix.size())))
-          others.emplace(shown.substr(prefix.size()));
-        shows_author = shows_author ||
-                       (shown == series.device && (measurement.is_shared() || key != "device"));
-        return true;
-      }));
+  DUNLIN_TRY(measurement.for_each_series({}, [&](const query::SeriesName& series,
+                                                 const SeriesTags& tags) {
+    const std::string_view shown = tags.value(key);
+    const std::string prefix = std::string(series.device) + "/";
+    if (shown.starts_with(prefix) && measurement.is_device(shown.substr(prefix.size())))
+      others.emplace(shown.substr(prefix.size()));
+    shows_author = shows_author || (shown == series.device &&
+                                    (measurement.is_shared() || key == measurement.device_key()));
+    return true;
+  }));
   const std::string column = double_quoted(query::Catalog::tag_column(key));
   const std::string plain = "coalesce(" + column + (shows_author ? ", device)" : ", '')");
   if (others.empty()) return plain;
@@ -49,6 +49,7 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
   const auto& columns = measurement.stream().columns;
   const auto column = std::ranges::find(columns, name.text, &query::Catalog::Column::name);
   const bool known = column != columns.end() && name.text != kDatabaseTag;
+  if (!known && name.text == "_name") return invalid("a deletion cannot select by _name; use FROM");
   const bool of_device = measurement.names_device(name.text);
   if ((known && !column->is_tag && name.cast != Cast::tag &&
        !(of_device && measurement.is_shared())) ||

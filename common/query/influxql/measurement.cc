@@ -15,6 +15,8 @@ namespace {
 
 using query::Catalog;
 
+constexpr std::size_t kSeparateScansMax = 32;
+
 Type type_of(FieldType type) {
   return type == FieldType::int64     ? Type::integer
          : type == FieldType::boolean ? Type::boolean
@@ -60,6 +62,31 @@ std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std:
     return std::nullopt;
   }
   return tag.slot;
+}
+
+// Warns if a condition names the written value of a tag to which SeriesTags has added the author.
+void warn_of_prefixes(const Measurement& measurement, std::string_view author,
+                      const Expr& condition, const Slots& slots, const std::vector<Datum>& values,
+                      Session& session) {
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    if (values[i].is_null() || !measurement.names_device(slots.tags[i])) continue;
+    const std::string_view shown = values[i].text();
+    if (!shown.starts_with(author) || !shown.substr(author.size()).starts_with('/')) continue;
+    const std::string_view written = shown.substr(author.size() + 1);
+    const auto holds_for = [&](std::string_view text) {
+      std::vector<Datum> changed = values;
+      changed[i] = Datum::of_text(text);
+      return may_hold(condition, {session.expired, nullptr, changed.data()});
+    };
+    // A condition that tells the shown value from an arbitrary one expects the prefix.
+    if (measurement.is_device(written) && holds_for(shown) != holds_for(written) &&
+        holds_for(shown) == holds_for("?")) {
+      session.context.read_set.warn(
+          "The condition names a device, and not the tag of that value which another device has "
+          "written. For that tag, write",
+          slots.tags[i] + " = '" + std::string(shown) + "'");
+    }
+  }
 }
 
 }  // namespace
@@ -154,7 +181,42 @@ Result<std::vector<Measurement>> Measurement::find(const Statement& statement, S
   }
   std::vector<Measurement> sorted;
   for (auto& [name, measurement] : found) sorted.push_back(std::move(measurement));
+  DUNLIN_TRY(choose_device_keys(sorted, session));
   return sorted;
+}
+
+// Schemas cover all databases, and outlive their readings. So where they disagree on the tag
+// `device`, only the series can tell whether this database has it.
+Result<void> Measurement::choose_device_keys(std::span<Measurement> all, Session& session) {
+  std::deque<Measurement> databases;  // with all their policies
+  std::vector<const Measurement*> doubtful;
+  std::map<const Measurement*, Measurement*> originals;
+  for (Measurement& each : all) {
+    if (each.device_key_ == "device" || !each.has_points()) continue;
+    const auto has_tag = [column = *each.column_named("device")](const Catalog::Shape* shape) {
+      const auto field = static_cast<std::size_t>(shape->field_at(column));
+      return field < shape->fields.size() && shape->fields[field].type == FieldType::tag;
+    };
+    if (std::ranges::all_of(each.declared().shapes, has_tag)) continue;
+    each.device_key_ = "device";
+    Measurement& whole = databases.emplace_back(each);
+    whole.database_ = each.database_->substr(0, each.database_->find('/'));
+    whole.all_policies_ = true;
+    doubtful.push_back(&whole);
+    originals[&whole] = &each;
+  }
+  if (doubtful.empty()) return {};
+  // This search covers all times and devices, so its warnings are not those of the answer.
+  query::ReadSet asked = session.context.read_set;
+  Result<void> searched = for_all_series(
+      doubtful, [&](const Measurement& whole, const query::SeriesName&, const SeriesTags& tags) {
+        const bool has_own = std::ranges::count(tags.pairs(), std::string_view("device"),
+                                                &SeriesTags::Pair::first) > 1;
+        if (has_own) originals.at(&whole)->device_key_ = "device_name";
+        return !has_own;
+      });
+  session.context.read_set = std::move(asked);
+  return searched;
 }
 
 Measurement::Measurement(Session& session, const Catalog::Stream& stream, std::string name,
@@ -171,15 +233,21 @@ Measurement::Measurement(Session& session, const Catalog::Stream& stream, std::s
 }
 
 std::optional<std::size_t> Measurement::column_named(std::string_view name) const {
-  const auto found = std::ranges::find(stream_->columns, name, &Catalog::Column::name);
-  if (found == stream_->columns.end()) return std::nullopt;
-  return static_cast<std::size_t>(found - stream_->columns.begin());
+  const auto name_at = [this](std::size_t i) { return std::string_view(stream_->columns[i].name); };
+  if (columns_by_name_.empty()) {
+    for (std::size_t i = 0; i < stream_->columns.size(); ++i) columns_by_name_.push_back(i);
+    std::ranges::stable_sort(columns_by_name_, {}, name_at);
+  }
+  const auto found = std::ranges::lower_bound(columns_by_name_, name, {}, name_at);
+  if (found == columns_by_name_.end() || name_at(*found) != name) return std::nullopt;
+  return *found;
 }
 
 bool Measurement::is_device(std::string_view name) const {
   if (session_->devices.empty()) {
-    for (const Catalog::Log& log : session_->context.catalog->logs())
-      session_->devices.insert(log.name);
+    for (const Catalog::Log& log : session_->context.catalog->logs()) {
+      if (log.last > 0) session_->devices.insert(log.name);
+    }
   }
   return !name.empty() && session_->devices.contains(name);
 }
@@ -238,7 +306,10 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
     return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
   });
   for (Expr& arg : expr.args) {
-    if (arg.kind == Expr::Kind::name) {
+    if (arg.kind == Expr::Kind::name && arg.text == "_name" && beside_string &&
+        !column_named(arg.text)) {
+      arg = {.kind = Expr::Kind::text, .text = name_};
+    } else if (arg.kind == Expr::Kind::name) {
       bind_name(arg, slots, only_tags, beside_string);
     } else {
       bind(arg, slots, only_tags);
@@ -348,6 +419,7 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
     if (!is_in_database(tags.value(kDatabaseTag))) return {std::nullopt};
     if (condition != nullptr) {
       tags.select(slots.tags, values);
+      warn_of_prefixes(*this, series.device, *condition, slots, values, *session_);
       if (!may_hold(*condition, {session_->expired, nullptr, values.data()})) return {std::nullopt};
     }
     return label(series, tags);
@@ -403,6 +475,15 @@ Result<void> Measurement::for_each_series_left(const Where& where, const Take& t
 
 Result<void> Measurement::for_each_series(const Where& where, const Take& take) const {
   DUNLIN_TRY(session_->check_time());
+  if (preloaded_ && !where.rest && where.range.is_open()) {
+    SeriesTags tags;
+    for (const auto& [node, device, json] : *preloaded_) {
+      const query::SeriesName series{node, device, json};
+      DUNLIN_TRY(tags.read(series, *this));
+      if (!take(series, tags)) break;
+    }
+    return {};
+  }
   if (has_deletions()) return for_each_series_left(where, take);
   Slots slots{{stream_, {}}};
   std::optional<Expr> condition = where.rest;
@@ -424,22 +505,22 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
 
 Result<void> Measurement::for_all_series(std::span<const Measurement* const> all,
                                          const TakeOf& take) {
-  constexpr std::size_t kFewMeasurements = 32;
   const Slots none{{nullptr, {}}};
   std::deque<query::SeriesCursor> cursors;
   std::size_t done = 0;
   for (const Measurement* const each : all) {
     const bool withheld =
         each->session_->context.catalog->streams().contains(summary_stream_of(each->stream_->name));
-    if (all.size() <= kFewMeasurements || withheld || each->has_deletions()) {
+    if (all.size() <= kSeparateScansMax || withheld || each->has_deletions()) {
       DUNLIN_TRY(each->for_each_series(
-          Where(),
-          [&](const query::SeriesName&, const SeriesTags& tags) { return take(*each, tags); }));
+          Where(), [&](const query::SeriesName& series, const SeriesTags& tags) {
+            return take(*each, series, tags);
+          }));
       continue;
     }
-    const auto label = [&, each, index = cursors.size()](const query::SeriesName&,
+    const auto label = [&, each, index = cursors.size()](const query::SeriesName& series,
                                                          const SeriesTags& tags) {
-      if (!take(*each, tags)) cursors[index - done].stop();
+      if (!take(*each, series, tags)) cursors[index - done].stop();
       return std::nullopt;
     };
     cursors.emplace_back(each->session_->context, each->request({}, nullptr, none, label),
@@ -452,6 +533,31 @@ Result<void> Measurement::for_all_series(std::span<const Measurement* const> all
     DUNLIN_TRY(cursors.front().next_group());
     cursors.pop_front();
   }
+  return {};
+}
+
+Result<void> Measurement::preload_series(std::span<const Measurement> all) {
+  constexpr std::size_t kSeriesOfEachMax = 64, kBytesMax = 4 << 20;
+  std::vector<const Measurement*> of_points;
+  std::map<const Measurement*, decltype(preloaded_)> found;
+  for (const Measurement& each : all) {
+    if (!each.has_points() || each.has_deletions()) continue;
+    of_points.push_back(&each);
+    found[&each].emplace();
+  }
+  if (of_points.size() <= kSeparateScansMax) return {};
+  std::size_t bytes = 0;
+  const auto keep = [&](const Measurement& each, const query::SeriesName& name, const SeriesTags&) {
+    auto& list = found[&each];
+    if (list && (list->size() == kSeriesOfEachMax || bytes > kBytesMax)) list.reset();
+    if (!list) return false;
+    list->insert(
+        std::array{std::string(name.node), std::string(name.device), std::string(name.tags)});
+    bytes += 256 + name.tags.size();
+    return true;
+  };
+  DUNLIN_TRY(for_all_series(of_points, keep));
+  for (auto& [each, list] : found) each->preloaded_ = std::move(list);
   return {};
 }
 

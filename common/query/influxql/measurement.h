@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <list>
 #include <map>
 #include <set>
@@ -79,8 +80,11 @@ class Measurement {
   using Take = std::function<bool(const query::SeriesName&, const SeriesTags&)>;
   Result<void> for_each_series(const Where& where, const Take& take) const;
   // Does the same for all series of several measurements, and reads the head only once.
-  using TakeOf = std::function<bool(const Measurement&, const SeriesTags&)>;
+  using TakeOf =
+      std::function<bool(const Measurement&, const query::SeriesName&, const SeriesTags&)>;
   static Result<void> for_all_series(std::span<const Measurement* const> all, const TakeOf& take);
+  // Speeds up for_each_series() without a condition, if it follows for each of many measurements.
+  static Result<void> preload_series(std::span<const Measurement> all);
   // Returns the keys of the matching series, with the device if shows_device().
   Result<std::set<std::string>> tag_keys(const Where& where = {}) const;
   Result<std::map<std::string, Type>> field_keys() const;
@@ -95,6 +99,7 @@ class Measurement {
     bool by_others = false;
   };
   const Declared& declared() const;
+  static Result<void> choose_device_keys(std::span<Measurement> all, Session& session);
   void bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
   void bind_column(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
   std::optional<std::size_t> column_named(std::string_view name) const;
@@ -108,6 +113,9 @@ class Measurement {
   std::optional<std::string> database_;
   bool all_policies_;
   mutable std::optional<Declared> declared_;
+  // The node, device and tags of each series, if preload_series() had room for them all.
+  mutable std::optional<std::set<std::array<std::string, 3>>> preloaded_;
+  mutable std::vector<std::size_t> columns_by_name_;  // empty until column_named() needs it
 };
 
 // Returns the database that a statement means, or `invalid_argument` if nothing names one.

@@ -57,7 +57,7 @@ class SortedRows {
 Result<std::set<std::string, std::less<>>> stored_databases(Session& session) {
   constexpr std::size_t kDatabasesMax = 10'000;
   std::set<std::string, std::less<>> names;
-  const auto take = [&names](const Measurement&, const SeriesTags& tags) {
+  const auto take = [&names](const Measurement&, const auto&, const SeriesTags& tags) {
     if (!names.contains(tags.value(kDatabaseTag))) names.emplace(tags.value(kDatabaseTag));
     return names.size() <= kDatabasesMax;
   };
@@ -124,10 +124,11 @@ Result<void> show_all_measurements(const std::vector<Measurement>& all, Listing&
     if (each.has_points() || each.has_deletions()) doubtful.push_back(&each);
   }
   std::set<const Measurement*> empty(doubtful.begin(), doubtful.end());
-  DUNLIN_TRY(Measurement::for_all_series(doubtful, [&empty](const Measurement& each, const auto&) {
-    empty.erase(&each);
-    return false;
-  }));
+  DUNLIN_TRY(
+      Measurement::for_all_series(doubtful, [&empty](const Measurement& each, const auto&...) {
+        empty.erase(&each);
+        return false;
+      }));
   for (const Measurement& each : all) {
     if (!empty.contains(&each)) DUNLIN_TRY(list.add({each.name()}));
   }
@@ -193,6 +194,7 @@ Result<std::vector<std::string>> selected_keys(const Statement& statement, Sessi
   };
   std::vector<std::string> keys;
   for (const query::Catalog::Column& column : measurement.stream().columns) {
+    if (column.name == "device" && measurement.device_key() == "device") continue;
     if (column.is_tag && is_wanted(column.name)) keys.push_back(column.name);
   }
   if (is_wanted(measurement.device_key())) {
@@ -362,7 +364,10 @@ class Cardinality {
             [&](const query::SeriesName&, const SeriesTags& tags) { return add(each, tags); }));
       }
     } else {
-      DUNLIN_TRY(Measurement::for_all_series(pointers, std::bind_front(&Cardinality::add, this)));
+      DUNLIN_TRY(Measurement::for_all_series(
+          pointers, [this](const Measurement& each, const auto&, const SeriesTags& tags) {
+            return add(each, tags);
+          }));
     }
     if (bytes_ > kHeldBytesMax)
       return {Errc::too_large,
@@ -506,6 +511,11 @@ Result<void> run_show(const Statement& statement, Session& session) {
   DUNLIN_ASSIGN(const std::vector<Measurement> all, Measurement::find(statement, session));
   if (statement.counts) return Cardinality(statement, session).show(all, where);
   if (where.rest) ignore_comparisons_with_literals(*where.rest, session);
+  const bool visits_all = statement.kind == Kind::show_tag_keys ||
+                          statement.kind == Kind::show_tag_values ||
+                          (statement.kind == Kind::show_series && statement.limit == 0);
+  if (visits_all && !where.rest && where.range.is_open())
+    DUNLIN_TRY(Measurement::preload_series(all));
   if (statement.kind == Kind::show_measurements || statement.kind == Kind::show_series) {
     const bool of_series = statement.kind == Kind::show_series;
     Listing list(statement, session.out, of_series ? "" : "measurements",

@@ -45,7 +45,7 @@ class InfluxQl : public storage::fleet::FleetTest {
       samples.rows.add_integer(value);
     }
     origin.append({std::move(samples)});
-    origin.flush();
+    if (flushes_) origin.flush();
   }
 
   // Returns the answer as CSV, with times in seconds.
@@ -75,6 +75,7 @@ class InfluxQl : public storage::fleet::FleetTest {
   std::uint64_t definitions_ = 0, decoded_ = 0;
   std::vector<std::string> warnings_;
   CreatedDatabases created_;
+  bool flushes_ = true;  // after each write()
 };
 
 TEST_F(InfluxQl, InputsAppearInEveryDatabaseAndPointsOnlyInTheirs) {
@@ -98,6 +99,14 @@ TEST_F(InfluxQl, InputsAppearInEveryDatabaseAndPointsOnlyInTheirs) {
   EXPECT_THAT(ask("SELECT t FROM air, year.air"), HasSubstr("only one database and policy"));
 }
 
+TEST_F(InfluxQl, AConditionMayNameTheMeasurement) {
+  write(*own_, "net", {{"_db", "home"}, {"host", "a"}}, "v", {1});
+  write(*own_, "cpu", {{"_db", "home"}, {"host", "b"}}, "v", {2});
+  EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY = host WHERE _name = 'net'"), "net,,host,a\n");
+  EXPECT_EQ(rows("SHOW MEASUREMENTS WHERE _name =~ /c/"), "measurements,,cpu\n");
+  EXPECT_EQ(rows("SELECT v FROM /./ WHERE _name != 'net'"), "cpu,,1,2\n");
+}
+
 TEST_F(InfluxQl, ListsTheFieldsOfManyAndOfWideMeasurementsByDatabase) {
   for (int i = 0; i < 130; ++i) {
     write(*own_, "wide", {{"_db", "home"}}, "f" + std::to_string(i), {1});
@@ -114,6 +123,33 @@ TEST_F(InfluxQl, ListsTheFieldsOfManyAndOfWideMeasurementsByDatabase) {
   write(*own_, "wide", {{"_db", "work"}}, "other", {1});
   EXPECT_EQ(count("home"), 150);
   EXPECT_EQ(count("work"), 21);
+}
+
+TEST_F(InfluxQl, ListsTheTagsOfManyMeasurementsInOnePass) {
+  write(*other_, "m3", {{"_db", "home"}}, "v", {1});
+  flushes_ = false;
+  for (int i = 0; i < 40; ++i) {
+    const std::string item = "m" + std::to_string(i);
+    write(*own_, item, {{"_db", i % 2 ? "home" : "work"}, {"item", item}}, "v", {1});
+  }
+  const auto compare = [this](bool decodes_less) {
+    for (const char* const what : {"TAG KEYS", "TAG VALUES WITH KEY = item", "SERIES"}) {
+      const std::string show = std::string("SHOW ") + what;
+      const std::string one_by_one = ask(show + " WHERE item != 'none'");
+      const std::uint64_t decoded = decoded_;
+      EXPECT_THAT(one_by_one, HasSubstr("m39"));
+      EXPECT_EQ(ask(show), one_by_one);
+      EXPECT_TRUE(!decodes_less || decoded_ < decoded) << what << ": " << decoded_;
+    }
+  };
+  own_->flush();
+  compare(true);
+  for (int i = 0; i < 70; ++i)  // too many to preload
+    write(*own_, "m1", {{"_db", "home"}, {"item", std::to_string(i)}}, "v", {1});
+  own_->flush();
+  compare(false);
+  ASSERT_TRUE(test::compact_all(*store_).ok());
+  compare(false);
 }
 
 TEST_F(InfluxQl, ListsTheDatabasesThatClientsLookFor) {
@@ -143,6 +179,35 @@ TEST_F(InfluxQl, KeepsTelegrafsTagDevice) {
   write(*other_, "disk", {{"_db", "home"}, {"device", "sda"}}, "used", {4});
   EXPECT_EQ(rows("SELECT sum(used) FROM disk WHERE device =~ /^sda$/ GROUP BY device"),
             "disk,device=sda,0,5\n");
+}
+
+TEST_F(InfluxQl, TheTagDeviceOfAnotherDatabaseChangesNothing) {
+  write(*own_, "cpu", {{"_db", "home"}}, "v", {5});
+  write(*own_, "cpu", {{"_db", "work"}, {"device", "x"}}, "v", {1});
+  for (int packed = 0; packed < 2; ++packed) {
+    EXPECT_EQ(rows("SELECT v FROM cpu WHERE device = 'hub'"), "cpu,,1,5\n");
+    EXPECT_EQ(ask("SELECT * FROM cpu"), "name,tags,time,v\ncpu,,1,5\n");
+    EXPECT_EQ(ask("SHOW TAG VALUES WITH KEY =~ /./"), "");
+    EXPECT_EQ(rows("SELECT * FROM cpu WHERE device_name = 'hub'", "work"), "cpu,,1,x,1\n");
+    ASSERT_TRUE(test::compact_all(*store_).ok());
+  }
+}
+
+TEST_F(InfluxQl, ADeviceTakesTheValueOfATagOnlyWhileItsReadingsCount) {
+  write(*own_, "z", {{"_db", "home"}, {"device", "mast"}}, "t", {4});
+  write(*other_, "z", {}, "t", {666});
+  for (const std::string condition : {"= 'mast'", "!= 'mast'", "=~ /^mast$/"}) {
+    ask("SELECT t FROM z WHERE device " + condition);
+    EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("'hub/mast'"))) << condition;
+  }
+  for (const std::string condition : {"= 'hub/mast'", "= 'pond'", "=~ /mast/"}) {
+    ask("SELECT t FROM z WHERE device " + condition);
+    EXPECT_THAT(warnings_, testing::IsEmpty()) << condition;
+  }
+  ASSERT_TRUE(
+      store_->commit({.revocations = {{Hlc::of(1, 0), Revoke{other_->log().node, {}}}}}).ok());
+  EXPECT_EQ(rows("SELECT t FROM z WHERE device = 'mast'"), "z,,1,4\n");
+  EXPECT_THAT(warnings_, testing::IsEmpty());
 }
 
 TEST_F(InfluxQl, UsesSummariesAndNewestValuesInPlaceOfReadings) {
