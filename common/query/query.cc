@@ -490,7 +490,7 @@ Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
                                          nullptr, nullptr, nullptr, nullptr) == SQLITE_OK ||
            table == "nodes";
   };
-  DUNLIN_TRY(check_case(outline, *catalog, is_ordinary));
+  DUNLIN_TRY(check_case(outline, *catalog, is_ordinary, context.read_set));
   check_averages(context, outline, columns);
   if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters, &context.read_set));
   return statement;

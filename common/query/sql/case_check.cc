@@ -12,6 +12,17 @@ bool may_name_column(const SqlOutline& outline, std::size_t at) {
          !outline.is_any(at - 1, {"as", ")", ":", "@", "$"}) && !outline.is_any(at + 1, {"(", "."});
 }
 
+void warn_of_twins(const storage::Word& word, const std::set<std::string>& spellings,
+                   ReadSet& read_set) {
+  if (word.quoted || spellings.size() < 2) return;
+  for (const std::string& name : spellings) {
+    read_set.warn(
+        "Some names differ only in case, and the answer reads the one in lower case. To choose, "
+        "write",
+        double_quoted(Catalog::mark_capitals(name)) + " for " + name);
+  }
+}
+
 }  // namespace
 
 Error wrong_case(const std::string& written, const std::set<std::string>& spellings) {
@@ -27,7 +38,8 @@ Error wrong_case(const std::string& written, const std::set<std::string>& spelli
               "; write " + advice};
 }
 
-Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table) {
+Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
+                        ReadSet* read_set) {
   std::map<std::string, std::set<std::string>> spellings;
   for (const Catalog::Column& column : table.columns) {
     if (column.marked) spellings[lower(column.declared)].insert(column.declared);
@@ -47,12 +59,15 @@ Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table)
     const bool exists = found->second.contains(written) ||
                         outline.is_any(at, {"time", "device", "node", "epoch", "seq", "row"});
     if (written != found->first || !exists) return wrong_case(written, found->second);
+    if (read_set != nullptr && !outline.is_any(at, {"time", "device", "node"}))
+      warn_of_twins(outline.words[at], found->second, *read_set);
   }
   return {};
 }
 
 Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
-                        const std::function<bool(const std::string&)>& is_ordinary) {
+                        const std::function<bool(const std::string&)>& is_ordinary,
+                        ReadSet& read_set) {
   std::set<std::string> checked;
   for (const std::size_t at : outline.tables) {
     const std::string written = name_in(outline.sql, outline.words[at]), name = lower(written);
@@ -66,16 +81,19 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
     // Capitals are unmarked only if all other spellings are purged.
     const std::string declared = found ? table->second.declared : "";
     const bool alone = declared != lower(declared) && lower(declared) == lower(stream);
-    if (!alone && (!found || capitals || declared != stream)) {
+    const bool exact = found && !capitals && declared == stream;
+    if (!alone) {
       std::set<std::string> spellings;
-      for (const auto& [each, unused] : catalog.streams()) {
-        if (each.size() == stream.size() && lower(each) == lower(stream))
+      for (const auto& [each, twin] : catalog.streams()) {
+        if (each.size() == stream.size() && sqlite3_stricmp(each.c_str(), stream.c_str()) == 0 &&
+            !(exact && twin.table->name.ends_with("^purged")))
           spellings.insert(prefix + each);
       }
-      if (spellings.size() > 1) return wrong_case(written, spellings);
+      if (!exact && spellings.size() > 1) return wrong_case(written, spellings);
+      warn_of_twins(outline.words[at], spellings, read_set);
     }
     if (!found) continue;
-    DUNLIN_TRY(check_case(outline, table->second));
+    DUNLIN_TRY(check_case(outline, table->second, &read_set));
   }
   return {};
 }

@@ -13,6 +13,7 @@
 #include "common/query/sql/time_check.h"
 #include "common/series/datum.h"
 #include "common/series/hidden_columns.h"
+#include "common/series/long_integers.h"
 #include "common/series/repeats.h"
 #include "common/series/time_scan.h"
 #include "common/series/withheld.h"
@@ -145,7 +146,27 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
       std::tuple<std::optional<std::string>, std::optional<std::string>, UtcMicros, UtcMicros>>
       noted;
   std::set<const Field*> noted_units, noted_words;
+  // What each column that is both a tag and a field of numbers has shown so far, by Key.
+  struct Shown {
+    bool text = false, number = false;
+  };
+  std::map<int, Shown> mixed;
 };
+
+// Warns once such a column has shown both a text and a number.
+void note_mixed(ReadingsCursor& cursor, int key, bool is_text) {
+  const auto found = cursor.mixed.find(key);
+  if (found == cursor.mixed.end() || cursor.as_stored) return;
+  ReadingsCursor::Shown& shown = found->second;
+  (is_text ? shown.text : shown.number) = true;
+  if (!shown.text || !shown.number) return;
+  cursor.mixed.erase(found);
+  cursor.table().context->read_set.warn(
+      "A column mixes texts and numbers, because a tag has the name of a field. SQL sums a word as "
+      "0, "
+      "and sorts it above all numbers. latest() and series() show only the field",
+      cursor.table().columns().columns[static_cast<std::size_t>(key - kOfStream)].declared);
+}
 
 int fail(sqlite3_vtab* vtab, const Error& error) {
   return fail_table(vtab, *static_cast<ReadingsTable*>(vtab)->context, error);
@@ -539,7 +560,8 @@ Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
   return next_bucket(cursor);
 }
 
-Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
+Result<void> show_bucket(ReadingsCursor& cursor, int key, const ShowValue& out) {
+  BucketRows& rows = *cursor.buckets;
   const GroupBuckets& series = *rows.series;
   if ((key == kNode || key == kName) && series.log != nullptr)
     out(key == kNode ? series.log->node : series.log->name);
@@ -552,6 +574,7 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
     }
     for (const auto& [name, value] : *rows.tags) {
       if (name == column.declared) {
+        note_mixed(cursor, key, true);
         out(value);
         return {};
       }
@@ -567,6 +590,7 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
                        (at < series.totals.size() ? series.totals[at].numbers == 0
                                                   : std::holds_alternative<std::string>(value));
   if (!is_text || !rows.fields.stream->columns[index].is_tag) {
+    if (!std::holds_alternative<std::monostate>(value)) note_mixed(cursor, key, false);
     std::visit(out, value);
   } else if (std::holds_alternative<std::string>(value)) {
     rows.read_set.warn(
@@ -580,7 +604,14 @@ Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
 // ---- Cursors ----
 
 int open_cursor(sqlite3_vtab* vtab, sqlite3_vtab_cursor** out) {
-  *out = new ReadingsCursor(*static_cast<ReadingsTable*>(vtab)->context);
+  const auto& table = *static_cast<ReadingsTable*>(vtab);
+  auto* const cursor = new ReadingsCursor(*table.context);
+  *out = cursor;
+  if (table.is_samples()) return SQLITE_OK;
+  for (int key = kOfStream; const Catalog::Column& each : table.columns().columns) {
+    if (each.is_tag && each.has_numbers) cursor->mixed.try_emplace(key);
+    ++key;
+  }
   return SQLITE_OK;
 }
 
@@ -776,12 +807,13 @@ void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::siz
   const Catalog::Shape::Traits traits = columns.shape->traits[field];
   const std::size_t row = cursor.reading.at;
   if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
-  const Datum value = meaning_of(column, row, declared, traits.numeric && !cursor.as_stored);
+  const Datum value = exact_meaning_of(column, row, declared, traits.numeric && !cursor.as_stored);
   if (value.is_null() && column.tag(row) == CellTag::text &&
       !cursor.noted_words.contains(&declared) &&
       cursor.table().context->read_set.add_hidden_word(declared.name, column.text(row)))
     cursor.noted_words.insert(&declared);
   if (value.is_null()) return;
+  if (!cursor.mixed.empty()) note_mixed(cursor, key, value.kind == Datum::Kind::text);
   if (traits.several_units && cursor.noted_units.insert(&declared).second)
     cursor.table().context->note_unit(*columns.shape, field);
   if (value.kind == Datum::Kind::text) return result_text(out, value.text());
@@ -796,7 +828,7 @@ void result_cell(sqlite3_context* out, ReadingsCursor& cursor, int key, std::siz
 int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
   auto& cursor = *static_cast<ReadingsCursor*>(base);
   const int key = cursor.table().key_of(number);
-  if (cursor.buckets) return code_of(cursor, show_bucket(*cursor.buckets, key, ShowValue{out}));
+  if (cursor.buckets) return code_of(cursor, show_bucket(cursor, key, ShowValue{out}));
   const ReadingPlace& reading = cursor.reading;
   const SegmentRows::Part& part = *reading.part;
   const SegmentRows::Columns& columns = *part.columns;
