@@ -4,6 +4,7 @@
 #include <array>
 #include <set>
 
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/core/codec/cbor.h"
 #include "common/core/codec/entry_codec.h"
@@ -283,6 +284,11 @@ Result<StreamMapping> map_shared_stream(const StreamSchema& incoming, const Rows
       if (!offered.contains(field->name)) continue;
       cost += definition_cost(*field);
       if (cost > kCostMax || next.schema.fields.size() >= kFieldsMax) break;
+      // Such a name would stay ambiguous in SQL after a purge of the other writer's readings.
+      const auto is_twin = [field](const Field& own) {
+        return own.name.size() == field->name.size() && lower(own.name) == lower(field->name);
+      };
+      if (std::ranges::any_of(next.schema.fields, is_twin)) continue;
       add_adopted(next, *field);
       next.schema.fields.back().decimals = std::min(field->decimals, kAdoptedDecimalsMax);
       mapping.identity = false;
