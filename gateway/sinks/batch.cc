@@ -29,7 +29,8 @@ std::int64_t Block::nanos(std::size_t at) const {
   if (field == fields().end()) return 0;
   const query::FieldColumn* const cells =
       values(static_cast<std::size_t>(field - fields().begin()));
-  return cells != nullptr && cells->tag(at) == CellTag::integer ? cells->integer(at) : 0;
+  if (cells == nullptr || cells->tag(at) != CellTag::integer) return 0;
+  return std::clamp<std::int64_t>(cells->integer(at), 0, 999);
 }
 
 bool is_measured(const Field& field) {

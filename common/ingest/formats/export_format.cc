@@ -171,7 +171,8 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
   std::int64_t nanos = 0;
   for (const auto& [name, value] : reading.fields) {
     if (is_point && name == kNanosField) {
-      if (const auto* rest = std::get_if<std::int64_t>(&value)) nanos = *rest;
+      if (const auto* rest = std::get_if<std::int64_t>(&value))
+        nanos = std::clamp<std::int64_t>(*rest, 0, 999);
       continue;
     }
     if (const auto* real = std::get_if<double>(&value); real != nullptr && !std::isfinite(*real))

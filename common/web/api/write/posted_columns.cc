@@ -103,6 +103,13 @@ bool is_point(const StreamSchema& schema) {
   return std::ranges::count(schema.fields, kDatabaseTag, &Field::name) > 0;
 }
 
+Result<void> check_nanos(const json& value, const Field& declared) {
+  const bool fits =
+      value.is_null() || (value.is_number_unsigned() && value.get<std::uint64_t>() <= 999);
+  if (fits && declared.type != FieldType::tag) return {};
+  return {Errc::invalid_argument, "_ns is a field with the nanoseconds of a point, from 0 to 999"};
+}
+
 // Throws if a key is missing or has the wrong type.
 Result<PostedColumns> posted_in(const json& body) {
   static const json::array_t kNoCopies;
@@ -153,8 +160,11 @@ Result<PostedColumns> posted_in(const json& body) {
       return {Errc::invalid_argument, "each row must have one value for each column"};
     DUNLIN_ASSIGN(const UtcMicros time, timed ? posted_time(row[0], unit) : Result<UtcMicros>(0));
     posted.rows.begin_row(time);
-    for (std::size_t i = 0; i < fields.size(); ++i)
+    for (std::size_t i = 0; i < fields.size(); ++i) {
+      if (fields[i].name == kNanosField && is_point(posted.schema))
+        DUNLIN_TRY(check_nanos(row[first + i], declared[i]));
       DUNLIN_TRY(add_value(row[first + i], declared[i], fields[i], posted.rows));
+    }
   }
   if (!types.empty()) fields = declared;
   const std::string& name = posted.schema.name;

@@ -40,6 +40,17 @@ TEST(PostedColumns, DeclaredTypesStayAndKeepAllDigits) {
   EXPECT_EQ(posted.rows.cell(0, 2).decimals, 6);
 }
 
+TEST(PostedColumns, TheNanosecondsOfAPointAreLessThanAMicrosecond) {
+  const auto takes = [](const std::string& nanos) {
+    return parse_posted_columns(R"({"stream": "air", "columns": ["_db", "t", "_ns"],)"
+                                R"("tags": ["_db"], "rows": [["home", 1, )" +
+                                nanos + "]]}")
+        .ok();
+  };
+  for (const char* nanos : {"0", "999", "null"}) EXPECT_TRUE(takes(nanos)) << nanos;
+  for (const char* nanos : {"-1", "1000", "1.5", R"("x")"}) EXPECT_FALSE(takes(nanos)) << nanos;
+}
+
 TEST(PostedColumns, ColumnsMayBeTags) {
   const auto post = [](const std::string& tags, const std::string& id) {
     return parse_posted_columns(R"({"stream": "air", "columns": ["id", "t"], "tags": )" + tags +
