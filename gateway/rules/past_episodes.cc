@@ -123,10 +123,6 @@ http::Response PastEpisodes::answer(const http::Request& request) {
 }
 
 Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request& request) const {
-  for (const auto& [name, value] : request.query) {
-    if (name != "condition" && name != "rule" && name != "device" && name != "from" && name != "to")
-      return {Errc::invalid_argument, "unknown parameter " + name};
-  }
   const std::optional<std::string> name = request.parameter("rule");
   if (name.has_value() == request.parameter("condition").has_value())
     return {Errc::invalid_argument, "name either a condition or a rule"};

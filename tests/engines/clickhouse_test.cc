@@ -382,7 +382,7 @@ TEST_F(ClickHouseSink, AnswersForReadingsThatTheGatewayLacks) {
   ASSERT_TRUE(await_metric("up", 1));
   EXPECT_THAT(
       gateway_
-          ->get("/v1/series?stream=air&field=n&bucket=1h&from=2026-06-01&to=2026-06-02&format=csv")
+          ->get("/v1/series?stream=air&fields=n&bucket=1h&from=2026-06-01&to=2026-06-02&format=csv")
           .body,
       HasSubstr("1780272000000000," + agent_->node() + ",north,n,2,2.5,1.0,4.0"));
 }

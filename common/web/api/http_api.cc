@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/host_port.h"
+#include "common/base/problem.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/security/private_file.h"
@@ -33,6 +34,62 @@ QueryPool::Options pool_for(Role role) {
 bool is_health_check(const http::Request& request) {
   return request.method == "GET" &&
          (request.path == "/healthz" || request.path == "/health" || request.path == "/ping");
+}
+
+// The parameters in the URLs of the routes under /v1. A route that is not listed takes none.
+constexpr std::pair<std::string_view, std::string_view> kRouteParameters[] = {
+    {"GET /v1/alerts", "state, rule"},
+    {"GET /v1/changes", "table"},
+    {"GET /v1/commands", "id"},
+    {"GET /v1/completeness", "stream, device, from, to, snapshot"},
+    {"GET /v1/configuration", "node"},
+    {"GET /v1/devices", "node"},
+    {"GET /v1/episodes", "condition, rule, device, from, to"},
+    {"GET /v1/fetch", "node, from, to"},
+    {"GET /v1/fields", "node"},
+    {"GET /v1/holders", "epoch, track, entry"},
+    {"GET /v1/inputs", "node"},
+    {"GET /v1/kv/*", "after"},
+    {"GET /v1/nodes", "node"},
+    {"GET /v1/outputs", "id"},
+    {"GET /v1/readings", "stream, tag.KEY"},
+    {"GET /v1/release", "blob, size, offset"},
+    {"GET /v1/results", "id"},
+    {"GET /v1/rollouts", "id"},
+    {"GET /v1/series",
+     "stream, fields, values, from, to, bucket, points, node, device, tag.KEY, group_by, "
+     "by_device, fill, hold, timezone, format, completeness, original"},
+    {"GET /v1/settings", "scope"},
+    {"GET /v1/sinks/check", "name, from"},
+    {"GET /v1/status", "node"},
+    {"GET /v1/timeline", "limit, before, kind, node, text"},
+    {"POST /v1/imports", "db, policy, force"},
+    {"POST /v1/quarantine", "hash, action"},
+    {"POST /v1/release", "blob, size, offset"},
+    {"POST /v1/sinks/replay", "name, from, again"},
+    {"POST /v1/sql", "format, completeness, original, reason, dry_run, limit, write"},
+};
+
+// Makes a route refuse unknown parameters, because a mistyped filter would select everything.
+void refuse_unknown_parameters(feature::Route& route) {
+  const std::string title = route.method + " " + route.path;
+  // InfluxDB's clients and the webhooks of other services add parameters of their own.
+  if (!route.path.starts_with("/v1/") || title == "POST /v1/readings") return;
+  std::string_view known;
+  for (const auto& [each, names] : kRouteParameters) {
+    if (each == title) known = names;
+  }
+  route.handler = [known, inner = std::move(route.handler)](const http::Request& request) {
+    const std::string allowed = " u, p, " + std::string(known) + ",";  // u and p are credentials
+    for (const auto& [name, value] : request.query) {
+      if (allowed.find(name.starts_with("tag.") ? " tag.KEY," : " " + name + ",") != allowed.npos)
+        continue;
+      return http::problem({Errc::invalid_argument,
+                            "unknown parameter " + foreign_text(name) + "; this endpoint takes " +
+                                std::string(known.empty() ? "none" : known)});
+    }
+    return inner(request);
+  };
 }
 
 // Returns HOST:PORT for a link. `own_name` replaces a wildcard address.
@@ -120,22 +177,26 @@ class Serving final : public HttpApi {
     return options;
   }
 
+  void serve(http::Server& server, std::vector<feature::Route> routes) {
+    for (feature::Route& route : routes) refuse_unknown_parameters(route);
+    guard_.serve(server, routes);
+  }
+
   void add_routes(http::Server& server) {
-    guard_.serve(server, access_routes(context_, guard_, passwords_,
-                                       std::bind_front(&Serving::add_addresses, this)));
-    guard_.serve(server, node_routes(context_, guard_, events_, queries_));
-    guard_.serve(server, influx_routes_);
-    guard_.serve(server, readings_.routes());
-    guard_.serve(server, writes_.routes());
-    guard_.serve(server, {{"GET", "/metrics", feature::Permission::read,
-                           [this](const http::Request&) { return scrape(); }}});
+    serve(server, access_routes(context_, guard_, passwords_,
+                                std::bind_front(&Serving::add_addresses, this)));
+    serve(server, node_routes(context_, guard_, events_, queries_));
+    serve(server, influx_routes_);
+    serve(server, readings_.routes());
+    serve(server, writes_.routes());
+    serve(server, {{"GET", "/metrics", feature::Permission::read,
+                    [this](const http::Request&) { return scrape(); }}});
     // An event may quote a refused write, so readers do not get events.
-    guard_.serve(server,
-                 {{"GET", "/v1/events", feature::Permission::write, [this](const http::Request&) {
-                     return context_.tables() == nullptr ? Queries::no_tables()
-                                                         : table_events_.open();
-                   }}});
-    guard_.serve(server, context_.routes());
+    serve(server, {{"GET", "/v1/events", feature::Permission::write, [this](const http::Request&) {
+                      return context_.tables() == nullptr ? Queries::no_tables()
+                                                          : table_events_.open();
+                    }}});
+    serve(server, context_.routes());
   }
 
   http::Response scrape() {

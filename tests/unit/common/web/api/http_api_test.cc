@@ -112,6 +112,17 @@ TEST_F(HttpApiTest, WritesToTheTables) {
   served_.context.reset();
 }
 
+TEST_F(HttpApiTest, RefusesUnknownParameters) {
+  for (const char* target :
+       {"/v1/series?stream=air&name=pond", "/v1/fields?tag.a=b", "/v1/lag?node=1"}) {
+    const auto answer = test::http_get(port(), target);
+    EXPECT_EQ(answer->status, 400) << target;
+    EXPECT_NE(answer->body.find("unknown parameter"), std::string::npos) << target;
+  }
+  EXPECT_EQ(test::http_get(port(), "/v1/fields?node=")->status, 200);
+  EXPECT_EQ(test::http_get(port(), "/ping?wait_for_leader=1s")->status, 204);
+}
+
 TEST_F(HttpApiTest, StreamsChanges) {
   EXPECT_EQ(test::http_get(port(), "/v1/changes?table=stock")->status, 404);
   NotingTables tables;
