@@ -124,11 +124,15 @@ class CorrectedSink : public FedByGateway {
     start_fleet(server.sink_keys());
     take(0, 30);
     ASSERT_TRUE(await_metric("readings_total", 31));
-    ASSERT_EQ(gateway_->stop(), 0);
-    gateway_->configure(
-        [](Member::Options& options) { options.track_keys = "max_age = \"1s\"\n"; });
-    DUNLIN_ASSERT_OK(gateway_->start());
-    ASSERT_TRUE(eventually([&] { return gateway_->readings() == 0; }, std::chrono::seconds(60)));
+    // The rollups must go too, or the gateway refuses the corrections.
+    const Member::Printed set = gateway_->dunlin(
+        {"retention", "set", "*", "--raw", "1s", "--hourly", "1s", "--strict", "--yes"});
+    ASSERT_EQ(set.code, 0) << set.text;
+    ASSERT_TRUE(eventually([&] {
+      return gateway_->readings() == 0 &&
+             gateway_->sql_integer("SELECT count(*) = 0 FROM history_index WHERE time_min < " +
+                                   time_of(30)) == 1;
+    }));
 
     correct(*gateway_, R"({"action":"delete","streams":["air"],"tags":{"room":["r0","r1"]},)"
                        R"("where":"n > 20 OR n < 1"})");
