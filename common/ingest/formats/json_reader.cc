@@ -53,15 +53,23 @@ const Json* step(const Json& json, const std::string& key) {
   return nullptr;
 }
 
-// Repairs invalid JSON by replacing NaN, infinity and missing values with null. Leaves quoted
-// strings unchanged.
-std::string with_nulls(std::string_view json) {
+// Repairs invalid JSON by replacing NaN, infinity and missing values with null, and by removing
+// the leading zeros of numbers. Leaves quoted strings unchanged.
+std::string repaired_json(std::string_view json) {
   const auto is_word = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '+';
   };
   std::string out;
   bool quoted = false;
   for (std::size_t i = 0; i < json.size();) {
+    if (!quoted && json[i] == '0') {
+      const std::size_t before = out.find_last_not_of(" \t\r\n-");
+      const bool leads =
+          before != out.npos && (out[before] == ':' || out[before] == ',' || out[before] == '[');
+      while (leads && json[i] == '0' && i + 1 < json.size() && json[i + 1] >= '0' &&
+             json[i + 1] <= '9')
+        ++i;
+    }
     std::size_t end = i;
     while (!quoted && end < json.size() && is_word(json[end])) ++end;
     const std::string_view word = json.substr(i, end - i);
@@ -185,7 +193,7 @@ Result<void> check_size(std::string_view json) {
 Json parse(std::string_view text) {
   Json document = Json::parse(text.begin(), text.end(), nullptr, false);
   if (!document.is_discarded()) return document;
-  const std::string cleared = with_nulls(text);
+  const std::string cleared = repaired_json(text);
   return cleared == text ? document : Json::parse(cleared, nullptr, false);
 }
 

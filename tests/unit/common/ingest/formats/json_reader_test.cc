@@ -112,6 +112,11 @@ TEST(JsonReader, ABadValueDoesNotAffectOthers) {
   EXPECT_THAT(shown(json, R"({"time":true,"n":5})"), HasSubstr("neither"));
 }
 
+TEST(JsonReader, NumbersMayHaveLeadingZeros) {
+  EXPECT_EQ(shown(reader(""), R"({"a":0001.005,"b": -00.5,"c":1002,"d":":007"})"),
+            "s a:double=1.0050 b:double=-0.500 c:double=1002.0 d:text=:007");
+}
+
 TEST(JsonReader, InvalidNumbersAreMissing) {
   const JsonReader json = reader("");
   EXPECT_EQ(shown(json, R"({"a":17.3,"b":{"c":nan,"d":-Infinity},"e":"nan, \" NaN"})"),
