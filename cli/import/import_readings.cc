@@ -251,14 +251,14 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   const std::vector<std::int64_t> nothing;
   DUNLIN_ASSIGN(const bool is_export, add_known_tags(wanted));
   if (!wanted.keys.contains("time")) {
-    const Result<TimeColumn> column = find_time_column(wanted.file);
+    const Result<TimeColumn> column = find_time_column(wanted.file, wanted.keys["time_format"]);
     if (is_export && !column.ok() && column.error().code == Errc::truncated) {
       std::printf("%s has no readings\n", wanted.name.c_str());
       return nothing;
     }
     DUNLIN_ASSIGN(const TimeColumn found, column);
     wanted.keys["time"] = found.time;
-    wanted.keys.try_emplace("time_format", found.format);
+    wanted.keys["time_format"] = found.format;
     std::printf("time: %s, read as \"%s\"\n", found.time.c_str(),
                 wanted.keys["time_format"].c_str());
   }

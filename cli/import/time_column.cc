@@ -49,9 +49,10 @@ std::size_t column_of(const std::vector<std::string>& columns, const std::string
 }
 
 std::vector<std::string> formats() {
-  std::vector<std::string> out{"auto"};
-  for (const char* date : {"%d.%m.%Y", "%d.%m.%y", "%d/%m/%Y", "%m/%d/%Y", "%d/%m/%y", "%m/%d/%y",
-                           "%d-%m-%Y", "%m-%d-%Y", "%d-%b-%Y", "%d %b %Y"}) {
+  std::vector<std::string> out{"auto", "%Y/%m/%d %I:%M:%S %p", "%Y-%m-%d %I:%M:%S %p"};
+  for (const char* date :
+       {"%d.%m.%Y", "%d.%m.%y", "%d/%m/%Y", "%m/%d/%Y", "%d/%m/%y", "%m/%d/%y", "%y/%m/%d",
+        "%y.%m.%d", "%d-%m-%Y", "%m-%d-%Y", "%d-%b-%Y", "%d %b %Y"}) {
     for (const char* time : {" %H:%M:%S", " %H:%M", " %H.%M.%S", " %I:%M:%S %p", " %I:%M %p", ""}) {
       out.push_back(std::string(date) + time);
     }
@@ -81,9 +82,11 @@ Result<std::string> format_of(const std::vector<std::string>& times) {
                                  excerpt(times.front()) + "; name it with --time-format"};
   }
   if (best.size() == 1 || best.front() == "auto") return best.front();
+  std::string choices;
+  for (const std::string& each : best)
+    choices += (choices.empty() ? "" : " or ") + double_quoted(each);
   return {Errc::invalid_argument, "the format of times such as " + excerpt(times.front()) +
-                                      " is ambiguous; choose --time-format \"" + best[0] +
-                                      "\" or \"" + best[1] + "\""};
+                                      " is ambiguous; choose --time-format " + choices};
 }
 
 std::vector<std::string> first_rows(std::istream& file) {
@@ -101,7 +104,7 @@ std::vector<std::string> first_rows(std::istream& file) {
 
 // Finds the time column of a CSV file by its name. If `usual` is set, the whole name must be a
 // well-known one. Otherwise it is enough that the name contains a word such as "time" or "date".
-Result<TimeColumn> find_column(const std::string& path, bool usual) {
+Result<TimeColumn> find_column(const std::string& path, const std::string& format, bool usual) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return Error{Errc::not_found, "cannot open " + path};
   TimeColumn out;
@@ -110,6 +113,9 @@ Result<TimeColumn> find_column(const std::string& path, bool usual) {
   std::vector<std::string> times;
   CsvRow row;
   for (const std::string& line : first_rows(file)) {
+    if (cells.empty() && (line.starts_with("\xff\xfe") || line.starts_with("\xfe\xff")))
+      return Error{Errc::invalid_argument,
+                   "the file is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`"};
     if (cells.empty()) delimiter = delimiter_of(line);
     if (!row.split(line, delimiter).ok()) continue;
     if (cells.empty()) {
@@ -134,20 +140,20 @@ Result<TimeColumn> find_column(const std::string& path, bool usual) {
     // a row that lists units.
     if (time.find_first_of("0123456789") != std::string::npos) times.push_back(std::move(time));
   }
-  if (cells.empty() && usual) return find_column(path, false);
+  if (cells.empty() && usual) return find_column(path, format, false);
   if (cells.empty()) {
     return Error{Errc::not_found,
                  "cannot find the column with the time in " + path + "; name it with --time"};
   }
   if (times.empty()) return Error{Errc::truncated, path + " has no row with a time"};
-  DUNLIN_ASSIGN(out.format, format_of(times));
+  DUNLIN_ASSIGN(out.format, format.empty() ? format_of(times) : Result<std::string>(format));
   return out;
 }
 
 }  // namespace
 
-Result<TimeColumn> find_time_column(const std::string& path) {
-  return find_column(path, true);
+Result<TimeColumn> find_time_column(const std::string& path, const std::string& format) {
+  return find_column(path, format, true);
 }
 
 }  // namespace dunlin::cli

@@ -14,7 +14,7 @@ struct TimeColumn {
 
 // Guesses the time column. Returns `not_found` when no column is named like a time or the times
 // have no known format, `invalid_argument` when day and month are ambiguous. The error text tells
-// the user what to do.
-Result<TimeColumn> find_time_column(const std::string& path);
+// the user what to do. A `format` that is not empty replaces the guess of the format.
+Result<TimeColumn> find_time_column(const std::string& path, const std::string& format = "");
 
 }  // namespace dunlin::cli

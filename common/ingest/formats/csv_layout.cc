@@ -77,6 +77,7 @@ CsvFormat CsvFormat::from(config::Table& table, bool header_default) {
   CsvFormat format;
   format.time = table.text("time");
   format.time_format = TimeFormat::from(table);
+  if (!table.has("timezone")) format.format_without_zone = table.text("time_format", "auto");
   format.header = table.boolean("header", header_default);
   format.skip_rows = table.integer("skip_rows", 0, 0, 1'000'000);
   if (table.has("delimiter")) {

@@ -49,6 +49,7 @@ char delimiter_of(std::string_view line);
 struct CsvFormat {
   std::string time;
   TimeFormat time_format;
+  std::string format_without_zone;  // the key `time_format`, or "" if `timezone` is set
   std::vector<std::pair<std::string, FieldSpec>> columns;
   std::vector<std::string> tags;  // names of columns
   bool header = true;

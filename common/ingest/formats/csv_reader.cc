@@ -1,6 +1,8 @@
 #include "common/ingest/formats/csv_reader.h"
 
 #include <algorithm>
+#include <cstdio>
+#include <cstdlib>
 #include <set>
 
 #include "common/base/config/nearest.h"
@@ -30,14 +32,23 @@ bool has_digit(std::string_view text) {
 }
 
 // Returns whether a text is an integer such as "1.021". Three dots may be an IP address.
-bool has_thousands_dots(std::string_view text) {
+bool has_thousands(std::string_view text, char separator) {
   if (text.starts_with('-') || text.starts_with('+')) text.remove_prefix(1);
-  if (text.size() < 5 || text.size() > 11 || text[0] == '0' || text[0] == '.') return false;
+  if (text.size() < 5 || text.size() > 11 || text[0] == '0' || text[0] == separator) return false;
   for (std::size_t i = 0; i < text.size(); ++i) {
     const bool is_digit = text[i] >= '0' && text[i] <= '9';
-    if ((text.size() - i) % 4 == 0 ? text[i] != '.' : !is_digit) return false;
+    if ((text.size() - i) % 4 == 0 ? text[i] != separator : !is_digit) return false;
   }
   return true;
+}
+
+// Returns the zone in a text such as "Date Time, GMT-07:00", or "".
+std::string zone_named_in(std::string_view text) {
+  for (const char* const start : {"GMT+", "GMT-", "UTC+", "UTC-"}) {
+    if (const std::size_t at = text.find(start); at != text.npos)
+      return std::string(text.substr(at, text.find_first_not_of("0123456789:", at + 4) - at));
+  }
+  return "";
 }
 
 }  // namespace
@@ -98,25 +109,95 @@ Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
   return {};
 }
 
+std::vector<std::string> CsvReader::names_in_row() const {
+  std::vector<std::string> names;
+  for (std::size_t i = 0; i < row_.cells().size(); ++i) names.emplace_back(cell(i));
+  while (format_.header && !names.empty() && names.back().empty()) names.pop_back();
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    if (!format_.header || names[i].empty()) names[i] = "column_" + std::to_string(i + 1);
+  }
+  return names;
+}
+
+// Returns whether the current row is a header with other columns than the known ones.
+bool CsvReader::is_other_header() {
+  return format_.header && !time_cells_.empty() &&
+         std::ranges::count(row_.cells(), std::string_view(names_[time_cells_[0]])) > 0 &&
+         !time_of_row().ok() && names_in_row() != names_;
+}
+
+// Looks for a zone in a title, or in a table above the readings as Open-Meteo writes it.
+void CsvReader::note_zone_above_header(std::string_view line) {
+  if (stated_zone_.empty()) stated_zone_ = zone_named_in(line);
+  if (const std::optional<int> seconds = number_from<int>(cell(offset_cell_))) {
+    char zone[32];
+    std::snprintf(zone, sizeof zone, "UTC%c%02d:%02d", *seconds < 0 ? '-' : '+',
+                  std::abs(*seconds / 3600), std::abs(*seconds / 60 % 60));
+    stated_zone_ = zone;
+  }
+  offset_cell_ = SIZE_MAX;
+  for (std::size_t i = 0; i < row_.cells().size(); ++i) {
+    if (cell(i) == "utc_offset_seconds") offset_cell_ = i;
+  }
+}
+
+// Refuses the default of UTC if the zone that the file states gives the current row another time.
+Result<void> CsvReader::check_zone(std::int64_t time_us) const {
+  std::string name = zone_named_in(format_.time);
+  if (name.empty()) name = stated_zone_;
+  if (name.empty() || format_.format_without_zone.empty()) return {};
+  const Result<TimeZone> zone = TimeZone::from(name);
+  if (!zone.ok()) return {};
+  DUNLIN_ASSIGN(const TimeFormat stated, TimeFormat::from(format_.format_without_zone, *zone));
+  DUNLIN_ASSIGN(const std::int64_t stated_us, stated.parse(time_text_));
+  if (stated_us == time_us) return {};
+  return {Errc::config,
+          "the file states the zone " + name +
+              "; name the zone of its times with --timezone, or with `timezone` in an input"};
+}
+
+// Refuses a number such as 1.021 if the rows so far suggest that it may mean 1021.
+Result<void> CsvReader::check_decimal_sign() {
+  for (const Column& column : columns_) {
+    const FieldType type = column.spec.field.type;
+    if (!column.spec.inferred && (type == FieldType::tag || type == FieldType::text)) continue;
+    const std::string_view text = without_blanks(cell(column.cell));
+    const std::size_t sign = text.find_last_of(".,");
+    if (sign == text.npos || !parse_real(number(text))) continue;
+    if (text[sign] == ',') {
+      saw_comma_ = true;
+      if (has_thousands(text, ',')) doubtful_comma_ = text;
+    } else if (has_thousands(text, '.')) {
+      doubtful_point_ = text;
+    } else {
+      saw_point_ = true;
+    }
+  }
+  std::string_view doubtful;
+  if (saw_comma_ || (delimiter_ == ';' && !saw_point_)) doubtful = doubtful_point_;
+  if (doubtful.empty() && saw_point_) doubtful = doubtful_comma_;
+  if (doubtful.empty()) return {};
+  return {Errc::config, excerpt(doubtful) +
+                            " may have a separator of thousands; name the decimal sign, \",\" or "
+                            "\".\", with --decimal, or with `decimal` in an input"};
+}
+
 // Tries to determine the columns from a line at the start of the input. Returns true if that line
 // holds a reading rather than a header.
 Result<bool> CsvReader::begin(std::string_view line) {
   delimiter_ = format_.delimiter.value_or(delimiter_of(line));
   decimal_comma_ = format_.decimal_comma.value_or(delimiter_ != ',');
   DUNLIN_TRY(row_.split(line, delimiter_));
-  std::vector<std::string> names;
-  for (std::size_t i = 0; i < row_.cells().size(); ++i) names.emplace_back(cell(i));
-  while (format_.header && !names.empty() && names.back().empty()) names.pop_back();
+  std::vector<std::string> names = names_in_row();
   if (names.empty()) return false;
-  for (std::size_t i = 0; i < names.size(); ++i) {
-    if (!format_.header || names[i].empty()) names[i] = "column_" + std::to_string(i + 1);
-  }
   const Result<void> chosen = choose_columns(names);
   if (chosen.ok()) {
+    names_ = std::move(names);
     below_header_ = format_.header;
     return !format_.header;
   }
   if (chosen.error().code != Errc::not_found) return chosen.error();
+  note_zone_above_header(line);
   if (names.size() > names_.size()) names_ = std::move(names);
   if (!format_.header || ++headless_ == kHeaderRowsMax) return missing_columns();
   return false;
@@ -155,7 +236,7 @@ Result<std::int64_t> CsvReader::time_of_row(std::optional<Duration>* repeats_aft
 // Converts "1.021,5" to "1021.5" if the format has decimal commas. Converts "1.021" to "1021" only
 // if the user has named the decimal sign.
 std::string_view CsvReader::number(std::string_view text) {
-  if (format_.decimal_comma.value_or(false) && has_thousands_dots(without_blanks(text))) {
+  if (format_.decimal_comma.value_or(false) && has_thousands(without_blanks(text), '.')) {
     number_.assign(text);
     std::erase(number_, '.');
     return number_;
@@ -188,6 +269,15 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
     if (!reading) return false;
   }
   DUNLIN_TRY(row_.split(line, delimiter_));
+  if (is_other_header()) {
+    // A file resumes in its middle after a restart, and would then miss the second header.
+    if (is_file_)
+      return {Errc::config, "a second header changes the columns; split the file before it"};
+    width_ = 0;
+    has_units_ = false;
+    out.values.clear();
+    return begin(line);
+  }
   // If the file has no header, a row with more cells than earlier rows defines new columns.
   if (!format_.header && row_.cells().size() > width_) DUNLIN_TRY(begin(line));
   const auto filled = [](std::string_view cell) { return !cell.empty(); };
@@ -208,7 +298,9 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
   if (below_header_ && is_units_row()) return false;
   if (!time_cells_.empty()) {
     DUNLIN_ASSIGN(out.time_us, time_of_row(&out.repeats_after));
+    if (is_file_ && below_header_) DUNLIN_TRY(check_zone(*out.time_us));
   }
+  if (is_file_ && decimal_comma_ && !format_.decimal_comma) DUNLIN_TRY(check_decimal_sign());
   below_header_ = false;
   read_values(out);
   return true;

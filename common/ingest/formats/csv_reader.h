@@ -17,14 +17,16 @@ namespace dunlin {
 // Turns the rows of one file, or of one program's output, into readings. For one thread.
 class CsvReader {
  public:
-  explicit CsvReader(CsvFormat format) : format_(std::move(format)) {}
+  // A file can be read again with other settings, so the reader refuses a doubtful one.
+  CsvReader(CsvFormat format, bool is_file) : format_(std::move(format)), is_file_(is_file) {}
 
   // Parses one CSV row into the reading `out`; pass the same object each time. Returns false for
   // the header and for empty rows. Values that do not fit their column's type are listed in
   // `out.complaint`.
   //
   // Returns `malformed` for a row without a time or with a wrong number of cells. Returns `config`
-  // if a configured column does not exist; the reader is then unusable.
+  // if a configured column does not exist, if a file changes its columns, or if it needs the key
+  // `decimal` or `timezone`. The reader is then unusable.
   Result<bool> read(std::string_view line, Reading& out);
   // Call it at the end of the input. Returns `config` when the input had no header, `truncated`
   // when it had no row.
@@ -48,6 +50,11 @@ class CsvReader {
   Result<void> choose_columns(const std::vector<std::string>& names);
   std::vector<std::string> time_names(const std::vector<std::string>& names) const;
   Error missing_columns() const;
+  std::vector<std::string> names_in_row() const;
+  bool is_other_header();
+  void note_zone_above_header(std::string_view line);
+  Result<void> check_zone(std::int64_t time_us) const;
+  Result<void> check_decimal_sign();
   bool is_units_row();
   Result<std::int64_t> time_of_row(std::optional<Duration>* repeats_after = nullptr);
   std::string_view cell(std::size_t at) const;
@@ -55,19 +62,23 @@ class CsvReader {
   void read_values(Reading& out);
 
   CsvFormat format_;
+  bool is_file_;
   char delimiter_ = ',';
   bool decimal_comma_ = false;
   CsvRow row_;
   std::string utf8_, time_text_, number_;
   std::int64_t lines_ = 0;
   std::size_t headless_ = 0;  // rows that were tried as the header but lacked a column
-  // The column names of the widest row that was tried as the header. If no header is found, the
-  // error message names a configured column that is missing here.
+  // The column names of the header. Until it is found, those of the widest row that was tried.
   std::vector<std::string> names_;
   std::size_t width_ = 0;  // number of cells in a row
   std::vector<std::size_t> time_cells_;
   std::vector<Column> columns_;
   bool below_header_ = false, has_units_ = false;
+  std::string stated_zone_;             // the offset that the file gives for its times
+  std::size_t offset_cell_ = SIZE_MAX;  // the cell of the next row that has the offset in seconds
+  bool saw_point_ = false, saw_comma_ = false;   // as decimal signs
+  std::string doubtful_point_, doubtful_comma_;  // numbers such as 1.021 and 1,021
 };
 
 }  // namespace dunlin

@@ -77,7 +77,8 @@ DataFormat number_format(config::Table& table, Source) {
 
 class CsvParser final : public Parser {
  public:
-  CsvParser(CsvFormat format, Source source) : rows_(std::move(format)), source_(source) {}
+  CsvParser(CsvFormat format, Source source)
+      : rows_(std::move(format), source == Source::file), source_(source) {}
 
   Result<Readings> parse(std::string_view line, const Context& context) override {
     has_text_ = has_text_ || !line.empty();

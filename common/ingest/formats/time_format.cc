@@ -15,10 +15,10 @@ constexpr std::int64_t kMicrosPerSecond = 1'000'000;
 constexpr std::int64_t kMicrosMax = 253'402'300'800 * kMicrosPerSecond;
 
 // Rewrites a date without separators as ISO 8601: YYYYMMDD, optionally followed by HHMM or HHMMSS.
-// Returns "" beyond the years 1990 to 2099, so that a recent Unix time is not mistaken for a date.
+// Returns "" beyond the years 1800 to 2099, so that a recent Unix time is not mistaken for a date.
 std::string iso_from_compact(std::string_view text) {
   const bool fits = (text.size() == 8 || text.size() == 12 || text.size() == 14) &&
-                    text.find_first_not_of("0123456789") == text.npos && text >= "1990" &&
+                    text.find_first_not_of("0123456789") == text.npos && text >= "1800" &&
                     text < "2100";
   if (!fits) return "";
   std::string iso(text.substr(0, 4));

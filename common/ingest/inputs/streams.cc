@@ -229,7 +229,7 @@ bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stam
   if (!reading.time_us || times_ == Times::believed) return reading.time_us.has_value();
   const std::int64_t said = *reading.time_us;
   const bool unset =
-      times_ == Times::live ? said < kYear2000 + kUtcDay : said >= 0 && said < kUtcDay;
+      times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
   return !unset && (stamp.since_boot || said < stamp.time_us + kUtcDay);
 }
 
@@ -281,6 +281,10 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
 
 Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
   repeated_hour_.resolve(reading, stamp.since_boot ? std::nullopt : std::optional(stamp.time_us));
+  if (times_ == Times::recorded && reading.time_us && !has_own_time(reading, stamp))
+    return {Errc::malformed,
+            "the time reads as " + utc_text(*reading.time_us) +
+                ", so the row is left out; check the time format and the clock of the logger"};
   if (!sink.cleans()) return add_clean(reading, stamp, sink);
   Reading copy = reading;  // parsers use the fields of their reading again
   Result<void> added;

@@ -187,12 +187,14 @@ class Replay {
       repeated_hour_.resolve(
           reading, caught_up_ && !now_.since_boot ? std::optional(now_.time_us) : std::nullopt);
     if (was_read(offset)) return {};
-    if (!read.ok() && read.error().code == Errc::config && pass_ == Pass::rest) {
+    if (!read.ok() && read.error().code == Errc::config && pass_ == Pass::rest && !identified_) {
       other_file_ = true;
       return {};
     }
     if (!read.ok() && read.error().code == Errc::config) {
-      return {Errc::config, path_ + ": " + read.error().context};
+      DUNLIN_TRY(streams_.flush(sink_));
+      const std::string place = identified_ ? path_ + ":" + std::to_string(number) : path_;
+      return {Errc::config, place + ": " + read.error().context};
     }
     const auto report = [&](const Error& error) {
       sink_.report(path_ + ":" + std::to_string(number), error);
@@ -229,6 +231,7 @@ class Replay {
     stored_to_ = position;
     if (position.offset > 0) {
       skip_to_ = position;
+      resumed_ = true;
     } else if (pass_ == Pass::rest) {
       other_file_ = true;
     }
@@ -248,6 +251,11 @@ class Replay {
 
   Result<void> hand_row(Reading& reading) {
     const bool timed = reading.time_us.has_value();
+    if (timed && options_.follow && !caught_up_ && !resumed_ &&
+        !streams_.has_own_time(reading, sink_.now()))
+      return {Errc::malformed,
+              "the time of an old row reads as " + utc_text(*reading.time_us) +
+                  ", so the row is left out; check `time_format`, or use `dunlin reading import`"};
     if (first_of_pass_) rows_of_pass_ = 0;
     const std::int64_t spaced =
         start_.time_us + static_cast<std::int64_t>(rows_of_pass_) * options_.interval.count();
@@ -307,6 +315,7 @@ class Replay {
   SelfDefiningStreams streams_;
   RepeatedHour repeated_hour_;  // also sees the rows before the saved position
   bool caught_up_ = false;      // the input reads rows as soon as they are written
+  bool resumed_ = false;        // an earlier run has read the rows that the file had at first
   std::unique_ptr<Parser> parser_;
   std::string last_stream_;
   bool rotated_;  // unread rows may remain in a rotated file

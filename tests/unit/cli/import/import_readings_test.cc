@@ -85,6 +85,16 @@ TEST_F(ImportTest, ReportsBadArgumentsAndFiles) {
   EXPECT_TRUE(imports({.file = file, .yes = true, .columns = {"v=v:int64"}}));
 }
 
+TEST_F(ImportTest, TheTimeFormatSettlesADoubt) {
+  for (const auto& [time, format] :
+       {std::pair("23/01/14", "%y/%m/%d"), std::pair("2023010100", "%Y%m%d%H")}) {
+    const std::string file = folder_.write("a.csv", std::string("Date,v\n") + time + ",1.5\n");
+    EXPECT_FALSE(imports({.file = file, .yes = true}));
+    EXPECT_TRUE(imports({.file = file, .yes = true, .keys = {{"time_format", format}}}));
+  }
+  EXPECT_EQ(count("a"), "2 1.5");
+}
+
 TEST_F(ImportTest, DetectsTimes) {
   const auto found = [&](const std::string& text) {
     const auto time = find_time_column(folder_.write("t.csv", text));
@@ -97,6 +107,9 @@ TEST_F(ImportTest, DetectsTimes) {
   EXPECT_EQ(found("\"Date Time, GMT+02:00\",t\n2024-01-31 10:00,1\n"), "Date Time, GMT+02:00|auto");
   EXPECT_EQ(found("t,last_changed\n1,2024-01-31T10:00:00Z\n2,2024-99-99\n3,2024-01-31\n"),
             "last_changed|auto");
+  EXPECT_NE(found("Date,v\n23/01/14,1\n").find("or \"%y/%m/%d\""), std::string::npos);
+  EXPECT_EQ(found("Date,v\n2019/06/14 01:00:00 pm,1\n"), "Date|%Y/%m/%d %I:%M:%S %p");
+  EXPECT_NE(found("\xff\xfet\n").find("UTF-16"), std::string::npos);
   EXPECT_NE(found("a,b\n1,2\n").find("name it with --time"), std::string::npos);
 }
 

@@ -97,7 +97,8 @@ TEST_F(SelfDefiningStreamsTest, AClockThatIsNotSetIsMarkedAndNotBelieved) {
     SelfDefiningStreams streams(times);
     test::FakeSink sink;
     Reading one = reading("a x=1 " + std::to_string(said));
-    EXPECT_TRUE(streams.add(one, now, sink).ok() && streams.flush(sink).ok());
+    if (!streams.add(one, now, sink).ok()) return std::string("refused");
+    EXPECT_TRUE(streams.flush(sink).ok());
     EXPECT_EQ(one.complaint.has_value(), sink.lines()[0].find("device_time") != std::string::npos);
     return sink.lines()[0];
   };
@@ -109,7 +110,9 @@ TEST_F(SelfDefiningStreamsTest, AClockThatIsNotSetIsMarkedAndNotBelieved) {
             at_now + std::to_string(kPresent + 2 * kOneDay));
   EXPECT_EQ(taken(Times::live, kPresent - 900 * kOneDay, now),
             "a " + std::to_string(kPresent - 900 * kOneDay) + " x=1");
-  EXPECT_EQ(taken(Times::recorded, 17'000'000, now), at_now + "17000000");
+  EXPECT_EQ(taken(Times::recorded, 17'000'000, now), "refused");
+  EXPECT_EQ(taken(Times::recorded, kPresent + 2 * kOneDay, now), "refused");
+  EXPECT_EQ(taken(Times::recorded, 0, now), "a 0 x=1");
   EXPECT_EQ(taken(Times::recorded, 200 * kOneDay, now),
             "a " + std::to_string(200 * kOneDay) + " x=1");
   EXPECT_EQ(taken(Times::recorded, -900 * kOneDay, now),

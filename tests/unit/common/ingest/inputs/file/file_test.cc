@@ -118,6 +118,45 @@ TEST_F(CsvInputTest, ReadsDecimalCommasAndOtherHabitsOfSpreadsheets) {
   EXPECT_EQ(sink_.batches()[0].rows.time(0), 1'709'283'900'000'000);
 }
 
+TEST_F(CsvInputTest, RefusesADoubtfulDecimalSign) {
+  for (const char* text : {"a;b\n9.673;1\n", "a\tb\n9.673\t1,5\n", "a;b\n1,012;2.5\n"})
+    EXPECT_THAT(replay(text, "").error().context, HasSubstr("--decimal")) << text;
+  ASSERT_TRUE(replay("a;b\n9.673;1\n", "decimal = ','\n").ok());
+  ASSERT_TRUE(replay("a;b\n9.673;2.5\n", "").ok());
+  ASSERT_TRUE(replay("a\tb\n9.673\t3\n", "").ok());
+  EXPECT_THAT(lines(), ElementsAre("a=9673 b=1", "a=9.673 b=2.5", "a=9.673 b=3"));
+}
+
+TEST_F(CsvInputTest, RefusesUtcIfTheFileStatesAnotherZone) {
+  EXPECT_THAT(replay("t GMT-07:00,v\n2024-06-01,1\n", "time = 't GMT-07:00'\n").error().context,
+              HasSubstr("zone GMT-07:00"));
+  const std::string text = "x,utc_offset_seconds\n1,7200\n\nt,v\n2024-06-01T00:00";
+  EXPECT_THAT(replay(text + ",1\n", "time = 't'\n").error().context, HasSubstr("UTC+02:00"));
+  EXPECT_TRUE(replay(text + ",2\n", "time = 't'\ntimezone = 'UTC+02:00'\n").ok());
+  EXPECT_TRUE(replay(text + "Z,3\n", "time = 't'\n").ok());
+  EXPECT_THAT(lines(), ElementsAre("v=2", "v=3"));
+}
+
+TEST_F(CsvInputTest, StopsAtAHeaderWithOtherColumns) {
+  for (int again = 0; again < 2; ++again) {
+    EXPECT_THAT(
+        replay("t,a\n100001,1\nt,a\n100002,t\nt,b\n100003,3\n", "time = 't'\n").error().context,
+        HasSubstr(":5: a second header"));
+  }
+  EXPECT_THAT(lines(), ElementsAre("a=1", "a='t'"));
+}
+
+TEST(CsvReader, AProgramMayChangeItsHeader) {
+  CsvFormat format;
+  format.time = "t";
+  CsvReader reader(format, false);
+  Reading reading;
+  for (const char* line : {"t,a", "1,1", "b,t", "2,19500101"})
+    ASSERT_TRUE(reader.read(line, reading).ok());
+  EXPECT_EQ(reading.values.at(0).field.name, "b");
+  EXPECT_EQ(reading.time_us, -631'152'000'000'000);
+}
+
 TEST_F(CsvInputTest, SplitsColumnsAtBlanksAndSkipsLeadingRows) {
   ASSERT_TRUE(replay("made by hand\n\n  t    h\n 21.5   40\n 9.25  41  \n",
                      "skip_rows = 2\ndelimiter = \" \"\n")
@@ -153,7 +192,7 @@ TEST_F(CsvInputTest, ShiftsRecordedTimesToNow) {
 
 TEST_F(CsvInputTest, BatchesAreBounded) {
   std::string text = "ts,v\n";
-  for (int i = 0; i < 1250; ++i) text += std::to_string(i) + ",1\n";
+  for (int i = 0; i < 1250; ++i) text += std::to_string(100'000 + i) + ",1\n";
   ASSERT_TRUE(replay(text, "time = \"ts\"\ntime_format = \"unix\"\n").ok());
   EXPECT_THAT(sink_.batches(), SizeIs(3));
   EXPECT_EQ(sink_.rows(), 1250u);
@@ -251,6 +290,14 @@ TEST_F(CsvFollowTest, FollowsAGrowingFile) {
   ASSERT_TRUE(comes_to(4));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(lines(), ElementsAre("v=1", "v=2", "v=3", "v=4"));
+}
+
+TEST_F(CsvFollowTest, OldRowsDoNotGetThePresentTime) {
+  dir_.write("data.csv", "ts,v\n2023010100,1\n1700000002,2\n");
+  test::InputRun run(sink_, input());
+  ASSERT_TRUE(comes_to(1));
+  EXPECT_THAT(lines(), ElementsAre("v=2"));
+  EXPECT_THAT(sink_.reports(), SizeIs(1));
 }
 
 TEST_F(CsvFollowTest, FollowsARotatedFile) {
