@@ -91,11 +91,11 @@ TEST_F(SpecialStreamsInSink, ReachPostgres) {
       expect_both(server, [&](const std::string& text) { return server.sql(text); }));
   EXPECT_EQ(server.sql("SELECT sum(f999) FROM dunlin.stream_wide"), "1");
 
-  // A table of PostgreSQL has at most 1600 columns, of which the sink needs nine.
+  // A table of PostgreSQL has at most 1600 columns. It takes a second writer to exceed them.
   std::string lines;
-  for (int n = 1000; n < 1595; ++n)
+  for (int n = 1000; n < 1600; ++n)
     lines += "wide,sensor=s" + std::to_string(n) + " f" + std::to_string(n) + "=1i\n";
-  ASSERT_TRUE(write(lines));
+  ASSERT_EQ(http_post(gateway_->http_port(), "/write?db=home", lines).value().status, 204);
   EXPECT_TRUE(eventually([&] { return reports("1600 columns"); }));
 }
 
