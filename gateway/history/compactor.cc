@@ -8,6 +8,7 @@
 #include "common/series/repeats.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
+#include "gateway/history/scrubber.h"
 #include "gateway/history/shares.h"
 
 namespace dunlin::gateway::history {
@@ -516,11 +517,19 @@ Result<void> Compactor::compact_all(UtcMicros utc) {
 // Gives back the disk space and the memory that compaction has needed.
 Result<void> Compactor::shrink() {
   if (!freed_) return {};
-  const auto step = [this](LogStore& store) -> Result<void> {
-    DUNLIN_ASSIGN(freed_, store.shrink());
-    return {};
+  Result<bool> more = true;
+  const auto step = [&more](LogStore& store) -> Result<void> {
+    more = store.shrink();
+    return more.ok() || more.error().code == Errc::corrupt ? Result<void>() : more.error();
   };
-  while (freed_ && !stop_.stop_requested()) DUNLIN_TRY(options_.use_store(step));
+  while (freed_ && !stop_.stop_requested()) {
+    DUNLIN_TRY(options_.use_store(step));
+    freed_ = !more.ok() || *more;
+    if (more.ok()) continue;
+    // Shrinking reads pages that the scrub has not reached yet. Other damage reopens the store.
+    DUNLIN_ASSIGN(const bool repaired, repair_met_page(options_.use_store));
+    if (!repaired) return options_.use_store([&](LogStore&) { return Result<void>(more.error()); });
+  }
   sqlite3_db_release_memory(follower_.db().raw());
   ::malloc_trim(0);
   return {};

@@ -180,6 +180,25 @@ TEST_F(HistoryDamageTest, ASectorOfAnyPageCostsLittleAndTheLossIsNamed) {
   }
 }
 
+TEST_F(HistoryDamageTest, ShrinkingRepairsAPageThatTheScrubHasNotReached) {
+  open();
+  // The store must read the page from the file, not from its WAL or its cache.
+  ASSERT_TRUE(storage::Connection::open(path_, SQLITE_OPEN_READWRITE)
+                  ->query_integer("PRAGMA wal_checkpoint(TRUNCATE)")
+                  .ok());
+  const auto forget = [](storage::Connection& db) { return db.execute("PRAGMA shrink_memory"); };
+  ASSERT_TRUE(store_->change_history(forget).ok());
+  const std::size_t trunk = PageFile::open(path_, PageFile::Mode::read)->read(1).number(32);
+  ASSERT_GT(trunk, 0U);
+  Compactor compactor = test::open_compactor(*store_).value();
+  const std::size_t at = (trunk - 1) * kPage + kSector;
+  overwrite(path_, at, std::string(1, static_cast<char>(sound_[at] ^ 4)));
+  const Result<void> done = compactor.tick(steady_now(), utc_now());
+  EXPECT_TRUE(done.ok()) << done.error().message();
+  EXPECT_FALSE(storage::evidence_of_damage(path_).empty());
+  EXPECT_EQ(expect_repaired(), 0U);
+}
+
 TEST_F(HistoryDamageTest, ASectorOfTwoPagesCostsLittle) {
   std::set<std::size_t> sectors;
   for (const std::size_t page : pages()) sectors.insert(page - page % (2 * kPage));
