@@ -90,8 +90,8 @@ std::vector<std::string> ReadSet::warnings() const {
   }
   if (expired && !explained) {
     all.emplace_back(
-        "Retention has deleted older readings, so the answer may lack some. Buckets of whole hours "
-        "reach further back.");
+        "Retention has deleted older readings, so the answer may lack some. Their rollups serve "
+        "only whole hours, and not every aggregate.");
   }
   std::set<std::string> mixed;
   for (const auto& [field, units] : units_) {
