@@ -3,6 +3,7 @@
 #include <numeric>
 
 #include "common/base/wall_clock.h"
+#include "common/series/repeats.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -182,6 +183,8 @@ Result<void> AggregateScan::start() {
     return {Errc::invalid_argument,
             "hold applies only to time_mean, integral, durations, and a previous or linear fill"};
   }
+  DUNLIN_TRY(
+      note_twins(context_, request_, fields_, layout_.holds() || layout_.needs(Input::counter)));
   if (layout_.inputs == bit_of(Input::totals) && !layout_.fills) {
     open_totals();
     return {};

@@ -1,10 +1,17 @@
 #include "common/series/repeats.h"
 
+#include <bit>
+
+#include "common/core/codec/cbor.h"
+#include "common/core/codec/checksum.h"
 #include "common/core/log/internal_stream.h"
+#include "common/core/log/points.h"
 #include "common/core/log/repeat_marks.h"
+#include "common/series/cursor.h"
 #include "common/series/datum.h"
 #include "common/series/rollup_codec.h"
 #include "common/series/segment_scan.h"
+#include "dunlin/role.h"
 
 namespace dunlin::query {
 
@@ -54,7 +61,245 @@ Result<std::string> find_copy_in(Snapshot& context, const Catalog::Log& log,
   }
 }
 
+// Returns the selected gateways that have a stream, or nothing unless there are several. A gateway
+// stores the presence of all nodes but itself (docs/reference/wire_format.md).
+Result<std::vector<std::string>> gateways_with(Snapshot& context, const Selector& selector,
+                                               const Catalog::Stream& stream) {
+  std::vector<const Catalog::Log*> authors;
+  for (const auto& [begin, end] : stream.logs) {
+    for (const Catalog::Log& log : std::span(context.catalog->logs()).subspan(begin, end - begin)) {
+      if ((authors.empty() || authors.back()->node != log.node) &&
+          (selector.nodes.empty() || std::ranges::count(selector.nodes, log.node) > 0) &&
+          (selector.names.empty() || std::ranges::count(selector.names, log.name) > 0))
+        authors.push_back(&log);
+    }
+  }
+  std::vector<std::string> nodes;
+  if (authors.size() < 2) return nodes;
+  bool has_peer = false;
+  for (const Catalog::Log* const log : authors) {
+    DUNLIN_ASSIGN(storage::Statement select,
+                  context.db->cached("SELECT state FROM log_presence WHERE node = ?1"));
+    DUNLIN_ASSIGN(const bool known, select.with(log->log.node.bytes).step());
+    if (known) {
+      CborReader presence(select.blob(0));
+      if (!presence.array().ok() || !presence.text().ok()) continue;
+      const Result<std::uint64_t> role = presence.uint();
+      if (!role.ok() || static_cast<Role>(*role) != Role::gateway) continue;
+      has_peer = true;
+    }
+    nodes.push_back(log->node);
+  }
+  if (!has_peer || nodes.size() < 2) nodes.clear();
+  return nodes;
+}
+
+// Returns the labels under which several series have values, with the times in which they overlap.
+Result<std::map<std::string, TimeSpan>> find_twins(Snapshot& context, const Selector& selector,
+                                                   const ChosenFields& fields) {
+  const TimeSpan range = selector.range();
+  std::map<std::uint32_t, TimeSpan> spans;
+  const auto take = [&](const Batch& batch) -> Result<void> {
+    for (std::size_t row = 0; row < batch.size(); ++row) {
+      if (std::ranges::any_of(batch.fields, [row](const auto& each) { return each.has(row); }))
+        spans[batch.series_at(row)].extend({batch.times[row], batch.times[row]});
+    }
+    for (const Rollup& each : batch.rollups) {
+      if (range.overlaps(each.times)) spans[batch.series].extend(range.intersection(each.times));
+    }
+    return {};
+  };
+  const auto is_uncut = [range](const Rollup& each) {
+    return range.contains(each.times) || !range.overlaps(each.times);
+  };
+  SeriesCursor cursor(
+      context, selector, fields,
+      {.order = SeriesCursor::Order::any, .early = take, .accepts = is_uncut, .expired = true});
+  DUNLIN_TRY(cursor.read_all());
+  std::map<std::string, TimeSpan> seen, twins;
+  for (const auto& [id, span] : spans) {
+    const std::string& label = cursor.series(id).label;
+    TimeSpan& others = seen[label];
+    if (!others.empty()) twins[label].extend(others.intersection(span));
+    others.extend(span);
+  }
+  return twins;
+}
+
+// Returns whether twins have values of the same time, or may have: that is so where only rollups
+// remain, and if there are too many points to compare.
+Result<bool> share_a_point(Snapshot& context, Selector selector, const ChosenFields& fields,
+                           const std::map<std::string, TimeSpan>& twins) {
+  constexpr std::size_t kComparedMax = 2'000'000;
+  TimeSpan times;
+  for (const auto& [label, overlap] : twins) times.extend(overlap);
+  if (times.empty()) return false;
+  if (std::exchange(selector.time_min, times.first) != times.first) selector.nanos_min = 0;
+  if (std::exchange(selector.time_max, times.last) != times.last) selector.nanos_max = 999;
+  SeriesCursor cursor(context, std::move(selector), fields, {.expired = true});
+  for (std::size_t compared = 0;;) {
+    DUNLIN_ASSIGN(const bool more, cursor.next_group());
+    if (!more) return false;
+    const auto twin = twins.find(cursor.group().front()->label);
+    while (twin != twins.end() && !twin->second.empty()) {
+      DUNLIN_ASSIGN(const Batch* const batch, cursor.next());
+      if (batch == nullptr) break;
+      if ((compared += batch->size()) > kComparedMax) return true;
+      for (const Rollup& each : batch->rollups) {
+        if (twin->second.overlaps(each.times)) return true;
+      }
+      for (std::size_t row = 1; row < batch->size(); ++row) {
+        const Provenance &a = batch->from[row - 1], &b = batch->from[row];
+        if (batch->times[row - 1] == batch->times[row] && a.nanos == b.nanos &&
+            a.series != b.series)
+          return true;
+      }
+    }
+  }
+}
+
+constexpr char kRevertedWarning[] =
+    "A client has sent points again as they were before a correction. Correct these points anew, "
+    "or undo the correction";
+
+// Returns a hash of a reading's stream, time, tags and values, in any order of its fields.
+std::uint64_t hash_of_point(const SegmentRows::Part& part, std::size_t row) {
+  std::uint64_t hash = xxh64(as_bytes(part.columns->shape->stream->name),
+                             static_cast<std::uint64_t>(part.time(row).value_or(0)));
+  for (const auto& [name, value] : named_values(*part.columns, row)) {
+    hash = xxh64(as_bytes(name), hash);
+    if (const auto* text = std::get_if<std::string>(&value)) hash = xxh64(as_bytes(*text), hash);
+    if (const auto* real = std::get_if<double>(&value)) hash ^= std::bit_cast<std::uint64_t>(*real);
+  }
+  return hash;
+}
+
+std::map<std::size_t, std::uint64_t> hashes_by_row(const SegmentRows& rows) {
+  std::map<std::size_t, std::uint64_t> hashes;
+  for (const SegmentRows::Part& part : rows.parts()) {
+    for (std::size_t row = part.begin; row < part.end; ++row)
+      hashes[row] = hash_of_point(part, row);
+  }
+  return hashes;
+}
+
+Interval entries_of_part(const SegmentRows::Part& part) {
+  const auto [first, last] = std::ranges::minmax(
+      std::span(part.columns->entries).subspan(part.begin, part.end - part.begin));
+  return {static_cast<Seq>(first), static_cast<Seq>(last)};
+}
+
 }  // namespace
+
+Result<void> note_twins(Snapshot& context, const Selector& selector, const ChosenFields& fields,
+                        bool per_series) {
+  const Catalog::Stream& stream = *fields.stream;
+  if (!selector.label || !context.catalog->has_history() ||
+      std::ranges::count(stream.columns, kDatabaseTag, &Catalog::Column::name) == 0)
+    return {};
+  DUNLIN_ASSIGN(std::vector<std::string> gateways, gateways_with(context, selector, stream));
+  if (gateways.empty()) return {};
+  Selector by_tags = selector;
+  by_tags.nodes = std::move(gateways);
+  by_tags.label = [&selector](const SeriesName& series) -> Result<std::optional<std::string>> {
+    DUNLIN_ASSIGN(const Tags tags, tags_from_json(series.tags));
+    if (tag_value(tags, kDatabaseTag).empty()) return {std::nullopt};
+    DUNLIN_ASSIGN(std::optional<std::string> label, selector.label(series));
+    if (label) *label += series.tags;
+    return label;
+  };
+  Snapshot aside = context;  // its warnings are not those of the answer
+  aside.archives = nullptr;
+  DUNLIN_ASSIGN(const auto twins, find_twins(aside, by_tags, fields));
+  if (twins.empty()) return {};
+  if (!per_series) {
+    DUNLIN_ASSIGN(const bool shared, share_a_point(aside, by_tags, fields, twins));
+    if (!shared) return {};
+  }
+  context.read_set.warn(
+      "Points with the same tags came through several gateways. They form separate series, so "
+      "some may count twice. Group by device, or send to one gateway, for",
+      stream.declared);
+  return {};
+}
+
+Result<void> RevertedPoints::start() {
+  for (const SegmentRows::Part& part : own_.parts()) {
+    const Catalog::Shape& shape = *part.columns->shape;
+    if (!shape.has_points() || part.begin == part.end || shape.steps.empty()) continue;
+    TimeSpan times;
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      if (const auto time = part.time(row)) times.extend({*time, *time});
+    }
+    const Seq last = entries_of_part(part).last;
+    for (auto step = shape.steps.rbegin(); step != shape.steps.rend(); ++step) {
+      const Correction& each = *step->correction;
+      if (each.drops_streams()) break;
+      if (each.is_standing() || !each.entries.empty() || !each.times().overlaps(times) ||
+          (each.set.empty() && each.condition.empty()))
+        continue;
+      DUNLIN_ASSIGN(const bool covered, corrector_.covers(each, log_, shape, last));
+      if (covered) continue;
+      earlier_.insert(&each);
+      times_.extend(times.intersection(each.times()));
+    }
+  }
+  return add(log_, own_);
+}
+
+Result<void> RevertedPoints::add(const Catalog::Log& log, const SegmentRows& written) {
+  if (earlier_.empty()) return {};
+  for (const SegmentRows::Part& part : written.parts()) {
+    const Catalog::Shape& shape = *part.columns->shape;
+    if (!shape.has_points() || part.begin == part.end) continue;
+    const Seq first = entries_of_part(part).first;
+    bool covered = false;
+    for (auto each = earlier_.begin(); each != earlier_.end() && !covered; ++each) {
+      DUNLIN_ASSIGN(covered, corrector_.covers(**each, log, shape, first));
+    }
+    std::vector<std::pair<std::size_t, UtcMicros>> taken;
+    for (std::size_t row = part.begin; covered && row < part.end; ++row) {
+      const std::optional<UtcMicros> time = part.time(row);
+      if (time && times_.contains(*time) && part.columns->is_point(row))
+        taken.emplace_back(row, *time);
+    }
+    if (taken.empty()) continue;
+    SegmentRows copy;
+    copy.assign(*part.columns, taken);
+    auto hashes = hashes_by_row(copy);
+    for (const Catalog::Step& step : shape.steps) {
+      const std::size_t known = copy.changes();
+      DUNLIN_TRY(corrector_.apply(log, copy, step.correction));
+      if (copy.changes() == known) continue;
+      for (const auto& [row, hash] : std::exchange(hashes, hashes_by_row(copy))) {
+        if (earlier_.contains(step.correction) && (!hashes.contains(row) || hashes[row] != hash))
+          changed_[hash] = std::max(changed_[hash], step.correction, std::less<>());
+      }
+    }
+  }
+  return {};
+}
+
+Result<void> RevertedPoints::warn_in(ReadSet& read_set) {
+  if (changed_.empty()) return {};
+  for (const SegmentRows::Part& part : own_.parts()) {
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      const auto found = changed_.find(hash_of_point(part, row));
+      if (found == changed_.end()) continue;
+      DUNLIN_ASSIGN(const bool covered,
+                    corrector_.covers(*found->second, log_, *part.columns->shape,
+                                      static_cast<Seq>(part.columns->entries[row])));
+      if (!covered) read_set.warn(kRevertedWarning, found->second->id);
+    }
+  }
+  return {};
+}
+
+bool RevertedPoints::has_warned(const ReadSet& read_set) {
+  return std::ranges::any_of(read_set.warnings(), [](const std::string& each) {
+    return each.starts_with(kRevertedWarning);
+  });
+}
 
 Result<std::string> find_copies(Snapshot& context, const Catalog::Log& log) {
   std::set<std::string> streams;

@@ -13,4 +13,33 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
 // first one found before `context` expires, or "". Errors are those of SegmentScan.
 Result<std::string> find_copies(Snapshot& context, const Catalog::Log& log);
 
+struct ChosenFields;
+// Points with the same tags form one series for each gateway that took them. Warns if a group of
+// the selector has one point from two gateways. With `per_series`, which is for aggregates such as
+// `increase`, any points from both are enough. Errors are those of SeriesCursor.
+Result<void> note_twins(Snapshot& context, const Selector& selector, const ChosenFields& fields,
+                        bool per_series);
+
+// Finds points that a client has sent again as they were before a correction of their values. A
+// deletion without a condition does not count, because clients delete in order to write anew.
+// Readings must be decoded with PointReplay::everything(). Errors are those of Corrector.
+class RevertedPoints {
+ public:
+  // The arguments must outlive the object.
+  RevertedPoints(Corrector& corrector, const Catalog::Log& log, const SegmentRows& own)
+      : corrector_(corrector), log_(log), own_(own) {}
+  Result<void> start();  // call it while the own readings are as written
+  Result<void> add(const Catalog::Log& log, const SegmentRows& written);
+  Result<void> warn_in(ReadSet& read_set);  // call it once the own readings are resolved
+  static bool has_warned(const ReadSet& read_set);
+
+ private:
+  Corrector& corrector_;
+  const Catalog::Log& log_;
+  const SegmentRows& own_;
+  std::set<const Correction*> earlier_;  // the corrections that some own points have escaped
+  TimeSpan times_;                       // of these points
+  std::map<std::uint64_t, const Correction*> changed_;  // by the hash of a point before its change
+};
+
 }  // namespace dunlin::query

@@ -45,7 +45,8 @@ class Job {
   bool has_written() const { return has_written_; }
   void note_written() { has_written_ = true; }  // for changes that bypass commit()
 
-  query::Resolver& resolver();  // valid until the next commit
+  query::Resolver& resolver();                               // valid until the next commit
+  query::ReadSet& read_set() { return snapshot_.read_set; }  // has the warnings of resolver()
   // Returns nothing if the catalog lacks the series' stream, as after a revocation.
   Result<std::optional<query::StoredSeries>> open(const SeriesInfo& series);
   // Returns the stored series whose points may replace those of `key`, including that one.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/query/field_kinds.h"
+#include "common/series/repeats.h"
 
 namespace dunlin::influxql {
 
@@ -208,6 +209,8 @@ Result<void> Pass::start() {
       std::ranges::any_of(tracks_, std::bind_front(takes_rollups, std::cref(selection_)));
   const bool plain_rows = std::ranges::all_of(
       tracks_, [](const Track* track) { return track->call.reduce == Reduce::none; });
+  if (!plain_rows && mode_ != Mode::latest && !can_end_early())
+    DUNLIN_TRY(query::note_twins(context, request, slots_.fields, false));
   cursor_.emplace(
       context, std::move(request), slots_.fields,
       query::SeriesCursor::Hints{.order = order, .expired = expired, .plain_rows = plain_rows});

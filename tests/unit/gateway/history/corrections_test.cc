@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include "common/base/random.h"
+#include "common/core/replication/envelope.h"
 #include "common/query/correction_request.h"
 #include "common/series/tail.h"
 #include "common/storage/log_file.h"
@@ -852,6 +853,80 @@ TEST_F(CorrectedReadings, AMarkOfAllReadingsSparesLaterOnesAndEndsWithItsDeletio
   EXPECT_EQ(warnings_from(kStart + 25 * kHour), 0u);
   EXPECT_EQ(correct("DELETE FROM \"stream_@repeats\" WHERE time > 0"), 1u);
   EXPECT_EQ(warnings_from(kStart), 0u);
+}
+
+TEST_F(CorrectedReadings, AnswersWarnWhileAResentPointRevertsACorrection) {
+  const auto expect_warning = [&](const std::string& ids) {
+    for (const bool packed : {false, true}) {
+      packed ? pack() : deliver();
+      reader().read_set() = {};
+      ask("SELECT '' || a FROM air('1h', 'max')");
+      const Lines all = reader().read_set().warnings();
+      ASSERT_EQ(all.size(), ids.empty() ? 0U : 1U) << ids << packed;
+      EXPECT_THAT(all, testing::Each(HasSubstr("undo the correction " + ids + ".")));
+    }
+  };
+  define(true);
+  const Given spike{kMidnight, "hall", 127}, high{kMidnight + 1, "hall", 60},
+      low{kMidnight + 2, "hall", 5}, old{kMidnight + 3, "attic", 1};
+  write({spike, high, low, old});
+  deliver();
+  correct("DELETE FROM air WHERE a > 100");
+  correct("UPDATE air SET a = min(a, 50)");
+  correct("DELETE FROM air WHERE room = 'attic'");
+  write({{kMidnight, "hall", 120}, low, old});
+  expect_warning("");
+  write({spike});
+  expect_warning("1");
+  correct("DELETE FROM air WHERE a > 100");
+  expect_warning("");
+  write({high});
+  expect_warning("2");
+  undo(2);
+  expect_warning("");
+}
+
+TEST_F(CorrectedReadings, AGroupWarnsOfOneSeriesThatCameThroughTwoGateways) {
+  storage::fleet::Origin peer(*store_, 20);
+  peer.define(
+      1, 1, {"air", {{"_db", FieldType::tag}, {"room", FieldType::tag}, {"a", FieldType::int64}}});
+  const auto send = [&](std::int64_t time, const std::string& room) {
+    Samples samples{1, {}, kStart, Rows(3)};
+    samples.rows.begin_row(time);
+    samples.rows.add_text("home");
+    samples.rows.add_text(room);
+    samples.rows.add_integer(2);
+    peer.append({samples});
+    peer.flush();
+  };
+  const auto set_role = [&](Role role) {
+    Changes changes;
+    changes.presence.emplace_back(peer.log().node, replication::encode_presence({.role = role}));
+    ASSERT_TRUE(store_->commit(changes).ok());
+  };
+  const auto warns = [&](const std::string& arguments) {
+    reader().read_set() = {};
+    ask("SELECT quote(a) FROM air('all', " + arguments + ")");
+    return testing::Value(reader().read_set().warnings(),
+                          testing::Contains(HasSubstr("several gateways")));
+  };
+  set_role(Role::gateway);
+  define(true);
+  write({{kMidnight, "hall", 1}, {kMidnight + 2 * kSecond, "hall", 3}});
+  deliver();
+  send(kMidnight, "attic");
+  EXPECT_FALSE(warns("'increase', 'by=_db'"));
+  send(kMidnight + kSecond, "hall");
+  EXPECT_TRUE(warns("'increase', 'by=room'"));
+  EXPECT_FALSE(warns("'increase', 'by=room,device'"));
+  pack();
+  EXPECT_FALSE(warns("'sum', 'by=room'"));
+  send(kMidnight + 2 * kSecond, "hall");
+  EXPECT_TRUE(warns("'sum', 'by=room'"));
+  expire();
+  EXPECT_TRUE(warns("'sum', 'by=room'"));
+  set_role(Role::agent);
+  EXPECT_FALSE(warns("'sum', 'by=room'"));
 }
 
 TEST_F(CorrectedReadings, TheStatusNamesRowsThatABlankCardHasReadAgain) {
