@@ -71,7 +71,8 @@ std::vector<Hlc> first_clocks(std::span<const Entry> entries, const MovePlan& pl
   for (; at != plan.moved_before.end() && at->first < end; ++at) {
     const std::vector<Hlc> earlier = moved_clocks_in(at->second).value_or(std::vector<Hlc>());
     for (Seq seq = std::max(first, at->first); seq < end && seq - at->first < earlier.size(); ++seq)
-      clocks[seq - first] = earlier[seq - at->first];
+      clocks[static_cast<std::size_t>(seq - first)] =
+          earlier[static_cast<std::size_t>(seq - at->first)];
   }
   return clocks;
 }
