@@ -67,8 +67,8 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
     IntervalSet lost = state.lost();
     lost.erase(state.held());
     // An author may declare entries lost that had reached another node after all. So do not count
-    // our own entries that gateways acknowledged, nor other nodes' entries that we once stored.
-    lost.erase(own ? state.acked() : state.released());
+    // entries that we once stored. The author cannot tell, because an Ack covers lost entries too.
+    if (!own) lost.erase(state.released());
     status.lost_entries = lost.count();
     status.lost_readings = status.lost_entries > 0 ? state.lost_readings() : 0;
   }

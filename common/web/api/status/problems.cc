@@ -69,9 +69,11 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
     out.push_back({notice, "lost", "The node dropped " + count_of(lost, "reading") + ".",
                    "Raise `max_bytes` in `[storage]`, or make room on the disk."});
   if (lost > 0 && report.broker.configured)
-    out.push_back({notice, "lost",
-                   "The node dropped " + count_of(lost, "reading") + " before a gateway had them.",
-                   "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
+    out.push_back(
+        {notice, "lost",
+         "The node dropped " + count_of(lost, "reading") +
+             (self ? " before a gateway had confirmed them." : " before a gateway had them."),
+         "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
   if (const std::uint64_t reduced = reduced_readings_of(node); reduced > 0)
     out.push_back({notice, "reduced",
                    "The node has reduced " + count_of(reduced, "withheld reading") +

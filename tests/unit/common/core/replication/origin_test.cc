@@ -182,6 +182,25 @@ TEST_F(OriginTest, ABusyAgentReportsItsDisk) {
   EXPECT_GE(said, 3U) << "in twenty minutes, every five";
 }
 
+TEST_F(OriginTest, PushesDoNotPostponeTheFirstReport) {
+  start(agent_options());
+  serve();
+  store_entry();
+  ASSERT_TRUE(step(LinkUp{}).ok());
+  const Received retained{TopicClass::gate, gateway_.node(), gateway_.hello(NodeState::up, {}),
+                          true, 0};
+  ASSERT_TRUE(step(Received(retained)).ok());
+  serve();
+  acknowledge(gateway_, own(kControlTrack), 2);
+  outputs_.clear();
+  for (Seq seq = 2; seq < 12; ++seq) {
+    store_entry();
+    acknowledge(gateway_, own(), seq);
+    pass(4s);
+  }
+  EXPECT_FALSE(sent<Vector>().empty());
+}
+
 TEST_F(OriginTest, TheWindowClosesAndOpensWithTheVector) {
   ReplicaOptions options = agent_options();
   options.uplink.window_bytes = 10'000;
@@ -324,6 +343,8 @@ TEST_F(OriginTest, DropOldestDeclaresLostEntries) {
   EXPECT_EQ(replica_->stats().lost_entries.at("drop_oldest"), gone - 2);
   EXPECT_EQ(status(own()).lost_entries, gone - 2);
   EXPECT_EQ(take<Notice>().size(), 2u);
+  acknowledge(gateway_, own(), stored(own()).head());
+  EXPECT_EQ(status(own()).lost_readings, gone - 2);
 }
 
 TEST_F(OriginTest, AckedEntriesGoFirstWithinALog) {
