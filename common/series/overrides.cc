@@ -15,7 +15,9 @@ Result<Overrides> decode_overrides(ByteView bytes) {
     DUNLIN_TRY(reader.array_of(5));
     DUNLIN_ASSIGN(each.stream, reader.text());
     DUNLIN_ASSIGN(const std::uint64_t kind, reader.uint());
-    each.kind = static_cast<FieldKind>(kind);
+    // A kind of a later release counts as a correction, so that the stream's answers warn.
+    if (kind <= static_cast<std::uint64_t>(FieldKind::state))
+      each.kind = static_cast<FieldKind>(kind);
     DUNLIN_ASSIGN(each.field, reader.text());
     DUNLIN_ASSIGN(each.times.first, reader.integer());
     DUNLIN_ASSIGN(each.times.last, reader.integer());
@@ -52,10 +54,10 @@ void warn_of_unknown_corrections(Snapshot& snapshot, std::string_view stream, Ti
     if (each.kind != FieldKind::unknown || !each.times.overlaps(times) ||
         (!stream.empty() && !each.stream.empty() && stream != each.stream))
       continue;
-    snapshot.read_set.warn(
+    static const std::string kSentence =
         "This device shows its readings as they were written. Ask a gateway, which has corrections "
-        "of",
-        each.stream.empty() ? "some streams" : each.stream);
+        "of";
+    snapshot.read_set.warn(kSentence, each.stream.empty() ? "some streams" : each.stream);
   }
 }
 

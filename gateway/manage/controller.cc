@@ -73,10 +73,13 @@ void hand_over(const query::Replacements& replacements, std::map<NodeId, fleet::
   }
 }
 
-// Returns whether a device reports settings or rules from a gateway.
+// Returns whether a device reports settings, rules, or an unfinished command or update.
 bool follows_a_plan(const fleet::Device& device) {
   return std::ranges::any_of(device.reports, [](const auto& each) {
     const fleet::Report& report = each.second.report;
+    if (report.kind == "command") return report.state == "running";
+    if (report.kind == "update")
+      return report.state != "kept" && report.state != "failed" && report.state != "withdrawn";
     return report.kind == "settings" ? !report.data.empty()
                                      : report.kind == "rule" && report.state != "removed";
   });
@@ -249,11 +252,9 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     }
     Result<query::Replacements> replacements = query::Replacements::beside(log_path_);
     const auto corrections = corrections_.applied();
-    const Result<query::Metadata> metadata = query::Metadata::beside(log_path_);
-    if (!replacements.ok() || !corrections.ok() || !metadata.ok()) {
+    if (!replacements.ok() || !corrections.ok()) {
       lock.lock();
       plan_changed_ = true;
-      if (!metadata.ok()) return metadata.error();
       return replacements.ok() ? corrections.error() : replacements.error();
     }
     view_.plan = *std::move(read);
@@ -261,11 +262,14 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     mark_renamed_rules(*view_.corrections, view_.plan);
     had_plan_ = had_plan_ || !view_.plan.empty();
     view_.replacements = *std::move(replacements);
-    if (view_.overrides.set(*view_.corrections, metadata->rows())) find_devices_at_ = {};
+  }
+  if (plan || (metadata_stale_ && now.mono >= find_devices_at_)) {
+    read_metadata();
+    if (view_.overrides.set(*view_.corrections, metadata_)) find_devices_at_ = {};
   }
   if (now.mono >= find_devices_at_) {
-    find_devices_at_ = now.mono + kLookForStreams;
     DUNLIN_TRY(view_.overrides.find_devices(log_path_, signer_->node()));
+    find_devices_at_ = now.mono + kLookForStreams;
   }
   if (reports_ == nullptr) {
     DUNLIN_ASSIGN(reports_,
@@ -284,7 +288,23 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   view_.version += 1;
   view_.plan_rollouts(now);
   node_.problems().set("devices", view_.problems(now));
+  node_.problems().set("restore", lost_changes_.problems(view_.plan, view_.devices, now.utc));
   return true;
+}
+
+// Keeps the former rows after an error, so that settings and commands still reach the devices.
+void Controller::read_metadata() {
+  const Result<query::Metadata> read = query::Metadata::beside(log_path_);
+  metadata_stale_ = !read.ok();
+  if (read.ok()) {
+    metadata_ = read->rows();
+    node_.problems().clear("field_kinds");
+  } else {
+    node_.problems().set("field_kinds",
+                         {Problem::Severity::warning, "not_managed",
+                          "The kinds of fields do not reach the devices: " + read.error().context,
+                          "Check the disk of this machine."});
+  }
 }
 
 void Controller::read_nodes(const Moment& now) {
@@ -324,7 +344,9 @@ bool Controller::read_reports(const Moment& now) {
     for (const query::Reading& reading : *readings) {
       const NodeId node = NodeId::from_string(reading.node).value();
       fleet::Device& device = view_.devices.try_emplace(node, fleet::Device{node}).first->second;
-      device.hear(fleet::report_from(reading.fields), reading.logged, now);
+      fleet::Report report = fleet::report_from(reading.fields);
+      lost_changes_.hear(node, report, reading.logged, now);
+      device.hear(std::move(report), reading.logged, now);
       any = true;
     }
   } while (reports_->has_more());

@@ -11,6 +11,7 @@
 #include "common/series/tail.h"
 #include "dunlin/tables.h"
 #include "gateway/manage/device_overrides.h"
+#include "gateway/manage/lost_changes.h"
 
 namespace dunlin::gateway {
 
@@ -87,6 +88,7 @@ class Controller {
     return !had_plan_ && !devices_wanted_ && view_.devices.empty() &&
            !view_.overrides.has_devices();
   }
+  void read_metadata();
   void read_nodes(const Moment& now);
   bool read_reports(const Moment& now);
   Result<void> stop_rollouts();
@@ -105,6 +107,9 @@ class Controller {
   std::mutex view_mutex_;  // guards the members up to `mutex_`
   FleetView view_;
   query::CorrectionWatch corrections_;
+  LostChanges lost_changes_{options_.data_dir};
+  query::Metadata::Rows metadata_;
+  bool metadata_stale_ = false;
   TableWait table_wait_{false};
   std::shared_ptr<query::Tail> reports_;
   std::map<NodeId, Published> published_;

@@ -4,33 +4,33 @@
 
 namespace dunlin::gateway {
 
-namespace {
-
-// Returns the times of a node's readings that a correction may change.
-TimeSpan times_corrected_at(const NodeId& node, const query::Correction& correction) {
-  const auto is_own = [&](const auto& of_log) { return of_log.first.node == node; };
-  if (!correction.nodes.empty() && std::ranges::count(correction.nodes, node.to_string()) == 0)
-    return {};
-  if (!correction.entries.empty())
-    return std::ranges::any_of(correction.entries, is_own) ? correction.times() : TimeSpan();
+void DeviceOverrides::Stream::add(const query::Correction& correction) {
+  const std::set<std::string> listed(correction.nodes.begin(), correction.nodes.end());
+  const auto note = [&](const std::string& node, TimeSpan span) {
+    if (!listed.empty() && !listed.contains(node)) return;
+    corrected[node].times.extend(span);
+    if (correction.action == query::Correction::Action::rename_stream)
+      corrected[node].new_names.insert(correction.new_name);
+  };
   TimeSpan times = correction.times();
+  for (const auto& of_log : correction.entries) note(of_log.first.node.to_string(), times);
+  if (!correction.entries.empty()) return;
+  for (const auto& of_log : correction.heads) note(of_log.first.node.to_string(), times);
   // Without this end, one correction would make all later answers warn.
   if (!correction.is_standing() && times.last == kAllTimes.last &&
-      times.first < correction.written_before && std::ranges::none_of(correction.heads, is_own))
+      times.first < correction.written_before)
     times.last = correction.written_before;
-  return times;
+  if (listed.empty()) note("", times);
+  for (const std::string& node : listed) note(node, times);
 }
-
-}  // namespace
 
 bool DeviceOverrides::set(const query::Corrections& corrections,
                           const query::Metadata::Rows& metadata) {
-  const std::size_t known = streams_.size();
   for (auto& named : streams_) named.second = {};
   for (const query::Correction& each : corrections) {
     for (const std::string& name : each.streams) {
       Stream& stream = streams_[name];
-      if (!each.undone) stream.corrections.push_back(each);
+      if (!each.undone) stream.add(each);
     }
   }
   for (const auto& [key, row] : metadata) {
@@ -39,13 +39,17 @@ bool DeviceOverrides::set(const query::Corrections& corrections,
                      .unit = row.unit.value_or(""),
                      .kind = row.kind.value_or(FieldKind::unknown)};
     const FieldKind kind = query::Metadata().describe(key.stream, "", {}, said).kind;
-    if (kind != FieldKind::unknown) streams_[key.stream].kinds.emplace(key.device, key.field, kind);
+    if (kind != FieldKind::unknown) streams_[key.stream].kinds[key.device].emplace(key.field, kind);
   }
-  return streams_.size() != known;
+  const bool was_in_force = in_force_;
+  in_force_ = std::ranges::any_of(streams_, [](const auto& named) {
+    return !named.second.corrected.empty() || !named.second.kinds.empty();
+  });
+  return streams_.size() != searched_ || (in_force_ && !was_in_force);
 }
 
 Result<void> DeviceOverrides::find_devices(const std::string& log_path, const NodeId& self) {
-  if (streams_.empty()) return {};
+  if (!in_force_ && streams_.size() == searched_) return {};
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_path));
   DUNLIN_ASSIGN(storage::Statement select,
                 db.prepare("SELECT node, name FROM streams"
@@ -58,6 +62,7 @@ Result<void> DeviceOverrides::find_devices(const std::string& log_path, const No
     std::ranges::copy(select.blob(0), node.bytes.begin());
     streams_of_[node].insert(stream->first);
   }
+  searched_ = streams_.size();
   return {};
 }
 
@@ -65,17 +70,22 @@ query::Overrides DeviceOverrides::of(const fleet::Device& device) const {
   constexpr std::size_t kListedMax = 32;
   const auto names = streams_of_.find(device.node);
   if (names == streams_of_.end()) return {};
+  const std::set<std::string> ids{"", device.node.to_string()}, device_names{"", device.name};
   query::Overrides all;
   for (const std::string& name : names->second) {
     const Stream& stream = streams_.at(name);
     TimeSpan times;
-    for (const query::Correction& each : stream.corrections) {
-      times.extend(times_corrected_at(device.node, each));
-      if (each.action == query::Correction::Action::rename_stream) all.push_back({each.new_name});
+    for (const std::string& id : ids) {
+      const auto found = stream.corrected.find(id);
+      if (found == stream.corrected.end()) continue;
+      times.extend(found->second.times);
+      for (const std::string& new_name : found->second.new_names) all.push_back({new_name});
     }
     if (!times.empty()) all.push_back({.stream = name, .times = times});
-    for (const auto& [only, field, kind] : stream.kinds) {
-      if (only.empty() || only == device.name) all.push_back({name, kind, field});
+    for (const std::string& device_name : device_names) {
+      const auto found = stream.kinds.find(device_name);
+      if (found == stream.kinds.end()) continue;
+      for (const auto& [field, kind] : found->second) all.push_back({name, kind, field});
     }
   }
   std::map<FieldKind, TimeSpan> rest;

@@ -71,6 +71,10 @@ TEST(Corrections, ADeviceWarnsOfThemAndOfKindsUntilTheyAreUndone) {
   const std::string made =
       desk.gateway.dunlin({"reading", "delete", "air", "--where", "t > 100", "--yes"}).text;
   ASSERT_TRUE(eventually([&] { return warns("air"); }));
+  ASSERT_EQ(pond.stop(), 0);
+  ASSERT_EQ(std::remove((pond.data_dir() + "/overrides").c_str()), 0);
+  DUNLIN_ASSERT_OK(pond.start());
+  ASSERT_TRUE(eventually([&] { return warns("air"); }));
   for (const char* const from : {"samples", "air('1h')", "latest('air')"})
     EXPECT_TRUE(warns(from)) << from;
   EXPECT_THAT(pond.dunlin({"reading", "export", "air"}).text, HasSubstr("corrections of air."));
@@ -308,6 +312,7 @@ TEST_F(LoneGateway, InfluxQlDeletesOnlyPointsAndNeedsTheRightToWrite) {
   const auto posts = [&](const std::string& statement) {
     return socket.send({"POST", "/query?db=one&q=" + client::escaped(statement)})->body;
   };
+  EXPECT_THAT(posts("DELETE WHERE _name !~ /air/"), HasSubstr("use FROM"));
   EXPECT_THAT(posts("DROP MEASUREMENT air; SELECT sum(t) FROM air"),
               testing::AllOf(HasSubstr("so they stay"), HasSubstr(",1]]")));
   EXPECT_THAT(posts("DELETE FROM air; DROP DATABASE two"), HasSubstr("not executed"));

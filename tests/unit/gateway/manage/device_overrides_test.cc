@@ -20,6 +20,13 @@ TEST_F(DeviceOverridesTest, ADeviceLearnsOnlyWhatConcernsItsStreams) {
   };
   EXPECT_THAT(told({.streams = {"soil"}}, {}), testing::IsEmpty());
   EXPECT_THAT(told({.streams = {"air"}, .nodes = {"another"}}, {}), testing::IsEmpty());
+  query::Correction rename{.action = query::Correction::Action::rename_stream,
+                           .streams = {"air"},
+                           .nodes = {"another"},
+                           .new_name = "wind"};
+  EXPECT_THAT(told(rename, {}), testing::IsEmpty());
+  rename.nodes.push_back(origin.log().node.to_string());
+  EXPECT_EQ(told(rename, {}), (query::Overrides{{"wind"}, {"air"}}));
   const query::Overrides one = told({.streams = {"air"}, .time_min = 5, .written_before = 9}, {});
   EXPECT_EQ(to_hex(query::encode_overrides(one)), "856361697200600509");
 
