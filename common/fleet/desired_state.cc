@@ -67,7 +67,7 @@ Result<Update> read_update(CborReader& r) {
 Result<DesiredState> read_state(CborReader& r) {
   DesiredState state;
   DUNLIN_ASSIGN(const std::uint64_t items, r.array());
-  if (items != 5 && items != 6) return r.error(Errc::malformed, "a state has 5 or 6 items");
+  if (items < 5) return r.error(Errc::malformed, "a state has at least 5 items");
   DUNLIN_ASSIGN(state.settings, read_settings(r));
   DUNLIN_ASSIGN(state.settings_time, read_microseconds(r));
   DUNLIN_ASSIGN(const std::uint64_t rules, r.array());
@@ -85,10 +85,11 @@ Result<DesiredState> read_state(CborReader& r) {
   } else {
     DUNLIN_ASSIGN(state.update, read_update(r));
   }
-  if (items == 6) {
+  if (items > 5) {
     DUNLIN_ASSIGN(const ByteView overrides, r.bytes());
     state.overrides.assign(overrides.begin(), overrides.end());
   }
+  for (std::uint64_t later = 6; later < items; ++later) DUNLIN_TRY(r.skip());
   return state;
 }
 

@@ -106,6 +106,19 @@ TEST_F(DesiredStateTest, MatchesTheGoldenBytes) {
   EXPECT_EQ(open_message(stored.at("overrides"), recipient_).value(), corrected);
 }
 
+TEST_F(DesiredStateTest, SkipsTheItemsOfLaterReleases) {
+  Bytes body{0x84, 0x50, 7}, message;
+  body.resize(18);
+  for (const int byte : {1, 0, 0x88, 0x80, 9, 0x80, 0x80, 0xf6, 0x40, 0x81, 1, 0x60})
+    body.push_back(static_cast<std::uint8_t>(byte));
+  CborWriter writer(message);
+  writer.array(4);
+  writer.uint(1);
+  for (const Bytes& part : {body, Bytes(), Bytes(64)}) writer.bytes(part);
+  recipient_.authority.reset();
+  EXPECT_EQ(open_message(message, recipient_).value().state, DesiredState{.settings_time = 9});
+}
+
 TEST_F(DesiredStateTest, AStateAboveTheLimitIsNotSigned) {
   DesiredMessage message = full_message();
   message.state.settings["log.level"].resize(kDesiredBytesMax, 'x');
