@@ -23,21 +23,30 @@ std::optional<Point> mean_of(std::span<const NearValue> totals) {
                numbers[1] == numbers[2] ? totals[1].value : Value(numbers[3] / numbers[0])};
 }
 
+// Returns whether the selector can match more series of one node than `found`.
+bool allows_more_series(const SeriesSet& set, std::size_t found) {
+  std::uint64_t possible = 1;
+  for (const Catalog::Column& column : set.fields().stream->columns) {
+    if (!column.is_tag) continue;
+    const auto named = std::ranges::find(set.selector().where, column.declared, &TagCondition::key);
+    if (named == set.selector().where.end()) return true;
+    possible *= named->values.size();
+    if (possible > found) return true;
+  }
+  return false;
+}
+
 // Warns if retention may have deleted all readings of a series. An agent keeps no trace of its
 // tags.
 Result<void> note_expired_series(SeriesSet& set) {
   const Catalog::Stream& stream = *set.fields().stream;
-  const auto is_open_tag = [&](const Catalog::Column& column) {
-    return column.is_tag && std::ranges::none_of(set.selector().where, [&](const auto& condition) {
-             return condition.key == column.declared && condition.values.size() == 1;
-           });
-  };
   DUNLIN_ASSIGN(const auto gaps, set.gaps(set.selector().range()));
   for (const ChunkIndex::FoundGap& found : gaps) {
     const auto is_left = [&](const Series& each) { return each.log->node == found.log->node; };
-    if (std::ranges::none_of(set.series(), is_left)) {
+    const auto left = static_cast<std::size_t>(std::ranges::count_if(set.series(), is_left));
+    if (left == 0) {
       set.index().note(found);
-    } else if (std::ranges::any_of(stream.columns, is_open_tag)) {
+    } else if (allows_more_series(set, left)) {
       set.context().read_set.warn(
           "Retention has deleted older readings, so the answer omits any series without newer ones "
           "in",

@@ -305,6 +305,19 @@ TEST_F(SamplesTableTest, DefinitionsBeyondTheQuotaOfANodeAreIgnored) {
   EXPECT_EQ(lines("SELECT t FROM stream_air"), Lines{"1"});
 }
 
+TEST_F(SamplesTableTest, ANameThatFitsTwoStreamsNeedsQuotes) {
+  Origin origin(*store_, 5);
+  origin.define(1, 1, {"k", {{"v", FieldType::int64}}});
+  origin.define(2, 1, {"stream_k", {{"v", FieldType::int64}}});
+  origin.append({integers(1, {{kStart, {1}}}), integers(2, {{kStart, {2}}})});
+  origin.flush();
+  const auto answer = Reader::open(path_)->query("SELECT v FROM stream_k");
+  ASSERT_FALSE(answer.ok());
+  EXPECT_THAT(answer.error().context, testing::HasSubstr("fits two streams"));
+  EXPECT_EQ(lines("SELECT v FROM \"stream_k\""), Lines{"1"});
+  EXPECT_EQ(lines("SELECT v FROM stream_stream_k"), Lines{"2"});
+}
+
 TEST_F(SamplesTableTest, AwkwardNamesGetUniqueColumnsAndTables) {
   Origin origin(*store_, 5);
   const auto whole = [](std::string name) {
@@ -526,7 +539,7 @@ TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
   origin.define(1, 1, {"gone", {kTemperature}});
   origin.define(2, 1, {"air", {kTemperature, {"room", FieldType::tag}}});
   origin.append({integers(1, {{kStart, {100}}})});
-  for (std::int64_t room = 1; room <= 2; ++room) {
+  for (std::int64_t room = 1; room <= 3; ++room) {
     Samples samples{.stream = 2, .boot = {}, .base = kStart + room, .rows = Rows(2)};
     samples.rows.begin_row(kStart + room);
     samples.rows.add_integer(100);
@@ -542,6 +555,8 @@ TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
   ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
   EXPECT_THAT(warnings("latest('gone')"), testing::ElementsAre(testing::HasSubstr("Retention")));
   EXPECT_THAT(warnings("latest('air')"), testing::ElementsAre(testing::HasSubstr("any series")));
+  EXPECT_EQ(warnings("air('latest') WHERE room IN ('2', '3')"), Lines());
+  EXPECT_NE(warnings("air('latest') WHERE room IN ('1', '2')"), Lines());
 }
 
 // A revocation names the last valid entry of a node's log. Queries ignore later readings, even if
