@@ -278,7 +278,10 @@ void ExportPage::warn_of_lost_values(ReadSet& read_set, const Reading& reading) 
   const bool csv = format_name == "csv", line = format_name == "line";
   for (const auto& [name, value] : reading.fields) {
     const auto* const word = std::get_if<std::string>(&value);
-    if (word != nullptr ? csv && looks_like_no_text(*word) : !line && booleans.contains(name))
+    const auto* const whole = std::get_if<std::int64_t>(&value);
+    const bool is_bit = whole != nullptr && (*whole == 0 || *whole == 1);
+    if (word != nullptr ? csv && looks_like_no_text(*word)
+                        : !line && is_bit && booleans.contains(name))
       read_set.warn(kTypes, name);
     const auto* const real = std::get_if<double>(&value);
     if (real != nullptr && !csv && !std::isfinite(*real))
