@@ -146,16 +146,14 @@ Wording::Declared Wording::declared(const Series& series, const std::string& sub
 
 std::string Wording::label(const Series& series) const {
   const Tags tags = rules::tags_of_series(series.key);
-  bool is_ecowitt = false;  // its tag `station` is a hash, which tells people nothing
   for (const std::string& subject : subjects_of(series.condition, series.key)) {
-    const std::string source = declared(series, subject).stream;
-    std::string given = metadata_.sensor_label(source, series.device, tags);
+    std::string given =
+        metadata_.sensor_label(declared(series, subject).stream, series.device, tags);
     if (!given.empty()) return given;
-    if (source == "ecowitt") is_ecowitt = true;
   }
   std::string values;
   for (const auto& [key, value] : tags) {
-    if (key != rules::kStreamTag && key != kDatabaseTag && !(is_ecowitt && key == "station"))
+    if (key != rules::kStreamTag && key != kDatabaseTag)
       values += (values.empty() ? "" : ", ") + value;
   }
   const std::string stream(tag_value(tags, rules::kStreamTag));

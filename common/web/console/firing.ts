@@ -82,14 +82,12 @@ export function seriesOf({ node, ...row }: SeriesRow) {
   return { node, stream, tags, fields };
 }
 
-// Ecowitt's tag `station` is a hash, which tells people nothing.
-export const tagValues = (tags: Tags, stream = "") =>
-  Object.keys(tags).filter(key => key !== "_db" && !(stream === "ecowitt" && key === "station"))
-    .sort().map(key => tags[key]).join(", ");
+export const tagValues = (tags: Tags) =>
+  Object.keys(tags).filter(key => key !== "_db").sort().map(key => tags[key]).join(", ");
 
 export const sensorText = ({ node, stream, tags }: Pick<Alert, "node" | "stream" | "tags">) =>
   (isAlone() ? "" : `${nameOf(node)} · `) +
-    (sensorLabel(stream, node, tags) || tagValues(tags, stream) || stream);
+    (sensorLabel(stream, node, tags) || tagValues(tags) || stream);
 
 // Formats the value of an alert. Rounding never makes it look like a limit of the condition.
 export function readingText(value: string, fields: Field[], condition = "") {

@@ -17,14 +17,13 @@ TEST(Wording, RoundsNoValueOntoItsLimit) {
   EXPECT_EQ(reading("a missing for 1h", ""), "");
 }
 
-TEST(Wording, LeavesOutTheHashOfAnEcowittStation) {
+TEST(Wording, TellsTwoStationsApart) {
   const auto label = [](const char* text) {
     const rules::Condition condition = rules::Condition::parse(text).value();
     return Wording("", true).label(
         {condition, "01", "pond", R"({"sensor":"Outdoor","station":"6537"})"});
   };
-  EXPECT_EQ(label("ecowitt.t < 0"), "Outdoor");
-  EXPECT_EQ(label("river.t < 0"), "Outdoor, 6537");
+  EXPECT_EQ(label("ecowitt.t < 0"), "Outdoor, 6537");
 }
 
 }  // namespace
