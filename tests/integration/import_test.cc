@@ -110,6 +110,23 @@ TEST(ImportCommand, ShowsProgressAndNamesBadLines) {
               ContainsRegex("options for CSV.*exit 2"));
 }
 
+TEST(ImportCommand, ASmallTrackStopsOnlyItsOwnStreams) {
+  const test::TempDir folder;
+  test::Member agent(folder, {.name = "agent",
+                              .broker_url = "mqtt://127.0.0.1:9",
+                              .more = "[[track]]\nname = 'small'\nmax_bytes = '4KiB'\n"
+                                      "[[stream]]\nname = 'noise'\ntrack = 'small'\n"});
+  DUNLIN_ASSERT_OK(agent.start());
+  const auto imported = [&](const std::string& stream, const std::string& time) {
+    return run_shell(folder, "echo " + stream + " v=1 " + time + " >" + time +
+                                 ".lp; dunlin reading import " + time +
+                                 ".lp --precision s --database home");
+  };
+  EXPECT_THAT(imported("noise", "1"), HasSubstr("stored"));
+  EXPECT_THAT(imported("noise", "2"), HasSubstr("half of the agent's log"));
+  EXPECT_THAT(imported("air", "3"), testing::Not(HasSubstr("exit 1")));
+}
+
 TEST(ImportCommand, StopsBeforeAnAgentDropsHistoryAndResumes) {
   DUNLIN_START_MOSQUITTO(broker);
   const test::TempDir folder;

@@ -56,23 +56,8 @@ class OwnLog final : public Appender {
     return node::check_tags(database_.path(), self, posted.schema, posted.token);
   }
 
-  Result<void> check_room() override {
-    if (options_.role == Role::gateway) return {};
-    DUNLIN_TRY(flush());
-    const node::NodeReport report = node_.report();
-    const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
-    std::uint64_t room = used + free - std::min(free, options_.disk_free_min);
-    if (options_.size_limit() > 0) room = std::min(room, options_.size_limit());
-    for (const TrackOptions& track : options_.tracks) {
-      if (track.bytes_max > 0) room = std::min(room, track.bytes_max);
-    }
-    std::uint64_t unacked = 0;
-    for (const auto& node : report.nodes) {
-      for (const auto& log : node.logs) unacked += log.unacked_entries;
-    }
-    if (std::min<std::uint64_t>(used, unacked * kEntryBytesMax) <= room / 2) return {};
-    return {Errc::storage_full, "half of the agent's log holds readings that no gateway has yet"};
-  }
+  // The streams are not known yet, so store() checks the other tracks.
+  Result<void> check_room() override { return check_room_in(options_.tracks.front()); }
 
   Result<std::size_t> append(PostedReadings posted) override {
     if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
@@ -109,8 +94,36 @@ class OwnLog final : public Appender {
   }
 
  private:
+  Result<void> check_room_in(const TrackOptions& track) {
+    if (options_.role == Role::gateway) return {};
+    DUNLIN_TRY(flush());
+    const node::NodeReport report = node_.report();
+    const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
+    std::uint64_t room = used + free - std::min(free, options_.disk_free_min);
+    if (options_.size_limit() > 0) room = std::min(room, options_.size_limit());
+    const Track id = replication::track_of(track.name);
+    std::uint64_t unacked = 0, in_track = 0;
+    for (const auto& node : report.nodes) {
+      for (const auto& log : node.logs) {
+        unacked += log.unacked_entries;
+        if (log.log.track == id) in_track += log.unacked_entries;
+      }
+    }
+    const auto fits = [used](std::uint64_t entries, std::uint64_t bytes_max) {
+      return std::min<std::uint64_t>(used, entries * kEntryBytesMax) <= bytes_max / 2;
+    };
+    if (fits(unacked, room) && (track.bytes_max == 0 || fits(in_track, track.bytes_max))) return {};
+    return {Errc::storage_full, "half of the agent's log holds readings that no gateway has yet"};
+  }
+
   Result<std::size_t> store(PostedReadings posted) {
     const bool imports = !posted.since_boot && (posted.import != 0 || posted.skip_known);
+    const auto named = options_.stream_tracks.find(posted.schema.name);
+    if (imports && named != options_.stream_tracks.end()) {
+      for (const TrackOptions& track : options_.tracks) {
+        if (track.name == named->second && track.bytes_max > 0) DUNLIN_TRY(check_room_in(track));
+      }
+    }
     if (imports && posted.skip_known) {
       DUNLIN_TRY(flush());
       DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
