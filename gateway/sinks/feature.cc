@@ -60,12 +60,14 @@ class Sinks {
   std::vector<std::unique_ptr<Sink>> sinks_;
   std::stop_token stopping_;  // cancels running checks and questions at shutdown
   std::atomic<bool> checking_ = false;
+  bool follows_history_ = false;
 };
 
 void Sinks::prepare(Setup& setup) {
   for (const SinkConfig& config : configs_)
     sinks_.push_back(std::make_unique<Sink>(config, setup.database));
-  if (!sinks_.empty()) {
+  follows_history_ = setup.on_rewrite != nullptr;
+  if (follows_history_ && !sinks_.empty()) {
     *setup.on_rewrite = [this](const query::Rewrite& rewrite) {
       for (const std::unique_ptr<Sink>& sink : sinks_) sink->point_rewritten(rewrite);
     };
@@ -79,6 +81,8 @@ void Sinks::prepare(Setup& setup) {
 
 Result<void> Sinks::start(Context& context) {
   using http::Request;
+  if (!follows_history_)
+    return {Errc::unsupported, "the feature sinks must come after the feature history"};
   log_path_ = context.log_path();
   stopping_ = context.stopping();
   context.route("GET", "/v1/sinks", Permission::read,
