@@ -108,7 +108,8 @@ class FleetTimeline {
     const Result<SqlResult> rows = list(request);
     http::Response response = respond(rows);
     if (!rows.ok()) return response;
-    response.body.insert(1, "\"look_seconds\":" + std::to_string(look_seconds_.load()) + ",");
+    response.body.insert(
+        1, "\"poll_interval_seconds\":" + std::to_string(poll_interval_seconds_.load()) + ",");
     const std::lock_guard lock(mutex_);
     if (problem_.empty()) return response;
     const std::string problem =
@@ -130,7 +131,8 @@ class FleetTimeline {
       const Result<Duration> pause = happenings_.look();
       if (succeeds(pause)) {
         next_look_ = steady_now() + *pause;
-        look_seconds_ = static_cast<int>(std::chrono::ceil<std::chrono::seconds>(*pause).count());
+        poll_interval_seconds_ =
+            static_cast<int>(std::chrono::ceil<std::chrono::seconds>(*pause).count());
       }
     }
     succeeds(changes_.read_logs());
@@ -156,7 +158,7 @@ class FleetTimeline {
   ChangeRecorder changes_;
   HappeningRecorder happenings_;
   Instant next_look_{};
-  std::atomic<int> look_seconds_ = 1;  // the time between two looks
+  std::atomic<int> poll_interval_seconds_ = 1;
   std::atomic<bool> rows_changed_ = true;
 
   std::mutex mutex_;

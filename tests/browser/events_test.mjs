@@ -28,11 +28,11 @@ async function send(gateway, method, path, body) {
 scenario('the page says which outages a large fleet may hide', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const answer = await gateway.get('v1/timeline');
-  assert.equal(answer.look_seconds, 1);
+  assert.equal(answer.poll_interval_seconds, 1);
   const page = await browser.open(`${gateway.url}#/events`);
   await page.route(/v1\/timeline/, (route) =>
     route.fulfill({ contentType: 'application/json',
-      body: JSON.stringify({ ...answer, look_seconds: 41 }) }));
+      body: JSON.stringify({ ...answer, poll_interval_seconds: 41 }) }));
   await shows(page, '.timeline-coarse', /below 82 s/);
 }, { alone: true });
 

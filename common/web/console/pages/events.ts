@@ -113,8 +113,8 @@ export function events(page: Page) {
     const kinds = FILTERS.find(([name]) => name === kind.value)![2].map(each => ["kind", each]);
     const filters = [...kinds, ["node", node], ["text", text.value.trim()], ["before", before]]
       .filter(([, value]) => value);
-    const answer = await request<Rows & { problem?: string; look_seconds: number }>("GET",
-      `v1/timeline?${new URLSearchParams([...filters, ["limit", String(limit)]])}`);
+    const answer = await request<Rows & { problem?: string; poll_interval_seconds: number }>(
+      "GET", `v1/timeline?${new URLSearchParams([...filters, ["limit", String(limit)]])}`);
     const found = records<Entry>(answer);
     if (session.may_manage && found.some(entry => entry.kind === "correction")) {
       corrections = records(await request<Rows>("GET", "v1/corrections"));
@@ -125,9 +125,10 @@ export function events(page: Page) {
     update(list,
       answer.problem &&
         h("p", { class: "error" }, `New events are not recorded: ${answer.problem}`),
-      answer.look_seconds > 5 && h("p", { class: "muted timeline-coarse" },
-        `In a fleet of this size, outages and problems below ${2 * answer.look_seconds} s may be ` +
-        "absent here. A rule for missing readings finds such outages."),
+      answer.poll_interval_seconds > 5 && h("p", { class: "muted timeline-coarse" },
+        "In a fleet of this size, outages and problems below " +
+        `${2 * answer.poll_interval_seconds} s may be absent here. ` +
+        "A rule for missing readings finds such outages."),
       timeline(entries, { opened, undoable, undo, hasOlder: answer.truncated }),
       entries.length === 0 && (filters.length > 0
         ? placeholder("No event matches", "Choose another kind, or search for something else.")
