@@ -12,6 +12,8 @@
 #include "common/base/child_program.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/fleet/restore_times.h"
 #include "common/security/private_file.h"
 #include "common/storage/backup.h"
 #include "common/storage/page_checksums.h"
@@ -116,10 +118,24 @@ void note_backup(const fs::path& authority) {
   (void)security::write_private_file(authority / kBackupCurrent, "");
 }
 
+// Lets the gateway find the changes that devices have got since the backup.
+Result<void> note_restore(const fs::path& gateway) {
+  const std::string path = gateway / fleet::kRestoreTimesFile;
+  const Result<std::string> saved = read_small_file(path);
+  DUNLIN_TRY(security::write_private_file(
+      path, (saved.ok() ? *saved : "0") + "\n" + std::to_string(utc_now())));
+  struct stat owner {};
+  if (::stat(gateway.c_str(), &owner) != 0 ||
+      (::lchown(path.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
+    return os_error(path);
+  return {};
+}
+
 Result<void> copy_back(const ServerPaths& paths, const std::string& folder) {
   DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder + "/gateway", paths.gateway));
   if (!sound)
     std::puts("The backup is damaged. The gateway will repair it; then see `dunlin fleet gaps`.");
+  DUNLIN_TRY(note_restore(paths.gateway));
   DUNLIN_TRY(copy_settings(folder, paths.config));
   DUNLIN_TRY(copy_authority(folder + "/authority", paths.authority));
   note_backup(paths.authority);
@@ -131,11 +147,13 @@ Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
   std::error_code ignored;
   fs::create_directories(folder, ignored);
   if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
+  const std::string began = std::to_string(utc_now());
   DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway"));
   if (lost.places > 0)
     std::fputs("Damage has cost readings; see `dunlin fleet gaps`. Keep your older backups.\n",
                stderr);
-  DUNLIN_TRY(drop_sessions(folder / "gateway" / kAccountsFile));
+  DUNLIN_TRY(security::write_private_file(folder / "gateway" / fleet::kRestoreTimesFile, began));
+  DUNLIN_TRY(drop_sessions(folder / "gateway" / "users.json"));
   DUNLIN_TRY(copy_settings(paths.config, folder));
   DUNLIN_ASSIGN(const Fleet locked, Fleet::open(paths.authority));
   DUNLIN_TRY(copy_authority(locked.folder(), folder / "authority"));
@@ -200,7 +218,10 @@ Result<void> restore_server(const ServerPaths& paths, const std::string& folder)
       "Restored the server. Start it with `dunlin server`.\n"
       "Members, users, passwords and access tokens are those of the backup.\n"
       "Repeat every later revocation, removal and change of a password.\n"
-      "All join tokens and sessions have ended.");
+      "All join tokens and sessions have ended.\n"
+      "Warning: once the server starts, devices return to the settings and rules of the backup,\n"
+      "unless another gateway has the later ones. This includes budgets and storage limits.\n"
+      "`dunlin status` then lists what each device loses.");
   return {};
 }
 

@@ -74,7 +74,7 @@ def the_first_account_closes_loopback(rig):
 
     gate.dunlin("snapshot", "save", "copy")
     gate.kill()
-    (gate.data / "accounts.json").write_text("{")
+    (gate.data / "users.json").write_text("{")
     gate.start()
     same("a damaged file", [rights(ada), rights(local)], [NOTHING, NOTHING])
     expect(gate.problems("users_damaged"), "the status is silent")

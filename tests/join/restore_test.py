@@ -68,7 +68,7 @@ def lost_revocations_return():
 
 def tokens_and_sessions_have_ended():
     same("an old token", Joiner(rig, "x").join(old_token), "token_unknown")
-    accounts = json.loads((rig.folder / "backup/gateway/accounts.json").read_text())["accounts"]
+    accounts = json.loads((rig.folder / "backup/gateway/users.json").read_text())["users"]
     same("sessions", [each["sessions"] for each in accounts], [{}])
     server.ask("/v1/sign-in", ADA)
 
@@ -107,6 +107,40 @@ def a_backup_follows_no_link_of_the_gateway():
         fails("no link", "server", "backup", f"with-{name}", "--dir", server.dir)
         link.unlink()
 
+
+def the_status_names_the_changes_that_only_a_device_remembers():
+    def reports(text):
+        rig.eventually(lambda: expect(text in str(server.sql('SELECT * FROM "stream_@reports"')), text))
+
+    def loses(*changes):
+        rig.eventually(lambda: same("lost", [each["cause"].split(": ")[1] for each in
+                                             server.problems("changes_lost")], list(changes)))
+
+    start_node("agent", "pond", server.token)
+    server.dunlin("rule", "add", "old", "air.n > 1")
+    reports("air.n > 1")
+    rig.dunlin("server", "backup", "backup", "--dir", server.dir)
+    server.dunlin("rule", "remove", "old")
+    server.dunlin("rule", "add", "new", "air.n > 2")
+    server.dunlin("setting", "set", "pond", "log.level=warn")
+    reports("air.n > 2")
+    reports("log.level")
+    server.stop()
+    shutil.rmtree(server.dir)
+    said = rig.dunlin("server", "restore", "backup", "--dir", server.dir)
+    expect("settings and rules" in said, "no warning")
+    server.start()
+    loses("log.level (warn); rule new (air.n > 2); the removal of rule old")
+    server.dunlin("rule", "remove", "old")
+    server.dunlin("setting", "set", "pond", "log.level=error")
+    loses("rule new (air.n > 2)")
+    (server.dir / "gateway/restore.times").unlink()
+    loses()
+
+
+with Rig() as rig:
+    server = Server(rig).start()
+    the_status_names_the_changes_that_only_a_device_remembers()
 
 ADA = {"name": "ada", "password": "a long password of hers"}
 with Rig() as rig:

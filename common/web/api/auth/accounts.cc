@@ -62,8 +62,8 @@ Result<Accounts::ByName> Accounts::load() try {
   if (!used_) return all;
   if (!text.ok()) return text.error();
   const nlohmann::json file = nlohmann::json::parse(*text);
-  bool valid = file.at("accounts").is_array();
-  for (const nlohmann::json& each : file.at("accounts")) {
+  bool valid = file.at("users").is_array();
+  for (const nlohmann::json& each : file.at("users")) {
     const auto member = [&](const char* key) { return each.at(key).get<std::string>(); };
     const Stored stored{{member("name"), member("role"), each.at("created_us").get<UtcMicros>(),
                          member("generation")},
@@ -80,16 +80,16 @@ Result<Accounts::ByName> Accounts::load() try {
 }
 
 Result<void> Accounts::save(const ByName& all) {
-  nlohmann::json file{{"accounts", nlohmann::json::array()}};
+  nlohmann::json file{{"users", nlohmann::json::array()}};
   for (const auto& [name, each] : all) {
-    file["accounts"].push_back({{"name", name},
-                                {"role", each.account.role},
-                                {"created_us", each.account.created},
-                                {"generation", each.account.generation},
-                                {"scrypt_n", each.password.cost},
-                                {"salt", each.password.salt},
-                                {"hash", each.password.hash},
-                                {"sessions", each.sessions}});
+    file["users"].push_back({{"name", name},
+                             {"role", each.account.role},
+                             {"created_us", each.account.created},
+                             {"generation", each.account.generation},
+                             {"scrypt_n", each.password.cost},
+                             {"salt", each.password.salt},
+                             {"hash", each.password.hash},
+                             {"sessions", each.sessions}});
   }
   DUNLIN_TRY(security::write_private_file(file_, file.dump(1) + "\n"));
   unsaved_ = false;
