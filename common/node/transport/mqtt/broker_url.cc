@@ -43,9 +43,4 @@ std::string BrokerUrl::address() const {
   return HostPort{host}.bracketed() + ":" + std::to_string(port);
 }
 
-bool is_loopback_address(std::string_view address) {
-  const std::optional<HostPort> at = HostPort::parse(address);
-  return at && at->is_loopback();
-}
-
 }  // namespace dunlin
