@@ -262,7 +262,7 @@ def fill_home(server, house):
         server.write(body, "ns")
     figure("home_written_for_a_request", server.name,
            (server.written_bytes() - before) / len(house.live) / 1000, "kB",
-           at_most=16 if server.name == "dunlin" else None)
+           at_most={"dunlin": 16}.get(server.name))
     if server.name == "dunlin":
         server.settle()  # only Dunlin packs so few points at once
     return server.seconds()
