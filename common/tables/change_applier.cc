@@ -163,7 +163,7 @@ bool ChangeApplier::is_valid(const Change& change, const Change::Row& row,
 }
 
 Result<IncomingRow> ChangeApplier::incoming(const Change& change, const Change::Row& row,
-                                            const Target& target) {
+                                            const Target& target, bool late) {
   const Table& table = *target.table;
   const bool from_snapshot = change.snapshot_of.has_value();
   const UtcMicros time =
@@ -185,6 +185,9 @@ Result<IncomingRow> ChangeApplier::incoming(const Change& change, const Change::
       // despite a later stamp, so it must not take the row from the node that still keeps it.
       const bool extreme = rule == Rule::max || rule == Rule::min;
       in.time = std::max({in.time, kWeakStamp, extreme ? kWeakStamp : stamp});
+    } else if (late && rule == Rule::counter) {
+      if (cell.added != 0)
+        in.cells.push_back({column, &totals_.emplace_back(cell.added), stamp, log_});
     } else if (!moved_from_ || rule != Rule::counter) {
       in.cells.push_back({column, &cell.value, stamp, log_});
     } else if (!from_snapshot) {
@@ -205,9 +208,16 @@ Result<IncomingRow> ChangeApplier::incoming(const Change& change, const Change::
 Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& row,
                                       const Target& target) {
   Table& table = *target.table;
-  DUNLIN_ASSIGN(const IncomingRow in, incoming(change, row, target));
   const Bytes key = encode_key(row.key);
   DUNLIN_ASSIGN(RowState state, store_.read_state(table, key));
+  DUNLIN_ASSIGN(const IncomingRow in,
+                incoming(change, row, target, row.generation < state.generation));
+  // This node's own delete cannot have seen a write that arrives only now, whatever its time. Such
+  // a write changes nothing, so `state` is not stored.
+  if (!state.exists() && state.generation == row.generation + 1 && !state.cells.empty() &&
+      store_.logs()[state.cells.front().stamp.log].node == self_ && !moved_from_ &&
+      store_.changes().is_news(change.time))
+    state.cells.front().seen = kWeakStamp;
   DUNLIN_TRY(list_dropped(change, row, target, state));
   if (table.dropped_seen) return {};
   const bool existed = state.exists();

@@ -17,7 +17,9 @@ class ChangeApplier {
     waits,    // the change needs a schema definition that has not arrived, or a newer Dunlin
   };
 
-  ChangeApplier(Store& store, const Author& author) : store_(store), author_(author) {}
+  // Pass this node as `self` if the log may be that of another one.
+  ChangeApplier(Store& store, const Author& author, std::optional<NodeId> self = {})
+      : store_(store), author_(author), self_(self) {}
 
   // Applies all rows of a change or none. Returns an error only if the storage fails.
   Result<Outcome> apply(const ChangeBytes& bytes);
@@ -48,8 +50,11 @@ class ChangeApplier {
   // Looks up the tables and columns that a change refers to. Checks write permissions and types.
   Result<Outcome> resolve(const Change& change, std::vector<Target>& targets);
   bool is_valid(const Change& change, const Change::Row& row, const Target& target) const;
-  // Converts a row to the input of merge_row(). The result points into `row` and `totals_`.
-  Result<IncomingRow> incoming(const Change& change, const Change::Row& row, const Target& target);
+  // Converts a row to the input of merge_row(). The result points into `row` and `totals_`. A
+  // `late` row has lost to a delete and only goes to `conflicts`, so its counters get their
+  // additions.
+  Result<IncomingRow> incoming(const Change& change, const Change::Row& row, const Target& target,
+                               bool late);
   Result<void> apply_row(const Change& change, const Change::Row& row, const Target& target);
   // Records a row change for programs that watch the table, unless no visible value changed.
   Result<void> list_change(const Change& change, const Change::Row& row, const Table& table,
@@ -60,6 +65,7 @@ class ChangeApplier {
 
   Store& store_;
   const Author& author_;
+  const std::optional<NodeId> self_;
   std::uint32_t log_ = 0;  // our number for the log whose changes are being applied
   // If the current change was copied from an earlier log of its author, this identifies that log.
   std::optional<Epoch> moved_from_;

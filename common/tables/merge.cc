@@ -54,9 +54,9 @@ class RowMerge {
     const CellState* row = state_.cells.empty() ? nullptr : &state_.cells.front();
     if (row == nullptr || row->stamp.log == in_.log) return;
     for (const IncomingCell& cell : in_.cells) {
-      if (cell.time <= row->seen || is_counter(cell.column)) continue;
+      if (cell.time <= row->seen) continue;
       const Value kept = state_.exists() ? values_[cell.column] : Value();
-      if (kept != *cell.value)
+      if (is_counter(cell.column) || kept != *cell.value)
         losses_.push_back({cell.column, *cell.value, kept, {cell.time, in_.log}, row->stamp});
     }
   }
@@ -68,16 +68,18 @@ class RowMerge {
   void begin_generation() {
     if (!in_.from_snapshot && state_.exists()) {
       for (std::size_t i = 0; i < rules_.columns.size(); ++i) {
-        const CellState* cell = state_.find(rules_.columns[i].number);
-        if (cell == nullptr || cell->stamp.time <= in_.seen || cell->stamp.log == in_.log ||
-            is_counter(i)) {
-          continue;
-        }
+        const auto cell = std::ranges::find_if(state_.cells, [&](const CellState& each) {
+          return each.column == rules_.columns[i].number && each.stamp.time > in_.seen &&
+                 each.stamp.log != in_.log;
+        });
+        if (cell == state_.cells.end()) continue;
         const UtcMicros time = in_.time > 0 ? in_.time : in_.cells.front().time;
         const auto coming = std::ranges::find(in_.cells, i, &IncomingCell::column);
         const Value kept = coming != in_.cells.end() ? *coming->value : Value();
-        if (kept != values_[i])
-          losses_.push_back({i, values_[i], kept, cell->stamp, {time, in_.log}});
+        // A counter's totals do not tell which part of them the other author had seen.
+        const Value lost =
+            is_counter(i) ? Value("additions that led to " + to_text(values_[i])) : values_[i];
+        if (kept != lost) losses_.push_back({i, lost, kept, cell->stamp, {time, in_.log}});
       }
     }
     state_.generation = in_.generation;

@@ -335,7 +335,7 @@ Result<Applied> Tables::apply(const Author& author, std::uint64_t rollbacks,
 Result<void> Tables::apply_entries(const Author& author, std::span<const Entry> entries,
                                    LogCursor& cursor, Applied& applied) {
   IntervalSet& taken = cursor.taken;
-  ChangeApplier applier(*store_, author);
+  ChangeApplier applier(*store_, author, self_.log.node);
   for (const Entry& entry : entries) {
     if (applier.looked_at() >= kApplyRowsMax) {
       applied.more = true;

@@ -71,7 +71,19 @@ TEST_F(TablesTest, AnUpdateNeverBringsADeletedRowBack) {
   exchange();
   expect_all("SELECT * FROM stock", "bolt|0|||hall\n");
   EXPECT_EQ(a_.query("SELECT \"table\", row, \"column\", lost, kept FROM conflicts"),
-            "stock|bolt|place|roof|\n");
+            "stock|bolt|amount|4|\nstock|bolt|place|roof|\n");
+}
+
+TEST_F(TablesTest, AnAdditionToARowWhoseKeyHasChangedIsAConflict) {
+  a_.write("INSERT INTO stock(item, amount) VALUES('fuze', 10), ('bold', 10), ('nutt', 10)");
+  exchange();
+  a_.write("UPDATE stock SET amount = amount + 5 WHERE item <> 'nutt'", kNow + 10);
+  gateway_.write("UPDATE stock SET amount = amount - 1 WHERE item = 'bold'", kNow + 20);
+  gateway_.write("UPDATE stock SET item = upper(item)", kNow + 30);
+  exchange();
+  const std::string lost = "SELECT row, lost FROM conflicts ORDER BY row";
+  EXPECT_EQ(gateway_.query(lost), "bold|5\nfuze|5\n");
+  EXPECT_EQ(a_.query(lost), "fuze|additions that led to 15\n");
 }
 
 TEST_F(TablesTest, AWriteBeatsValuesThatItsAuthorSawDespiteClockSkew) {
