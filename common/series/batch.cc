@@ -1,6 +1,9 @@
 #include "common/series/batch.h"
 
+#include <algorithm>
 #include <cstring>
+
+#include "common/series/long_integers.h"
 
 namespace dunlin::query {
 
@@ -32,19 +35,25 @@ ValueColumn::Appended ValueColumn::append(const FieldColumn& cells, const Field&
                                           bool numeric, std::size_t begin, std::size_t end) {
   const std::uint8_t of_integers =
       declared.type == FieldType::decimal ? declared.decimals : std::uint8_t{kInteger};
-  if (cells.cells().only == CellTag::integer && end - begin > 1) {
-    const std::int64_t* const integers = cells.cells().integers.data();
+  // With more decimals, a long integer is stored as text.
+  const bool may_be_long = declared.type == FieldType::decimal && declared.decimals <= 3;
+  const auto is_long = [](std::int64_t mantissa) { return is_long_integer(mantissa); };
+  const std::int64_t* const integers = cells.cells().integers.data();
+  if (cells.cells().only == CellTag::integer && end - begin > 1 &&
+      !(may_be_long && std::any_of(integers + begin, integers + end, is_long))) {
     bits_.insert(bits_.end(), integers + begin, integers + end);
     types_.resize(bits_.size(), of_integers);
     return {.values = true};
   }
   Appended found;
   for (std::size_t row = begin; row < end; ++row) {
-    if (cells.tag(row) == CellTag::integer) {
+    if (cells.tag(row) == CellTag::integer &&
+        !(may_be_long && is_long(cells.integer(row)) &&
+          exact_meaning_of(cells, row, declared, numeric).kind == Datum::Kind::integer)) {
       bits_.push_back(cells.integer(row));
       types_.push_back(of_integers);
     } else {
-      append(meaning_of(cells, row, declared, numeric));
+      append(exact_meaning_of(cells, row, declared, numeric));
     }
     found.values = found.values || types_.back() != kMissing;
     found.words = found.words || (types_.back() == kMissing && cells.tag(row) == CellTag::text);

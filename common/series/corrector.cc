@@ -12,6 +12,7 @@
 #include "common/core/codec/moved_lineage.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/series/datum.h"
+#include "common/series/long_integers.h"
 #include "common/series/read_set.h"
 #include "common/series/rolled_points.h"
 #include "common/series/rollup_codec.h"
@@ -53,7 +54,7 @@ Value field_value(const SegmentRows::Columns& columns, int field, std::size_t ro
   if (cells == nullptr) return {};
   const Field& declared = columns.shape->fields[static_cast<std::size_t>(field)];
   if (declared.type == FieldType::tag && cells->tag_value(row).empty()) return {};
-  return stored_value(*cells, row, declared);
+  return exact_meaning_of(*cells, row, declared, false).value();
 }
 
 // Turns a text into a number, as a numeric column of SQL does.

@@ -1,6 +1,7 @@
 #include "common/series/datum.h"
 
 #include "common/base/text.h"
+#include "common/series/long_integers.h"
 
 namespace dunlin::query {
 
@@ -28,9 +29,9 @@ Datum meaning_of(std::string_view text, const Field& declared, bool numeric) {
   const bool decimal = declared.type == FieldType::decimal;
   const std::optional<double> number = numeric || decimal ? number_in_text(text) : std::nullopt;
   if (!number) return numeric ? Datum() : Datum::of_text(text);
-  const std::optional<std::int64_t> whole =
-      decimal ? std::nullopt : number_from<std::int64_t>(text);
-  return whole ? Datum::of_integer(*whole) : Datum::of_real(*number);
+  const std::optional<std::int64_t> whole = number_from<std::int64_t>(text);
+  return whole && (!decimal || is_long_integer(*whole)) ? Datum::of_integer(*whole)
+                                                        : Datum::of_real(*number);
 }
 
 std::optional<std::int64_t> mantissa_of(double number, std::uint8_t decimals) {

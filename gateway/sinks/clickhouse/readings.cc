@@ -160,9 +160,8 @@ class ReadingsBlock {
       } else if (tag == CellTag::text) {
         column(place, true).at(row).add_text(values.text(at));
         // A decimal with more digits than its field allows was stored as text.
-        const query::Value value = query::stored_value(values, at, field);
-        if (const double* number = std::get_if<double>(&value))
-          column(place, false).at(row).add(*number);
+        const query::Datum value = query::meaning_of(values, at, field, false);
+        if (value.is_number()) column(place, false).at(row).add(value.number());
       } else if (tag != CellTag::missing) {
         const double flag = tag == CellTag::yes ? 1 : 0;
         column(place, false).at(row).add(tag == CellTag::real ? values.real(at) : flag);

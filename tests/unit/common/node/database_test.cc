@@ -140,11 +140,24 @@ TEST_F(DatabaseTest, TypesWidenWithoutChangingValues) {
   for (const auto& row : query("SELECT ifnull(v, 'missing') || ' ' FROM stream_x('stored')").rows)
     values += std::get<std::string>(row[0]);
   EXPECT_EQ(values,
-            "missing 537 540.5 off 3.9 3.899 3.9 1 9.22337203685478e+18 "
+            "missing 537 540.5 off 3.9 3.899 3.9 1 9223372036854775807 "
             "-9.0e+15 ");
   EXPECT_EQ(query("SELECT count(*) FROM stream_x WHERE v BETWEEN 3.8995 AND 600").rows[0][0],
             query::Value{std::int64_t{4}});
   EXPECT_EQ(query("SELECT count(*) FROM streams").rows[0][0], query::Value{std::int64_t{5}});
+}
+
+TEST_F(DatabaseTest, LongIntegersAmongDecimalsKeepTheirDigits) {
+  auto database = open();
+  Rows rows(1);
+  rows.begin_row(1);
+  rows.add_decimal(15, 1);
+  rows.begin_row(2);
+  rows.add_integer(-9'007'199'254'740'993);
+  ASSERT_TRUE((*database)->append({"x", {{"v", FieldType::int64, "", 0}}}, std::move(rows)).ok());
+  ASSERT_TRUE((*database)->flush(10s).ok());
+  EXPECT_EQ(query("SELECT v FROM stream_x WHERE v < 0").rows.at(0)[0],
+            query::Value{std::int64_t{-9'007'199'254'740'993}});
 }
 
 TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
