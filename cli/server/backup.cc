@@ -153,7 +153,7 @@ Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
     std::fputs("Damage has cost readings; see `dunlin fleet gaps`. Keep your older backups.\n",
                stderr);
   DUNLIN_TRY(security::write_private_file(folder / "gateway" / fleet::kRestoreTimesFile, began));
-  DUNLIN_TRY(drop_sessions(folder / "gateway" / "users.json"));
+  DUNLIN_TRY(drop_sessions(folder / "gateway" / kUsersFile));
   DUNLIN_TRY(copy_settings(paths.config, folder));
   DUNLIN_ASSIGN(const Fleet locked, Fleet::open(paths.authority));
   DUNLIN_TRY(copy_authority(locked.folder(), folder / "authority"));

@@ -8,7 +8,7 @@ namespace dunlin {
 inline constexpr char kLogFile[] = "log.db";
 inline constexpr char kTablesFile[] = "tables.db";
 inline constexpr char kTokensFile[] = "tokens.json";
-inline constexpr char kAccountsFile[] = "accounts.json";
+inline constexpr char kUsersFile[] = "users.json";
 inline constexpr char kSetupCodeFile[] = "setup.code";
 inline constexpr char kCommandSocket[] = "dunlin.sock";
 inline constexpr char kHealthSocket[] = "health.sock";

@@ -80,7 +80,6 @@ class ColumnReader {
 
   Result<std::vector<Operation>> operations();
   const std::vector<ColumnShape>& shapes() const { return shapes_; }
-  std::size_t operations_of(std::size_t shape) const { return operations_of_[shape]; }
 
   // Leaves out.times empty if `with_times` is false.
   Result<void> samples(std::size_t shape, SamplesColumns& out, bool with_times = true);

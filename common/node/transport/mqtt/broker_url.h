@@ -21,7 +21,4 @@ struct BrokerUrl {
   std::string address() const;  // HOST:PORT
 };
 
-// Returns whether the host of HOST:PORT is localhost or a loopback address.
-bool is_loopback_address(std::string_view address);
-
 }  // namespace dunlin

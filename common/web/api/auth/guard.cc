@@ -140,7 +140,7 @@ Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::
                                                    : config.http_allow_loopback),
       anonymous_writes_(config.http_anonymous_writes),
       tokens_(folder + "/" + kTokensFile),
-      accounts_(folder + "/users.json", config.database.role),
+      accounts_(folder + "/" + kUsersFile, config.database.role),
       on_revoked_(std::move(on_revoked)) {}
 
 Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
