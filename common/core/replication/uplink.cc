@@ -73,7 +73,8 @@ Uplink::Uplink(Context& context, UplinkOptions options)
 void Uplink::start(const Moment& now) {
   idle_after_ = kVectorPeriod;
   if (!c_.schedule.paced) c_.timers[Timer::idle] = now.mono + idle_after_;
-  say_by_ = now.mono + kVectorPeriodMax;
+  // Pushes must not postpone the first report, because only a report describes the disk.
+  say_by_ = now.mono + (c_.schedule.paced ? kVectorPeriodMax : kVectorPeriod);
   reported_at_ = now.mono;
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {
