@@ -977,6 +977,7 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
   CorrectionRequest out{{}, table.starts_with("stream_")};
   DUNLIN_TRY(reader.scan(kCountTimeMax, [&](Snapshot& context) -> Result<void> {
     if (!out.prefixed && !has_plain_table(table)) return {};
+    DUNLIN_TRY(check_prefix(words[place], *context.catalog));
     const std::string prefix = out.prefixed ? "stream_" : "";
     const std::string written = name_in(sql, words[place]).substr(prefix.size());
     std::set<std::string> similar;

@@ -38,6 +38,16 @@ Error wrong_case(const std::string& written, const std::set<std::string>& spelli
               "; write " + advice};
 }
 
+Result<void> check_prefix(const storage::Word& table, const Catalog& catalog) {
+  const std::string_view prefix = "stream_";
+  const std::string longer = std::string(prefix) + table.text;
+  if (table.quoted || !catalog.tables().contains(table.text) || !catalog.tables().contains(longer))
+    return {};
+  return {Errc::invalid_argument, "the name fits two streams; write " + double_quoted(longer) +
+                                      " for " + table.text + ", or " + double_quoted(table.text) +
+                                      " for " + table.text.substr(prefix.size())};
+}
+
 Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
                         ReadSet* read_set) {
   std::map<std::string, std::set<std::string>> spellings;
@@ -72,6 +82,7 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
   for (const std::size_t at : outline.tables) {
     const std::string written = name_in(outline.sql, outline.words[at]), name = lower(written);
     const std::string prefix = name.starts_with("stream_") ? "stream_" : "";
+    if (!outline.subqueries.contains(name)) DUNLIN_TRY(check_prefix(outline.words[at], catalog));
     if (!checked.insert(written).second || (prefix.empty() && !has_plain_table(name)) ||
         outline.subqueries.contains(name) || is_ordinary(name))
       continue;

@@ -23,6 +23,9 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
 Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
                         ReadSet* read_set = nullptr);
 
+// Refuses the table `stream_x` without quotes if both `x` and `stream_x` are streams.
+Result<void> check_prefix(const storage::Word& table, const Catalog& catalog);
+
 // Returns the error for a name that does not say which of `spellings` it means.
 Error wrong_case(const std::string& written, const std::set<std::string>& spellings);
 
