@@ -129,12 +129,19 @@ scenario('people describe the fields of one sensor or of its stream', async (fle
   await edit('value', {}, { Kind: 'direction' }, ['N 350° value', '350 value'], true);
 
   // In this zone it is between 12:00 and 13:00, so only the last 7 belong to today.
-  const west = new Date().getUTCHours() - 12;
+  const ten = (Math.floor(Date.now() / HOUR) - 2) * HOUR, west = (ten / HOUR + 2) % 24 - 12;
   await gateway.write([[30, 100], [15, 300], [11, 300], [0, 307]].map(([age, total]) =>
     `gas total=${total} ${Date.now() - age * HOUR}`));
-  await post(gateway.port, '/v1/metadata', { stream: 'gas', field: 'total', kind: 'counter' });
-  await shows(await browser.open(gateway.url, { timezoneId: `Etc/GMT${west < 0 ? '' : '+'}${west}` }),
-    `${card('gas')} .sensor-main`, ['7 total today']);
+  await gateway.write([`rain total=25 ${ten}`, 'rain total=27', 'meter total=50']);
+  for (const stream of ['gas', 'rain', 'meter']) {
+    await post(gateway.port, '/v1/metadata', { stream, field: 'total', kind: 'counter' });
+  }
+  const noon = await browser.open(gateway.url, { timezoneId: `Etc/GMT${west < 0 ? '' : '+'}${west}` });
+  await shows(noon, `${card('gas')} .sensor-main`, ['7 total today']);
+  await shows(noon, `${card('rain')} .sensor-main`, ['2 total since 10:00']);
+  await noon.locator(`${card('meter')} h3 a`).click();
+  await eventually(async () => assert.match(await noon.locator('.blank .area')
+    .evaluate((area) => getComputedStyle(area, '::after').content), /Too few readings/));
 }, { alone: true });
 
 scenario('imported history is not silent, but a sensor that died is', async (fleet, browser) => {

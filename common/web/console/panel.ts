@@ -372,6 +372,7 @@ export class Panel {
       muted([symbol(unit), !this.extras.title && origin].filter(Boolean).join(" · ")));
     update(this.axisButtons, this.axes.length > 1 && [muted("The series differ. Show"),
       this.axes.map(axis => toggle(axis, axis === axisOf(this.field!), () => this.showAxis(axis)))]);
+    this.element.classList.toggle("increase", ["increase", "rate"].includes(this.shown.aggregate));
     this.chart.show(drawing);
     this.chart.shade(Math.min(...all.map(each => each.changesFrom)));
     update(this.note, [

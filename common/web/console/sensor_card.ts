@@ -112,8 +112,10 @@ export class SensorCard {
     // A counter shows its increase of today. A rule tests its total, so an alert shows that.
     const today = trend?.today && now() < trend.today.ends && !alerts.length ? trend.today : null;
     const [main, ...others] = sensor.values.map(each => {
-      const value = each.field.kind === "counter" ? today?.increases.get(each.field.name) : undefined;
-      return value === undefined ? each : { ...each, value, label: `${each.label} today`.trim() };
+      const increase = each.field.kind === "counter" && today?.increases.get(each.field.name);
+      if (!increase) return each;
+      const period = increase.since ? `since ${moment(increase.since).slice(11, 16)}` : "today";
+      return { ...each, value: increase.value, label: `${each.label} ${period}`.trim() };
     });
     const fullName = sensor.words.map(word => word.text).join(", ");
     this.element.className = `card sensor ${alerts.length ? "critical" : silent ? "warning" : ""}`;

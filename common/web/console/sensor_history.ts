@@ -8,10 +8,12 @@ import { Condition, meets, parseTags } from "./tags";
 
 // `values` follow the aggregates of the request.
 export interface Bucket { time: number; count: number; values: Value[] }
+// `since` is the minute of a counter's first reading, if that came today.
+interface Increase { value: number; since?: number }
 export interface Trend {
   subject: string; buckets: Bucket[]; bucket: number; to: number; loaded: number;
   increases?: Bucket[];  // only of a counter
-  today?: { ends: number; increases: Map<string, number> };  // of the card's counters, by field
+  today?: { ends: number; increases: Map<string, Increase> };  // of the card's counters, by field
 }
 
 export const VALUES_SHOWN = 5;
@@ -79,14 +81,24 @@ const READINGS_MAX = 300_000;  // for more readings, a sparkline stays with the 
 // Returns the increase since local midnight of the counters on each card, by the sensor's id.
 async function loadToday(batch: Sensor[], signal: AbortSignal) {
   const to = now(), [from, ends] = periodAround(to, "1d");
-  const found = new Map(batch.map(({ id }) => [id, { ends, increases: new Map<string, number>() }]));
+  const found = new Map(batch.map(({ id }) => [id, { ends, increases: new Map<string, Increase>() }]));
   const counters = new Map(batch.map(sensor => [sensor, sensor.values.slice(0, VALUES_SHOWN)
     .filter(each => each.field.kind === "counter" && !isState(each)).map(each => each.field.name)]));
   for (const name of new Set([...counters.values()].flat())) {
-    const days = await bucketsOf(batch.filter(sensor => counters.get(sensor)!.includes(name)),
-      { fieldOf: () => name, from, to, bucket: "1d", values: ["increase"] }, signal);
+    let open = batch.filter(sensor => counters.get(sensor)!.includes(name));
+    const ask = async (question: Omit<Question<Sensor>, "fieldOf">) => (open.length
+      ? bucketsOf(open, { ...question, fieldOf: () => name }, signal) : new Map<string, Bucket[]>());
+    const days = await ask({ from, to, bucket: "1d", values: ["increase"] });
+    // Without an earlier reading, the increase covers only a part of the day. Most counters have
+    // one from yesterday, which saves the longer search.
+    for (const start of [from - DAY, from - 1000 * DAY]) {
+      const earlier = await ask({ from: start, to: from - SECOND, bucket: "1d", values: [] });
+      open = open.filter(({ id }) => days.get(id)!.length && !earlier.get(id)!.length);
+    }
+    const minutes = await ask({ from, to, bucket: MINUTE, values: [] });
     for (const [id, [day]] of days) {
-      if (typeof day?.values[0] === "number") found.get(id)!.increases.set(name, day.values[0]);
+      const value = day?.values[0], since = minutes.get(id)?.[0]?.time;
+      if (typeof value === "number") found.get(id)!.increases.set(name, { value, since });
     }
   }
   return found;
