@@ -125,7 +125,14 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
     [['*.level < 5 until > 6', 'cell:default', 'gone', 'pump']]);
   await click(page, 'New rule');
   await control(page, 'Name').fill('hot');
-  await shows(page, 'dialog .rule-warning', ['Saving replaces the rule hot: air.t >= 100']);
+  for (const [limit, error] of [['2,5', /without a comma/], ['2.5', /Another rule has this name/]]) {
+    await control(page, 'Limit').fill(limit);
+    await page.keyboard.press('Enter');
+    await shows(page, 'dialog [role=alert]', error);
+    assert((await page.locator('dialog [role=alert]').boundingBox()).y < page.viewportSize().height);
+  }
+  await control(page, 'Name').fill('too hot');
+  assert.equal(await control(page, 'Name').inputValue(), 'too-hot');
 
   const viewer = await browser.signedIn(gateway, { role: 'viewer', path: '#/alerts?rule=dry' });
   await shows(viewer, '.alert-group li a', ['pond · water']);

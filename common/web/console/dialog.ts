@@ -73,6 +73,7 @@ export function ask(question: Question) {
       dialog.close();
     } catch (error) {
       update(message, h("p", { class: "error" }, prose((error as Error).message)));
+      message.scrollIntoView({ block: "center" });
     }
     confirm.removeAttribute("aria-busy");
     busy = false;
@@ -108,6 +109,14 @@ export function inform(title: string, ...body: Child[]) {
 // Returns a control with its label, and an optional hint below it.
 export const field = (label: string, control: Element, hint?: Child) =>
   h("div", { class: "field" }, h("label", {}, h("span", {}, label), control), hint && muted(hint));
+
+// Turns blanks into hyphens while the user types a name.
+export function hyphenate({ target }: Event) {
+  const input = target as HTMLInputElement, caret = input.selectionStart;
+  if (!input.value.includes(" ")) return;
+  input.value = input.value.replaceAll(" ", "-");
+  input.setSelectionRange(caret, caret);
+}
 
 export function select(options: [value: string, label: string][], value = options[0]?.[0]) {
   return h("select", {}, options.map(([each, label]) =>

@@ -1,6 +1,6 @@
 // Lists the channels, and has the dialogs that add, change, test and remove one.
 import { Refusal, Rows, records, request, send } from "../api";
-import { ask, field, inform, notify, select } from "../dialog";
+import { ask, field, hyphenate, inform, notify, select } from "../dialog";
 import { button, fill, h, muted } from "../dom";
 import { sentence } from "./rule_preview";
 
@@ -89,6 +89,7 @@ async function openEditor(onSaved: (name: string) => unknown, given?: Channel) {
   const name = h("input", {
     value: given?.channel, required: true, readonly: Boolean(given), maxlength: 64,
     pattern: "\\w[\\w.\\-]*", title: "Use letters, digits, '_', '.' and '-'.", autocomplete: "off",
+    oninput: hyphenate,
   });
   const repeat = select([...new Set(["", "1h", "4h", "1d", stored.repeat ?? ""])].map(each =>
     [each, each ? `every ${each}` : "never"]), stored.repeat);

@@ -1,8 +1,8 @@
 // The dialogs that add, change and delete a rule.
 import "./rule_editor.css";
 import { isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
-import { ask, field, notify, select } from "../dialog";
-import { button, h, muted, update } from "../dom";
+import { ask, field, hyphenate, notify, select } from "../dialog";
+import { button, h, muted } from "../dom";
 import { byName, isAlone, members, nameOf } from "../fleet";
 import { count } from "../format";
 import { loadMetadata } from "../metadata";
@@ -21,6 +21,8 @@ export interface Suggestion {
   name?: string; stream?: string; field?: string; tags?: Condition[]; nodes?: string[];
   threshold?: number;
 }
+
+const NO_COMMA = "Write the limit without a comma, such as 2.5 or 1000.";
 
 const pathOf = (name: string) => `v1/rules/${encodeURIComponent(name)}`;
 export const channelsIn = (list: string) =>
@@ -95,6 +97,7 @@ async function openEditor(given: Suggestion) {
   const name = h("input", {
     value: given.name, required: true, readonly: Boolean(edited), maxlength: 64,
     pattern: "[\\w.\\-]+", title: "Use letters, digits, '_', '.' and '-'.", autocomplete: "off",
+    oninput: hyphenate,
   });
   const only = given.nodes?.length === 1 && !isAlone() && `device:${given.nodes[0]}`;
   const scope = scopePicker(nodesIn, edited?.scope ?? (only || "fleet"));
@@ -112,8 +115,9 @@ async function openEditor(given: Suggestion) {
     channels.append(channelBox(added, true));
     noChannel.hidden = true;
   });
-  const preview = new RulePreview(3), warning = h("div", { role: "status" });
-  let suggested = "", tested = "", warnedOf = "";
+  const preview = new RulePreview(3);
+  let suggested = "", tested = "";
+  const hasComma = () => builder.comparison() && /[<>=] -?[\d.]+,\d/.test(builder.text.value);
 
   function refresh() {
     const comparison = builder.comparison(), condition = builder.text.value.trim();
@@ -121,15 +125,12 @@ async function openEditor(given: Suggestion) {
       suggested = comparison ? freeName(comparison, rules) : suggested;
       name.value = suggested;
     }
-    const other = edited ? undefined : rules.get(name.value);
-    warnedOf = other ? name.value : "";
-    update(warning, other && h("p", { class: "rule-warning" },
-      `Saving replaces the rule ${name.value}: `, h("code", {}, other.condition),
-      other.switch && `. The output ${other.switch} then follows the new condition.`));
     if (tested === `${scope.value} ${condition}`) return;
     tested = `${scope.value} ${condition}`;
     if (!condition || (comparison && comparison.test !== "missing" && !comparison.limit)) {
       preview.explain("Enter a limit to see when this rule would have fired.");
+    } else if (hasComma()) {
+      preview.explain(NO_COMMA);
     } else {
       preview.show({ condition },
         scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
@@ -137,13 +138,10 @@ async function openEditor(given: Suggestion) {
   }
 
   async function submit() {
+    if (hasComma()) throw new Error(NO_COMMA);
     const saved = name.value;
     rules = await storedRules();
-    if (!edited && rules.has(saved) && warnedOf !== saved) {
-      suggested = "";
-      refresh();
-      throw new Error("Somebody has just added a rule with this name. Save again to replace it.");
-    }
+    if (!edited && rules.has(saved)) throw new Error("Another rule has this name.");
     const { replaced } = await send<{ replaced: Rule | null }>("PUT", pathOf(saved), {
       ...rules.get(saved), condition: builder.text.value.trim(), scope: scope.value,
       notify: boxes().filter(box => box.checked).map(box => box.value).join(","),
@@ -162,8 +160,7 @@ async function openEditor(given: Suggestion) {
       h("fieldset", { class: "rule-channels" }, h("legend", {}, "Notify"),
         noChannel, channels, session.may_admin && button("Add channel", addChannel)),
       edited && muted(edited.switch && `This rule also switches the output ${edited.switch}. `,
-        "Saving ends its acknowledgements, and a new condition withdraws its alerts."),
-      warning),
+        "Saving ends its acknowledgements, and a new condition withdraws its alerts.")),
   });
   form.parentElement!.addEventListener("close", () => preview.stop());
 }
