@@ -43,7 +43,7 @@ const COLUMNS = new Map(Object.entries<Column>({
   seen: { title: "Last seen", fleetOnly: true, key: (_, device) => device?.last_seen_us,
     show: (_, device) => device && lastSeen(device) },
   lag: { title: "Lag", fleetOnly: true, descending: true, key: ({ lag }) => lag,
-    show: (member, device) => (!member.lag ? muted(lagText(member, device))
+    show: (member, device) => (!member.lag ? muted(lagText(member, device).replace(/ (s|min|h)\w+$/, " $1"))
       : h("span", { title: lagText(member, device) }, lagText(member))) },
   version: { title: "Version", key: (_, device) => natural(device?.version),
     show: (_, device) => device?.version && h("span", { title: device.version }, device.version) },
