@@ -113,7 +113,7 @@ def the_status_names_the_changes_that_only_a_device_remembers():
         rig.eventually(lambda: expect(text in str(server.sql('SELECT * FROM "stream_@reports"')), text))
 
     def loses(*changes):
-        rig.eventually(lambda: same("lost", [each["cause"].split(": ")[1] for each in
+        rig.eventually(lambda: same("lost", [each["cause"].split('"')[1] for each in
                                              server.problems("changes_lost")], list(changes)))
 
     start_node("agent", "pond", server.token)
