@@ -78,6 +78,8 @@ std::optional<Alert> next_alert(const AlertState& alert_state, const std::string
       return only_if(notified->state == State::firing && !firing);
     if (alert_state.episode.id < notified->episode.id) return std::nullopt;
     if (notified->state != State::firing) return only_if(has_fired);
+    // A device that counts anew has forgotten the episode, and has not seen it end.
+    if (alert_state.episode.count <= notified->episode.count) return withdrawal(notified);
     return Alert{State::ok, notified->condition, evaluator,
                  notified->episode};  // end the earlier episode first
   }

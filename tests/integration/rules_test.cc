@@ -130,7 +130,7 @@ TEST(Rules, WatchEachFreezerOnItsOwn) {
   ASSERT_TRUE(std::filesystem::remove(agent.data_dir() + "/alert_states"));
   DUNLIN_ASSERT_OK(agent.start());
   // The device begins anew with its stored values.
-  DUNLIN_HEARS(webhook, heard + "warm ok on shop/right; warm firing on shop/right; ");
+  DUNLIN_HEARS(webhook, heard + "warm withdrawn on shop/right; warm firing on shop/right; ");
 }
 
 TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
@@ -405,7 +405,7 @@ TEST(Rules, ADeviceMissesOnlyStreamsThatItHadAndTakesTheLastValueOfAnInstant) {
   EXPECT_EQ(firings("never"), 0);
 }
 
-TEST(Rules, ADeviceThatLostItsAlertStatesEndsItsEpisodeAndFiresAgain) {
+TEST(Rules, ADeviceThatLostItsAlertStatesWithdrawsItsEpisodeAndFiresAgain) {
   DUNLIN_FLEET(fleet);
   const Webhook webhook;
   const Desk desk(fleet);
@@ -422,7 +422,7 @@ TEST(Rules, ADeviceThatLostItsAlertStatesEndsItsEpisodeAndFiresAgain) {
   ASSERT_EQ(agent.stop(), 0);
   ASSERT_TRUE(std::filesystem::remove(data_dir + "/alert_states"));
   DUNLIN_ASSERT_OK(agent.start());
-  heard += "warm ok on pond; warm firing on pond; ";
+  heard += "warm withdrawn on pond; warm firing on pond; ";
   DUNLIN_HEARS(webhook, heard);
   ASSERT_TRUE(agent.say(freezer_line(-20)));
   DUNLIN_HEARS(webhook, heard + "warm ok on pond; ");

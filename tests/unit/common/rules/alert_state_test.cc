@@ -35,7 +35,7 @@ TEST(AlertState, ADevicesAlertStatesAreAnnouncedOnceAndInOrder) {
   EXPECT_EQ(next_alert({State::ok, "c", {7, 1}}, "device", {}, nullptr), ok);
   EXPECT_EQ(news({State::firing, "c", {7}}, firing), "");
   EXPECT_EQ(news({State::ok, "c", {7}}, firing), "ok 7");
-  EXPECT_EQ(news({State::firing, "c", {8}}, firing), "ok 7");
+  EXPECT_EQ(news({State::firing, "c", {8, 2}}, firing), "ok 7");
   EXPECT_EQ(news({State::firing, "c", {8, 2}}, ok), "firing 8");
   EXPECT_EQ(news({State::ok, "c", {9, 3}}, ok), "ok 9");
   EXPECT_EQ(news({State::firing, "c", {7}}, ok), "") << "this gateway lags behind";
@@ -55,9 +55,11 @@ TEST(AlertState, GatewaysAgreeDespiteDifferentStartTimes) {
   EXPECT_EQ(news({State::firing, "c", {300, 2, 300}}, ok), "firing 300");
 }
 
-TEST(AlertState, ADeviceThatForgotItsEpisodeOnlyEndsThatEpisode) {
+TEST(AlertState, ADeviceThatForgotItsEpisodeWithdrawsIt) {
   const AlertState fresh{State::ok, "c", {9, 0}};
-  EXPECT_EQ(news(fresh, {State::firing, "c", "device", {7, 1}}), "ok 7");
+  EXPECT_EQ(news(fresh, {State::firing, "c", "device", {7, 1}}), "withdrawn 7");
+  EXPECT_EQ(news({State::firing, "c", {9, 1}}, {State::firing, "c", "device", {7, 1}}),
+            "withdrawn 7");
   EXPECT_EQ(news(fresh, {State::ok, "c", "device", {7, 1}}), "");
   EXPECT_FALSE(next_alert(fresh, "device", {}, nullptr));
 }
