@@ -9,6 +9,7 @@
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/rules/condition.h"
+#include "common/rules/silence.h"
 
 namespace dunlin::cli {
 
@@ -78,7 +79,7 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
             "a rule takes only one --device; add a rule with its own name for each device, or use "
             "--label, --cell or --class"};
   if (!given.device.empty()) {
-    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.device));
+    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.device, true));
     if (!scope.empty())
       return {Errc::invalid_argument,
               "name one device, or use one of --label, --cell, --class and --fleet"};
@@ -169,7 +170,7 @@ Result<int> test_rule(const NodeArguments& args, const RuleArguments& given) {
 Result<nlohmann::json> selected_series(const NodeArguments& args, const RuleArguments& given) {
   nlohmann::json body{{"rule", given.name}, {"tags", nlohmann::json::object()}};
   if (!given.device.empty()) {
-    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.device));
+    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.device, true));
     if (devices.size() != 1) return {Errc::invalid_argument, "name only one --device"};
     body["device"] = devices[0].name;
   }
@@ -183,10 +184,28 @@ Result<nlohmann::json> selected_series(const NodeArguments& args, const RuleArgu
   return body;
 }
 
+// Returns false if the node knows that no alert of a selected_series() fires.
+bool may_select_an_alert(const NodeArguments& args, const nlohmann::json& selected) {
+  const Result<SqlResult> alerts = ask_gateway(args, "/v1/alerts");
+  if (!alerts.ok() || alerts->truncated) return true;
+  rules::Silence selection{.rule = selected.value("rule", ""),
+                           .device = selected.value("device", "")};
+  for (const auto& [key, value] : selected.at("tags").items())
+    selection.tags.emplace_back(key, value.get<std::string>());
+  return std::ranges::any_of(alerts->rows, [&](const SqlValues& row) {
+    const auto text = [&](std::size_t column) { return query::plain_text(row.at(column)); };
+    return selection.selects(
+        {.rule = text(0), .node = text(2), .device = text(1), .series = text(4)});
+  });
+}
+
 Result<int> acknowledge_rule(const NodeArguments& args, const RuleArguments& given) {
   DUNLIN_ASSIGN(const nlohmann::json body, selected_series(args, given));
   DUNLIN_TRY(call_gateway(args, "POST", "/v1/acknowledgements", body));
-  std::puts("Acknowledged. The alerts that fire now do not repeat. `dunlin rule list` marks them.");
+  std::puts(
+      may_select_an_alert(args, body)
+          ? "Acknowledged. The alerts that fire now do not repeat. `dunlin rule list` marks them."
+          : "No such alert fires now, so none is acknowledged. See `dunlin rule list`.");
   return kOk;
 }
 
@@ -230,10 +249,40 @@ Result<int> silence_rule(const NodeArguments& args, const RuleArguments& given) 
   return kOk;
 }
 
+// Returns the silences and acknowledgements of a rule, or of all for "*", as lines by rule. Returns
+// none if the node is an agent, which can only end them.
+Result<std::multimap<std::string, std::string>> silences_of(const NodeArguments& args,
+                                                            const std::string& name) {
+  std::multimap<std::string, std::string> found;
+  const Result<SqlResult> table = ask_gateway(args, "/v1/rules");
+  if (!table.ok() && table.error().code != Errc::not_found) return table.error();
+  if (!table.ok()) return found;
+  for (const SqlValues& row : table->rows) {
+    const std::string rule = query::plain_text(row.at(0));
+    if (name != rule && name != rules::Silence::kAllRules) continue;
+    std::istringstream lines(query::plain_text(row.at(9)));
+    for (std::string line; std::getline(lines, line);) found.emplace(rule, line);
+  }
+  return found;
+}
+
 Result<int> unsilence_rule(const NodeArguments& args, const RuleArguments& given) {
-  DUNLIN_ASSIGN(const nlohmann::json body, selected_series(args, given));
-  DUNLIN_TRY(call_gateway(args, "POST", "/v1/silences/end", body));
-  std::puts("The alerts are sent again.");
+  DUNLIN_ASSIGN(nlohmann::json body, selected_series(args, given));
+  DUNLIN_ASSIGN(const auto before, silences_of(args, given.name));
+  std::set<std::string> names{given.name};
+  for (const auto& [rule, line] : before) names.insert(rule);
+  std::size_t failures = 0;
+  for (const std::string& name : names) {
+    body["rule"] = name;
+    const Result<nlohmann::json> ended = call_gateway(args, "POST", "/v1/silences/end", body);
+    if (!ended.ok() && (ended.error().code != Errc::not_found || ++failures == names.size()))
+      return ended.error();
+  }
+  DUNLIN_ASSIGN(const auto left, silences_of(args, given.name));
+  std::puts(left.empty()
+                ? "Ended."
+                : "Ended, but these still hold alerts back. `dunlin rule unsilence '*'` ends all.");
+  for (const auto& [rule, line] : left) std::puts(query::printable(rule + ": " + line).c_str());
   return kOk;
 }
 

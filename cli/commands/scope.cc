@@ -65,7 +65,8 @@ void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
   std::fprintf(stderr, "%s\n", query::printable(note).c_str());
 }
 
-Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names) {
+Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names,
+                                              bool or_gateways) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_ASSIGN(const nlohmann::json report, node->ask("/v1/nodes"));
   std::vector<NamedDevice> found;
@@ -73,14 +74,20 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const s
   for (std::string name; std::getline(list, name, ',');) {
     std::vector<std::string> known;
     std::string hint;
+    std::vector<NamedDevice> gateways;
     const std::size_t before = found.size();
     for (const nlohmann::json& each : report.at("nodes")) {
-      if (each.at("role") != "agent" || each.at("revoked") == true) continue;
+      if (each.at("revoked") == true) continue;
+      const bool named = each.at("node") == name || each.at("name") == name;
+      if (named && each.at("role") == "gateway") gateways.push_back({name, each.at("node")});
+      if (each.at("role") != "agent") continue;
       if (each.at("cell") == name) hint = "; for the cell, write --cell " + name;
       known.push_back(each.at("name"));
-      if (each.at("node") == name || each.at("name") == name)
-        found.push_back({name, each.at("node")});
+      if (named) found.push_back({name, each.at("node")});
     }
+    if (or_gateways && found.size() == before)
+      found.insert(found.end(), gateways.begin(), gateways.end());
+    if (!gateways.empty()) hint = "; that is a gateway, and this command is only for agents";
     if (found.size() == before)
       return {Errc::not_found, args.node.describe() + " knows no device \"" + name + "\"" +
                                    (hint.empty() ? config::did_you_mean(name, known) : hint)};

@@ -27,8 +27,10 @@ struct NamedDevice {
   std::string name, node;
 };
 // Finds devices by their names or ids, separated by commas. Returns `not_found` for a name that the
-// node has never seen, and `invalid_argument` for a name that several devices have.
-Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names);
+// node has never seen, and `invalid_argument` for a name that several devices have. With
+// `or_gateways`, a name that no agent has may be that of a gateway.
+Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names,
+                                              bool or_gateways = false);
 
 // Sends a request that only a gateway answers, and explains it if the node is no gateway.
 Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string& method,

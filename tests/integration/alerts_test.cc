@@ -158,7 +158,9 @@ TEST_F(AlertsOfOneGateway, AlertsRepeatUntilAcknowledgedAndWaitForTheEndOfASilen
   write("air,room=hall t=9");
   write("air,room=shed t=9");
   ASSERT_TRUE(hears("warm firing on home/hall; warm firing on home/shed; "));
-  run({"rule", "ack", "warm", "--tag", "room=hall"});
+  EXPECT_TRUE(prints({"rule", "ack", "warm", "--tag", "room=hal"}, "No such alert"));
+  EXPECT_TRUE(
+      prints({"rule", "ack", "warm", "--device", "home", "--tag", "room=hall"}, "Acknowledged."));
   EXPECT_TRUE(prints({"rule", "list"}, "attic [silenced], hall [acknowledged]"));
   const auto repeats_of = [&](const char* room) {
     return std::ranges::count_if(reminded.alerts(), [&](const nlohmann::json& alert) {
@@ -173,7 +175,10 @@ TEST_F(AlertsOfOneGateway, AlertsRepeatUntilAcknowledgedAndWaitForTheEndOfASilen
   const auto of_hall = repeats_of("hall");
   ASSERT_TRUE(shed_repeats(2));
   EXPECT_EQ(repeats_of("hall"), of_hall);
-  run({"rule", "unsilence", "warm"});
+  run({"rule", "silence", "*", "--for", "1h"});
+  EXPECT_TRUE(prints({"rule", "unsilence", "warm"}, "warm: silenced until"));
+  run({"rule", "silence", "warm", "--for", "1h"});
+  run({"rule", "unsilence", "*"});
   EXPECT_TRUE(hears("warm firing on home/attic; "));
 }
 
