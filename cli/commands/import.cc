@@ -12,10 +12,13 @@
 #include "cli/commands/node_command.h"
 #include "cli/import/import_lines.h"
 #include "cli/import/import_readings.h"
+#include "cli/import/point_line.h"
 #include "cli/import/table_guess.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/base/wall_clock.h"
+#include "common/core/log/points.h"
 #include "common/ingest/formats/csv_layout.h"
 #include "common/ingest/formats/field_spec.h"
 #include "common/ingest/formats/text.h"
@@ -270,6 +273,67 @@ nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& fie
                      nullptr);
 }
 
+// A tag with which an export may have named the device of a reading.
+struct DeviceTag {
+  std::string stream, database, key, device;
+  auto operator<=>(const DeviceTag&) const = default;
+};
+using DeviceTimes = std::map<DeviceTag, std::set<UtcMicros>>;
+
+bool is_device_key(std::string_view key) {
+  return key == "name" || key.starts_with("device_name");
+}
+
+DeviceTimes device_times_of(const StreamSchema& schema, const Rows& rows) {
+  DeviceTimes found;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    DeviceTag tag{schema.name, "", "", ""};
+    for (std::size_t i = 0; i < rows.fields(); ++i) {
+      const Field& field = schema.fields[i];
+      const Cell& cell = rows.cell(row, i);
+      if (field.type != FieldType::tag || cell.kind != Cell::Kind::text) continue;
+      if (field.name == kDatabaseTag) tag.database = rows.text(cell);
+      // Each export of an imported export has a longer key.
+      if (!is_device_key(field.name) || field.name.size() < tag.key.size()) continue;
+      tag.key = field.name;
+      tag.device = rows.text(cell);
+    }
+    if (!tag.key.empty()) found[tag].insert(rows.time(row));
+  }
+  return found;
+}
+
+// Takes the measurement or the next tag from a series of line protocol, and unescapes it.
+std::string take_series_part(std::string_view& series) {
+  const std::size_t size = find_unescaped(series, ',');
+  std::string part;
+  for (const char c : series.substr(0, size)) {
+    if (part.ends_with('\\') && (c == ',' || c == ' ' || c == '=' || c == '"')) part.pop_back();
+    part += c;
+  }
+  series.remove_prefix(std::min(size + 1, series.size()));
+  return part;
+}
+
+DeviceTimes device_times_of(const std::string& database, std::string_view batch) {
+  DeviceTimes found;
+  if (batch.find(",name=") == batch.npos && batch.find(",device_name") == batch.npos) return found;
+  for (PointLine line; !batch.empty();) {
+    const Result<std::size_t> size = split_point_line(batch, line);
+    batch.remove_prefix(size.ok() ? *size : std::min(batch.find('\n'), batch.size() - 1) + 1);
+    if (!size.ok() || !line.time) continue;
+    const UtcMicros time = *line.time / 1000 - (*line.time % 1000 < 0 ? 1 : 0);
+    const std::string stream = take_series_part(line.series);
+    while (!line.series.empty()) {
+      const std::string tag = take_series_part(line.series);
+      const std::size_t cut = tag.find('=');
+      if (is_device_key(tag.substr(0, cut)))
+        found[{stream, database, tag.substr(0, cut), tag.substr(cut + 1)}].insert(time);
+    }
+  }
+  return found;
+}
+
 // The connection of an import to its node, which marks the readings so that they can be deleted.
 class ImportTarget {
  public:
@@ -287,6 +351,9 @@ class ImportTarget {
     for (std::size_t i = 0; status.ok() && i < status->at("nodes").size(); ++i) {
       const nlohmann::json& row = status->at("nodes")[i];
       is_agent_ = is_agent_ || (row.at(0) == node_id_ && row.at(3) == "agent");
+      for (const nlohmann::json& name : {row.at(0), row.at(1)}) {
+        if (name.is_string()) devices_.insert(name.get<std::string>());
+      }
     }
     id_ = to_hex(sha256({as_bytes(node_id_), as_bytes(fingerprint_)})).substr(0, 15);
     return {};
@@ -311,6 +378,35 @@ class ImportTarget {
       std::fprintf(stderr, "Warning: %s\n",
                    query::printable(answer.at("warning").get<std::string>()).c_str());
     return answer.at("db").get<std::string>();
+  }
+
+  // Fails if the node still has the readings from which a batch was exported. They lack the tag of
+  // their device, so the node would take the batch for new. Tries each device's first and last
+  // time.
+  Result<void> refuse_own_export(const DeviceTimes& batch) const {
+    for (const auto& [tag, times] : batch) {
+      if (force_ || !devices_.contains(tag.device)) continue;
+      for (const UtcMicros time : {*times.begin(), *times.rbegin()}) {
+        nlohmann::json request{
+            {"stream", tag.stream}, {"from", time}, {"to", time + 1}, {"last", 1}};
+        request["devices"].push_back(tag.device);
+        request["tags"][tag.key].push_back("");
+        request["tags"][std::string(kDatabaseTag)].push_back(database_name(tag.database));
+        const Result<client::Answer> page =
+            node_->send({"POST", "/v1/export",
+                         request.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)});
+        if (!page.ok() && page.error().code == Errc::invalid_argument) break;  // no such stream
+        if (!page.ok()) return page.error();
+        if (nlohmann::json::parse(page->body.substr(0, page->body.find('\n'))).at("rows") == 0)
+          continue;
+        return {Errc::invalid_argument,
+                "the file looks like an export of this fleet: " + excerpt(tag.stream) +
+                    " has a reading of " + excerpt(tag.device) + " at " + utc_text(time) +
+                    " already, which the import would double. Import only the missing times, or "
+                    "add --force"};
+      }
+    }
+    return {};
   }
 
   Result<nlohmann::json> post(const std::string& parameters, std::string body, const char* type) {
@@ -342,6 +438,7 @@ class ImportTarget {
   const bool force_;
   std::shared_ptr<NodeClient> node_;
   std::string node_id_, id_;
+  std::set<std::string> devices_;  // the names and ids that the node knows
   std::uint64_t uncertain_ = 0;
   bool is_agent_ = false, marked_ = false, stored_ = false, includes_known_ = false;
 };
@@ -349,6 +446,7 @@ class ImportTarget {
 // Sends readings to the node. Returns how many were new.
 Result<std::size_t> post_new(ImportTarget& target, const StreamSchema& schema, const Rows& rows,
                              const std::vector<std::uint32_t>& copies) {
+  DUNLIN_TRY(target.refuse_own_export(device_times_of(schema, rows)));
   nlohmann::json body{{"stream", schema.name},
                       {"columns", {"time"}},
                       {"precision", "us"},
@@ -413,6 +511,7 @@ Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOption
 
 Result<LineCounts> post_lines(ImportTarget& target, const std::string& database,
                               const std::string& body) {
+  DUNLIN_TRY(target.refuse_own_export(device_times_of(database, body)));
   // Points replace themselves, but the node must look for plain readings that it has already.
   std::string parameters = "&precision=ns";
   if (!database.empty()) parameters += "&db=" + client::escaped(database);

@@ -67,6 +67,28 @@ air,room=hall n=2i 1700000000000000000
               ContainsRegex("would replace each other.*exit 2"));
 }
 
+TEST(ImportCommand, RefusesToDoubleItsOwnExport) {
+  const test::TempDir folder;
+  test::Member gateway(folder, {.name = "gateway", .gateway = true});
+  DUNLIN_ASSERT_OK(gateway.start());
+  const auto import = [&](const std::string& source, const std::string& options = "") {
+    return run_shell(folder,
+                     source + " | dunlin reading import - --config gateway.toml " + options);
+  };
+  import("printf '%s t=1 1700000000000000000\\n' plain points,_db=home");
+  const std::string from = "dunlin reading export --config gateway.toml ";
+  EXPECT_THAT(import(from + "plain -o line"), HasSubstr("would double"));
+  EXPECT_THAT(import(from + "points -o jsonl"), HasSubstr("would double"));
+  EXPECT_THAT(import(from + "points", "--stream points --yes"), HasSubstr("would double"));
+  EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM plain, points"), 1);
+  EXPECT_THAT(import(from + "points -o jsonl", "--database copy"),
+              HasSubstr("1 reading was stored"));
+  EXPECT_THAT(import(from + "plain -o line", "--force"), HasSubstr("1 reading was stored"));
+  const std::string missing = "echo plain,name=gateway t=2 1700000001000000000";
+  EXPECT_THAT(import(missing), HasSubstr("1 reading was stored"));
+  EXPECT_THAT(import(missing, "--again"), HasSubstr("1 was already there"));
+}
+
 TEST(ImportCommand, HistoryCannotFallSilent) {
   const test::TempDir folder;
   test::Member gateway(folder, {.name = "gateway", .gateway = true});
