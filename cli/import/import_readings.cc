@@ -142,6 +142,9 @@ class Counter final : public inputs::InputSink {
     }
   }
 
+  // Returns whether all fractions look like 1.012, so that none shows the decimal sign.
+  bool may_have_thousands() const { return doubtful_fraction_ && !clear_fraction_; }
+
   // Returns how many rows, or only points, have the identity of an earlier one.
   std::uint64_t repeats(bool only_points = false) const {
     std::uint64_t count = 0;
@@ -189,6 +192,12 @@ class Counter final : public inputs::InputSink {
     const bool text = cell.kind == Cell::Kind::text;
     ++(text ? seen.texts : seen.numbers);
     if (text && seen.texts == 1) seen.first_text = excerpt(rows.text(cell));
+    if (cell.kind == Cell::Kind::real) clear_fraction_ = true;
+    if (const int places = field.decimals + cell.decimals;
+        cell.kind == Cell::Kind::integer && places > 0) {
+      const std::int64_t whole = std::abs(cell.integer / 1000);
+      (places == 3 && whole > 0 && whole < 1000 ? doubtful_fraction_ : clear_fraction_) = true;
+    }
     if (!seen.example.empty()) return;
     seen.unit = field.type == FieldType::tag ? "(a tag)" : field.unit;
     if (text) seen.example = excerpt(rows.text(cell));
@@ -204,10 +213,17 @@ class Counter final : public inputs::InputSink {
   }
 
   const StoreNew store_;
+  bool doubtful_fraction_ = false, clear_fraction_ = false;
   std::map<std::string, Seen> fields_;
   std::vector<std::string> order_;
   std::map<std::pair<std::int64_t, std::size_t>, std::uint32_t> copies_;
 };
+
+bool has_tabs(const std::string& path) {
+  std::string start(64 * 1024, ' ');
+  std::ifstream(path).read(start.data(), std::ssize(start));
+  return start.find('\t') != start.npos;
+}
 
 // Asks the user to confirm the import.
 Result<bool> agrees() {
@@ -250,6 +266,7 @@ Result<bool> add_known_tags(ImportOptions& wanted) {
 Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   const std::vector<std::int64_t> nothing;
   DUNLIN_ASSIGN(const bool is_export, add_known_tags(wanted));
+  bool needs_zone = true;
   if (!wanted.keys.contains("time")) {
     const Result<TimeColumn> column = find_time_column(wanted.file, wanted.keys["time_format"]);
     if (is_export && !column.ok() && column.error().code == Errc::truncated) {
@@ -257,6 +274,7 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
       return nothing;
     }
     DUNLIN_ASSIGN(const TimeColumn found, column);
+    needs_zone = found.needs_zone;
     wanted.keys["time"] = found.time;
     wanted.keys["time_format"] = found.format;
     std::printf("time: %s, read as \"%s\"\n", found.time.c_str(),
@@ -274,7 +292,9 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   if (understood.readings == 0 && understood.problems > 0)
     return {Errc::malformed,
             "nothing was stored, because no row is valid; check --time and --time-format"};
-  if (!wanted.keys.contains("timezone"))
+  if (understood.may_have_thousands() && !wanted.keys.contains("decimal") && has_tabs(wanted.file))
+    std::puts("Numbers such as 1.012 count as fractions. If they mean 1012, add --decimal.");
+  if (needs_zone && !wanted.keys.contains("timezone"))
     std::puts("Times without a zone count as UTC. For local times, add --timezone.");
   if (!wanted.columns.empty()) std::puts("The import takes only the columns that --column names.");
   if (wanted.dry_run || understood.readings == 0) return nothing;

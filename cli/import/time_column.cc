@@ -6,6 +6,7 @@
 
 #include "common/base/text.h"
 #include "common/ingest/formats/csv_layout.h"
+#include "common/ingest/formats/csv_reader.h"
 #include "common/ingest/formats/lines.h"
 #include "common/ingest/formats/text.h"
 
@@ -25,7 +26,8 @@ constexpr std::string_view kTimes[] = {"timestamp", "datetime",    "date time", 
 // Returns the index of the first column whose name contains a word such as "time" or "date".
 // Returns columns.size() if there is none.
 std::size_t column_like_time(const std::vector<std::string>& columns) {
-  constexpr std::string_view kWords[] = {"time", "date", "zeit", "datum", "last_changed"};
+  constexpr std::string_view kWords[] = {"time",  "date",         "zeit",
+                                         "datum", "last_changed", "created_at"};
   for (std::size_t i = 0; i < columns.size(); ++i) {
     const std::string name = lower(columns[i]);
     if (std::any_of(std::begin(kWords), std::end(kWords),
@@ -116,6 +118,7 @@ Result<TimeColumn> find_column(const std::string& path, const std::string& forma
     if (cells.empty() && (line.starts_with("\xff\xfe") || line.starts_with("\xfe\xff")))
       return Error{Errc::invalid_argument,
                    "the file is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`"};
+    if (cells.empty()) DUNLIN_TRY(check_line_ends(line));
     if (cells.empty()) delimiter = delimiter_of(line);
     if (!row.split(line, delimiter).ok()) continue;
     if (cells.empty()) {
@@ -147,6 +150,13 @@ Result<TimeColumn> find_column(const std::string& path, const std::string& forma
   }
   if (times.empty()) return Error{Errc::truncated, path + " has no row with a time"};
   DUNLIN_ASSIGN(out.format, format.empty() ? format_of(times) : Result<std::string>(format));
+  DUNLIN_ASSIGN(const TimeFormat utc, TimeFormat::from(out.format));
+  DUNLIN_ASSIGN(const TimeFormat local,
+                TimeFormat::from(out.format, TimeZone::from("+01:00").value()));
+  out.needs_zone = std::ranges::any_of(times, [&](const std::string& time) {
+    const Result<std::int64_t> one = utc.parse(time), other = local.parse(time);
+    return one.ok() && other.ok() && *one != *other;
+  });
   return out;
 }
 

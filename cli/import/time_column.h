@@ -10,6 +10,7 @@ namespace dunlin::cli {
 // the times in its first rows.
 struct TimeColumn {
   std::string time, format;
+  bool needs_zone = true;  // some of these times have no offset
 };
 
 // Guesses the time column. Returns `not_found` when no column is named like a time or the times

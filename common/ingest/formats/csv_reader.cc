@@ -42,16 +42,32 @@ bool has_thousands(std::string_view text, char separator) {
   return true;
 }
 
-// Returns the zone in a text such as "Date Time, GMT-07:00", or "".
+// Returns the zone in a text such as "Date Time, GMT-07:00" or "Time (EDT)", or "".
 std::string zone_named_in(std::string_view text) {
   for (const char* const start : {"GMT+", "GMT-", "UTC+", "UTC-"}) {
     if (const std::size_t at = text.find(start); at != text.npos)
       return std::string(text.substr(at, text.find_first_not_of("0123456789:", at + 4) - at));
   }
+  constexpr std::string_view kZones =
+      " ACDT ACST ADT AEDT AEST AKDT AKST AST AWST BRT BST CDT CEST CET CST EDT EEST EET EST HKT "
+      "HST IST JST KST MDT MESZ MEZ MSK MST NZDT NZST PDT PST SAST SGT ";
+  while (!text.empty()) {
+    const std::string word(text.substr(0, text.find_first_of(" \t,;:_/()[]\"")));
+    if (kZones.find(' ' + word + ' ') != kZones.npos) return word;
+    text.remove_prefix(std::min(word.size() + 1, text.size()));
+  }
   return "";
 }
 
 }  // namespace
+
+Result<void> check_line_ends(std::string_view start) {
+  if (start.find('\n') != start.npos ||
+      start.find_first_not_of('\r', start.find('\r')) == start.npos)
+    return {};
+  return {Errc::config,
+          R"(the lines end with only a carriage return; convert them with `tr '\r' '\n'`)"};
+}
 
 // Returns the columns that form the time. The key `time` is a column's name or several names
 // separated by blanks.
@@ -145,8 +161,15 @@ void CsvReader::note_zone_above_header(std::string_view line) {
 Result<void> CsvReader::check_zone(std::int64_t time_us) const {
   std::string name = zone_named_in(format_.time);
   if (name.empty()) name = stated_zone_;
+  for (std::size_t i = 0; i < names_.size() && name.empty(); ++i) {
+    const std::string column = lower(names_[i]);
+    if (column.starts_with("tz") || (column.starts_with("time") && column.ends_with("zone")))
+      name = TimeZone::from(cell(i)).ok() ? std::string(cell(i)) : zone_named_in(cell(i));
+  }
   if (name.empty() || format_.format_without_zone.empty()) return {};
-  const Result<TimeZone> zone = TimeZone::from(name);
+  Result<TimeZone> zone = TimeZone::from(name);
+  // For an abbreviation, any offset shows whether the time depends on the zone.
+  if (!zone.ok() && name.find_first_of("+-") == name.npos) zone = TimeZone::from("+01:00");
   if (!zone.ok()) return {};
   DUNLIN_ASSIGN(const TimeFormat stated, TimeFormat::from(format_.format_without_zone, *zone));
   DUNLIN_ASSIGN(const std::int64_t stated_us, stated.parse(time_text_));
@@ -154,6 +177,23 @@ Result<void> CsvReader::check_zone(std::int64_t time_us) const {
   return {Errc::config,
           "the file states the zone " + name +
               "; name the zone of its times with --timezone, or with `timezone` in an input"};
+}
+
+// Refuses a row whose hour contradicts an AM or PM in the next cell.
+Result<void> CsvReader::check_half_of_day() const {
+  const std::size_t next = time_cells_.back() + 1, colon = time_text_.find(':');
+  if (cell(next).size() != 2 || colon == time_text_.npos) return {};
+  const std::string half = lower(cell(next));
+  if (half != "am" && half != "pm") return {};
+  const auto column = std::ranges::find(columns_, next, &Column::cell);
+  if (column != columns_.end() && !column->spec.inferred) return {};  // the user knows it
+  const std::string_view before = std::string_view(time_text_).substr(0, colon);
+  const int hour =
+      number_from<int>(before.substr(before.find_last_not_of("0123456789") + 1)).value_or(0);
+  if (half == "am" ? hour != 12 : hour >= 12) return {};
+  return {Errc::config,
+          "AM or PM has a column of its own; add it to --time and use %I and %p in --time-format, "
+          "or in `time` and `time_format` of an input"};
 }
 
 // Refuses a number such as 1.021 if the rows so far suggest that it may mean 1021.
@@ -299,6 +339,7 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
   if (!time_cells_.empty()) {
     DUNLIN_ASSIGN(out.time_us, time_of_row(&out.repeats_after));
     if (is_file_ && below_header_) DUNLIN_TRY(check_zone(*out.time_us));
+    if (is_file_) DUNLIN_TRY(check_half_of_day());
   }
   if (is_file_ && decimal_comma_ && !format_.decimal_comma) DUNLIN_TRY(check_decimal_sign());
   below_header_ = false;

@@ -14,6 +14,9 @@
 
 namespace dunlin {
 
+// Returns `config` if the lines at the start of a file end with only a carriage return.
+Result<void> check_line_ends(std::string_view start);
+
 // Turns the rows of one file, or of one program's output, into readings. For one thread.
 class CsvReader {
  public:
@@ -54,6 +57,7 @@ class CsvReader {
   bool is_other_header();
   void note_zone_above_header(std::string_view line);
   Result<void> check_zone(std::int64_t time_us) const;
+  Result<void> check_half_of_day() const;
   Result<void> check_decimal_sign();
   bool is_units_row();
   Result<std::int64_t> time_of_row(std::optional<Duration>* repeats_after = nullptr);

@@ -9,7 +9,10 @@
 
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/ingest/formats/csv_reader.h"
+#include "common/ingest/formats/text.h"
 #include "common/ingest/inputs/intake.h"
 #include "common/ingest/inputs/schedule.h"
 
@@ -47,6 +50,26 @@ struct FileOptions {
 std::uint64_t mixed(std::uint64_t check, std::string_view line) {
   for (const char c : line) check = (check ^ static_cast<unsigned char>(c)) * 0x100000001b3;
   return (check ^ '\n') * 0x100000001b3;
+}
+
+// Returns the name of a column that seems to have the time of a row, or "".
+std::string unused_time_column(const Reading& row) {
+  const auto is_usual = [](const std::string& name) {
+    constexpr std::string_view kNames[] = {"time",     "timestamp", "ts",   "date",
+                                           "datetime", "zeit",      "datum"};
+    return std::ranges::count(kNames, std::string_view(lower(name))) > 0;
+  };
+  constexpr std::int64_t kYear2001 = 978'307'200'000'000;  // smaller numbers may be durations
+  for (const NamedValue& value : row.values) {
+    const bool is_text = value.cell.kind == Cell::Kind::text;
+    const bool leads =
+        is_text && &value == &row.values.front() && value.field.type != FieldType::tag;
+    if (leads && is_usual(value.text)) return value.text;  // the header is below a title
+    const Result<std::int64_t> time = TimeFormat().parse(value.text);
+    const bool is_time = time.ok() && *time > kYear2001;
+    if (is_usual(value.field.name) ? is_text || is_time : leads && is_time) return value.field.name;
+  }
+  return "";
 }
 
 // One run of the input.
@@ -131,7 +154,11 @@ class Replay {
       size += static_cast<std::uint64_t>(n);
       if (n > 0) {
         last_polls = 0;
-        lines.feed(std::string_view(buffer).substr(0, static_cast<std::size_t>(n)), on_line);
+        const std::string_view bytes(buffer.data(), static_cast<std::size_t>(n));
+        if (const Result<void> ends = check_line_ends(size == bytes.size() ? bytes : "");
+            !ends.ok())
+          return Error{Errc::config, path + ": " + ends.error().context};
+        lines.feed(bytes, on_line);
         continue;
       }
       if (skip_to_) lines.release(on_line);  // an earlier run may have read past a stray quote
@@ -202,6 +229,12 @@ class Replay {
     if (dropped) report(*dropped);
     if (!read.ok()) report(read.error());
     if (!read.ok() || read->empty()) return {};
+    if (!options_.is_played() && !identified_ && !read->front().time_us &&
+        parser_->csv_delimiter(*line, false)) {
+      if (const std::string column = unused_time_column(read->front()); !column.empty())
+        return {Errc::config, path_ + ": the rows would get the present time; set time = " +
+                                  excerpt(column) + ", or leave that column out with `columns`"};
+    }
     if (!options_.is_played() && !identified_)
       DUNLIN_TRY(identify(read->front().time_us.has_value()));
     if (was_read(offset)) return {};

@@ -95,6 +95,21 @@ TEST_F(ImportTest, TheTimeFormatSettlesADoubt) {
   EXPECT_EQ(count("a"), "2 1.5");
 }
 
+TEST_F(ImportTest, HintsOnlyAtWhatIsInDoubt) {
+  const auto hints = [&](const std::string& text, const char* option) {
+    testing::internal::CaptureStdout();
+    const bool imported = imports({.file = folder_.write("a.csv", text), .dry_run = true});
+    const std::string shown = testing::internal::GetCapturedStdout();
+    EXPECT_TRUE(imported) << text;
+    return shown.find(option) != shown.npos;
+  };
+  EXPECT_TRUE(hints("created_at,v\n2024-01-01 10:00,1\n", "--timezone"));
+  EXPECT_FALSE(hints("time,v\n2024-01-01 10:00+02:00,1\n", "--timezone"));
+  EXPECT_TRUE(hints("time\tv\n2024-01-01\t1.012\n2024-01-02\t998\n", "--decimal"));
+  EXPECT_FALSE(hints("time\tv\n2024-01-01\t1.012\n2024-01-02\t0.998\n", "--decimal"));
+  EXPECT_FALSE(hints("time,v\n2024-01-01,1.012\n", "--decimal"));
+}
+
 TEST_F(ImportTest, DetectsTimes) {
   const auto found = [&](const std::string& text) {
     const auto time = find_time_column(folder_.write("t.csv", text));

@@ -137,6 +137,27 @@ TEST_F(CsvInputTest, RefusesUtcIfTheFileStatesAnotherZone) {
   EXPECT_THAT(lines(), ElementsAre("v=2", "v=3"));
 }
 
+TEST_F(CsvInputTest, RefusesToIgnoreAPartOfTheTime) {
+  const char* const halves = "t,h,v\n2024-06-01 01:00,PM,1\n";
+  for (const auto& [text, keys, error] :
+       {std::tuple("time,v\n1700000000,1\n", "", "set time = \"time\""),
+        std::tuple("at,v\n2024-06-01,1\n", "", "set time = \"at\""),
+        std::tuple("t (EDT),v\n2024-06-01,1\n", "time = 't (EDT)'\n", "zone EDT"),
+        std::tuple("t,tz_cd\n2024-06-01,EDT\n", "time = 't'\n", "zone EDT"),
+        std::tuple(halves, "time = 't'\n", "AM or PM")})
+    EXPECT_THAT(replay(text, keys).error().context, HasSubstr(error));
+  EXPECT_THAT(lines(), IsEmpty());
+  ASSERT_TRUE(replay(halves, "time = 't h'\ntime_format = '%F %I:%M %p'\n").ok());
+  EXPECT_EQ(sink_.batches()[0].rows.time(0), 1'717'246'800'000'000);
+  EXPECT_TRUE(replay("t,shift,tz\n2024-06-01 13:00Z,PM,EDT\n", "time = 't'\n").ok());
+  EXPECT_TRUE(replay("time,v\n12.5,1\n", "").ok());
+  EXPECT_TRUE(replay("time,v\n2024-06-01,1\n", "shift_to_now = true\n").ok());
+}
+
+TEST_F(CsvInputTest, RefusesLinesWithoutLineFeeds) {
+  EXPECT_THAT(replay("a,b\r1,2\r", "").error().context, HasSubstr("carriage return"));
+}
+
 TEST_F(CsvInputTest, StopsAtAHeaderWithOtherColumns) {
   for (int again = 0; again < 2; ++again) {
     EXPECT_THAT(
