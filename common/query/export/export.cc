@@ -3,7 +3,9 @@
 #include <charconv>
 
 #include "common/base/config/nearest.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/core/log/points.h"
 #include "common/ingest/formats/export_format.h"
 #include "common/query/aggregate_scan.h"
 #include "common/series/metadata.h"
@@ -33,8 +35,10 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Position, device, time, width, first, last, o
                                    names)
 
 // Returns the tags by name, and then the fields with the oldest first. Fields with several types
-// count as doubles. A name that is a tag and a field appears once, as a tag.
-Result<std::vector<Field>> export_columns(Snapshot& snapshot, const Catalog::Stream& stream) {
+// count as doubles. A name that is a tag and a field appears once, as a tag. Adds the fields that
+// have booleans to `booleans`.
+Result<std::vector<Field>> export_columns(Snapshot& snapshot, const Catalog::Stream& stream,
+                                          std::set<std::string>& booleans) {
   std::map<std::pair<std::int64_t, std::string>, const Catalog::Shape*> shapes;
   DUNLIN_ASSIGN(storage::Statement select,
                 snapshot.db->prepare("SELECT node, epoch, id, version, definition FROM streams"
@@ -53,6 +57,7 @@ Result<std::vector<Field>> export_columns(Snapshot& snapshot, const Catalog::Str
     for (std::size_t i = 0; const Field& field : shape->fields) {
       if (!shape->shows(i++)) continue;
       if (places.emplace(field.name, columns.size()).second) columns.push_back(field);
+      if (field.type == FieldType::boolean) booleans.insert(field.name);
       FieldType& type = columns[places[field.name]].type;
       if (type != field.type && type != FieldType::tag)
         type = field.type == FieldType::tag ? FieldType::tag : FieldType::float64;
@@ -100,7 +105,7 @@ void warn_of_lost_units(Snapshot& snapshot, const Catalog::Stream& stream) {
 bool looks_like_no_text(std::string_view text) {
   double number = 0;
   const char* const end = text.data() + text.size();
-  return text == "true" || text == "false" ||
+  return text == "true" || text == "false" || is_missing(text) ||
          (!text.empty() && std::from_chars(text.data(), end, number).ptr == end);
 }
 
@@ -127,8 +132,8 @@ struct ExportPage {
   ChosenFields fields;
   std::optional<ExportFormat> format;
   std::set<std::pair<std::string, std::string>> devices;
-  std::set<const Catalog::Shape*> shapes;  // of these devices
-  std::set<std::string> booleans;          // the names of such fields
+  std::set<const Catalog::Shape*> shapes;   // of these devices
+  std::set<std::string> booleans, doubles;  // the names of such fields
   std::string text;
   std::int64_t rows = 0;
 };
@@ -172,12 +177,12 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
                                         config::did_you_mean(request.stream, known)};
   }
   const Catalog::Stream& stream = catalog.streams().at(request.stream);
-  DUNLIN_ASSIGN(const std::vector<Field> columns, export_columns(snapshot, stream));
+  DUNLIN_ASSIGN(const std::vector<Field> columns, export_columns(snapshot, stream, booleans));
   Texts chosen;
   std::string names;
   for (const Field& each : columns) {
     names += each.name + '\n';
-    if (each.type == FieldType::boolean) booleans.insert(each.name);
+    if (each.type == FieldType::float64 || each.type == FieldType::tag) doubles.insert(each.name);
     if (each.type == FieldType::tag) known.push_back(each.name);
     const auto column = std::ranges::find(stream.columns, each.name, &Catalog::Column::name);
     if (request.bucket == 0 && column != stream.columns.end() && column->is_field)
@@ -276,6 +281,12 @@ Result<void> ExportPage::warn_of_unknown_times(Snapshot& snapshot) const {
 void ExportPage::warn_of_lost_values(ReadSet& read_set, const Reading& reading) const {
   static const std::string kTypes = "Only the format `line` keeps the type of";
   const bool csv = format_name == "csv", line = format_name == "line";
+  bool is_point = false;
+  for (const auto& [key, value] : reading.tags) {
+    is_point = is_point || key == kDatabaseTag;
+    const bool padded = value.size() > 1 && value[0] == '0' && looks_like_no_text(value);
+    if (csv && !value.empty() && (padded || is_missing(value))) read_set.warn(kTypes, key);
+  }
   for (const auto& [name, value] : reading.fields) {
     const auto* const word = std::get_if<std::string>(&value);
     const auto* const whole = std::get_if<std::int64_t>(&value);
@@ -283,6 +294,13 @@ void ExportPage::warn_of_lost_values(ReadSet& read_set, const Reading& reading) 
     if (word != nullptr ? csv && looks_like_no_text(*word)
                         : !line && is_bit && booleans.contains(name))
       read_set.warn(kTypes, name);
+    // Inputs mix 1 and 1.5 freely, so their integers matter only if a double cannot hold them.
+    if (line && whole != nullptr && doubles.contains(name) &&
+        (is_point || *whole / (std::int64_t{1} << 53) != 0 || (is_bit && booleans.contains(name))))
+      read_set.warn(
+          "A field with several types is exported as floats. This changes the integers or booleans "
+          "of",
+          name);
     const auto* const real = std::get_if<double>(&value);
     if (real != nullptr && !csv && !std::isfinite(*real))
       read_set.warn("Only the format `csv` keeps the infinite values of", name);

@@ -84,6 +84,23 @@ TEST_P(TaggedExport, SelectsByTagAndWritesTagsAsTags) {
   EXPECT_TRUE(newest[0].ends_with(R"("tags":{")" + key + R"(":"r 2"},"fields":{"n":398}})"));
 }
 
+TEST_P(TaggedExport, WarnsOfValuesThatAnImportWouldChange) {
+  origin_.define(
+      2, 1, {"door", {{"b", FieldType::boolean}, {"s", FieldType::text}, {"k", FieldType::tag}}});
+  origin_.define(3, 2, {"door", {{"b", FieldType::float64}}});
+  Samples samples{.stream = 2, .boot = {}, .base = kStart, .rows = Rows(3)};
+  samples.rows.begin_row(kStart);
+  samples.rows.add_boolean(true);
+  samples.rows.add_text("NA");
+  samples.rows.add_text("007");
+  origin_.append({samples});
+  origin_.flush();
+  lines({{"stream", "door"}, {"format", "line"}});
+  EXPECT_THAT(warnings_, testing::HasSubstr("integers or booleans of b."));
+  lines({{"stream", "door"}});
+  EXPECT_THAT(warnings_, testing::HasSubstr("the type of b, k, s."));
+}
+
 TEST_P(TaggedExport, MeansKeepSeriesApart) {
   const std::string day = "2023-11-14T00:00:00.000000Z,node,";
   EXPECT_THAT(lines({{"every", "1d"}, {"tags", rooms({"r 1", "r 2"})}}),
