@@ -16,10 +16,28 @@ constexpr int kGroupDepthMax = 50;
 // Limits instructions times text length, also on connections without a time limit.
 constexpr std::uint64_t kWorkMax = 300'000'000;
 
-// Returns whether a character is a letter whose other case differs in the bit 0x20.
-bool is_letter(char32_t c) {
-  const char32_t small = c | 0x20;
-  return (small >= 'a' && small <= 'z') || (small >= 0xc3a0 && small <= 0xc3be && small != 0xc3b7);
+// Returns the other case of a letter of ASCII, Latin-1 or basic Cyrillic, and otherwise `c`.
+char32_t other_case(char32_t c) {
+  // Each run has its first capital, its first small letter, and its length.
+  static constexpr char32_t kRuns[][3] = {{'A', 'a', 26},       {0xc380, 0xc3a0, 23},
+                                          {0xc398, 0xc3b8, 7},  {0xd080, 0xd190, 16},
+                                          {0xd090, 0xd0b0, 16}, {0xd0a0, 0xd180, 16}};
+  for (const auto& [capital, small, count] : kRuns) {
+    if (c - capital < count) return c - capital + small;
+    if (c - small < count) return c - small + capital;
+  }
+  return c;
+}
+
+// Returns whether a character lies among the letters with two cases that other_case() lacks.
+bool has_unknown_case(char32_t c) {
+  static constexpr char32_t kBlocks[][2] = {
+      {0xc3bf, 0xca9e},     {0xcd85, 0xcd85},     {0xcdb0, 0xcfbf},        {0xd1a0, 0xd686},
+      {0xe182a0, 0xe183bf}, {0xe18ea0, 0xe18fbd}, {0xe1b280, 0xe1b2bf},    {0xe1b5b9, 0xe1bfbc},
+      {0xe284a6, 0xe28684}, {0xe292b6, 0xe293a9}, {0xe2b080, 0xe2b4ad},    {0xea9980, 0xea9fbf},
+      {0xeaad93, 0xeaaebf}, {0xefbca1, 0xefbd9a}, {0xf0909080, 0xf09ea583}};
+  return std::ranges::any_of(kBlocks,
+                             [c](const auto& ends) { return ends[0] <= c && c <= ends[1]; });
 }
 
 struct Step {
@@ -38,7 +56,7 @@ struct Step {
     return false;
   }
   bool takes(char32_t c) const {
-    return (lists(c) || (any_case && is_letter(c) && lists(c ^ 0x20))) != negated;
+    return (lists(c) || (any_case && lists(other_case(c)))) != negated;
   }
 };
 using Steps = std::vector<Step>;
@@ -162,6 +180,8 @@ class PatternParser {
     if (rest_.find_first_of("*+?{") == 0)
       return syntax_error("has *, +, ? or { with nothing to repeat");
     DUNLIN_ASSIGN(Step step, eat("[") ? set() : character());
+    if (any_case_ && std::ranges::any_of(step.ranges, has_unknown_case))
+      return syntax_error("has a letter that (?i) does not cover; list both cases in [ ] instead");
     step.any_case = any_case_;
     return Steps{std::move(step)};
   }

@@ -11,8 +11,7 @@ namespace dunlin::storage {
 // A compiled regular expression, for callers other than SQL. Immutable and cheap to copy.
 class Regexp {
  public:
-  // Takes the patterns of REGEXP, in which (?i) lets the letters of ASCII and Latin-1 match in
-  // both cases. Returns `invalid_argument` with a text such as "lacks a )".
+  // Takes the patterns of REGEXP. Returns `invalid_argument` with a text such as "lacks a )".
   static Result<Regexp> compile(std::string_view pattern);
   // Returns whether the pattern matches anywhere, or nothing as soon as `expired` returns true.
   std::optional<bool> search(std::string_view text, const std::function<bool()>& expired) const;

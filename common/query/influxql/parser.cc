@@ -532,6 +532,7 @@ class Parser {
         DUNLIN_ASSIGN(const std::string part, name());
         out.text += "." + part;
       }
+      if (out.text == "_tagKey") return fail("_tagKey is not supported; use WITH KEY");
       return with_cast(std::move(out));
     }
     out.kind = Expr::Kind::call;

@@ -53,6 +53,13 @@ TEST_F(RegexpTest, KnowsClassesAndUtf8) {
   EXPECT_EQ(db_.query_integer("SELECT (NULL REGEXP 'a') IS NULL").value(), 1);
 }
 
+TEST_F(RegexpTest, FoldsALetterOrRefusesIt) {
+  EXPECT_EQ(match("ДоМ Ёя Ø 家°", "(?i)^дО[л-н] ёЯ ø 家°$"), 1);
+  EXPECT_EQ(match("×", "(?i)÷"), 0);
+  EXPECT_EQ(match("Ł", "(?i)ł"), -1);
+  EXPECT_EQ(match("Ł", "[Łł]"), 1);
+}
+
 // A matcher that backtracks would never finish.
 TEST_F(RegexpTest, EndsForHostilePatterns) {
   EXPECT_EQ(match(std::string(100'000, 'a'), "((a*)*|a+)+b"), 0);

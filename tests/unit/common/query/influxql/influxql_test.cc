@@ -103,6 +103,8 @@ TEST_F(InfluxQl, AConditionMayNameTheMeasurement) {
   write(*own_, "net", {{"_db", "home"}, {"host", "a"}}, "v", {1});
   write(*own_, "cpu", {{"_db", "home"}, {"host", "b"}}, "v", {2});
   EXPECT_EQ(rows("SHOW TAG VALUES WITH KEY = host WHERE _name = 'net'"), "net,,host,a\n");
+  EXPECT_NE(ask("SHOW TAG KEYS WHERE _tagKey = 'host'", "home").find("use WITH KEY"),
+            std::string::npos);
   EXPECT_EQ(rows("SHOW MEASUREMENTS WHERE _name =~ /c/"), "measurements,,cpu\n");
   EXPECT_EQ(rows("SELECT v FROM /./ WHERE _name != 'net'"), "cpu,,1,2\n");
 }
