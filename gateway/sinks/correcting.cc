@@ -43,13 +43,25 @@ constexpr char kCannotChange[] = "its output cannot change the readings that it 
 constexpr char kOnlyInOutput[] = "the gateway no longer has some readings to send them again";
 constexpr char kNameNotTaken[] = "its key `streams` does not take the new name";
 
+nlohmann::json entries_json(const Entries& entries) {
+  nlohmann::json all = nlohmann::json::object();
+  for (const auto& [log, set] : entries) all[log.to_string()] = intervals_text(set);
+  return all;
+}
+
+Result<void> read_entries_json(const nlohmann::json& all, Entries& entries) {
+  for (const auto& [name, text] : all.items()) {
+    DUNLIN_ASSIGN(const LogId log, LogId::from_string(name));
+    DUNLIN_ASSIGN(entries[log], intervals_from(text.get<std::string>()));
+  }
+  return {};
+}
+
 std::string outcomes_text(const Correcting::Outcomes& outcomes) {
   nlohmann::json all = nlohmann::json::object();
   for (const auto& [id, each] : outcomes) {
-    nlohmann::json changed = nlohmann::json::object();
-    for (const auto& [log, entries] : each.changed)
-      changed[log.to_string()] = intervals_text(entries);
-    all[id] = {{"undone", each.undone}, {"at", each.at}, {"changed", changed}};
+    all[id] = {{"undone", each.undone}, {"at", each.at}, {"changed", entries_json(each.changed)}};
+    if (each.earlier) all[id]["earlier"] = entries_json(*each.earlier);
     if (each.again) all[id]["again"] = true;
     if (each.everywhere) all[id]["everywhere"] = true;
     if (!each.failure.empty())
@@ -72,12 +84,10 @@ Correcting::Outcomes outcomes_in(const std::string& text) {
                  .times = {each.value("from", TimeSpan().first), each.value("to", TimeSpan().last)},
                  .at = each.at("at"),
                  .everywhere = each.value("everywhere", false)};
-      for (const auto& [name, entries] : each.at("changed").items()) {
-        const Result<LogId> log = LogId::from_string(name);
-        const Result<IntervalSet> set = intervals_from(entries.get<std::string>());
-        if (!log.ok() || !set.ok()) return {};
-        outcome.changed[*log] = *set;
-      }
+      if (!read_entries_json(each.at("changed"), outcome.changed).ok()) return {};
+      if (each.contains("earlier") &&
+          !read_entries_json(each.at("earlier"), outcome.earlier.emplace()).ok())
+        return {};
     }
   } catch (const nlohmann::json::exception&) {
     return {};
@@ -319,6 +329,12 @@ Result<void> Correcting::begin(const Means& means) {
   Corrections deletions;
   TimeSpan times{TimeSpan().last, TimeSpan().first};
   const ProgressByLog progress = means.progress();
+  const auto delivered = std::make_shared<Entries>();
+  for (const auto& [id, each] : progress)
+    add_entries(*delivered, id, without(each.taken, each.to_erase));
+  for (const Correction& each : *corrections_) {
+    if (!each.undone && is_due(each)) delivered_before_.try_emplace(each.id, delivered);
+  }
   // An output that cannot follow gets a pass for each correction, so that a notice names the right
   // one.
   const auto has_some = [](const auto& each) { return !each.second.taken.empty(); };
@@ -511,6 +527,7 @@ Result<bool> Correcting::finish(const Means& means) {
   for (const Due& due : pass_->due) {
     const std::string& id = due.correction->id;
     const std::string& failure = pass_->outcomes->at(id).failure;
+    delivered_before_.erase(id);
     if (failure.empty()) continue;
     log::warn("sink_not_corrected",
               {{"sink", config_.name}, {"correction", id}, {"error", failure}});
@@ -576,27 +593,23 @@ Result<Correcting::Outcome> Correcting::outcome_of(const Due& due, Output& outpu
   DUNLIN_ASSIGN(const Unsent unsent, unsent_of(due));
   const bool by_others = by_others_.contains({correction.id, correction.undone});
   if (correction.undone) {
-    if (before == nullptr || by_others) return outcome;
-    if (!config_.output.replaces) {
-      // The output has kept the readings as they were, except for those that it got since.
-      if (correction.is_standing() && !due.changed.empty()) outcome.failure = kCannotChange;
+    if (by_others || (before == nullptr && !delivered_before_.contains(correction.id)))
       return outcome;
-    }
-    for (const Entries* const entries : {&unsent.covered, &unsent.doubtful}) {
-      for (const auto& [log, set] : *entries) {
-        if (config_.output.deletes &&
-            (before->everywhere || !both(set, entries_of(before->changed, log)).empty()))
-          outcome.failure = kOnlyInOutput;
-      }
-    }
+    if (keeps_corrected(due, unsent,
+                        before != nullptr ? *before : Outcome{.earlier = earlier_entries(due)}))
+      outcome.failure = config_.output.replaces ? kOnlyInOutput : kCannotChange;
     outcome.times.last = std::min(outcome.times.last, utc_now());
     return outcome;
   }
+  const Entries earlier = earlier_entries(due);
+  if (earlier.size() <= kChangedLogsMax) outcome.earlier = earlier;
   outcome.everywhere = due.changed.size() > kChangedLogsMax;
   for (const auto& [log, entries] : due.changed) {
-    if (!outcome.everywhere)
-      outcome.changed[log].insert(
-          {*entries.first(), correction.is_standing() ? kSeqMax : *entries.last()});
+    if (outcome.everywhere) break;
+    IntervalSet span;
+    span.insert(Interval{*entries.first(), correction.is_standing() ? kSeqMax : *entries.last()});
+    add_entries(outcome.changed, log,
+                config_.output.replaces ? span : both(span, entries_of(earlier, log)));
   }
   if (correction.action == Action::rename_stream &&
       !takes(present_name(*corrections_, correction.new_name))) {
@@ -607,6 +620,41 @@ Result<Correcting::Outcome> Correcting::outcome_of(const Due& due, Output& outpu
     DUNLIN_TRY(correct_in_output(due, unsent, output, so_far, outcome));
   }
   return outcome;
+}
+
+Entries Correcting::earlier_entries(const Due& due) const {
+  Entries earlier;
+  for (const auto& [id, entries] : *delivered_before_.at(due.correction->id)) {
+    const query::Catalog::Log* const log = pass_->probe->catalog().find(id);
+    if (due.changed.contains(id) ||
+        (pass_->probe->selects(*due.correction, id) &&
+         (log == nullptr || concerns_log(*due.correction, *log, due.streams))))
+      earlier[id] = entries;
+  }
+  return earlier;
+}
+
+// Returns whether an undone correction may still show in the output. The sink has applied it in its
+// pass, and to all entries that it has sent since.
+bool Correcting::keeps_corrected(const Due& due, const Unsent& unsent,
+                                 const Outcome& before) const {
+  if (!config_.output.replaces) {
+    Entries later = due.changed;
+    remove_from(later, before.earlier.value_or(before.changed));
+    if (!later.empty()) return true;
+  } else if (!config_.output.deletes) {
+    return false;  // the output has only the newest readings
+  }
+  for (const Entries* const entries : {&unsent.covered, &unsent.doubtful}) {
+    for (const auto& [log, set] : *entries) {
+      if (before.earlier && !without(set, entries_of(*before.earlier, log)).empty()) return true;
+      if (config_.output.replaces
+              ? before.everywhere || !both(set, entries_of(before.changed, log)).empty()
+              : !before.earlier)
+        return true;
+    }
+  }
+  return false;
 }
 
 // Returns whether the rows that only the output has may differ from the readings that the

@@ -23,6 +23,8 @@ class Correcting {
     // To undo the correction, the gateway needs these entries, or with `everywhere`, all entries.
     Entries changed = {};
     bool everywhere = false;
+    // The entries that the output had before the correction. Absent if it concerns many logs.
+    std::optional<Entries> earlier = {};
   };
   using Outcomes = std::map<std::string, Outcome>;  // by the id of the correction
 
@@ -98,6 +100,8 @@ class Correcting {
   Result<Outcome> outcome_of(const Due& due, Output& output, const Outcomes& so_far);
   Result<void> correct_in_output(const Due& due, const Unsent& unsent, Output& output,
                                  const Outcomes& so_far, Outcome& outcome);
+  Entries earlier_entries(const Due& due) const;
+  bool keeps_corrected(const Due& due, const Unsent& unsent, const Outcome& before) const;
   bool depends_on_others(const Due& due, const Outcomes& so_far) const;
 
   const SinkConfig& config_;
@@ -105,6 +109,8 @@ class Correcting {
   std::optional<Pass> pass_;
   bool unread_ = true, unsaved_ = false;
   std::set<std::pair<std::string, bool>> by_others_;  // followed by another gateway: id and undone
+  // For each due correction, the entries that the output had when the sink began to apply it.
+  std::map<std::string, std::shared_ptr<const Entries>> delivered_before_;
 
   mutable std::mutex mutex_;  // the sink's thread needs it only to write the members below
   std::shared_ptr<const query::Corrections> corrections_ = std::make_shared<query::Corrections>();

@@ -301,5 +301,29 @@ TEST_F(CorrectedSink, FilesGetCorrectedLateReadingsAndSayWhatTheyKeep) {
   EXPECT_EQ(std::ranges::count(notices, '\n'), 1) << notices;
 }
 
+TEST_F(CorrectedSink, FilesSayThatAnUndoMissesOnlyTheReadingsThatArrivedCorrected) {
+  start_fleet("type = \"files\"\ninterval = \"50ms\"\n");
+  take(0, 3);
+  ASSERT_TRUE(await_metric("readings_total", 4));
+  ASSERT_EQ(gateway_->stop(), 0);
+  take(3, 6);
+  ASSERT_EQ(agent_->stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_->start());
+  const std::string early =
+      correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n = 0"})");
+  const std::string late =
+      correct(*gateway_, R"({"action":"update","streams":["air"],"set":{"n":"n + 100"}})");
+  const auto says = [&](const std::string& text) {
+    return problems_of(*gateway_, "sink_not_corrected").find(text) != std::string::npos;
+  };
+  ASSERT_TRUE(eventually([&] { return says(early) && says(late); }));
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(await_metric("readings_total", 4));
+  undo(*gateway_, early);
+  undo(*gateway_, late);
+  EXPECT_TRUE(eventually([&] { return says("the undoing of the correction " + late); }));
+  EXPECT_FALSE(says(early));
+}
+
 }  // namespace
 }  // namespace dunlin::test
