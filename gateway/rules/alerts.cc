@@ -508,6 +508,13 @@ void Alerts::show_problems(const Result<void>& last_pass) {
       std::optional<Problem> firing = fleet::firing_problem(name, each.series, words);
       if (!firing) continue;
       firing->node = node;
+      bool notifies = false;
+      for (const auto& [series, state] : each.series) {
+        if (notifies || state.state != rules::State::firing) continue;
+        const Watched one{rule, node, each, series};
+        notifies = silence_of(one, manager_.nodes().now.utc) == nullptr;
+      }
+      if (!notifies) firing->cause += " It is silenced.";
       shown.push_back(*std::move(firing));
     }
     // The devices of a rule may belong to the cells of another gateway, or may be yet to come.

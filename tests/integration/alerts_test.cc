@@ -155,6 +155,7 @@ TEST_F(AlertsOfOneGateway, AlertsRepeatUntilAcknowledgedAndWaitForTheEndOfASilen
   EXPECT_THAT(gateway_.dunlin({"rule", "list"}).text,
               testing::ContainsRegex("warm: silenced for room=attic until .* by .*@.*: painting"));
   write("air,room=attic t=9");
+  EXPECT_TRUE(prints({"status"}, "It is silenced."));
   write("air,room=hall t=9");
   write("air,room=shed t=9");
   ASSERT_TRUE(hears("warm firing on home/hall; warm firing on home/shed; "));
