@@ -20,8 +20,8 @@ std::string why_waiting(const FleetView& view, const Device& device) {
   if (!device.up) return "the device is not connected";
   if (received != nullptr && received->report.state == "refused") return received->report.detail;
   if (!view.manages) return "unless another gateway may manage devices, give this one --manage";
-  return "the device has not confirmed yet; if this takes minutes, check the device's disk and the "
-         "broker's ACL";
+  return "the device has not confirmed yet; a restored gateway first waits a minute for later "
+         "changes; if it takes longer, check the device's disk and the broker's ACL";
 }
 
 SqlValue value_in(const fleet::Settings& settings, const std::string& key) {
