@@ -15,6 +15,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
+#include "common/series/snapshot_note.h"
 #include "common/storage/backup.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
@@ -33,9 +34,11 @@ namespace fs = std::filesystem;
 
 Result<int> save_snapshot(const NodeArguments& args) {
   DUNLIN_ASSIGN(const storage::KnownLosses lost,
-                storage::save_snapshot(args.node.data_dir, args.file));
+                storage::save_snapshot(args.node.data_dir, args.file,
+                                       query::snapshot_note(args.node.data_dir)));
   std::printf("Saved a snapshot in %s, and verified it. It contains the node's secret key.\n",
               args.file.c_str());
+  std::fputs(query::omitted_files_note(args.node.data_dir).c_str(), stderr);
   if (lost.places > 0) {
     std::printf(
         "It lacks readings that damage had destroyed in %s; see `dunlin fleet gaps`. Keep your "
@@ -61,6 +64,10 @@ Result<int> restore_snapshot(const NodeArguments& args) {
     std::puts(
         "The count of the link's bytes goes back to the snapshot. If this agent has a budget, "
         "lower it for this month by the bytes used since.");
+  if (const std::string warning = storage::restore_warning(args.file); !warning.empty())
+    std::printf(
+        "%sChannels, sinks and `max_age` are in the configuration, which a snapshot lacks.\n",
+        warning.c_str());
   std::printf("Restored %s. You can start the program now.\n", args.node.data_dir.c_str());
   return kOk;
 }

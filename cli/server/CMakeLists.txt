@@ -1,3 +1,3 @@
 dunlin_library(server COLD
   SOURCES backup.cc server.cc supervisor.cc
-  DEPS dunlin::image dunlin::node_client)
+  DEPS dunlin::image dunlin::node_client dunlin::retention)

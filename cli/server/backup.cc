@@ -15,6 +15,7 @@
 #include "common/base/wall_clock.h"
 #include "common/fleet/restore_times.h"
 #include "common/security/private_file.h"
+#include "common/series/snapshot_note.h"
 #include "common/storage/backup.h"
 #include "common/storage/page_checksums.h"
 
@@ -40,6 +41,8 @@ Result<void> copy_tree(const fs::path& from, const fs::path& to) {
     fs::copy_file("/proc/self/fd/" + std::to_string(file.get()), to,
                   fs::copy_options::overwrite_existing, error);
   } else if (S_ISDIR(info.st_mode)) {
+    // The folder of a file sink has newer files than its backup.
+    if (::access((to / ".dunlin").c_str(), F_OK) == 0) return {};
     if (::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) return os_error(to);
     for (const auto& each : fs::directory_iterator(from, error))
       DUNLIN_TRY(copy_tree(each.path(), to / each.path().filename()));
@@ -148,7 +151,9 @@ Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
   fs::create_directories(folder, ignored);
   if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
   const std::string began = std::to_string(utc_now());
-  DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway"));
+  DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway",
+                                                        query::snapshot_note(paths.gateway)));
+  std::fputs(query::omitted_files_note(paths.gateway).c_str(), stderr);
   if (lost.places > 0)
     std::fputs("Damage has cost readings; see `dunlin fleet gaps`. Keep your older backups.\n",
                stderr);
@@ -219,9 +224,9 @@ Result<void> restore_server(const ServerPaths& paths, const std::string& folder)
       "Members, users, passwords and access tokens are those of the backup.\n"
       "Repeat every later revocation, removal and change of a password.\n"
       "All join tokens and sessions have ended.\n"
-      "Warning: once the server starts, devices return to the settings and rules of the backup,\n"
-      "unless another gateway has the later ones. This includes budgets and storage limits.\n"
-      "`dunlin status` then lists what each device loses.");
+      "The configuration is the backup's, with its channels, sinks, `max_age` and `max_bytes`.\n"
+      "`dunlin status` will list what each device loses, including budgets and storage limits.");
+  std::fputs(storage::restore_warning(folder + "/gateway").c_str(), stdout);
   return {};
 }
 

@@ -10,6 +10,7 @@
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
 #include "common/storage/log_store.h"
+#include "common/storage/meta.h"
 #include "common/storage/repair.h"
 
 namespace dunlin::storage {
@@ -17,6 +18,8 @@ namespace dunlin::storage {
 namespace {
 
 namespace fs = std::filesystem;
+
+constexpr char kSnapshotNoteKey[] = "snapshot_note";
 
 Error cannot_make(const std::string& path) {
   return {Errc::io, "cannot make " + path + ": " + last_os_error()};
@@ -194,7 +197,7 @@ Result<void> put_in_place(const std::string& unfinished, const std::string& path
 }
 
 Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& folder,
-                                  std::stop_token stop) {
+                                  const std::string& note, std::stop_token stop) {
   KnownLosses lost;
   const auto copy_log = [&](const fs::path& from, const fs::path& to,
                             bool follows) -> Result<void> {
@@ -205,6 +208,10 @@ Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& fold
                                  "follow `dunlin status`, and try again"};
     }
     DUNLIN_TRY(end_epoch(to));
+    {
+      DUNLIN_ASSIGN(auto db, Connection::open(to, SQLITE_OPEN_READWRITE));
+      DUNLIN_TRY(write_meta(db, kSnapshotNoteKey, note));
+    }
     const Result<KnownLosses> verified = verify_copy(to, stop);
     if (!verified.ok())
       return {verified.error().code,
@@ -233,6 +240,17 @@ Result<bool> restore_snapshot(const fs::path& folder, const fs::path& data_dir) 
   };
   DUNLIN_TRY(copy_node(folder, data_dir, copy_log));
   return sound;
+}
+
+std::string restore_warning(const fs::path& folder) {
+  auto db = Connection::open(folder / kLogFile, SQLITE_OPEN_READONLY);
+  const Result<bool> of_gateway = db.ok() ? has_history(*db) : db.error();
+  if (of_gateway.ok() && !*of_gateway) return "";
+  const Result<std::string> note = db.ok() ? read_meta(*db, kSnapshotNoteKey) : db.error();
+  return "Warning: corrections, retention, dashboards, settings and rules return to the backup's,\n"
+         "unless another gateway has the later ones. Readings that you deleted since come back.\n"
+         "Repeat your later changes as soon as the gateway runs, and begin with retention.\n" +
+         (note.ok() && !note->empty() ? *note : "Check it with `dunlin retention list`.\n");
 }
 
 }  // namespace dunlin::storage

@@ -16,12 +16,16 @@ struct KnownLosses {
 // Copies key, certificates and databases into a new or empty folder, whose owner then owns them.
 // The node may be running. Verifies all that it reads, and then the copy; returns `corrupt` for
 // damage. The folder gets its log.db last, so an incomplete snapshot has none.
+// The snapshot keeps `note` for restore_warning().
 Result<KnownLosses> save_snapshot(const std::filesystem::path& data_dir,
-                                  const std::filesystem::path& folder, std::stop_token stop = {});
+                                  const std::filesystem::path& folder, const std::string& note,
+                                  std::stop_token stop = {});
 // Does the reverse. Returns false if the snapshot's log.db is damaged; it is then copied as it is,
 // and the node repairs it when it starts.
 Result<bool> restore_snapshot(const std::filesystem::path& folder,
                               const std::filesystem::path& data_dir);
+// Returns the lines that a user must read after restoring a gateway's snapshot; "" for an agent's.
+std::string restore_warning(const std::filesystem::path& folder);
 
 // Renames a finished file or folder to `path`. Flushes the file system before and after.
 Result<void> put_in_place(const std::string& unfinished, const std::string& path);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
+#include "common/series/snapshot_note.h"
 #include "common/storage/backup.h"
 
 namespace dunlin::gateway {
@@ -56,7 +57,8 @@ Result<void> Backups::save(const std::string& date, const std::stop_token& stop)
   if (const std::uintmax_t size = fs::file_size(data_dir / kLogFile, error);
       !error && room < size + size / 4)
     return {Errc::storage_full, folder.string() + " has no room for another backup"};
-  const Result<storage::KnownLosses> lost = storage::save_snapshot(data_dir, unfinished, stop);
+  const Result<storage::KnownLosses> lost =
+      storage::save_snapshot(data_dir, unfinished, query::snapshot_note(data_dir), stop);
   if (!lost.ok()) {
     fs::remove_all(unfinished, error);
     return lost.error();

@@ -138,9 +138,32 @@ def the_status_names_the_changes_that_only_a_device_remembers():
     loses()
 
 
+def a_restore_shows_retention_and_spares_or_names_the_files_of_sinks():
+    server.dunlin("retention", "set", "air", "--raw", "1d", "--hourly", "2d", "--yes")
+    inside, beside = server.dir / "gateway/sinks/archive/files", server.dir / "archive"
+    for each in inside, beside:
+        (each / ".dunlin").mkdir(parents=True)
+        (each / "day.csv").write_text("old")
+    for command in (["server", "backup", "whole", "--dir", server.dir],
+                    ["snapshot", "save", "part", "--config", server.config]):
+        expect(str(inside) in rig.run("dunlin", *command).stderr, f"{command} is silent")
+    (beside / "day.csv").write_text("new")
+    server.stop()
+    shutil.rmtree(server.dir / "authority")
+    for command in (["server", "restore", "whole", "--dir", server.dir],
+                    ["snapshot", "restore", "part", "--config", server.config]):
+        fails("not empty", *command)
+        shutil.rmtree(server.dir / "gateway")
+        said = rig.dunlin(*command)
+        for words in "corrections, retention, dashboards", '"air": raw 1d, hourly 2d', str(inside):
+            expect(words in said, said)
+    same("the sink's file", (beside / "day.csv").read_text(), "new")
+
+
 with Rig() as rig:
     server = Server(rig).start()
     the_status_names_the_changes_that_only_a_device_remembers()
+    a_restore_shows_retention_and_spares_or_names_the_files_of_sinks()
 
 ADA = {"name": "ada", "password": "a long password of hers"}
 with Rig() as rig:
