@@ -975,7 +975,7 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
     if (!found->rows.empty()) return {std::nullopt};
   }
   CorrectionRequest out{{}, table.starts_with("stream_")};
-  DUNLIN_TRY(reader.scan(kCountTimeMax, [&](Snapshot& context) -> Result<void> {
+  const auto find_stream = [&](Snapshot& context) -> Result<void> {
     if (!out.prefixed && !has_plain_table(table)) return {};
     DUNLIN_TRY(check_prefix(words[place], *context.catalog));
     const std::string prefix = out.prefixed ? "stream_" : "";
@@ -989,7 +989,8 @@ Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const
     if (out.correction.streams.empty() && !similar.empty())
       return wrong_case(prefix + written, similar);
     return {};
-  }));
+  };
+  DUNLIN_TRY(reader.scan(kCountTimeMax, find_stream));
   if (out.correction.streams.empty()) return {std::nullopt};
   if (is(words, place + 1, ".")) {
     return refusal(

@@ -326,8 +326,7 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
     const auto stream = tag_value(tags, "stream");
     if (stream == kAllInDoubt || stream == kCountersInDoubt) devices.insert(log.name);
     // Later readings are not in doubt, but inputs accept times up to a day ahead.
-    constexpr double kDayMicros = 86'400e6;
-    if (stream == kAllInDoubt && last.max + kDayMicros >= static_cast<double>(raw.time_min))
+    if (stream == kAllInDoubt && last.max + double{kDayMicros} >= static_cast<double>(raw.time_min))
       context.read_set.warn(
           "After a restore or a power cut, readings may count twice or be missing; see `dunlin "
           "status`:",
