@@ -67,7 +67,7 @@ Result<void> DeviceOverrides::find_devices(const std::string& log_path, const No
 }
 
 query::Overrides DeviceOverrides::of(const fleet::Device& device) const {
-  constexpr std::size_t kListedMax = 32;
+  constexpr std::size_t kListedBytesMax = 4096;
   const auto names = streams_of_.find(device.node);
   if (names == streams_of_.end()) return {};
   const std::set<std::string> ids{"", device.node.to_string()}, device_names{"", device.name};
@@ -88,8 +88,14 @@ query::Overrides DeviceOverrides::of(const fleet::Device& device) const {
       for (const auto& [field, kind] : found->second) all.push_back({name, kind, field});
     }
   }
+  // Kinds come first, because a kind without a name makes the answers of all times warn.
+  std::stable_partition(all.begin(), all.end(),
+                        [](const auto& each) { return !each.field.empty(); });
+  std::size_t listed = 0;
+  for (std::size_t bytes = 0; listed < all.size() && bytes < kListedBytesMax; ++listed)
+    bytes += query::encode_overrides({all[listed]}).size();
   std::map<FieldKind, TimeSpan> rest;
-  for (; all.size() > kListedMax; all.pop_back()) rest[all.back().kind].extend(all.back().times);
+  for (; all.size() > listed; all.pop_back()) rest[all.back().kind].extend(all.back().times);
   for (const auto& [kind, times] : rest) all.push_back({.kind = kind, .times = times});
   return all;
 }

@@ -35,7 +35,10 @@ TEST_F(DeviceOverridesTest, ADeviceLearnsOnlyWhatConcernsItsStreams) {
   rows[{"air", "t", "shed"}].kind = FieldKind::state;
   EXPECT_THAT(told({}, rows), testing::IsEmpty());
   for (int i = 0; i < 100; ++i) rows[{"air", std::to_string(i)}].kind = FieldKind::counter;
-  EXPECT_EQ(told({}, rows).at(32), query::Override{.kind = FieldKind::counter});
+  EXPECT_EQ(told({}, rows).size(), 100U);
+  for (int i = 100; i < 999; ++i) rows[{"air", std::to_string(i)}].kind = FieldKind::counter;
+  EXPECT_LT(query::encode_overrides(told({}, rows)).size(), 4200U);
+  EXPECT_EQ(told({}, rows).back(), query::Override{.kind = FieldKind::counter});
 }
 
 }  // namespace
