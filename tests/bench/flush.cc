@@ -179,13 +179,13 @@ std::string to_string(Shape shape) {
 // Returns the disk bytes for a reading that comes after the kernel has written all dirty pages
 // back. By default, the kernel does so after 30 s.
 Result<double> written_for_a_rare_reading(Pair& pair, Sensor& sensor) {
-  constexpr int kReadings = 20;
+  constexpr int kRareReadings = 20;
   const std::uint64_t before = pair.written();
-  for (int i = 0; i < kReadings; ++i) {
+  for (int i = 0; i < kRareReadings; ++i) {
     ::sync();
     DUNLIN_TRY(pair.flush(sensor.lines(1)));
   }
-  return static_cast<double>(pair.written() - before) / kReadings;
+  return static_cast<double>(pair.written() - before) / kRareReadings;
 }
 
 Result<void> measure(const FlushOptions& options, std::uint64_t interval,
