@@ -38,6 +38,7 @@ struct Database {
   Hlc own_hlc = {};
   std::uint64_t timeless_boot = 0;
   std::map<NodeId, Bytes> presence = {};
+  std::map<NodeId, std::map<Epoch, std::pair<Hlc, std::string>>> names = {};  // of open epochs
 };
 
 Seq covered(const Lost& lost) {
@@ -103,6 +104,7 @@ class MemoryStore final : public SimStore {
                                               const Difference& parting) const;
   Result<void> quarantine(Log& log, Seq from, const SegmentInfo& winner, Seq parting);
   void apply_control(const SegmentRecord& record);
+  std::string settle_name(const SegmentRecord& record);
   bool spanned(const Rollback& rollback) const;
   void drop_from(Log& log, Seq first);
   Result<void> cut(Log& log, Seq last, const Hash& hash);
@@ -113,6 +115,7 @@ class MemoryStore final : public SimStore {
   std::shared_ptr<Database> data_;
   NodeId node_;
   std::optional<NodeId> authority_;
+  bool has_own_log_ = false;  // in the present epoch, before the present commit
 };
 
 // ---- the start state of the replica ----
@@ -172,6 +175,7 @@ Result<std::vector<WriteOutcome>> MemoryStore::commit(const Changes& changes) {
       return {Errc::invalid_argument, "a segment goes beyond the end of a rollback"};
   }
   data_->epoch = changes.epoch.value_or(data_->epoch);
+  has_own_log_ = data_->logs.contains({node_, data_->epoch, kControlTrack});
   if (changes.link) data_->link = *changes.link;
   for (const Rollback& rollback : changes.rollbacks)
     DUNLIN_TRY(cut(log(rollback.log), rollback.last, rollback.hash));
@@ -240,7 +244,32 @@ Result<WriteOutcome> MemoryStore::store_segment(const SegmentRecord& record) {
       data_->timeless_boot = std::max(data_->timeless_boot, span.boot);
   }
   apply_control(stored);
+  if (!authority_ && info.log.node != node_) outcome.name = settle_name(record);
   return outcome;
+}
+
+std::string MemoryStore::settle_name(const SegmentRecord& record) {
+  const LogId& id = record.info.log;
+  bool affected = false;
+  for (const Entry& entry : record.control) {
+    for (const Op& op : entry.ops) {
+      if (const auto* open = std::get_if<Open>(&op)) {
+        affected = true;
+        if (const auto end = log(id).state.sealed(); end && entry.seq <= end->last) continue;
+        auto& known = data_->names[id.node][id.epoch];
+        known = std::max(known, std::pair(entry.hlc, open->name));
+      } else if (const auto* seal = std::get_if<Seal>(&op); seal && seal->track == kControlTrack) {
+        affected = true;
+        data_->names[id.node].erase(seal->epoch);
+      }
+    }
+  }
+  if (!affected) return "";
+  std::pair<Hlc, std::string> newest;
+  for (const auto& of_epoch : data_->names[id.node]) newest = std::max(newest, of_epoch.second);
+  if (!newest.second.empty() && data_->nodes.contains(id.node))
+    data_->nodes.at(id.node).name = newest.second;
+  return newest.second;
 }
 
 Result<std::optional<Difference>> MemoryStore::difference(const Log& log,
@@ -330,6 +359,7 @@ void MemoryStore::apply_control(const SegmentRecord& record) {
   for (const Entry& entry : record.control) {
     for (const Op& op : entry.ops) {
       if (const auto* open = std::get_if<Open>(&op)) {
+        if (id.node == node_ && id.epoch != data_->epoch && has_own_log_) continue;
         const auto known = data_->nodes.find(id.node);
         const Bytes& key =
             known == data_->nodes.end() ? open->public_key : known->second.public_key;
