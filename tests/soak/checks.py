@@ -15,6 +15,9 @@ HOUR_US = 3600 * 10**6
 # Notices that rightly outlast their cause.
 LASTING_NOTICES = {"sending_summaries", "purged", "forked", "readings_refused",
                    "table_changes_revoked"}
+# The workload rewrites these points, and ClickHouse keeps a row for each write.
+REWRITTEN = ("The sink clickhouse may keep earlier values of points that were written again, "
+             'as in the stream "power".')
 
 
 def same(what, found, wanted):
@@ -216,6 +219,7 @@ class Checks:
                    for node in self.fleet.nodes if node.retired}
         for problem in gateway.ask("/v1/status")["problems"]:
             expect(problem["code"] in LASTING_NOTICES | ignored
+                   or problem["cause"] == REWRITTEN
                    or "metered: the device sends only summaries" in problem["cause"]
                    or (problem["code"] == "device_refused" and problem["cause"] in refused)
                    or (problem["code"] == "rule_firing" and problem["name"] in alarmed),
