@@ -436,6 +436,7 @@ TEST(MqttTransportLimits, BrokerForgetsExpiredMessages) {
 }
 
 // A fake broker that accepts the connection and answers each subscription with these codes.
+// It stops reading at the first PUBLISH.
 class RefusingBroker {
  public:
   explicit RefusingBroker(int protocol = 4, std::vector<std::uint8_t> codes = {0x80})
@@ -456,10 +457,16 @@ class RefusingBroker {
     shutdown(listener_, SHUT_RDWR);
     thread_.join();
     close(listener_);
+    if (publisher_ >= 0) close(publisher_);
   }
   RefusingBroker(const RefusingBroker&) = delete;
   RefusingBroker& operator=(const RefusingBroker&) = delete;
   std::string url() const { return "mqtt://127.0.0.1:" + std::to_string(port_); }
+  // Sends a letter on the topic "t" to the client that has published, in MQTT 3.1.1.
+  bool tell(char letter) {
+    const char packet[] = {0x30, 4, 0, 1, 't', letter};
+    return publisher_ >= 0 && send(publisher_, packet, sizeof(packet), MSG_NOSIGNAL) > 0;
+  }
 
  private:
   void serve() {
@@ -467,6 +474,10 @@ class RefusingBroker {
       std::uint8_t packet[256];
       while (recv(fd, packet, sizeof(packet), 0) > 0) {
         const int type = packet[0] >> 4;
+        if (type == 3) {
+          publisher_ = fd;
+          return;
+        }
         std::vector<std::uint8_t> connack{0x20, 2, 0, 0}, suback{0x90, 0, packet[2], packet[3]};
         // MQTT 5 packets also have a list of properties, here empty.
         if (protocol_ == 5) {
@@ -485,9 +496,24 @@ class RefusingBroker {
   const int protocol_;
   const std::vector<std::uint8_t> codes_;
   int listener_;
+  std::atomic<int> publisher_{-1};
   std::uint16_t port_ = 0;
   std::thread thread_;
 };
+
+TEST(MqttTransportLimits, KeepsReceivingWhileTheBrokerDoesNotRead) {
+  Peer a;
+  RefusingBroker broker(4, {0});
+  a.start({.url = broker.url(), .client_id = "a", .protocol = 4}, {{"t", 0}});
+  ASSERT_TRUE(a.connects());
+  const std::string text(10'000, 'x');
+  for (char letter = 'a'; letter <= 'z'; ++letter) {
+    while (a.say("x", text, {.qos = 0}).ok()) {
+    }
+    ASSERT_TRUE(eventually([&] { return broker.tell(letter); }));
+    ASSERT_TRUE(a.hears(std::string("t=") + letter));
+  }
+}
 
 TEST(MqttTransportLimits, RefusedSubscriptionIsAFailedConnection) {
   RefusingBroker broker;

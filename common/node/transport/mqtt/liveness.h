@@ -19,10 +19,11 @@ inline constexpr Duration kSilentBrokerTime = std::chrono::seconds(12);
 inline constexpr Duration kBusyBrokerTime = std::chrono::seconds(120);
 
 // Decides from samples of a TCP connection when it is dead: we have sent something, and no packet
-// has come back. TCP_USER_TIMEOUT would also end a connection whose peer only reads slowly.
+// has come back. Or we have something to send, and no byte has moved in either direction for
+// minutes. TCP_USER_TIMEOUT would also end a connection whose peer only reads slowly.
 class Liveness {
  public:
-  explicit Liveness(Instant now) : heard_at_(now), fine_at_(now) {}
+  explicit Liveness(Instant now) : heard_at_(now), fine_at_(now), moved_at_(now) {}
 
   // Takes a sample, and returns whether the connection is dead.
   bool is_dead(const TcpState& state, Instant now) {
@@ -31,6 +32,10 @@ class Liveness {
     if (heard) heard_at_ = now;
     if (heard || !awaited_ || !state.awaits_ack) fine_at_ = now;
     awaited_ = state.awaits_ack;
+    const std::uint64_t moved = state.bytes_acked + state.bytes_received;
+    if (moved != moved_ || !state.has_unsent) moved_at_ = now;
+    moved_ = moved;
+    if (now - moved_at_ >= patience(kBusyBrokerTime, state.round_trip)) return true;
     return now - fine_at_ >= (may_be_forgotten() ? std::max(kNatAnswerTimeMin, 3 * state.round_trip)
                                                  : patience(kAnswerTime, state.round_trip));
   }
@@ -48,6 +53,8 @@ class Liveness {
   bool awaited_ = false;
   Instant heard_at_;  // when the last packet arrived
   Instant fine_at_;   // when the present wait for an acknowledgement began, else the last sample
+  Instant moved_at_;  // when a byte last moved, or nothing waited to be sent
+  std::uint64_t moved_ = 0;
 };
 
 }  // namespace dunlin

@@ -563,6 +563,8 @@ bool MqttSession::fits_socket(std::size_t in_flight, std::size_t size) const {
   const auto buffer = send_buffer(socket_.get());
   if (!buffer) return true;
   const std::size_t used = buffer->used + in_flight;
+  // Paho reads only from a writable socket, and Linux calls none writable that is two thirds full.
+  if (used > buffer->size / 2) return false;
   return used == 0 || used + size + kSocketReserve <= buffer->size;
 }
 
@@ -601,13 +603,13 @@ Error MqttSession::refused(const mqtt::token& token, const std::string& filter) 
   const bool subscribes = token.get_type() == mqtt::token::SUBSCRIBE;
   if (subscribes) what += ": subscription to " + filter;
   const int code = token.get_return_code();
-  const bool unreached = code < 0 && token.get_type() == mqtt::token::CONNECT;
+  // explain_failure() finds the cause. Paho's text needs an exception, which maps 1 MB of pages.
+  if (code < 0 && token.get_type() == mqtt::token::CONNECT)
+    return {Errc::io, what + " was not reached"};
   const bool for_now = code == 3 || code == mqtt::ReasonCode::SERVER_UNAVAILABLE ||
                        code == mqtt::ReasonCode::SERVER_BUSY;
-  return {unreached ? Errc::io
-          : for_now ? Errc::not_connected
-                    : Errc::untrusted,
-          what + " refused: " + describe(token), subscribes ? kSubscriptionRefused : ""};
+  return {for_now ? Errc::not_connected : Errc::untrusted, what + " refused: " + describe(token),
+          subscribes ? kSubscriptionRefused : ""};
 }
 
 void MqttSession::InFlight::on_success(const mqtt::token& token) {

@@ -43,7 +43,7 @@ class MqttTransport final : public Transport {
                      Will will) override;
   void listen(std::vector<Subscription> subscriptions) override;
   // Bytes are in flight until they are written to the socket (QoS 0) or acknowledged (QoS 1).
-  // Returns `backpressure` above in_flight_bytes_max, or earlier when the socket's buffer is nearly
+  // Returns `backpressure` above in_flight_bytes_max, or earlier when the socket's buffer is half
   // full. Returns `too_large` for a message that exceeds in_flight_bytes_max by itself.
   Result<void> publish(const std::string& topic, ByteView payload, PublishOptions options) override;
   std::size_t unsent_bytes() override;

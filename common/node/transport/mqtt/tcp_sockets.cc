@@ -162,7 +162,8 @@ std::optional<TcpState> tcp_state(int socket) {
                   .packets_received = info.tcpi_segs_in,
                   .round_trip = Duration(info.tcpi_rtt),
                   .awaits_ack = info.tcpi_unacked > 0 || cannot_send,
-                  .ended = info.tcpi_state == kTcpStateClose};
+                  .ended = info.tcpi_state == kTcpStateClose,
+                  .has_unsent = info.tcpi_notsent_bytes > 0};
 }
 
 void reset_connection(int socket) {

@@ -48,6 +48,7 @@ struct TcpState {
   Duration round_trip{0};
   bool awaits_ack = false;  // a peer that only has a full receive window does not count
   bool ended = false;       // no more packets will follow
+  bool has_unsent = false;  // the send buffer holds bytes that were never sent
 };
 // Returns nothing if the kernel does not tell, as before Linux 4.2 and in QEMU's user mode.
 std::optional<TcpState> tcp_state(int socket);

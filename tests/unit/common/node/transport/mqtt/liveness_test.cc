@@ -53,5 +53,25 @@ TEST_F(LivenessTest, IsPatientAgainOnceTheSilenceHasEnded) {
   EXPECT_EQ(lives(1h), 66s);
 }
 
+TEST(Liveness, EndsAConnectionThatAnswersProbesButMovesNoByte) {
+  Instant now{};
+  Liveness liveness(now);
+  TcpState state;
+  const auto dead_after = [&](int pause) {
+    state.packets_received += 1;
+    now += std::chrono::seconds(pause);
+    return liveness.is_dead(state, now);
+  };
+  EXPECT_FALSE(dead_after(1000));
+  state.has_unsent = true;
+  EXPECT_FALSE(dead_after(119));
+  state.bytes_acked += 1;
+  EXPECT_FALSE(dead_after(120));
+  state.bytes_received += 1;
+  EXPECT_FALSE(dead_after(120));
+  EXPECT_FALSE(dead_after(119));
+  EXPECT_TRUE(dead_after(1));
+}
+
 }  // namespace
 }  // namespace dunlin
