@@ -283,7 +283,10 @@ Result<void> RetentionWatch::refresh() {
     inode_ = info.st_ino;
     version_ = -1;
   }
-  DUNLIN_ASSIGN(const std::int64_t version, db_->query_integer("PRAGMA data_version"));
+  DUNLIN_ASSIGN(storage::Statement select, db_->cached("PRAGMA data_version"));
+  DUNLIN_TRY(select.step());
+  const std::int64_t version = select.integer(0);
+  select.reset();
   if (version == version_) return {};
   DUNLIN_ASSIGN(RetentionRules fresh, RetentionRules::read(*db_));
   if (rules_ == nullptr || fresh != *rules_)

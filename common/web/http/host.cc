@@ -23,9 +23,9 @@ bool is_own_host(std::string_view host, const std::vector<std::string>& names) {
   const auto is_name = [&](const std::string& each) {
     return ::strcasecmp(each.c_str(), name.c_str()) == 0;
   };
+  if (is_name("localhost") || std::ranges::any_of(names, is_name)) return true;
   char own[256] = {};
-  if (::gethostname(own, sizeof own - 1) == 0 && is_name(own)) return true;
-  return is_name("localhost") || std::ranges::any_of(names, is_name);
+  return ::gethostname(own, sizeof own - 1) == 0 && is_name(own);
 }
 
 bool is_forwarded(const Request& request) {
