@@ -12,14 +12,16 @@ bool may_name_column(const SqlOutline& outline, std::size_t at) {
          !outline.is_any(at - 1, {"as", ")", ":", "@", "$"}) && !outline.is_any(at + 1, {"(", "."});
 }
 
-void warn_of_twins(const storage::Word& word, const std::set<std::string>& spellings,
+void warn_of_twins(const SqlOutline& outline, const std::set<std::string>& spellings,
                    ReadSet& read_set) {
-  if (word.quoted || spellings.size() < 2) return;
+  if (spellings.size() < 2) return;
   for (const std::string& name : spellings) {
-    read_set.warn(
-        "Some names differ only in case, and the answer reads the one in lower case. To choose, "
-        "write",
-        double_quoted(Catalog::mark_capitals(name)) + " for " + name);
+    const std::string marked = Catalog::mark_capitals(name);
+    if (marked != name && outline.sql.find(marked) == std::string::npos)
+      read_set.warn(
+          "Some names differ only in case, and the answer reads the one in lower case. Rename one, "
+          "or write",
+          double_quoted(marked) + " for " + name);
   }
 }
 
@@ -41,11 +43,11 @@ Error wrong_case(const std::string& written, const std::set<std::string>& spelli
 Result<void> check_prefix(const storage::Word& table, const Catalog& catalog) {
   const std::string_view prefix = "stream_";
   const std::string longer = std::string(prefix) + table.text;
-  if (table.quoted || !catalog.tables().contains(table.text) || !catalog.tables().contains(longer))
-    return {};
+  if (!catalog.tables().contains(table.text) || !catalog.tables().contains(longer)) return {};
   return {Errc::invalid_argument, "the name fits two streams; write " + double_quoted(longer) +
-                                      " for " + table.text + ", or " + double_quoted(table.text) +
-                                      " for " + table.text.substr(prefix.size())};
+                                      " for " + table.text + ", or " +
+                                      double_quoted(table.text.substr(prefix.size())) +
+                                      " for the other, unless a table has that name"};
 }
 
 Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
@@ -70,7 +72,7 @@ Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
                         outline.is_any(at, {"time", "device", "node", "epoch", "seq", "row"});
     if (written != found->first || !exists) return wrong_case(written, found->second);
     if (read_set != nullptr && !outline.is_any(at, {"time", "device", "node"}))
-      warn_of_twins(outline.words[at], found->second, *read_set);
+      warn_of_twins(outline, found->second, *read_set);
   }
   return {};
 }
@@ -82,7 +84,15 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
   for (const std::size_t at : outline.tables) {
     const std::string written = name_in(outline.sql, outline.words[at]), name = lower(written);
     const std::string prefix = name.starts_with("stream_") ? "stream_" : "";
-    if (!outline.subqueries.contains(name)) DUNLIN_TRY(check_prefix(outline.words[at], catalog));
+    if (const Result<void> clear = check_prefix(outline.words[at], catalog);
+        !clear.ok() && !outline.subqueries.contains(name)) {
+      // Programs quote the name, and a table may hide the short one. So it must stay readable.
+      if (!outline.words[at].quoted) return clear;
+      read_set.warn(
+          "A name fits two streams, and the answer reads the one without stream_. Rename one, or "
+          "write",
+          double_quoted(prefix + written) + " for " + written);
+    }
     if (!checked.insert(written).second || (prefix.empty() && !has_plain_table(name)) ||
         outline.subqueries.contains(name) || is_ordinary(name))
       continue;
@@ -101,7 +111,7 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
           spellings.insert(prefix + each);
       }
       if (!exact && spellings.size() > 1) return wrong_case(written, spellings);
-      warn_of_twins(outline.words[at], spellings, read_set);
+      warn_of_twins(outline, spellings, read_set);
     }
     if (!found) continue;
     DUNLIN_TRY(check_case(outline, table->second, &read_set));

@@ -9,7 +9,7 @@
 // SQLite ignores the case of names, but streams, fields and tags do not. So a name works in any
 // case only while it is unambiguous. These functions refuse other SQL with `invalid_argument`, and
 // name the right spelling. An ambiguous name in lower case is valid, but may have meant its twin
-// until somebody wrote that name. So it gets a warning in `read_set`, unless it is quoted.
+// until somebody wrote that name. So it gets a warning in `read_set`, unless the SQL names both.
 
 namespace dunlin::query {
 
@@ -23,7 +23,7 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
 Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
                         ReadSet* read_set = nullptr);
 
-// Refuses the table `stream_x` without quotes if both `x` and `stream_x` are streams.
+// Refuses the table `stream_x` if both `x` and `stream_x` are streams.
 Result<void> check_prefix(const storage::Word& table, const Catalog& catalog);
 
 // Returns the error for a name that does not say which of `spellings` it means.

@@ -6,6 +6,7 @@
 
 #include "common/core/log/stream_quota.h"
 #include "common/ingest/formats/format_table.h"
+#include "common/query/correction_request.h"
 #include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/storage/log_file.h"
@@ -316,6 +317,8 @@ TEST_F(SamplesTableTest, ANameThatFitsTwoStreamsNeedsQuotes) {
   EXPECT_THAT(answer.error().context, testing::HasSubstr("fits two streams"));
   EXPECT_EQ(lines("SELECT v FROM \"stream_k\""), Lines{"1"});
   EXPECT_EQ(lines("SELECT v FROM stream_stream_k"), Lines{"2"});
+  Reader reader = Reader::open(path_).value();
+  EXPECT_FALSE(correction_in_sql(reader, "DELETE FROM \"stream_k\"", {}).ok());
 }
 
 TEST_F(SamplesTableTest, AwkwardNamesGetUniqueColumnsAndTables) {
@@ -554,9 +557,48 @@ TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
   const auto old = store_->oldest(origin.log(), 1).value();
   ASSERT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
   EXPECT_THAT(warnings("latest('gone')"), testing::ElementsAre(testing::HasSubstr("Retention")));
-  EXPECT_THAT(warnings("latest('air')"), testing::ElementsAre(testing::HasSubstr("any series")));
+  EXPECT_THAT(warnings("latest('air')"),
+              testing::ElementsAre(testing::HasSubstr(R"(of air.temperature {"room":"1"}.)")));
   EXPECT_EQ(warnings("air('latest') WHERE room IN ('2', '3')"), Lines());
   EXPECT_NE(warnings("air('latest') WHERE room IN ('1', '2')"), Lines());
+}
+
+TEST_F(SamplesTableTest, AnAgentsLatestWarnsOnlyOfValuesThatHaveExpired) {
+  Origin origin(*store_, 1);
+  origin.define(1, 1,
+                {"air", {kTemperature, {"battery", FieldType::int64}, {"room", FieldType::tag}}});
+  UtcMicros time = kStart;
+  const auto write = [&](const std::string& room, bool battery) {
+    Samples samples{.stream = 1, .boot = {}, .base = ++time, .rows = Rows(3)};
+    samples.rows.begin_row(time);
+    samples.rows.add_integer(100);
+    battery ? samples.rows.add_integer(3) : samples.rows.add_missing();
+    samples.rows.add_text(room);
+    origin.append({samples});
+  };
+  const auto expire = [&] {
+    origin.flush();
+    const auto old = store_->oldest(origin.log(), 1 << 20).value();
+    for (const auto& each : old) ASSERT_TRUE(store_->commit({.releases = {each.release}}).ok());
+  };
+  const auto warnings = [&] {
+    origin.flush();
+    return Reader::open(path_)->query("SELECT * FROM latest('air')").value().warnings;
+  };
+  write("hall", true);
+  write("attic", false);
+  expire();
+  write("hall", false);
+  write("attic", false);
+  EXPECT_EQ(warnings(),
+            Lines{R"(Retention has deleted the last values of air.battery {"room":"hall"}.)"});
+  write("hall", true);
+  EXPECT_EQ(warnings(), Lines());
+
+  for (int room = 0; room < 300; ++room) write(std::string(100, 'x') + std::to_string(room), true);
+  expire();
+  write("hall", true);
+  EXPECT_THAT(warnings(), testing::ElementsAre(testing::HasSubstr("any series or field")));
 }
 
 // A revocation names the last valid entry of a node's log. Queries ignore later readings, even if
