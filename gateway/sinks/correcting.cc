@@ -297,6 +297,28 @@ Result<void> Correcting::read(Output& output, const std::string& writer) {
   return {};
 }
 
+Result<void> Correcting::resend(const Entries& entries, Output& output, const std::string& writer) {
+  if (config_.output.replaces || corrections_->empty()) return {};
+  if (unread_) DUNLIN_TRY(read(output, writer));
+  std::unique_lock lock(mutex_);
+  for (const Correction& each : *corrections_) {
+    if (each.undone) continue;
+    if (const auto due = delivered_before_.find(each.id); due != delivered_before_.end()) {
+      Entries rest = *due->second;
+      remove_from(rest, entries);
+      due->second = std::make_shared<const Entries>(std::move(rest));
+    }
+    const auto found = outcomes_.find(each.id);
+    if (found == outcomes_.end()) continue;
+    remove_from(found->second.changed, entries);
+    if (found->second.earlier) remove_from(*found->second.earlier, entries);
+  }
+  lock.unlock();
+  unsaved_ = true;
+  DUNLIN_TRY(output.set_followed(outcomes_text(outcomes_)));
+  return {};
+}
+
 Result<bool> Correcting::step(const Means& means) {
   if (unread_) DUNLIN_TRY(read(means.output, means.writer));
   if (unsaved_) {

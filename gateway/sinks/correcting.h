@@ -37,6 +37,9 @@ class Correcting {
   void learn(std::shared_ptr<const query::Corrections> corrections);
   // Reads which corrections the output has followed. Call it whenever the cursors are read anew.
   Result<void> read(Output& output, const std::string& writer);
+  // Notes that the output will get `entries` again, and then with the present corrections.
+  // Call it before the output forgets the entries.
+  Result<void> resend(const Entries& entries, Output& output, const std::string& writer);
   // Begins the pass anew, because the output has lost writes.
   void rewind() { pass_.reset(); }
 

@@ -356,6 +356,7 @@ Result<void> Sink::erase() {
     erase_failed_ = false;
     return {};
   }
+  DUNLIN_TRY(correcting_.resend(invalid, *output_, writer_));
   const Instant began = steady_now();
   if (const Result<void> erased = output_->erase(invalid); !erased.ok()) {
     erase_failed_ = true;

@@ -323,6 +323,15 @@ TEST_F(CorrectedSink, FilesSayThatAnUndoMissesOnlyTheReadingsThatArrivedCorrecte
   undo(*gateway_, late);
   EXPECT_TRUE(eventually([&] { return says("the undoing of the correction " + late); }));
   EXPECT_FALSE(says(early));
+
+  const std::string replayed =
+      correct(*gateway_, R"({"action":"update","streams":["air"],"set":{"n":"n + 200"}})");
+  ASSERT_TRUE(eventually([&] { return says(replayed); }));
+  ASSERT_EQ(gateway_->dunlin({"sink", "replay", "--from", "2020-01-01", "--again", "--yes"}).code,
+            0);
+  ASSERT_TRUE(await_metric("readings_total", 12));
+  undo(*gateway_, replayed);
+  EXPECT_TRUE(eventually([&] { return says("the undoing of the correction " + replayed); }));
 }
 
 }  // namespace
