@@ -382,8 +382,13 @@ class ImportTarget {
 
   // Fails if the node still has the readings from which a batch was exported. They lack the tag of
   // their device, so the node would take the batch for new. Tries each device's first and last
-  // time.
-  Result<void> refuse_own_export(const DeviceTimes& batch) const {
+  // time. Only warns if the node does not say what it has.
+  Result<void> refuse_own_export(const DeviceTimes& batch) {
+    if (!force_ && devices_.empty() && !batch.empty() && !std::exchange(warned_, true))
+      std::fputs(
+          "Warning: if this file is an export of this fleet, the import doubles the readings that "
+          "the node still has. Only a client that may read can check that.\n",
+          stderr);
     for (const auto& [tag, times] : batch) {
       if (force_ || !devices_.contains(tag.device)) continue;
       for (const UtcMicros time : {*times.begin(), *times.rbegin()}) {
@@ -440,7 +445,8 @@ class ImportTarget {
   std::string node_id_, id_;
   std::set<std::string> devices_;  // the names and ids that the node knows
   std::uint64_t uncertain_ = 0;
-  bool is_agent_ = false, marked_ = false, stored_ = false, includes_known_ = false;
+  bool is_agent_ = false, marked_ = false, stored_ = false, includes_known_ = false,
+       warned_ = false;
 };
 
 // Sends readings to the node. Returns how many were new.

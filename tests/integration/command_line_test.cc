@@ -131,8 +131,12 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
       query "$w" SHOW+DATABASES; query "$w" CREATE+DATABASE+home
       status $https/ping; status $https/metrics; status -u ":$r" $https/metrics)sh"),
             "200 403 401 200 200 204 401 200 ");
-  EXPECT_THAT(sh(setup + "DUNLIN_TOKEN=$w dunlin reading import lines --precision s --url $http"),
-              HasSubstr("5000 readings were stored"));
+  EXPECT_THAT(
+      sh(setup + "DUNLIN_TOKEN=$w dunlin reading import lines --precision s --url $http"),
+      testing::AllOf(HasSubstr("5000 readings were stored"), testing::Not(HasSubstr("doubles"))));
+  EXPECT_THAT(sh(setup + "echo own,name=gateway v=1 1700000000000000000 | DUNLIN_TOKEN=$w dunlin "
+                         "reading import - --url $http"),
+              HasSubstr("the import doubles"));
   EXPECT_EQ(sh(setup + R"sh(dunlin token revoke mast; url=$http; write "p=$w")sh"),
             "Revoked the token mast.\n401 ");
   EXPECT_THAT(sh("dunlin status"), HasSubstr("1 write from this machine"));
