@@ -142,6 +142,27 @@ bool CsvReader::is_other_header() {
          !time_of_row().ok() && names_in_row() != names_;
 }
 
+// Judges a row where no column of times tells headers from readings. A header has distinct words
+// and no numbers. It repeats known names, or has words in columns of numbers.
+CsvReader::Likeness CsvReader::likeness_without_time() {
+  if (!format_.header || !time_cells_.empty()) return Likeness::reading;
+  std::set<std::string_view> words;
+  std::size_t known = 0;
+  for (std::size_t i = 0; i < row_.cells().size(); ++i) {
+    const std::string_view text = cell(i);
+    if (text.empty()) continue;
+    const bool is_known = std::find(names_.begin(), names_.end(), text) != names_.end();
+    if (parse_real(without_blanks(number(text)))) return Likeness::reading;
+    if (!is_known && (is_missing(text) || !words.insert(text).second)) return Likeness::reading;
+    if (is_known) ++known;
+  }
+  const auto displaced = std::ranges::count_if(columns_, [this](const Column& column) {
+    return column.had_number && !cell(column.cell).empty();
+  });
+  if (known > 0 && displaced > 0) return Likeness::header;
+  return known > 1 || displaced > 1 ? Likeness::doubtful : Likeness::reading;
+}
+
 // Looks for a zone in a title, or in a table above the readings as Open-Meteo writes it.
 void CsvReader::note_zone_above_header(std::string_view line) {
   if (stated_zone_.empty()) stated_zone_ = zone_named_in(line);
@@ -158,7 +179,10 @@ void CsvReader::note_zone_above_header(std::string_view line) {
 }
 
 // Refuses the default of UTC if the zone that the file states gives the current row another time.
-Result<void> CsvReader::check_zone(std::int64_t time_us) const {
+Result<void> CsvReader::check_zone(std::int64_t time_us) {
+  // London has UTC only in winter, so check each further hour if the first row has stated a zone.
+  const std::int64_t hour = time_us / 3'600'000'000;
+  if (!below_header_ && zone_hour_.value_or(hour) == hour) return {};
   std::string name = zone_named_in(format_.time);
   if (name.empty()) name = stated_zone_;
   for (std::size_t i = 0; i < names_.size() && name.empty(); ++i) {
@@ -173,7 +197,10 @@ Result<void> CsvReader::check_zone(std::int64_t time_us) const {
   if (!zone.ok()) return {};
   DUNLIN_ASSIGN(const TimeFormat stated, TimeFormat::from(format_.format_without_zone, *zone));
   DUNLIN_ASSIGN(const std::int64_t stated_us, stated.parse(time_text_));
-  if (stated_us == time_us) return {};
+  if (stated_us == time_us) {
+    zone_hour_ = hour;
+    return {};
+  }
   return {Errc::config,
           "the file states the zone " + name +
               "; name the zone of its times with --timezone, or with `timezone` in an input"};
@@ -309,7 +336,12 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
     if (!reading) return false;
   }
   DUNLIN_TRY(row_.split(line, delimiter_));
-  if (is_other_header()) {
+  const Likeness likeness = likeness_without_time();
+  if (likeness == Likeness::header && names_in_row() == names_) return false;
+  if (likeness != Likeness::reading)
+    out.complain(
+        {Errc::malformed, "the row may be a new header, but the columns keep their names"});
+  if (is_other_header() || (is_file_ && likeness == Likeness::header)) {
     // A file resumes in its middle after a restart, and would then miss the second header.
     if (is_file_)
       return {Errc::config, "a second header changes the columns; split the file before it"};
@@ -338,7 +370,7 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
   if (below_header_ && is_units_row()) return false;
   if (!time_cells_.empty()) {
     DUNLIN_ASSIGN(out.time_us, time_of_row(&out.repeats_after));
-    if (is_file_ && below_header_) DUNLIN_TRY(check_zone(*out.time_us));
+    if (is_file_) DUNLIN_TRY(check_zone(*out.time_us));
     if (is_file_) DUNLIN_TRY(check_half_of_day());
   }
   if (is_file_ && decimal_comma_ && !format_.decimal_comma) DUNLIN_TRY(check_decimal_sign());
@@ -357,6 +389,8 @@ void CsvReader::read_values(Reading& out) {
     NamedValue& value = out.values[i];
     const std::string_view raw = cell(columns_[i].cell);
     const std::string_view text = spec.field.type == FieldType::tag ? raw : number(raw);
+    if (time_cells_.empty() && !columns_[i].had_number)
+      columns_[i].had_number = parse_real(without_blanks(text)).has_value();
     if (spec.inferred) {
       const bool quoted = !raw.empty() && row_.is_quoted(columns_[i].cell);
       quoted ? guess_quoted_value(text, value) : guess_value(text, value);

@@ -48,6 +48,7 @@ class CsvReader {
   struct Column {
     std::size_t cell = 0;
     FieldSpec spec;
+    bool had_number = false;
   };
   Result<bool> begin(std::string_view line);
   Result<void> choose_columns(const std::vector<std::string>& names);
@@ -55,8 +56,10 @@ class CsvReader {
   Error missing_columns() const;
   std::vector<std::string> names_in_row() const;
   bool is_other_header();
+  enum class Likeness { reading, doubtful, header };
+  Likeness likeness_without_time();
   void note_zone_above_header(std::string_view line);
-  Result<void> check_zone(std::int64_t time_us) const;
+  Result<void> check_zone(std::int64_t time_us);
   Result<void> check_half_of_day() const;
   Result<void> check_decimal_sign();
   bool is_units_row();
@@ -81,6 +84,7 @@ class CsvReader {
   bool below_header_ = false, has_units_ = false;
   std::string stated_zone_;             // the offset that the file gives for its times
   std::size_t offset_cell_ = SIZE_MAX;  // the cell of the next row that has the offset in seconds
+  std::optional<std::int64_t> zone_hour_;  // the last hour in which the stated zone equalled UTC
   bool saw_point_ = false, saw_comma_ = false;   // as decimal signs
   std::string doubtful_point_, doubtful_comma_;  // numbers such as 1.021 and 1,021
 };

@@ -135,6 +135,8 @@ TEST_F(CsvInputTest, RefusesUtcIfTheFileStatesAnotherZone) {
   EXPECT_TRUE(replay(text + ",2\n", "time = 't'\ntimezone = 'UTC+02:00'\n").ok());
   EXPECT_TRUE(replay(text + "Z,3\n", "time = 't'\n").ok());
   EXPECT_THAT(lines(), ElementsAre("v=2", "v=3"));
+  EXPECT_THAT(replay("t,tz\n2024-01-01,GMT\n2024-06-01,BST\n", "time = 't'\n").error().context,
+              HasSubstr("zone BST"));
 }
 
 TEST_F(CsvInputTest, RefusesToIgnoreAPartOfTheTime) {
@@ -165,6 +167,18 @@ TEST_F(CsvInputTest, StopsAtAHeaderWithOtherColumns) {
         HasSubstr(":5: a second header"));
   }
   EXPECT_THAT(lines(), ElementsAre("a=1", "a='t'"));
+}
+
+TEST_F(CsvInputTest, NoticesASecondHeaderWithoutTimes) {
+  for (int again = 0; again < 2; ++again) {
+    EXPECT_THAT(replay("a,b\n1,2\na,b\n3,4\nb,c\n5,6\n", "").error().context,
+                HasSubstr(":5: a second header"));
+  }
+  EXPECT_THAT(lines(), ElementsAre("a=1 b=2", "a=3 b=4"));
+  ASSERT_TRUE(replay("c,d\n1,2\nERR,ERR\nd,3\nd,NA\n", "").ok());
+  EXPECT_THAT(sink_.reports(), SizeIs(0));
+  ASSERT_TRUE(replay("e,f\n1,2\ng,h\n", "").ok());
+  EXPECT_THAT(sink_.reports(), SizeIs(1));
 }
 
 TEST(CsvReader, AProgramMayChangeItsHeader) {
