@@ -16,6 +16,9 @@ inline std::string link_advice(std::string_view code) {
   if (code == "budget_low" || code == "budget_used_up")
     return "Raise `budget` in [link], or add to this month with `dunlin command run DEVICE allow "
            "SIZE`.";
+  if (code == "budget_uncounted")
+    return "Ask the provider, and lower `budget` in [link] for that month. This notice ends when "
+           "the agent restarts.";
   if (code == "reserve_empty")
     return "Raise `budget` in [link] on the device, or wait for next month.";
   if (code == "sending_summaries")

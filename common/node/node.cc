@@ -799,6 +799,13 @@ void Node::steer_link() {
                          : mode == LinkMode::open ? Transport::Mode::open
                                                   : Transport::Mode::kept_open);
   }
+  if (options_.replica.link.budget_bytes > 0 &&
+      (replica_.stats().epochs_begun > 0 || replica_.stats().had_other_database)) {
+    problems_.set("budget_uncounted",
+                  {Problem::Severity::notice, "budget_uncounted",
+                   "The card was restored or replaced, so the budget misses bytes of that month.",
+                   link_advice("budget_uncounted")});
+  }
   const LinkTrouble trouble = replica_.link_trouble();
   if (std::exchange(link_trouble_, trouble) == trouble) return;
   std::vector<Problem> problems = link_problems(trouble);
