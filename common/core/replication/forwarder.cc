@@ -180,6 +180,17 @@ void Forwarder::on_gateway_down(const Moment& now) {
 void Forwarder::on_deadline(const Moment& now) {
   c_.timers[Timer::forward].reset();
   std::vector<Waiting> due;
+  // After a suspension, the copies of another gateway lie in one long queue, which we read slower
+  // than the short queues of the agents. So wait while that gateway's messages keep coming.
+  if (now.mono < late_until_) {
+    for (const NodeId& gateway : c_.peers.gateways()) {
+      const Instant silent_at = c_.peers.find(gateway)->last_heard + kTakeOver;
+      for (auto& [key, item] : waiting_) {
+        if (item.until <= now.mono && c_.peers.in_cell(gateway, item.served))
+          item.until = silent_at;
+      }
+    }
+  }
   std::erase_if(waiting_, [&](const auto& each) {
     const Waiting& item = each.second;
     if (item.until > now.mono) {

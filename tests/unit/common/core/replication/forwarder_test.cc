@@ -222,6 +222,27 @@ TEST_F(ForwarderTest, ASuspendedGatewayWaitsLikeTheSecond) {
   EXPECT_EQ(count_forwarded(), 1u) << "it is as before";
 }
 
+TEST_F(ForwarderTest, ASuspendedGatewayWaitsWhileItReadsTheCopiesOfAnother) {
+  start_among(true);
+  Peer agent = of_rank(0, {near_.node()});
+  meet_agent(agent);
+  hear_stored(agent, {agent.samples()});
+  pass(5s);
+  outputs_.clear();
+  now_.mono += 10s;
+  std::vector<SegmentRecord> missed;
+  for (int i = 0; i < 8; ++i) missed.push_back(agent.samples());
+  hear_stored(agent, missed);
+  missed.pop_back();
+  for (const SegmentRecord& segment : missed) {
+    pass(500ms);
+    EXPECT_EQ(count_forwarded(), 0u);
+    hear_forwarded(near_, {segment});
+  }
+  pass(1s);
+  EXPECT_EQ(count_forwarded(), 1u) << "nobody else forwarded the last segment";
+}
+
 // A gateway that serves its agents alone forwards at once after its process was suspended, because
 // no other gateway can have taken over.
 TEST_F(ForwarderTest, ALoneSuspendedGatewayForwardsAtOnce) {
