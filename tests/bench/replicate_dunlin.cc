@@ -247,13 +247,18 @@ class DunlinRun {
     DUNLIN_ASSIGN(agent_, start("dunlin-agent", file, "agent.log"));
     DUNLIN_ASSIGN(const double started, wait_event("agent.log", "started"));
     DUNLIN_TRY(wait_event("agent.log", "input_ended"));
-    const auto readings = static_cast<std::int64_t>(options_.readings);
-    if (options_.data.empty() &&
-        !test::eventually([&] { return readings_in("agent") == readings; })) {
-      return {Errc::timeout, "the agent did not store all readings"};
-    }
-    DUNLIN_ASSIGN(const double durable, wait_durable(static_cast<Seq>(agent_entries())));
+    const auto wait_for_all_but = [&](std::uint64_t rest) -> Result<double> {
+      const auto stored = [&] {
+        return static_cast<std::uint64_t>(readings_in("agent")) + rest >= options_.readings;
+      };
+      if (options_.data.empty() && !test::eventually(stored))
+        return {Errc::timeout, "the agent did not store all readings"};
+      return wait_durable(static_cast<Seq>(agent_entries()));
+    };
+    // A last, partial batch waits for the flush interval. The speed leaves out both.
+    DUNLIN_ASSIGN(const double durable, wait_for_all_but(std::min(batch(), options_.readings) - 1));
     report_duration(durable - started);
+    DUNLIN_TRY(wait_for_all_but(0));
     return {};
   }
 
