@@ -15,6 +15,7 @@
 #include "agent/rules/rules.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
+#include "common/base/wall_clock.h"
 #include "common/ingest/inputs/attach.h"
 #include "common/ingest/inputs/sampler.h"
 #include "common/ingest/inputs/settings_check.h"
@@ -92,9 +93,14 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   // A TLS handshake maps many pages of library code that are rarely needed later. Unmap them
   // whenever the agent connects, to keep its resident memory small.
   device.node().on_connection(drop_startup_pages);
+  Instant drop_at{};
   const auto work = [&] {
     const Duration pause = reconciler.work();
-    if (pause == Handler::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
+    // Free the pages of code that rarely runs. A device with a rule is never idle.
+    if (pause == Handler::kIdle || steady_now() >= drop_at) {
+      drop_startup_pages();
+      drop_at = steady_now() + std::chrono::minutes(10);
+    }
     return pause;
   };
   bool ticked = false;

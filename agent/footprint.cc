@@ -34,6 +34,7 @@ void keep_heap_small() {
 }
 
 void drop_startup_pages() {
+  malloc_trim(0);
   dl_iterate_phdr(drop_clean_segments, nullptr);
 }
 

@@ -8,7 +8,7 @@ void keep_heap_small();
 
 // Unmaps the resident pages of code and constants. The kernel maps a page again when the program
 // needs it. Startup-only code, such as the parsers of configuration and command line, stays out of
-// memory. Any thread may call it at any time.
+// memory. Also returns the free pages of the heap. Any thread may call it at any time.
 void drop_startup_pages();
 
 }  // namespace dunlin::agent

@@ -498,6 +498,7 @@ void Node::on_disconnected(const Error& reason) {
       problems_.clear("protocols");
     count_link();  // the pause before the next attempt depends on the cost of this one
     step(now, LinkDown{});
+    notify_connection();  // even a failed attempt maps much code of OpenSSL
   });
 }
 

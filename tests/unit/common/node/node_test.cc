@@ -577,12 +577,13 @@ TEST_F(NodeTest, TellsOfEachConnectionAndItsHandshake) {
   wire_->events().on_connected();
   EXPECT_TRUE(eventually([&] { return told == 1; }));
   wire_->events().on_disconnected({Errc::io, "gone"});
-  wire_->events().on_connected();
   EXPECT_TRUE(eventually([&] { return told == 2; }));
+  wire_->events().on_connected();
+  EXPECT_TRUE(eventually([&] { return told == 3; }));
   node_->on_connection([&] { told += 10; });
-  EXPECT_EQ(told, 12);
+  EXPECT_EQ(told, 13);
   wire_->events().on_handshake();
-  EXPECT_EQ(told, 22);
+  EXPECT_EQ(told, 23);
   node_->stop();  // stop now, because a callback refers to local variables
 }
 
