@@ -1,6 +1,7 @@
 #include "common/series/newest.h"
 
 #include "common/core/codec/wrapping.h"
+#include "common/series/long_integers.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -48,7 +49,7 @@ Point newest_in(const SegmentRows& chunk, const Catalog::Log& log, std::size_t f
       const Provenance from{&log, part->seq_at(row), 0,
                             static_cast<std::uint16_t>(columns.nanos(row))};
       const Datum value =
-          meaning_of(columns.fields[field], row, columns.shape->fields[field], false);
+          exact_meaning_of(columns.fields[field], row, columns.shape->fields[field], false);
       if (!value.is_null() && (!newest.exists() || from.order(*time) > newest.order()))
         newest = {*time, from, value.value()};
     }

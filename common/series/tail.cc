@@ -7,6 +7,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/summary_stream.h"
 #include "common/series/corrector.h"
+#include "common/series/long_integers.h"
 #include "common/storage/history.h"
 
 namespace dunlin::query {
@@ -174,7 +175,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
       readings.back().imported = imported.contains(part.seq);
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type == FieldType::tag) continue;
-        const Datum value = meaning_of(columns.fields[i], row, fields[i], false);
+        const Datum value = exact_meaning_of(columns.fields[i], row, fields[i], false);
         if (!value.is_null()) readings.back().fields.emplace_back(fields[i].name, value.value());
         if (value.kind == Datum::Kind::text && columns.shape->traits[i].numeric &&
             !value.as_number())

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "common/series/long_integers.h"
+
 namespace dunlin::influxql {
 
 namespace {
@@ -56,6 +58,15 @@ Datum calculate_integers(Op op, std::int64_t left, std::int64_t right) {
   return Datum::of_integer(static_cast<std::int64_t>(bits));
 }
 
+// Integers wrap around as in InfluxDB. Long ones must not, because a field of floats may have them.
+bool needs_float(Op op, std::int64_t a, std::int64_t b) {
+  if (!query::is_long_integer(a) && !query::is_long_integer(b)) return false;
+  std::int64_t result = 0;
+  return (op == Op::add && __builtin_add_overflow(a, b, &result)) ||
+         (op == Op::subtract && __builtin_sub_overflow(a, b, &result)) ||
+         (op == Op::multiply && __builtin_mul_overflow(a, b, &result));
+}
+
 Datum compared_value(const Expr& expr, const Row& row) {
   const Datum value = evaluate(expr, row);
   const bool is_tag =
@@ -91,7 +102,8 @@ Datum calculate(Op op, const Datum& left, const Datum& right) {
   if (of_bits && left.kind == Type::boolean && right.kind == Type::boolean)
     return Datum::of_boolean(calculate_integers(op, left.integer, right.integer).integer != 0);
   if (!left.is_number() || !right.is_number()) return {};
-  if (left.kind == Type::integer && right.kind == Type::integer && op != Op::divide)
+  if (left.kind == Type::integer && right.kind == Type::integer && op != Op::divide &&
+      !needs_float(op, left.integer, right.integer))
     return calculate_integers(op, left.integer, right.integer);
   if (of_bits) return {};
   const double a = left.number(), b = right.number();

@@ -29,7 +29,11 @@ std::optional<Datum> Transform::next(const Sample& sample) {
   if (!before) return std::nullopt;
   const Datum passed =
       calculate(Op::subtract, Datum::of_integer(sample.time), Datum::of_integer(before->time));
-  if (step_.kind == Step::Kind::elapsed) return Datum::of_integer(passed.integer / step_.amount);
+  if (step_.kind == Step::Kind::elapsed) {
+    return passed.kind == Type::integer
+               ? Datum::of_integer(passed.integer / step_.amount)
+               : Datum::of_real(std::trunc(passed.real / static_cast<double>(step_.amount)));
+  }
   const Datum change = calculate(Op::subtract, sample.value, before->value);
   if (step_.non_negative && change.number() < 0) return std::nullopt;
   if (step_.kind == Step::Kind::difference) return change;

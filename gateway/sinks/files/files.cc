@@ -16,6 +16,7 @@
 #include "common/base/wall_clock.h"
 #include "common/fleet/update/files.h"
 #include "common/ingest/formats/export_format.h"
+#include "common/series/long_integers.h"
 #include "common/series/totals.h"
 #include "gateway/sinks/journal.h"
 #include "gateway/sinks/output.h"
@@ -319,7 +320,8 @@ class Files final : public Output {
         reading.tags = block.tags(at);
         for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
           if (block.fields()[i].type == FieldType::tag) continue;
-          query::Value value = query::stored_value(*block.values(i), at, block.fields()[i]);
+          query::Value value =
+              query::exact_meaning_of(*block.values(i), at, block.fields()[i], false).value();
           if (!std::holds_alternative<std::monostate>(value))
             reading.fields.emplace_back(block.fields()[i].name, std::move(value));
         }

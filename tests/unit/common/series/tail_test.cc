@@ -39,6 +39,14 @@ TEST_F(TailTest, ReturnsLateReadingsOnceAndSkipsStoredOnes) {
   EXPECT_EQ(news(*tail), "");
 }
 
+TEST_F(TailTest, KeepsTheDigitsOfALongIntegerAmongDecimals) {
+  origin_.define(2, 1, {"meter", {{"v", FieldType::decimal, "", 1}}});
+  const auto tail = query::Tail::open(path_, "").value();
+  add(2, 90'071'992'547'409'930);
+  origin_.flush();
+  EXPECT_EQ(news(*tail), "meter=9007199254740993 ");
+}
+
 TEST_F(TailTest, KeepsTheReadingsOfANodeUntilItIsSelectedOrSkipped) {
   const std::set<NodeId> node{origin_.log().node};
   const auto tail = query::Tail::open(path_, "").value();

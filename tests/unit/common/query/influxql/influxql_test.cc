@@ -99,6 +99,17 @@ TEST_F(InfluxQl, InputsAppearInEveryDatabaseAndPointsOnlyInTheirs) {
   EXPECT_THAT(ask("SELECT t FROM air, year.air"), HasSubstr("only one database and policy"));
 }
 
+TEST_F(InfluxQl, ALongIntegerAmongDecimalsKeepsItsDigitsAndDoesNotWrapAround) {
+  own_->define(1, 1, {"air", {{"v", FieldType::decimal, "", 1}}});
+  own_->append({storage::fleet::integers(1, {{kSecond, {90'071'992'547'409'930}}})});
+  own_->flush();
+  for (int packed = 0; packed < 2; ++packed) {
+    EXPECT_EQ(rows("SELECT last(v) FROM air"), "air,,1,9007199254740993\n");
+    EXPECT_EQ(rows("SELECT v * 1024 FROM air"), "air,,1,9223372036854775808\n");
+    ASSERT_TRUE(test::compact_all(*store_).ok());
+  }
+}
+
 TEST_F(InfluxQl, AConditionMayNameTheMeasurement) {
   write(*own_, "net", {{"_db", "home"}, {"host", "a"}}, "v", {1});
   write(*own_, "cpu", {{"_db", "home"}, {"host", "b"}}, "v", {2});
