@@ -172,7 +172,7 @@ void add_user_commands(CLI::App& app, Command& chosen) {
   login->add_option("--fingerprint", options->fingerprint,
                     "Trust only this key of the gateway, as `dunlin console` prints it");
   login->callback([&chosen, options] { chosen = [options] { return log_in(*options); }; });
-  NodeCommand(app, chosen, "logout", "End the session of `dunlin login`", log_out);
+  const NodeCommand logout(app, chosen, "logout", "End the session of `dunlin login`", log_out);
 
   for (CLI::App* const command : {add, set}) {
     command->add_option("--role", options->role, "One of viewer, operator and administrator")
