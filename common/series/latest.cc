@@ -4,6 +4,7 @@
 #include "common/core/log/summary_stream.h"
 #include "common/series/newest.h"
 #include "common/series/withheld.h"
+#include "common/storage/expired.h"
 
 namespace dunlin::query {
 
@@ -36,24 +37,103 @@ bool allows_more_series(const SeriesSet& set, std::size_t found) {
   return false;
 }
 
-// Warns if retention may have deleted all readings of a series. An agent keeps no trace of its
-// tags.
-Result<void> note_expired_series(SeriesSet& set) {
-  const Catalog::Stream& stream = *set.fields().stream;
+// What retention has deleted of one author's stream on an agent.
+struct Expired {
+  ChunkIndex::FoundGap gap;
+  std::optional<storage::ExpiredFields> fields;  // nothing if they are unknown
+};
+
+// Calls `take` for each author whose deleted readings may lie in the set's range.
+Result<void> for_each_expired(SeriesSet& set,
+                              const std::function<Result<void>(const Expired&)>& take) {
+  const Catalog& catalog = *set.context().catalog;
+  const std::string& stream = set.fields().stream->declared;
+  if (catalog.has_history() || stream.starts_with('@')) return {};
+  // The record has the names as they were written.
+  const bool renamed = std::ranges::any_of(catalog.corrections(), [&](const Correction& each) {
+    return !each.undone && each.is_standing() &&
+           (each.new_name == stream || std::ranges::count(each.streams, stream) > 0);
+  });
   DUNLIN_ASSIGN(const auto gaps, set.gaps(set.selector().range()));
-  for (const ChunkIndex::FoundGap& found : gaps) {
-    const auto is_left = [&](const Series& each) { return each.log->node == found.log->node; };
-    const auto left = static_cast<std::size_t>(std::ranges::count_if(set.series(), is_left));
-    if (left == 0) {
-      set.index().note(found);
-    } else if (allows_more_series(set, left)) {
-      set.context().read_set.warn(
-          "Retention has deleted older readings, so the answer omits any series without newer ones "
-          "in",
-          stream.declared);
+  for (std::size_t i = 0; i < gaps.size(); ++i) {
+    Expired expired{gaps[i], {}};
+    const NodeId& author = gaps[i].log->log.node;
+    while (i + 1 < gaps.size() && gaps[i + 1].log->log.node == author)
+      expired.gap.gap.times.extend(gaps[++i].gap.times);
+    if (!renamed) {
+      DUNLIN_ASSIGN(expired.fields,
+                    storage::read_expired_fields(*set.context().db, author, stream));
     }
+    DUNLIN_TRY(take(expired));
   }
   return {};
+}
+
+void warn_of_unknown_losses(SeriesSet& set) {
+  set.context().read_set.warn(
+      "Retention has deleted older readings, so the answer omits any series or field without newer "
+      "ones in",
+      set.fields().stream->declared);
+}
+
+// Warns of the `lost` fields of a series that have none of the `values`, which may be empty.
+void warn_of_losses(SeriesSet& set, const std::string& tags, const std::set<std::string>& lost,
+                    std::span<const NearValue> values) {
+  for (std::size_t i = 0; i < set.width(); ++i) {
+    const std::string& field = set.fields().column(i).declared;
+    if ((i < values.size() && values[i].exists()) || !lost.contains(field)) continue;
+    set.context().read_set.warn(
+        "Retention has deleted the last values of",
+        set.fields().stream->declared + "." + field + (tags == "{}" ? "" : " " + tags));
+  }
+}
+
+// Warns if retention has deleted all readings of a selected series. Closes the set if it may have.
+Result<void> note_expired_series(SeriesSet& set) {
+  return for_each_expired(set, [&set](const Expired& expired) -> Result<void> {
+    const Catalog::Log& log = *expired.gap.log;
+    const auto is_left = [&log](const Series& each) { return each.log->node == log.node; };
+    const auto left = static_cast<std::size_t>(std::ranges::count_if(set.series(), is_left));
+    if (!expired.fields) {
+      if (left == 0) set.index().note(expired.gap);
+      if (left > 0 && allows_more_series(set, left)) warn_of_unknown_losses(set);
+      return {};
+    }
+    set.close();
+    for (const auto& [text, lost] : *expired.fields) {
+      DUNLIN_ASSIGN(const Series* const series, set.find(log, text));
+      if (series != nullptr || set.context().cut) continue;
+      DUNLIN_ASSIGN(const Tags tags, tags_from_json(text));
+      if (!matches(tags, set.selector().where)) continue;
+      if (set.selector().label) {
+        DUNLIN_ASSIGN(const auto label, set.selector().label({log.node, log.name, text}));
+        if (!label) continue;
+      }
+      left == 0 ? set.index().note(expired.gap) : warn_of_losses(set, text, lost, {});
+    }
+    return {};
+  });
+}
+
+// Warns if retention has deleted all values of a field of these series. NearestValues warns of a
+// series without any value.
+Result<void> note_expired_fields(SeriesSet& set, NearestValues& values,
+                                 std::span<Series* const> series) {
+  const auto is_whole = [&values](const Series* each) {
+    return std::ranges::all_of(values.of(*each), &NearValue::exists);
+  };
+  if (set.context().catalog->has_history() || std::ranges::all_of(series, is_whole)) return {};
+  return for_each_expired(set, [&](const Expired& expired) -> Result<void> {
+    for (const Series* const each : series) {
+      if (each->log->node != expired.gap.log->node || is_whole(each)) continue;
+      if (!expired.fields) {
+        warn_of_unknown_losses(set);
+      } else if (expired.fields->contains(each->tags)) {
+        warn_of_losses(set, each->tags, expired.fields->at(each->tags), values.of(*each));
+      }
+    }
+    return {};
+  });
 }
 
 }  // namespace
@@ -67,8 +147,6 @@ Result<void> LatestValues::start(bool summaries) {
                                 : std::bind_front(&LatestValues::knows_all, this)));
   DUNLIN_TRY(values_.find_gaps());
   DUNLIN_TRY(read_head());
-  if (set_.context().catalog->has_history() || set_.fields().stream->declared.starts_with('@'))
-    return {};
   return note_expired_series(set_);
 }
 
@@ -154,7 +232,7 @@ Result<void> LatestValues::complete(std::span<Series* const> series) {
     if (const auto newest = summarised_.find(each); newest != summarised_.end())
       DUNLIN_TRY(note_summaries(*each, newest->second));
   }
-  return {};
+  return note_expired_fields(set_, values_, series);
 }
 
 // ---- withheld readings ----

@@ -1,7 +1,12 @@
 #pragma once
 
+#include <map>
+#include <optional>
+#include <set>
+
 #include "common/base/time_span.h"
 #include "common/core/log/interval_set.h"
+#include "common/core/log/log_id.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {
@@ -17,7 +22,12 @@ struct ExpiredReadings {
 
 // `log` is a row id of the table `logs`.
 Result<ExpiredReadings> read_expired(Connection& db, std::int64_t log);
+// The names of the fields that have lost values, by the tags_json() of their series.
+using ExpiredFields = std::map<std::string, std::set<std::string>>;
+// Returns nothing if they are unknown, because they are too many or a segment was unreadable.
+Result<std::optional<ExpiredFields>> read_expired_fields(Connection& db, const NodeId& node,
+                                                         const std::string& stream);
 // Adds the segments within `entries`. Call it before their deletion, in the same transaction.
-Result<void> note_expired(Connection& db, std::int64_t log, Interval entries);
+Result<void> note_expired(Connection& db, std::int64_t log, const LogId& id, Interval entries);
 
 }  // namespace dunlin::storage

@@ -28,6 +28,8 @@ constexpr const char* kDeletionsOfNodes[] = {
     "DELETE FROM anchors WHERE node NOT IN (SELECT node FROM logs)",
     ("DELETE FROM meta WHERE key GLOB 'name *' AND substr(key, 6, length(key) - 22)"
      " NOT IN (SELECT lower(hex(node)) FROM logs)"),
+    ("DELETE FROM meta WHERE key GLOB 'expired_fields *' AND substr(key, 16, 32)"
+     " NOT IN (SELECT lower(hex(node)) FROM logs)"),
     "DELETE FROM nodes WHERE node NOT IN (SELECT node FROM logs)",
 };
 

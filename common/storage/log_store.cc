@@ -589,7 +589,7 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
   DUNLIN_ASSIGN(LogRow row, row_of(release.log, changed));
   // Summaries stand for deleted withheld readings, and queries say that already.
   if (!has_history_ && !is_kept_whole(release.log.track) && release.log.track != kWithheldTrack)
-    DUNLIN_TRY(note_expired(db_, row.id, release.interval));
+    DUNLIN_TRY(note_expired(db_, row.id, release.log, release.interval));
   DUNLIN_TRY(delete_range(row, release.interval));
   // Compaction may have merged the entries to delete into a larger segment. In that case they stay
   // stored until a later request deletes that whole segment.
