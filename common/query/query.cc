@@ -23,6 +23,7 @@
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
 #include "common/query/sql/time_check.h"
+#include "common/series/repeats.h"
 #include "common/series/scan_cache.h"
 #include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
@@ -180,6 +181,26 @@ void check_averages(Snapshot& context, const SqlOutline& outline,
     if (FieldKinds(context, field).possible({}).contains(FieldKind::direction))
       warn_of_plain_mean(context.read_set, column.name);
   }
+}
+
+// Returns whether some SELECT of a statement adds up rows without grouping them by device.
+bool sums_devices(const SqlOutline& outline) {
+  const std::vector<storage::Word>& words = outline.words;
+  for (std::size_t begin = 0; begin < words.size(); ++begin) {
+    if (!outline.is(begin, "select")) continue;
+    bool sums = false, in_keys = false, apart = false;
+    for (std::size_t at = begin + 1;
+         at < words.size() && words[at].depth >= words[begin].depth && !outline.is(at, "select");) {
+      sums = sums || (outline.is_any(at, {"sum", "total", "count", "avg"}) &&
+                      outline.is(at + 1, "(") && !outline.is(at + 2, "distinct"));
+      if (outline.is_any(at, {"group", "partition", "from", "having", "order"}))
+        in_keys = outline.is_any(at, {"group", "partition"});
+      apart = apart || (in_keys && (words[at].text == "device" || words[at].text == "node"));
+      at = outline.is_any(at + 1, {"select", "with"}) ? outline.after[at] : at + 1;
+    }
+    if (sums && !apart) return true;
+  }
+  return false;
 }
 
 // Returns whether a statement may read readings or the names of streams. No correction touches the
@@ -723,6 +744,10 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
     if (Result<storage::Statement> other = prepare_one(db, *faster); other.ok())
       statement = *std::move(other);
   }
+  const std::vector<Catalog::Log>& logs = catalog->logs();
+  const SummedRows summed(access.beyond_tables && catalog->has_history() && !logs.empty() &&
+                          logs.front().log.node != logs.back().log.node &&
+                          sums_devices(outline_of(sql)));
   Result<Table> table = execute(statement.raw(), parameters, limits, take);
   if (table.ok() && !access.beyond_tables &&
       sqlite3_stmt_status(statement.raw(), SQLITE_STMTSTATUS_MEMUSED, 0) <= kCachedBytesMax) {

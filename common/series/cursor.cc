@@ -59,6 +59,7 @@ Result<void> SeriesCursor::start() {
                 selector.nodes.empty() ? selector.names : selector.nodes,
                 latest_ ? selector.time_max : selector.time_min, selector.time_max});
   warn_of_hidden_columns(set_.context(), *set_.fields().stream);
+  if (latest_) DUNLIN_TRY(note_latest_twins(set_.context(), selector, set_.fields()));
   if (latest_) return latest_->start(!hints_.raw_only);
   warn_of_unknown_corrections(set_.context(), set_.fields().stream->declared, selector.range());
 

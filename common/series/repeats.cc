@@ -189,25 +189,69 @@ Interval entries_of_part(const SegmentRows::Part& part) {
   return {static_cast<Seq>(first), static_cast<Seq>(last)};
 }
 
-}  // namespace
+thread_local bool rows_are_summed = false;
 
-Result<void> note_twins(Snapshot& context, const Selector& selector, const ChosenFields& fields,
-                        bool per_series) {
-  const Catalog::Stream& stream = *fields.stream;
-  if (!selector.label || !context.catalog->has_history() ||
+constexpr char kTwinsWarning[] =
+    "Points with the same tags came through several gateways. They form separate series, so some "
+    "may count twice. Group by device, or send to one gateway, for";
+
+// Returns a selector whose groups are the series that differ only in their gateway. It has no
+// `nodes` if there can be no such series. It refers to `selector`.
+Result<Selector> twins_selector(Snapshot& context, const Selector& selector,
+                                const Catalog::Stream& stream) {
+  if (!context.catalog->has_history() ||
       std::ranges::count(stream.columns, kDatabaseTag, &Catalog::Column::name) == 0)
-    return {};
+    return Selector();
   DUNLIN_ASSIGN(std::vector<std::string> gateways, gateways_with(context, selector, stream));
-  if (gateways.empty()) return {};
+  if (gateways.empty()) return Selector();
   Selector by_tags = selector;
   by_tags.nodes = std::move(gateways);
   by_tags.label = [&selector](const SeriesName& series) -> Result<std::optional<std::string>> {
     DUNLIN_ASSIGN(const Tags tags, tags_from_json(series.tags));
     if (tag_value(tags, kDatabaseTag).empty()) return {std::nullopt};
+    if (!selector.label) return std::optional(std::string(series.tags));
     DUNLIN_ASSIGN(std::optional<std::string> label, selector.label(series));
     if (label) *label += series.tags;
     return label;
   };
+  return by_tags;
+}
+
+}  // namespace
+
+SummedRows::SummedRows(bool summed) : before_(std::exchange(rows_are_summed, summed)) {}
+
+SummedRows::~SummedRows() {
+  rows_are_summed = before_;
+}
+
+bool SummedRows::active() {
+  return rows_are_summed;
+}
+
+Result<void> note_latest_twins(Snapshot& context, const Selector& selector,
+                               const ChosenFields& fields) {
+  if (selector.label || !rows_are_summed) return {};
+  DUNLIN_ASSIGN(const Selector by_tags, twins_selector(context, selector, *fields.stream));
+  if (by_tags.nodes.empty()) return {};
+  Snapshot aside = context;
+  SeriesCursor cursor(aside, by_tags, fields, {.order = SeriesCursor::Order::latest});
+  const auto has_value = [&cursor](const Series* series) {
+    return std::ranges::any_of(cursor.latest(*series), &Point::exists);
+  };
+  do {
+    DUNLIN_ASSIGN(const bool more, cursor.next_group());
+    if (!more) return {};
+  } while (std::ranges::count_if(cursor.group(), has_value) < 2);
+  context.read_set.warn(kTwinsWarning, fields.stream->declared);
+  return {};
+}
+
+Result<void> note_twins(Snapshot& context, const Selector& selector, const ChosenFields& fields,
+                        bool per_series) {
+  if (!selector.label && !rows_are_summed) return {};
+  DUNLIN_ASSIGN(const Selector by_tags, twins_selector(context, selector, *fields.stream));
+  if (by_tags.nodes.empty()) return {};
   Snapshot aside = context;  // its warnings are not those of the answer
   aside.archives = nullptr;
   DUNLIN_ASSIGN(const auto twins, find_twins(aside, by_tags, fields));
@@ -216,10 +260,7 @@ Result<void> note_twins(Snapshot& context, const Selector& selector, const Chose
     DUNLIN_ASSIGN(const bool shared, share_a_point(aside, by_tags, fields, twins));
     if (!shared) return {};
   }
-  context.read_set.warn(
-      "Points with the same tags came through several gateways. They form separate series, so "
-      "some may count twice. Group by device, or send to one gateway, for",
-      stream.declared);
+  context.read_set.warn(kTwinsWarning, fields.stream->declared);
   return {};
 }
 

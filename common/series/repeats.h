@@ -19,6 +19,23 @@ struct ChosenFields;
 // `increase`, any points from both are enough. Errors are those of SeriesCursor.
 Result<void> note_twins(Snapshot& context, const Selector& selector, const ChosenFields& fields,
                         bool per_series);
+// Does the same for a sum of latest values, if SummedRows is active.
+Result<void> note_latest_twins(Snapshot& context, const Selector& selector,
+                               const ChosenFields& fields);
+
+// Says, while it exists, whether this thread's SQL adds up the rows of several devices. If so,
+// note_twins() takes all series of a selector without labels as one group.
+class SummedRows {
+ public:
+  explicit SummedRows(bool summed);
+  ~SummedRows();
+  SummedRows(const SummedRows&) = delete;
+  SummedRows& operator=(const SummedRows&) = delete;
+  static bool active();
+
+ private:
+  const bool before_;
+};
 
 // Finds points that a client has sent again as they were before a correction of their values. A
 // deletion without a condition does not count, because clients delete in order to write anew.

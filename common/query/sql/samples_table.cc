@@ -145,6 +145,11 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   std::optional<
       std::tuple<std::optional<std::string>, std::optional<std::string>, UtcMicros, UtcMicros>>
       noted;
+  std::optional<std::string> first_device;  // the first one that a question has named
+  // The last question that was checked for points of two gateways.
+  std::optional<
+      std::tuple<std::optional<std::string>, std::vector<TagCondition>, UtcMicros, UtcMicros>>
+      summed;
   std::set<const Field*> noted_units, noted_words;
   // What each column that is both a tag and a field of numbers has shown so far, by Key.
   struct Shown {
@@ -684,6 +689,34 @@ Result<void> next_line(ReadingsCursor& cursor) {
   return {};
 }
 
+// Warns if the rows of a question have one point from two gateways.
+Result<void> note_twin_rows(ReadingsCursor& cursor, const Question& question) {
+  // IN and joins ask for one device after the other.
+  const std::optional<std::string>& device = question.node ? question.node : question.name;
+  if (!cursor.first_device) cursor.first_device = device;
+  if (device && device == cursor.first_device) return {};
+  const ScanFilter& asked = question.filter;
+  const std::tuple key(asked.wanted.stream, asked.tags, asked.time_min, asked.time_max);
+  if (std::exchange(cursor.summed, key) == key) return {};
+  Snapshot& context = *cursor.table().context;
+  const auto& all = asked.wanted.table ? context.catalog->tables() : context.catalog->streams();
+  const auto [begin, end] = asked.wanted.stream ? all.equal_range(*asked.wanted.stream)
+                                                : std::pair(all.begin(), all.end());
+  for (auto stream = begin; stream != end; ++stream) {
+    ChosenFields fields{&stream->second, {}, asked.wanted.table};
+    for (const bool any : {!fields.table, true}) {
+      for (std::size_t i = 0; i < fields.stream->columns.size(); ++i) {
+        if (fields.stream->columns[i].is_field && (any || question.used[kOfStream + i]))
+          fields.columns.push_back(i);
+      }
+      if (!fields.columns.empty()) break;
+    }
+    DUNLIN_TRY(
+        note_twins(context, {{}, {}, asked.tags, asked.time_min, asked.time_max}, fields, false));
+  }
+  return {};
+}
+
 Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   DUNLIN_TRY(question.valid);
   cursor.as_stored = question.bucket == kAsStored && question.options.empty();
@@ -717,6 +750,7 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
     DUNLIN_TRY(note_withheld(*cursor.table().context, filter));
     DUNLIN_TRY(note_repeats(*cursor.table().context, filter));
   }
+  if (SummedRows::active()) DUNLIN_TRY(note_twin_rows(cursor, question));
   cursor.timed = filter.timed;
   cursor.time_min = filter.time_min;
   cursor.time_max = filter.time_max;

@@ -904,11 +904,14 @@ TEST_F(CorrectedReadings, AGroupWarnsOfOneSeriesThatCameThroughTwoGateways) {
     changes.presence.emplace_back(peer.log().node, replication::encode_presence({.role = role}));
     ASSERT_TRUE(store_->commit(changes).ok());
   };
-  const auto warns = [&](const std::string& arguments) {
+  const auto sql_warns = [&](const std::string& sql) {
     reader().read_set() = {};
-    ask("SELECT quote(a) FROM air('all', " + arguments + ")");
+    ask("SELECT '' || " + sql);
     return testing::Value(reader().read_set().warnings(),
                           testing::Contains(HasSubstr("several gateways")));
+  };
+  const auto warns = [&](const std::string& arguments) {
+    return sql_warns("quote(a) FROM air('all', " + arguments + ")");
   };
   set_role(Role::gateway);
   define(true);
@@ -916,12 +919,23 @@ TEST_F(CorrectedReadings, AGroupWarnsOfOneSeriesThatCameThroughTwoGateways) {
   deliver();
   send(kMidnight, "attic");
   EXPECT_FALSE(warns("'increase', 'by=_db'"));
+  EXPECT_FALSE(sql_warns("sum(a) FROM air('latest')"));
   send(kMidnight + kSecond, "hall");
+  EXPECT_TRUE(sql_warns("sum(a) FROM air('latest')"));
+  EXPECT_FALSE(sql_warns("sum(a) FROM air"));
   EXPECT_TRUE(warns("'increase', 'by=room'"));
   EXPECT_FALSE(warns("'increase', 'by=room,device'"));
   pack();
   EXPECT_FALSE(warns("'sum', 'by=room'"));
   send(kMidnight + 2 * kSecond, "hall");
+  for (const char* const sql :
+       {"round(sum(a)) FROM air", "count(*) FROM samples", "sum(a) FROM air('1h', 'sum')",
+        "sum(a) FROM air WHERE node IN (SELECT node FROM air('1h') GROUP BY node)",
+        "sum(s) FROM (SELECT sum(a) AS s FROM air GROUP BY node)"})
+    EXPECT_TRUE(sql_warns(sql)) << sql;
+  for (const char* const sql : {"a FROM air", "max(a) FROM air", "sum(a) FROM air GROUP BY device",
+                                "sum(a) FROM air WHERE room = 'attic'"})
+    EXPECT_FALSE(sql_warns(sql)) << sql;
   EXPECT_TRUE(warns("'sum', 'by=room'"));
   expire();
   EXPECT_TRUE(warns("'sum', 'by=room'"));
