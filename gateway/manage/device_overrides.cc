@@ -1,8 +1,30 @@
 #include "gateway/manage/device_overrides.h"
 
+#include "common/core/replication/envelope.h"
+#include "common/core/replication/peers.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::gateway {
+
+namespace {
+
+// Stands among the streams of a mirror for those of other nodes.
+constexpr char kMirroredStreams[] = "";
+
+Result<std::vector<NodeId>> stored_mirrors(storage::Connection& db) {
+  std::vector<NodeId> mirrors;
+  DUNLIN_ASSIGN(storage::Statement select,
+                db.prepare("SELECT node, state FROM log_presence WHERE length(node) = 16"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    const auto presence = replication::decode_presence(select.blob(1));
+    if (presence.ok() && presence->role == Role::agent && presence->speaks != nullptr &&
+        replication::says_mirror(presence->speaks->capabilities))
+      std::ranges::copy(select.blob(0), mirrors.emplace_back().bytes.begin());
+  }
+  return mirrors;
+}
+
+}  // namespace
 
 void DeviceOverrides::Stream::add(const query::Correction& correction) {
   const std::set<std::string> listed(correction.nodes.begin(), correction.nodes.end());
@@ -15,11 +37,14 @@ void DeviceOverrides::Stream::add(const query::Correction& correction) {
   TimeSpan times = correction.times();
   for (const auto& of_log : correction.entries) note(of_log.first.node.to_string(), times);
   if (!correction.entries.empty()) return;
-  for (const auto& of_log : correction.heads) note(of_log.first.node.to_string(), times);
+  TimeSpan ahead = times;  // for the devices whose clocks were ahead
   // Without this end, one correction would make all later answers warn.
   if (!correction.is_standing() && times.last == kAllTimes.last &&
-      times.first < correction.written_before)
+      times.first < correction.written_before) {
     times.last = correction.written_before;
+    ahead.last = saturating_add(times.last, kUtcDay);
+  }
+  for (const auto& of_log : correction.heads) note(of_log.first.node.to_string(), ahead);
   if (listed.empty()) note("", times);
   for (const std::string& node : listed) note(node, times);
 }
@@ -62,6 +87,9 @@ Result<void> DeviceOverrides::find_devices(const std::string& log_path, const No
     std::ranges::copy(select.blob(0), node.bytes.begin());
     streams_of_[node].insert(stream->first);
   }
+  DUNLIN_ASSIGN(const std::vector<NodeId> mirrors, stored_mirrors(db));
+  for (auto& of_node : streams_of_) of_node.second.erase(kMirroredStreams);
+  for (const NodeId& mirror : mirrors) streams_of_[mirror].insert(kMirroredStreams);
   searched_ = streams_.size();
   return {};
 }
@@ -72,12 +100,23 @@ query::Overrides DeviceOverrides::of(const fleet::Device& device) const {
   if (names == streams_of_.end()) return {};
   const std::set<std::string> ids{"", device.node.to_string()}, device_names{"", device.name};
   query::Overrides all;
+  const bool mirror = names->second.contains(kMirroredStreams);
+  for (auto named = streams_.begin(); mirror && named != streams_.end(); ++named) {
+    Corrected of_all;
+    for (const auto& [id, each] : named->second.corrected) {
+      of_all.times.extend(each.times);
+      of_all.new_names.insert(each.new_names.begin(), each.new_names.end());
+    }
+    for (const std::string& new_name : of_all.new_names) all.push_back({new_name});
+    if (!of_all.times.empty()) all.push_back({.stream = named->first, .times = of_all.times});
+  }
   for (const std::string& name : names->second) {
+    if (name == kMirroredStreams) continue;
     const Stream& stream = streams_.at(name);
     TimeSpan times;
     for (const std::string& id : ids) {
       const auto found = stream.corrected.find(id);
-      if (found == stream.corrected.end()) continue;
+      if (mirror || found == stream.corrected.end()) continue;
       times.extend(found->second.times);
       for (const std::string& new_name : found->second.new_names) all.push_back({new_name});
     }

@@ -62,7 +62,12 @@ TEST(Corrections, ADeviceWarnsOfThemAndOfKindsUntilTheyAreUndone) {
   DUNLIN_FLEET(fleet);
   const test::Desk desk(fleet);
   Member& pond = fleet.add_agent("pond");
+  Member& hermit = fleet.add_agent("hermit", {.more = "[manage]\nenabled = false\n"});
   DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(hermit.say("cave t=3i\n"));
+  ASSERT_TRUE(after_replication([&] { return values_at(desk.gateway, "cave") == "3"; }));
+  EXPECT_THAT(desk.gateway.dunlin({"reading", "delete", "cave", "--where", "t > 1", "--yes"}).text,
+              HasSubstr("unmanaged device hermit"));
   ASSERT_TRUE(pond.say("soil t=5i\nair t=127i\n") && comes_to_have(desk.gateway, "127"));
   const auto warns = [&](const std::string& from) {
     return pond.dunlin({"sql", "SELECT * FROM " + from}).text.find("This device") !=
@@ -70,6 +75,7 @@ TEST(Corrections, ADeviceWarnsOfThemAndOfKindsUntilTheyAreUndone) {
   };
   const std::string made =
       desk.gateway.dunlin({"reading", "delete", "air", "--where", "t > 100", "--yes"}).text;
+  EXPECT_THAT(made, Not(HasSubstr("unmanaged")));
   ASSERT_TRUE(eventually([&] { return warns("air"); }));
   ASSERT_EQ(pond.stop(), 0);
   ASSERT_EQ(std::remove((pond.data_dir() + "/overrides").c_str()), 0);

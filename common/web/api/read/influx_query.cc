@@ -145,7 +145,7 @@ Result<influxql::Deletion> plan_deletion(const influxql::Statement& statement,
 Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
                                   const influxql::Request& request, query::Reader& reader) {
   DUNLIN_ASSIGN(const influxql::Deletion deletion, plan_deletion(statement, request, reader));
-  std::set<std::string> wrong_clocks;
+  std::vector<query::Preview> previews;
   // A statement that fails should delete nothing, so first try all its parts.
   for (const bool trial : {true, false}) {
     if (trial && deletion.corrections.size() == 1) continue;
@@ -153,13 +153,15 @@ Result<std::string> delete_points(const influxql::Statement& statement, const In
       correction.reason = "InfluxQL";
       DUNLIN_ASSIGN(MadeCorrection made,
                     make_correction(reader, *query.corrector, {std::move(correction)}, trial));
-      wrong_clocks.merge(made.preview.wrong_clocks);
+      if (!trial) previews.push_back(std::move(made.preview));
     }
   }
   if (statement.kind == influxql::Statement::Kind::drop_database)
     query.request.created->remove(statement.database);
-  if (wrong_clocks.empty()) return deletion.warning;
-  return deletion.warning + (deletion.warning.empty() ? "" : ". ") + clock_warning(wrong_clocks);
+  const std::string devices =
+      previews.empty() ? "" : devices_warning(reader, *query.corrector, previews);
+  if (devices.empty()) return deletion.warning;
+  return deletion.warning + (deletion.warning.empty() ? "" : ". ") + devices;
 }
 
 // Returns the rule that a CREATE or ALTER asks for.
