@@ -79,14 +79,18 @@ std::map<LogId, IntervalSet> valid_but_missing(const NodeStatus& node, const Rev
   return all;
 }
 
-// Returns a query for the times of one segment of the log ?1, ?2, ?3.
+// Queries of the view `log_spans` take this id as a parameter. SQLite does not push a subquery into
+// that view, and would read the spans of the whole fleet for each device.
+constexpr char kSelectLogRow[] =
+    "SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3";
+
+// Returns a query for the times of one segment of the log with the row id ?1.
 std::string times_of_segment(const std::string& condition_and_order) {
   return "SELECT iif(time_min <= time_max, time_min,"
          " (SELECT min(time_min) FROM anchored_spans WHERE segment = s.id)),"
          " iif(time_min <= time_max, time_max,"
          " (SELECT max(time_max) FROM anchored_spans WHERE segment = s.id))"
-         " FROM log_spans s WHERE log ="
-         " (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3) AND " +
+         " FROM log_spans s WHERE log = ?1 AND " +
          condition_and_order + " LIMIT 1";
 }
 
@@ -264,11 +268,12 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
       // Moved entries are out of order, so only a reading from after the move bounds the loss.
       if (moved.last() > 0 && range.first <= moved.last() + 1) {
         static const std::string later =
-            times_of_segment("first > ?4 AND readings > 0 ORDER BY first");
+            times_of_segment("first > ?2 AND readings > 0 ORDER BY first");
+        DUNLIN_ASSIGN(storage::Statement ids, select(kSelectLogRow));
+        DUNLIN_ASSIGN(const std::int64_t id, first_integer(ids.with(log.log), 0, -1));
         DUNLIN_ASSIGN(storage::Statement next, select(later));
-        DUNLIN_ASSIGN(
-            const UtcMicros resumed,
-            first_integer(next.with(log.log, std::max(range.last, moved.last())), 0, now));
+        DUNLIN_ASSIGN(const UtcMicros resumed,
+                      first_integer(next.with(id, std::max(range.last, moved.last())), 0, now));
         gap.after = MissingReadings::kEver;
         gap.before = std::max(resumed, static_cast<UtcMicros>(moved.moved_at().millis()) * 1000);
       }
@@ -284,10 +289,11 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
 // Returns the ranges of the newest Lost record about a log, without the entries that we have.
 Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log) {
   DUNLIN_ASSIGN(storage::Statement states,
-                select("SELECT state FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3"));
+                select("SELECT state, id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3"));
   DUNLIN_ASSIGN(const bool stored, states.with(log).step());
   if (!stored) return std::vector<LostRange>();
   DUNLIN_ASSIGN(const LogState state, decode_log_state(log, states.blob(0)));
+  const std::int64_t id = states.integer(1);
   states.reset();
   IntervalSet arrived = state.held();
   arrived.insert(state.released());
@@ -314,15 +320,14 @@ Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log)
   }
   // The author also declares entries lost that have arrived, but were not acknowledged yet.
   DUNLIN_ASSIGN(storage::Statement arrived_readings, select(R"sql(
-SELECT total(1.0 * readings * (min(last, ?5) - max(first, ?4) + 1) / (last - first + 1)) FROM log_spans
-WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)
-  AND first <= ?5 AND last >= ?4)sql"));
+SELECT total(1.0 * readings * (min(last, ?3) - max(first, ?2) + 1) / (last - first + 1)) FROM log_spans
+WHERE log = ?1 AND first <= ?3 AND last >= ?2)sql"));
   std::vector<LostRange> absent;
   for (const LostRange& range : ranges) {
     const IntervalSet rest = arrived.complement({range.first, range.last});
     if (rest.empty() || range.readings == 0) continue;
     DUNLIN_ASSIGN(const std::int64_t held,
-                  first_integer(arrived_readings.with(log, range.first, range.last), 0, 0));
+                  first_integer(arrived_readings.with(id, range.first, range.last), 0, 0));
     const std::uint64_t fewer = std::min(static_cast<std::uint64_t>(held), range.readings - 1);
     absent.push_back({*rest.first(), *rest.last(), {}, {}, range.readings - fewer});
   }
@@ -331,13 +336,15 @@ WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)
 
 Result<MissingReadings::Gap> MissingReadingsWatch::gap_of(const LogId& log, Interval entries,
                                                           UtcMicros written) {
-  static const std::string earlier = times_of_segment("first < ?4 ORDER BY first DESC"),
-                           later = times_of_segment("first > ?4 ORDER BY first");
+  static const std::string earlier = times_of_segment("first < ?2 ORDER BY first DESC"),
+                           later = times_of_segment("first > ?2 ORDER BY first");
+  DUNLIN_ASSIGN(storage::Statement ids, select(kSelectLogRow));
+  DUNLIN_ASSIGN(const std::int64_t id, first_integer(ids.with(log), 0, -1));
   Gap gap;
   DUNLIN_ASSIGN(storage::Statement before, select(earlier));
-  DUNLIN_ASSIGN(gap.after, first_integer(before.with(log, entries.first), 1, gap.after));
+  DUNLIN_ASSIGN(gap.after, first_integer(before.with(id, entries.first), 1, gap.after));
   DUNLIN_ASSIGN(storage::Statement after, select(later));
-  DUNLIN_ASSIGN(gap.before, first_integer(after.with(log, entries.last), 0, gap.before));
+  DUNLIN_ASSIGN(gap.before, first_integer(after.with(id, entries.last), 0, gap.before));
   // The entries are not in the order of time, as in an import, so their neighbours tell nothing.
   if (gap.after > gap.before) return Gap();
   // Nor does a forecast tell when the gap began. The newest time that is no forecast does.

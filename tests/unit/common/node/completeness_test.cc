@@ -73,6 +73,29 @@ TEST_F(AnswerCompleteness, ARetainedAnnouncementProvesNothing) {
   EXPECT_EQ(between(0, 20)["complete"], true);
 }
 
+TEST_F(AnswerCompleteness, ASilentDeviceCostsNoScanOfOtherLogs) {
+  open_as_gateway();
+  device().live = false;
+  // The watch has its own connection, which only an extension can observe.
+  static int scanned_rows = 0, statements = 0;
+  const auto observe = +[](sqlite3* db, char**, const sqlite3_api_routines*) {
+    const auto count = [](unsigned, void*, void* ended, void*) {
+      auto* const statement = static_cast<sqlite3_stmt*>(ended);
+      if (std::string_view(sqlite3_sql(statement)).find("log_spans") == std::string::npos) return 0;
+      statements += 1;
+      scanned_rows += sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_FULLSCAN_STEP, 1);
+      return 0;
+    };
+    return sqlite3_trace_v2(db, SQLITE_TRACE_PROFILE, count, nullptr);
+  };
+  sqlite3_auto_extension(reinterpret_cast<void (*)()>(observe));
+  const auto missing = MissingReadingsWatch(node_, path_, Role::gateway).get();
+  sqlite3_cancel_auto_extension(reinterpret_cast<void (*)()>(observe));
+  EXPECT_EQ(missing->gaps.at(0).after, kStart + 20 * kMinute);
+  EXPECT_GT(statements, 0);
+  EXPECT_EQ(scanned_rows, 0);
+}
+
 TEST_F(AnswerCompleteness, AClockThatIsBehindHidesNoOutage) {
   device().state = State::down;
   device().last_live = kStart + 55 * kMinute;
