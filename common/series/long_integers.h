@@ -11,8 +11,8 @@ inline bool is_long_integer(std::int64_t number) {
 }
 
 // Like meaning_of(), but a long integer in a decimal field stays an integer.
-inline Datum exact_meaning_of(const FieldColumn& column, std::size_t row, const Field& declared,
-                              bool numeric) {
+[[gnu::always_inline]] inline Datum exact_meaning_of(const FieldColumn& column, std::size_t row,
+                                                     const Field& declared, bool numeric) {
   if (declared.type == FieldType::decimal && column.tag(row) == CellTag::integer) {
     std::int64_t whole = column.integer(row);
     int places = declared.decimals;

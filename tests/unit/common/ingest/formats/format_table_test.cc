@@ -59,6 +59,14 @@ TEST(FormatTable, CsvFollowsRfc4180) {
             "\"\",\"two\r\nlines\",-0.0\r\n");
 }
 
+TEST(FormatTable, IntegersOfEveryLengthKeepTheirDigits) {
+  std::vector<std::int64_t> values{INT64_MIN, INT64_MAX};
+  for (std::int64_t power = 1'000'000'000'000'000'000; power > 0; power /= 10) {
+    for (const std::int64_t value : {power - 1, power, -power}) values.push_back(value);
+  }
+  for (const std::int64_t value : values) EXPECT_EQ(plain_text(value), std::to_string(value));
+}
+
 TEST(FormatTable, RealsReadBack) {
   const double third = 1.0 / 3;
   const Table table{
