@@ -83,16 +83,20 @@ const Catalog::Log* ChunkIndex::log_of(const NodeId& author) const {
   return found != logs_.end() && found->log->log.node == author ? found->log : nullptr;
 }
 
-// In a large fleet, one statement for all logs is cheaper than one for each log.
+// In a large fleet, one statement for all logs is cheaper than one for each log. It jumps from
+// log to log, whereas DISTINCT would visit each segment.
 Result<void> ChunkIndex::find_heads() {
   constexpr std::size_t kFewLogs = 16;
   const bool none = snapshot_->cache && !snapshot_->cache->has_head;
   if (logs_.size() <= kFewLogs && !none) return {};
   for (Log& log : logs_) log.has_head = false;
   if (none) return {};
-  DUNLIN_ASSIGN(storage::Statement select,
-                snapshot_->db->cached("SELECT DISTINCT log FROM segments INDEXED BY segments_head"
-                                      " WHERE compacted = 0"));
+  DUNLIN_ASSIGN(storage::Statement select, snapshot_->db->cached(R"sql(
+WITH RECURSIVE heads(id) AS (SELECT 0 UNION ALL
+  SELECT (SELECT log FROM segments INDEXED BY segments_head
+    WHERE compacted = 0 AND readings > 0 AND log > heads.id ORDER BY log LIMIT 1)
+  FROM heads WHERE id IS NOT NULL)
+SELECT id FROM heads WHERE id > 0)sql"));
   DUNLIN_FOR_EACH_ROW(select) {
     if (Log* const log = find(select.integer(0))) log->has_head = true;
   }

@@ -22,24 +22,36 @@ Result<void> SegmentScan::start(ScanFilter filter, Enough enough) {
 
 Result<void> SegmentScan::prepare() {
   const Snapshot& snapshot = index_.snapshot();
-  // This query selects a log's segments that overlap both a range of entries and a range of time.
+  const std::string table = std::string(" segments s INDEXED BY ") +
+                            (snapshot.catalog->has_history() ? "segments_head" : "segments_by_log");
+  // This selects a log's segments that overlap both a range of entries and a range of time.
   // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
-  const std::string newest =
-      log_->log->boots->empty()
-          ? ", time_max"
-          : ", max(time_max, ifnull((SELECT max(a.time_max) FROM anchored_spans a"
-            " WHERE a.segment = s.id), time_max))";
-  DUNLIN_ASSIGN(
-      segments_,
-      snapshot.db->cached("SELECT id, first, last, streams" + (enough_ ? newest : "") +
-                          " FROM segments s INDEXED BY " +
-                          (snapshot.catalog->has_history() ? "segments_head" : "segments_by_log") +
-                          R"sql(
-WHERE compacted = 0 AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
-  AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR EXISTS
-    (SELECT 1 FROM anchored_spans a WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7))
-  AND (NOT ?8 OR EXISTS (SELECT 1 FROM boot_spans b WHERE b.segment = s.id))
-ORDER BY )sql" + (enough_ ? "5 DESC, first" : "log, first, last")));
+  const std::string selected = R"sql(
+  compacted = 0 AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
+  AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR
+    (s.id IN (SELECT segment FROM boot_spans) AND EXISTS (SELECT 1 FROM anchored_spans a
+      WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7)))
+  AND (NOT ?8 OR s.id IN (SELECT segment FROM boot_spans)))sql";
+  std::string sql = "SELECT id, first, last, streams";
+  if (enough_) {
+    const std::string newest =
+        log_->log->boots->empty()
+            ? "time_max"
+            : "CASE WHEN s.id IN (SELECT segment FROM boot_spans) THEN max(time_max, ifnull("
+              "(SELECT max(a.time_max) FROM anchored_spans a WHERE a.segment = s.id), time_max))"
+              " ELSE time_max END";
+    // No index orders segments by time, and sorting all of them is slow. So the first run (?9) ends
+    // at the pivot, which is the time of the fourth segment from the log's end. If the scan needs
+    // more, a second run returns the segments from that time (?10) backwards.
+    sql += ", " + newest + ", pivot FROM (SELECT (SELECT " + newest + " FROM" + table +
+           " WHERE ?9 AND" + selected + " ORDER BY first DESC LIMIT 1 OFFSET 3) AS pivot)" +
+           " CROSS JOIN" + table + " WHERE " + newest +
+           " BETWEEN ifnull(pivot, -9223372036854775808) AND ?10 AND" + selected +
+           " ORDER BY 5 DESC, first";
+  } else {
+    sql += " FROM" + table + " WHERE" + selected + " ORDER BY log, first, last";
+  }
+  DUNLIN_ASSIGN(segments_, snapshot.db->cached(sql));
   return {};
 }
 
@@ -107,6 +119,7 @@ Result<bool> SegmentScan::next_log() {
   if (!segments_.prepared()) DUNLIN_TRY(prepare());
   segments_.with(log_->log->id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
                  filter.seq_min, filter.timed, filter.time_min, filter.time_max, filter.untimed);
+  if (enough_) segments_.bind(9, std::int64_t{1}).bind(10, ScanFilter::kHighest);
   return true;
 }
 
@@ -133,6 +146,13 @@ Result<bool> SegmentScan::next_segment() {
     const Interval entries{static_cast<Seq>(segments_.integer(1)),
                            static_cast<Seq>(segments_.integer(2))};
     if (enough_ && enough_(*log_, segments_.integer(4))) break;
+    if (enough_ && sqlite3_column_type(segments_.raw(), 5) != SQLITE_NULL &&
+        segments_.integer(4) == segments_.integer(5)) {
+      const UtcMicros pivot = segments_.integer(5);
+      segments_.reset();
+      segments_.bind(9, std::int64_t{0}).bind(10, pivot);
+      continue;
+    }
     if (entries.last <= seen_ || entries.first > log().last) continue;
     DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), log_->ids));
     if (!wanted) continue;

@@ -7,6 +7,7 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
+#include "common/series/snapshot.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -154,6 +155,54 @@ TEST_F(LatestTest, DecodesOnlyTheNewestSegments) {
   EXPECT_EQ(decoded_, 1);
   EXPECT_EQ(answer("SELECT value FROM latest('air', 't') WHERE device = 'nobody'"), "");
   EXPECT_EQ(decoded_, 0);
+}
+
+TEST_F(LatestTest, SortsOlderSegmentsOnlyIfItNeedsThem) {
+  open_as_gateway();
+  constexpr int kSegments = 100;
+  Origin origin(*store_, 10);
+  define_air(origin);
+  for (int i = 0; i < kSegments; ++i) {
+    origin.append({t_at(kStart + (i == 7 ? kSegments : i / 3), i)});
+    origin.flush();
+  }
+  // Returns how many instructions SQLite has run in cached statements that sort.
+  const auto steps_of = [&](const std::string& sql) {
+    Result<Reader> reader = Reader::open(path_);
+    EXPECT_TRUE(reader->query(sql).ok());
+    int steps = 0;
+    const auto count = [&](Snapshot& snapshot) {
+      for (sqlite3_stmt* each = nullptr;
+           (each = sqlite3_next_stmt(snapshot.db->raw(), each)) != nullptr;) {
+        if (sqlite3_stmt_status(each, SQLITE_STMTSTATUS_SORT, 0) > 0)
+          steps += sqlite3_stmt_status(each, SQLITE_STMTSTATUS_VM_STEP, 0);
+      }
+      return Result<void>();
+    };
+    EXPECT_TRUE(reader->scan(std::chrono::minutes(1), count).ok());
+    return steps;
+  };
+  const std::string dense = "SELECT value FROM latest('air', 't')";
+  const std::string sparse = "SELECT value FROM latest('air')";
+  EXPECT_EQ(answer(dense), "0.700000 | ");
+  EXPECT_EQ(decoded_, 1);
+  EXPECT_EQ(answer(sparse), "0.700000 | ");
+  EXPECT_EQ(decoded_, kSegments);
+  EXPECT_LT(2 * steps_of(dense), steps_of(sparse));
+}
+
+TEST_F(LatestTest, FindsTheHeadsOfManyLogs) {
+  open_as_gateway();
+  for (int i = 0; i < 20; ++i) {
+    Origin origin(*store_, 10 + static_cast<std::uint64_t>(i));
+    define_air(origin);
+    origin.append({t_at(kStart, 10)});
+    origin.flush();
+    if (i == 5) {
+      ASSERT_TRUE(test::compact_all(*store_).ok());
+    }
+  }
+  EXPECT_EQ(answer("SELECT count(*) FROM latest('air')"), "20 | ");
 }
 
 TEST_F(LatestTest, DecodesASegmentOfManyStreamsOnce) {
