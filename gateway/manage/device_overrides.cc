@@ -1,7 +1,6 @@
 #include "gateway/manage/device_overrides.h"
 
-#include "common/core/replication/envelope.h"
-#include "common/core/replication/peers.h"
+#include "common/node/stored_mirrors.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::gateway {
@@ -10,19 +9,6 @@ namespace {
 
 // Stands among the streams of a mirror for those of other nodes.
 constexpr char kMirroredStreams[] = "";
-
-Result<std::vector<NodeId>> stored_mirrors(storage::Connection& db) {
-  std::vector<NodeId> mirrors;
-  DUNLIN_ASSIGN(storage::Statement select,
-                db.prepare("SELECT node, state FROM log_presence WHERE length(node) = 16"));
-  DUNLIN_FOR_EACH_ROW(select) {
-    const auto presence = replication::decode_presence(select.blob(1));
-    if (presence.ok() && presence->role == Role::agent && presence->speaks != nullptr &&
-        replication::says_mirror(presence->speaks->capabilities))
-      std::ranges::copy(select.blob(0), mirrors.emplace_back().bytes.begin());
-  }
-  return mirrors;
-}
 
 }  // namespace
 
@@ -87,7 +73,7 @@ Result<void> DeviceOverrides::find_devices(const std::string& log_path, const No
     std::ranges::copy(select.blob(0), node.bytes.begin());
     streams_of_[node].insert(stream->first);
   }
-  DUNLIN_ASSIGN(const std::vector<NodeId> mirrors, stored_mirrors(db));
+  DUNLIN_ASSIGN(const std::vector<NodeId> mirrors, node::stored_mirrors(db));
   for (auto& of_node : streams_of_) of_node.second.erase(kMirroredStreams);
   for (const NodeId& mirror : mirrors) streams_of_[mirror].insert(kMirroredStreams);
   searched_ = streams_.size();
