@@ -257,6 +257,16 @@ Result<bool> CsvReader::begin(std::string_view line) {
   DUNLIN_TRY(row_.split(line, delimiter_));
   std::vector<std::string> names = names_in_row();
   if (names.empty()) return false;
+  // No configured name confirms this header, and a truncated file begins with a reading.
+  const auto is_number = [this](const std::string& name) {
+    return parse_real(without_blanks(number(name))).has_value();
+  };
+  if (is_file_ && format_.time.empty() && format_.columns.empty() && format_.tags.empty() &&
+      std::ranges::any_of(names, is_number)) {
+    return {Errc::config,
+            "the header has a number; if this row is a reading, add a header or set `header` to "
+            "false, and otherwise list the columns"};
+  }
   const Result<void> chosen = choose_columns(names);
   if (chosen.ok()) {
     names_ = std::move(names);

@@ -181,6 +181,14 @@ TEST_F(CsvInputTest, NoticesASecondHeaderWithoutTimes) {
   EXPECT_THAT(sink_.reports(), SizeIs(1));
 }
 
+TEST_F(CsvInputTest, TakesNoReadingForTheHeader) {
+  const Result<void> read = replay("hall,21\nhall,22\n", "");
+  ASSERT_FALSE(read.ok());
+  EXPECT_THAT(read.error().context, HasSubstr("the header has a number"));
+  ASSERT_TRUE(replay("hall,21\nhall,22\n", "header = false\n").ok());
+  EXPECT_THAT(lines(), SizeIs(2));
+}
+
 TEST(CsvReader, AProgramMayChangeItsHeader) {
   CsvFormat format;
   format.time = "t";
