@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "common/base/telemetry/rate_limit.h"
+#include "common/node/node_view.h"
 #include "common/series/rewrite.h"
 #include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
