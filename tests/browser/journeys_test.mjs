@@ -8,6 +8,11 @@ import { eventually } from './fleet.mjs';
 import { startHome } from './home.mjs';
 import { HOST, freePort, readBody } from './network.mjs';
 
+// For a screenshot in Firefox, Playwright adds a style, which the console's policy refuses.
+async function savePicture(part, path) {
+  if (process.env.DUNLIN_BROWSER !== 'firefox') await part.screenshot({ path });
+}
+
 const card = (name) => `.sensor:has(h3 a:text-is("${name}"))`;
 
 function userOf(page, phone) {
@@ -47,7 +52,7 @@ for (const phone of [false, true]) {
         /\b(cells?\b|gateway|broker)|(?<!{)sensor=/i);
       await shows(page, '.error', []);
       await isAccessible(page);
-      await page.screenshot({ path: `shots/guide-${step}-${phone ? 'phone' : 'desktop'}.png` });
+      await savePicture(page, `shots/guide-${step}-${phone ? 'phone' : 'desktop'}.png`);
     }
     await signIn(page, 'eve');
     await shows(page, 'h1', ['No readings yet']);
@@ -70,7 +75,7 @@ for (const phone of [false, true]) {
     await press('Week');
     const energy = page.locator('figure', { hasText: 'Energy' });
     await energy.getByRole('img', { name: /bars: 7/ }).waitFor();
-    if (!phone) await energy.screenshot({ path: 'shots/energy.png' });
+    if (!phone) await savePicture(energy, 'shots/energy.png');
     await use(energy.getByRole('button', { name: 'Pin' }));
     await confirm('Pin');
     await visit('Dashboards');
@@ -97,7 +102,7 @@ for (const phone of [false, true]) {
     await channel.waitFor({ state: 'detached' });
     await shows(page, '.rule-preview', /not have fired|never/);
     await isAccessible(page);
-    if (!phone) await page.locator('dialog').screenshot({ path: 'shots/rule.png' });
+    if (!phone) await savePicture(page.locator('dialog'), 'shots/rule.png');
     await confirm('Save rule');
 
     await visit('Storage');
@@ -115,7 +120,7 @@ for (const phone of [false, true]) {
     if (!phone) {
       await page.setViewportSize({ width: 1440, height: 1304 });
       await page.locator('.sensor-grid[style="--columns: 5;"]').waitFor();
-      await page.screenshot({ path: 'shots/console.png' });  // the README's picture
+      await savePicture(page, 'shots/console.png');  // the README's picture
     }
     home.publish('zigbee2mqtt/0x00158d0004a1b2c3', { temperature: -4.5 });
     await eventually(() => assert.match(messages.join(), /Freezer.*-4\.5 °C/s));
