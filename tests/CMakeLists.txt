@@ -23,7 +23,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS slow.txt)
 # starts a process for each test. PROCESSES sets a fixed number of processes instead, because
 # thousands of starts take longer than the tests. The tests of slow.txt get the label `slow` instead.
 function(dunlin_tests name)
-  cmake_parse_arguments(arg "" "PROCESSES" "DEPS;LABELS" ${ARGN})
+  cmake_parse_arguments(arg "" "PROCESSES;TIMEOUT" "DEPS;LABELS" TIMEOUT 300 ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cc)
   if(DUNLIN_SANITIZE STREQUAL "thread")  # the other folders have no threads
     list(FILTER sources INCLUDE REGEX "/(agent|api|daemon|feature|http|node|service|telemetry|transport)/")
@@ -41,7 +41,7 @@ function(dunlin_tests name)
   set(discover ${name} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 NO_PRETTY_VALUES)
   gtest_discover_tests(${discover} TEST_FILTER ${slow_tests} PROPERTIES LABELS slow TIMEOUT 900)
   if(NOT arg_PROCESSES)
-    gtest_discover_tests(${discover} TEST_FILTER -${slow_tests} PROPERTIES LABELS ${arg_LABELS} TIMEOUT 300)
+    gtest_discover_tests(${discover} TEST_FILTER -${slow_tests} PROPERTIES LABELS ${arg_LABELS} TIMEOUT ${arg_TIMEOUT})
     return()
   endif()
   math(EXPR last "${arg_PROCESSES} - 1")
