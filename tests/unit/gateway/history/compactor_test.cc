@@ -283,7 +283,8 @@ TEST_F(HistoryTest, ReadingsStayRawWhereThatIsSmaller) {
   EXPECT_EQ(answer("SELECT DISTINCT room FROM air"), "slow");
   EXPECT_EQ(answer("SELECT count(*) FROM air WHERE room = 'slow'"), "24");
   EXPECT_THAT(warnings_, testing::IsEmpty());
-  EXPECT_EQ(answer("SELECT t FROM air('1d', 'count')"), "2400 24");
+  // Newer versions of SQLite turn the count in a REAL column into a real number.
+  EXPECT_EQ(answer("SELECT t + 0.0 FROM air('1d', 'count')"), "2400.0 24.0");
 }
 
 TEST_F(HistoryTest, ASeriesLeavesTheIndexWithItsLastRollupButIsRemembered) {
