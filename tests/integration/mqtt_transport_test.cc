@@ -462,10 +462,9 @@ class RefusingBroker {
   RefusingBroker(const RefusingBroker&) = delete;
   RefusingBroker& operator=(const RefusingBroker&) = delete;
   std::string url() const { return "mqtt://127.0.0.1:" + std::to_string(port_); }
-  // Sends a letter on the topic "t" to the client that has published, in MQTT 3.1.1.
-  bool tell(char letter) {
-    const char packet[] = {0x30, 4, 0, 1, 't', letter};
-    return publisher_ >= 0 && send(publisher_, packet, sizeof(packet), MSG_NOSIGNAL) > 0;
+  // Sends a packet to the client that has published.
+  bool tell(const std::vector<char>& packet) {
+    return publisher_ >= 0 && send(publisher_, packet.data(), packet.size(), MSG_NOSIGNAL) > 0;
   }
 
  private:
@@ -510,9 +509,19 @@ TEST(MqttTransportLimits, KeepsReceivingWhileTheBrokerDoesNotRead) {
   for (char letter = 'a'; letter <= 'z'; ++letter) {
     while (a.say("x", text, {.qos = 0}).ok()) {
     }
-    ASSERT_TRUE(eventually([&] { return broker.tell(letter); }));
+    ASSERT_TRUE(eventually([&] { return broker.tell({0x30, 4, 0, 1, 't', letter}); }));
     ASSERT_TRUE(a.hears(std::string("t=") + letter));
   }
+}
+
+TEST(MqttTransportLimits, ADisconnectOfTheBrokerEndsTheConnection) {
+  Peer a;
+  RefusingBroker broker(5, {0});
+  a.start({.url = broker.url(), .client_id = "a", .protocol = 5}, {{"t", 0}});
+  ASSERT_TRUE(a.connects());
+  ASSERT_TRUE(a.say("x", "hello", {.qos = 0}).ok());
+  ASSERT_TRUE(eventually([&] { return broker.tell({'\xe0', 2, '\x8b', 0}); }));
+  EXPECT_NE(a.disconnects().find("shutting down"), std::string::npos) << a.disconnects();
 }
 
 TEST(MqttTransportLimits, RefusedSubscriptionIsAFailedConnection) {

@@ -27,6 +27,8 @@ class Liveness {
 
   // Takes a sample, and returns whether the connection is dead.
   bool is_dead(const TcpState& state, Instant now) {
+    // A reset is a packet, too, but it is no sign of life. Paho should report it long before us.
+    if (state.ended) return now - moved_at_ >= kBusyBrokerTime;
     const bool heard = state.packets_received != packets_received_;
     packets_received_ = state.packets_received;
     if (heard) heard_at_ = now;

@@ -213,9 +213,9 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
                                                  mqtt::create_options(options_.protocol));
   client_->set_callback(*this);
   if (options_.protocol == 5) {
+    // After the broker's DISCONNECT, Paho may close the socket without calling connection_lost().
     client_->set_disconnected_handler([this](const mqtt::properties&, mqtt::ReasonCode reason) {
-      const std::lock_guard lock(mutex_);
-      farewell_ = ": " + mqtt::exception::reason_code_str(reason);
+      connection_lost(mqtt::exception::reason_code_str(reason));
     });
   }
   expect(mqtt::token::CONNECT, 1);
@@ -452,8 +452,7 @@ Error MqttSession::wait_until_lost() {
     if (in_flight_.acknowledged.exchange(false) || in_flight_.unacknowledged < receive_maximum_)
       window_moved = steady_now();
     const bool stuck = steady_now() - window_moved > kBusyBrokerTime;
-    // A reset is a packet, too, but it is no sign of life. Paho is about to report it.
-    if (stuck || (state && !state->ended && liveness.is_dead(*state, steady_now()))) {
+    if (stuck || (state && liveness.is_dead(*state, steady_now()))) {
       lost_ = Error{Errc::not_connected,
                     "connection to " + url_.address() + " lost: " +
                         (stuck ? "the broker drops acknowledgements; raise its max_queued_messages"
@@ -574,8 +573,9 @@ std::size_t MqttSession::unsent_bytes() const {
 
 void MqttSession::connection_lost(const std::string& cause) {
   const std::lock_guard lock(mutex_);
-  lost_ = Error{Errc::not_connected, "connection to " + url_.address() + " lost" + farewell_ +
-                                         (cause.empty() ? "" : ": " + cause)};
+  if (lost_) return;  // the first cause tells most
+  lost_ = Error{Errc::not_connected,
+                "connection to " + url_.address() + " lost" + (cause.empty() ? "" : ": " + cause)};
   changed_.notify_all();
 }
 

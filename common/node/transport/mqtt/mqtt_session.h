@@ -133,7 +133,6 @@ class MqttSession final : private mqtt::callback {
   std::size_t answers_missing_ = 0;
   std::optional<Error> refusal_;
   std::optional<Error> lost_;
-  std::string farewell_;  // the reason in the broker's DISCONNECT
   bool cancelled_ = false;
   bool woken_ = false;  // we have sent something while `idle_`
 

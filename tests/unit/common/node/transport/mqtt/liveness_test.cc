@@ -73,5 +73,12 @@ TEST(Liveness, EndsAConnectionThatAnswersProbesButMovesNoByte) {
   EXPECT_TRUE(dead_after(1));
 }
 
+TEST(Liveness, EndsAClosedConnectionThatPahoDoesNotReport) {
+  Liveness liveness(Instant{});
+  EXPECT_FALSE(liveness.is_dead({}, Instant{} + 1h));
+  EXPECT_FALSE(liveness.is_dead({.ended = true}, Instant{} + 1h + 119s));
+  EXPECT_TRUE(liveness.is_dead({.ended = true}, Instant{} + 1h + 120s));
+}
+
 }  // namespace
 }  // namespace dunlin
