@@ -467,12 +467,15 @@ class RefusingBroker {
     return publisher_ >= 0 && send(publisher_, packet.data(), packet.size(), MSG_NOSIGNAL) > 0;
   }
 
+  std::atomic<bool> closes_at_subscribe{false};
+
  private:
   void serve() {
     for (int fd; (fd = accept(listener_, nullptr, nullptr)) >= 0; close(fd)) {
       std::uint8_t packet[256];
       while (recv(fd, packet, sizeof(packet), 0) > 0) {
         const int type = packet[0] >> 4;
+        if (type == 8 && closes_at_subscribe) break;
         if (type == 3) {
           publisher_ = fd;
           return;
@@ -522,6 +525,14 @@ TEST(MqttTransportLimits, ADisconnectOfTheBrokerEndsTheConnection) {
   ASSERT_TRUE(a.say("x", "hello", {.qos = 0}).ok());
   ASSERT_TRUE(eventually([&] { return broker.tell({'\xe0', 2, '\x8b', 0}); }));
   EXPECT_NE(a.disconnects().find("shutting down"), std::string::npos) << a.disconnects();
+}
+
+TEST(MqttTransportLimits, ALossWhileSubscribingIsNoRefusal) {
+  RefusingBroker broker(5);
+  broker.closes_at_subscribe = true;
+  Peer a;
+  a.start({.url = broker.url(), .client_id = "a", .protocol = 5}, {{"t", 0}});
+  EXPECT_NE(a.disconnects().find(" lost"), std::string::npos) << a.disconnects();
 }
 
 TEST(MqttTransportLimits, RefusedSubscriptionIsAFailedConnection) {

@@ -606,6 +606,8 @@ Error MqttSession::refused(const mqtt::token& token, const std::string& filter) 
   // explain_failure() finds the cause. Paho's text needs an exception, which maps 1 MB of pages.
   if (code < 0 && token.get_type() == mqtt::token::CONNECT)
     return {Errc::io, what + " was not reached"};
+  if (code == MQTTASYNC_OPERATION_INCOMPLETE || code == MQTTASYNC_DISCONNECTED)
+    return {Errc::not_connected, "connection to " + url_.address() + " lost"};
   const bool for_now = code == 3 || code == mqtt::ReasonCode::SERVER_UNAVAILABLE ||
                        code == mqtt::ReasonCode::SERVER_BUSY;
   return {for_now ? Errc::not_connected : Errc::untrusted, what + " refused: " + describe(token),
