@@ -567,7 +567,8 @@ TEST(MqttTransportLimits, MismatchedSubackFailsTheConnection) {
     Peer a;
     a.start(options, {{"x", 1}, {"y", 1}, {"z", 1}});
     const std::string why = a.disconnects();
-    EXPECT_NE(why.find(codes.empty() ? "refused" : "unknown filters"), std::string::npos) << why;
+    // Paho itself closes the connection after a SUBACK without codes.
+    EXPECT_NE(why.find(codes.empty() ? " lost" : "unknown filters"), std::string::npos) << why;
     EXPECT_EQ(a.connected(), 0) << codes.size();
     a.transport().stop(true);
   }
