@@ -45,7 +45,10 @@ const MESSAGES = [
 ];
 
 // Returns a week of line protocol that leads up to the present value of a field.
-function pastOf([stream, sensor, field, value, micros]) {
+function pastOf([stream, tags, field, value, micros]) {
+  const { sensor, station } = JSON.parse(tags);
+  const series = `${stream},sensor=${sensor.replaceAll(' ', '\\ ')}` +
+    (station ? `,station=${station}` : '');
   const seed = [...sensor].reduce((sum, letter) => sum + letter.charCodeAt(0), 0) % 19;
   const swing = (age) => daily(age, seed) + (0.2 + seed % 4 / 4) * wander(age, seed);
   const load = (age) => (['House', 'Heat pump'].includes(sensor) ? 0.25 + 0.1 * wander(age, seed) : 0.002) +
@@ -63,7 +66,7 @@ function pastOf([stream, sensor, field, value, micros]) {
   }[field.toLowerCase()];
   const lines = [];
   for (let age = 1 / 3; curve && age < (field === 'energy' ? 8 * 24 : 25); age += 1 / 3) {
-    lines.unshift(`${stream},sensor=${sensor.replaceAll(' ', '\\ ')} ${field}=${curve(age, 1 / 3)} ` +
+    lines.unshift(`${series} ${field}=${curve(age, 1 / 3)} ` +
       Math.round(micros / 1000 - age * HOUR));
   }
   return lines;
@@ -96,7 +99,7 @@ export async function startHome(fleet) {
     importPast() {
       const { rows } = JSON.parse(fleet.run('curl', '-s', '--unix-socket', 'home/dunlin.sock',
         'http://localhost/v1/sql', '-d', JSON.stringify(
-          { sql: "SELECT stream, tags ->> 'sensor', field, value, time FROM latest('*')" })));
+          { sql: "SELECT stream, tags, field, value, time FROM latest('*')" })));
       fs.writeFileSync(`${fleet.folder}/past.lp`, `${rows.flatMap(pastOf).join('\n')}\n`);
       home.dunlin('reading', 'import', 'past.lp', '--precision', 'ms');
     },

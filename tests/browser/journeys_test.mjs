@@ -117,6 +117,7 @@ for (const phone of [false, true]) {
 
     await visit('Overview');
     await eventually(async () => await page.locator('.sensor-trend svg').count() === 25);
+    await shows(page, 'h1', ['25 sensors; all is well']);
     if (!phone) {
       await page.setViewportSize({ width: 1440, height: 1304 });
       await page.locator('.sensor-grid[style="--columns: 5;"]').waitFor();
