@@ -21,8 +21,8 @@ bool holds(const Expr& condition, const Row& row);
 // Returns whether a condition holds for some values of the fields. Uses only the tags of `row`.
 bool may_hold(const Expr& condition, const Row& row);
 
-// Applies an operator that gives no boolean. An overflow gives a float, and a division by 0 gives
-// 0.
+// Applies an operator that gives no boolean. A division by 0 gives 0. Integers wrap around, but an
+// overflow with an operand beyond 2^53 gives a float.
 Datum calculate(Op op, const Datum& left, const Datum& right);
 // Returns whether `a` is less than `b`. Values of different types sort by their type.
 bool is_less(const Datum& a, const Datum& b);
