@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "cli/authority/card_copy.h"
+#include "cli/authority/micro_credentials.h"
 #include "cli/authority/revocation.h"
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
@@ -264,6 +265,10 @@ Result<json> grant(Fleet& fleet, Application& asked, UtcMicros now, int days) {
                          {"cell", certificate.member()->cell},
                          {"until", certificate.validity().until},
                          {"token", asked.token ? asked.token->id : std::string()}});
+  if (!asked.former && certificate.member()->role == "gateway") {
+    if (const std::string advice = credentials_advice(fleet); !advice.empty())
+      log::warn("credentials_outdated", {{"advice", advice}});
+  }
   DUNLIN_ASSIGN(const std::string text, fleet.answer(certificate));
   json answer = json::parse(text);
   json& device = answer["device"] = {{"node", asked.node.to_string()}, {"name", asked.name}};

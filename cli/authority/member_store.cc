@@ -32,6 +32,7 @@ Result<MemberStore> MemberStore::create(const std::string& folder) {
       " PRIMARY KEY(token, node)) WITHOUT ROWID;"
       " CREATE TABLE IF NOT EXISTS dismissed(node TEXT UNIQUE);"
       " CREATE TABLE IF NOT EXISTS copies(node TEXT PRIMARY KEY, replaces TEXT, serial TEXT);"
+      " CREATE TABLE IF NOT EXISTS micros(node TEXT PRIMARY KEY, broker TEXT, gateways BLOB);"
       " CREATE INDEX IF NOT EXISTS by_spelling ON members(" +
       folded("name") +
       ");"

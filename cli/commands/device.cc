@@ -8,17 +8,20 @@
 
 #include "cli/authority/device_list.h"
 #include "cli/authority/fleet_folder.h"
+#include "cli/authority/micro_credentials.h"
 #include "cli/authority/revocation.h"
 #include "cli/client/log_ends.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/scope.h"
 #include "cli/commands/terminal.h"
 #include "common/base/config/nearest.h"
+#include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/admission.h"
 #include "common/core/log/limits.h"
 #include "common/ingest/formats/format_table.h"
+#include "common/node/transport/mqtt/broker_url.h"
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
 #include "common/web/http/json_text.h"
@@ -38,14 +41,19 @@ struct DeviceOptions {
   std::string role = "agent";
   std::string device_class;
   std::vector<std::string> hosts;
-  int days = 825;
+  int days = 0;  // 0: the default
   std::string out;
   std::string key_file;  // the key that the node has already
-  std::string file;      // the certificate or bundle to renew
+  std::string file;      // the certificate, bundle or credentials to renew
   TargetOptions gateway;
   bool invalidate_all = false;
   bool manages = false;
   bool backbone = false;
+  bool micro = false;
+
+  // A microcontroller cannot renew its certificate by itself.
+  int valid_days() const { return days != 0 ? days : micro ? 3650 : 825; }
+  std::string file_kind() const { return micro ? "credentials" : "bundle"; }
 };
 
 // Returns the certificate of the only member with that node id, or else with that name.
@@ -97,6 +105,7 @@ Result<Target> gateway_for(const DeviceOptions& args) {
 }
 
 Result<int> publish_revocation(Fleet fleet) {
+  std::fputs(credentials_advice(fleet).c_str(), stdout);
   const Result<void> published = std::move(fleet).publish();
   if (published.ok()) return kOk;
   std::fprintf(
@@ -288,6 +297,20 @@ Result<void> name_unserved_cells(Fleet& fleet, const std::vector<security::Membe
   return {};
 }
 
+Result<std::string> file_of_member(Fleet& fleet, const security::Bundle& bundle, bool micro) {
+  if (!micro) return write_bundle(bundle);
+  DUNLIN_ASSIGN(const MicroCredentials credentials, make_credentials(fleet, bundle));
+  return std::string(as_text(write_credentials(credentials)));
+}
+
+Result<void> explain_credentials(const Fleet& fleet) {
+  DUNLIN_ASSIGN(const BrokerUrl broker, BrokerUrl::parse(fleet.addresses().broker));
+  std::printf("The device will connect to %s%s.\n", broker.address().c_str(),
+              HostPort{broker.host}.is_loopback() ? ", which works only on this machine" : "");
+  std::puts("Put its file on it, and keep a secret copy for `dunlin device renew`.");
+  return {};
+}
+
 // Writes all bundles before the fleet records a member, so that the command can simply be repeated
 // after a failure. `out` is a folder if there is a list, and else a file.
 Result<std::vector<security::Certificate>> write_bundles(
@@ -299,16 +322,22 @@ Result<std::vector<security::Certificate>> write_bundles(
         return {free.error().code, "no device was added: " + query::printable(member.name) + ": " +
                                        free.error().context};
     }
-    if (::mkdir(out.c_str(), 0700) == 0) give_to_caller(out);
   }
   std::vector<security::Certificate> certificates;
+  std::vector<std::string> files;
   for (const security::Member& member : members) {
-    DUNLIN_ASSIGN(security::Bundle bundle,
-                  fleet.make_bundle(member, utc_now(), args.days, args.hosts, args.key_file));
-    const std::string path = args.list.empty() ? out : out + "/" + member.name + ".bundle";
-    DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
-    give_to_caller(path);
+    DUNLIN_ASSIGN(security::Bundle bundle, fleet.make_bundle(member, utc_now(), args.valid_days(),
+                                                             args.hosts, args.key_file));
+    DUNLIN_ASSIGN(std::string file, file_of_member(fleet, bundle, args.micro));
+    files.push_back(std::move(file));
     certificates.push_back(std::move(bundle.membership.certificate));
+  }
+  if (!args.list.empty() && ::mkdir(out.c_str(), 0700) == 0) give_to_caller(out);
+  for (std::size_t i = 0; i < members.size(); ++i) {
+    const std::string path =
+        args.list.empty() ? out : out + "/" + members[i].name + "." + args.file_kind();
+    DUNLIN_TRY(security::write_private_file(path, files[i]));
+    give_to_caller(path);
   }
   return certificates;
 }
@@ -325,19 +354,24 @@ Result<int> add(const DeviceOptions& args) {
   if (member.cell.empty() && !(args.backbone && args.role == "reader")) member.cell = "default";
   if (args.backbone) member.cell += (member.cell.empty() ? "" : ",") + std::string(kBackboneName);
   DUNLIN_ASSIGN(const auto members, listed_members(member, args.list));
+  const std::string plural = args.micro ? "credentials" : "bundles";
   const std::string out = !args.out.empty()   ? args.out
-                          : args.list.empty() ? args.name + ".bundle"
-                                              : "bundles";
+                          : args.list.empty() ? args.name + "." + args.file_kind()
+                                              : plural;
   DUNLIN_ASSIGN(const auto certificates, write_bundles(fleet, args, members, out));
+  if (args.micro) DUNLIN_TRY(record_credentials(fleet, certificates));
   DUNLIN_TRY(fleet.record(certificates));
   const std::string added =
-      args.list.empty() ? member.role + " " + certificates[0].node().to_string() + "\nbundle"
-                        : count_of(members.size(), member.role) + "\nbundles";
+      args.list.empty()
+          ? member.role + " " + certificates[0].node().to_string() + "\n" + args.file_kind()
+          : count_of(members.size(), member.role) + "\n" + plural;
   std::printf(
       "%s: %s\nIf the broker runs on another machine, copy broker/acl there and reload it.\n%s",
       added.c_str(), out.c_str(), fleet.broker_advice().c_str());
   if (args.role == "gateway" && args.hosts.empty())
     std::puts("Without --host, other machines cannot verify this gateway over HTTPS.");
+  if (args.role == "gateway") std::fputs(credentials_advice(fleet).c_str(), stdout);
+  if (args.micro) DUNLIN_TRY(explain_credentials(fleet));
   if (args.role == "agent") DUNLIN_TRY(name_unserved_cells(fleet, members));
   return kOk;
 }
@@ -345,9 +379,8 @@ Result<int> add(const DeviceOptions& args) {
 // Returns the member's latest certificate, or issues a new one if less than a third of its validity
 // period remains. An expired certificate can be renewed, too, unless another node has taken the
 // name.
-Result<security::Certificate> lasting(const DeviceOptions& args,
+Result<security::Certificate> lasting(Fleet& fleet, const DeviceOptions& args,
                                       const security::Certificate& shown) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_TRY(verify(shown, fleet.authority(), std::nullopt));
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   if (revoked.contains(shown.node()))
@@ -360,7 +393,8 @@ Result<security::Certificate> lasting(const DeviceOptions& args,
   }
   DUNLIN_ASSIGN(security::Certificate latest, fleet.member(shown.node()));
   const UtcMicros now = utc_now();
-  const UtcMicros third = args.days * kUtcDay / 3;
+  const int days = args.valid_days();
+  const UtcMicros third = days * kUtcDay / 3;
   security::Member member = *latest.member();
   member.manages = member.manages || args.manages;
   if (!args.device_class.empty()) member.device_class = args.device_class;
@@ -369,17 +403,47 @@ Result<security::Certificate> lasting(const DeviceOptions& args,
   const std::vector<std::string>& hosts = args.hosts.empty() ? latest.hosts() : args.hosts;
   const bool same = member == *latest.member() && hosts == latest.hosts();
   if (same && now < latest.validity().until - third) return latest;
-  if (same && now < latest.validity().until) return fleet.renew(latest.node(), now, args.days);
-  return fleet.admit(latest.public_key(), member, now, args.days, hosts);
+  if (same && now < latest.validity().until) return fleet.renew(latest.node(), now, days);
+  return fleet.admit(latest.public_key(), member, now, days, hosts);
+}
+
+Result<int> renew_credentials(DeviceOptions args, ByteView file) {
+  args.micro = true;
+  if (!args.hosts.empty()) return {Errc::invalid_argument, "--host is for gateways"};
+  const Result<MicroCredentials> before = read_credentials(file);
+  if (!before.ok()) return {before.error().code, args.file + ": " + before.error().context};
+  DUNLIN_ASSIGN(const auto shown, security::Certificate::from_der(before->certificate));
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  // Find all reasons for a refusal before the fleet records a new certificate.
+  DUNLIN_TRY(verify(shown, fleet.authority(), std::nullopt));
+  DUNLIN_TRY(check_micro_class(shown, args.device_class));
+  DUNLIN_TRY(make_credentials(fleet, shown, before->key));
+  DUNLIN_ASSIGN(const security::Certificate latest, lasting(fleet, args, shown));
+  DUNLIN_ASSIGN(const MicroCredentials after, make_credentials(fleet, latest, before->key));
+  const bool changed = after != *before;
+  if (changed) {
+    DUNLIN_TRY(security::write_private_file(args.file, as_text(write_credentials(after))));
+    give_to_caller(args.file);
+  }
+  std::printf(
+      "%s%s: valid until %s\n%s", changed ? "" : "no need to renew yet: ", after.name.c_str(),
+      day_of(latest.validity().until).c_str(), credential_changes(fleet, *before, after).c_str());
+  if (changed)
+    std::printf("Put %s on the device, which uses its old credentials until then.\n",
+                args.file.c_str());
+  DUNLIN_TRY(record_credentials(fleet, {&latest, 1}));
+  return kOk;
 }
 
 Result<int> renew_device(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const std::string text, security::read_private_file(args.file));
+  if (is_credentials(as_bytes(text))) return renew_credentials(args, as_bytes(text));
   Result<security::Bundle> bundle = security::read_bundle(text);
   const Result<security::Certificate> shown =
       bundle.ok() ? bundle->membership.certificate : security::Certificate::from_pem(text);
   if (!shown.ok()) return {shown.error().code, args.file + ": " + shown.error().context};
-  DUNLIN_ASSIGN(const security::Certificate latest, lasting(args, *shown));
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_ASSIGN(const security::Certificate latest, lasting(fleet, args, *shown));
   const bool renewed = latest.der() != shown->der();
   if (renewed) {
     if (bundle.ok()) bundle->membership.certificate = latest;
@@ -739,23 +803,32 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_flag("--manage", args->manages, kManage)->needs("--gateway");
   command->add_option("--host", args->hosts,
                       "Host names and addresses of the gateway, for its HTTPS certificate");
-  command->add_option("--days", args->days, "Days until its certificate expires (default: 825)")
+  command
+      ->add_flag("--micro", args->micro,
+                 "Make an agent for a microcontroller, and write NAME.credentials")
+      ->excludes("--gateway", "--reader", "--mirror", "--operator", "--backbone", "--host");
+  command
+      ->add_option("--days", args->days,
+                   "Days until its certificate expires (default: 825; with --micro: 3650)")
       ->check(CLI::Range(1, 7300));
   command->add_option("--out", args->out,
                       "File for the bundle (default: NAME.bundle), or folder for those of a list "
-                      "(default: bundles)");
+                      "(default: bundles; with --micro: credentials)");
   command
       ->add_option("--list", args->list,
                    "Add a device for each line NAME or NAME,CELL of this file")
       ->option_text("FILE")
       ->excludes("--key", "--host", "--backbone");
 
-  command =
-      subcommand("renew", "Renew the certificate in a member's bundle or node.crt on this machine",
-                 renew_device);
-  command->add_option("file", args->file, "Bundle or certificate; only its owner may have access")
+  command = subcommand("renew", "Renew a member's bundle, credentials or node.crt on this machine",
+                       renew_device);
+  command
+      ->add_option("file", args->file,
+                   "Bundle, credentials or certificate; only its owner may have access")
       ->required();
-  command->add_option("--days", args->days, "Days until the new certificate expires (default: 825)")
+  command
+      ->add_option("--days", args->days,
+                   "Days until the new certificate expires (default: 825; credentials: 3650)")
       ->check(CLI::Range(1, 7300));
   command->add_flag("--manage", args->manages, kManage);
   command->add_option("--class", args->device_class, kClass);

@@ -106,8 +106,10 @@ dunlin fleet token --role gateway --manage
 dunlin fleet serve --socket /run/dunlin-authority/authority.sock
 dunlin device add greenhouse-7 --cell north
 dunlin device add --list devices.csv
+dunlin device add pond --micro
 dunlin device add gate --gateway --manage --cell north --host gate.example.org
 dunlin device renew greenhouse-7.bundle
+dunlin device renew pond.credentials
 dunlin device revoke greenhouse-7
 dunlin device readmit greenhouse-7
 dunlin device approve greenhouse-7 --replacement

@@ -6,6 +6,7 @@
 #include "cli/authority/device_list.h"
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
+#include "cli/authority/micro_credentials.h"
 #include "cli/broker/broker.h"
 #include "cli/client/target.h"
 #include "cli/commands/commands.h"
@@ -95,6 +96,7 @@ Result<int> show(const FleetOptions& args) {
                 revoked.contains(each.node()) ? "revoked" : day_of(each.validity().until).c_str(),
                 (member.name + (member.manages ? " (manages devices)" : "")).c_str());
   }
+  std::fputs(credentials_advice(fleet).c_str(), stdout);
   return kOk;
 }
 

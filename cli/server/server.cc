@@ -9,6 +9,7 @@
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/join_tokens.h"
+#include "cli/authority/micro_credentials.h"
 #include "cli/authority/owned_folder.h"
 #include "cli/broker/broker.h"
 #include "cli/client/client.h"
@@ -255,7 +256,9 @@ class FleetServer {
     DUNLIN_TRY(fleet.serve_here(options_.hosts, addresses_at(options_.hosts[0]), utc_now()));
     DUNLIN_TRY(fleet.refresh(utc_now()));
     DUNLIN_TRY(configure_broker(fleet));
-    return certify_gateway(fleet);
+    DUNLIN_TRY(certify_gateway(fleet));
+    std::fputs(credentials_advice(fleet).c_str(), stdout);
+    return {};
   }
 
   Result<void> separate_users() const {

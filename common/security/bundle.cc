@@ -92,6 +92,11 @@ std::string write_bundle(const Bundle& bundle) {
 }
 
 Result<Bundle> read_bundle(std::string_view text) {
+  if (text.starts_with("\x8b\x6c"
+                       "dunlin micro"))
+    return {Errc::malformed,
+            "the file has the credentials of a microcontroller, and is no bundle; make one with "
+            "`dunlin device add` without --micro"};
   const std::vector<std::string> certificates = blocks(text, "CERTIFICATE");
   const std::vector<std::string> keys = blocks(text, "EC PRIVATE KEY");
   if (certificates.size() != 2 || keys.size() != 1)

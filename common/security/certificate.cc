@@ -92,6 +92,9 @@ std::optional<std::string> unescaped(std::string_view text) {
 constexpr std::string_view kScheme = "dunlin://";
 constexpr std::string_view kManages = "dunlin:manage";
 constexpr std::string_view kClassUri = "dunlin:class/";
+// Only the broker gets this DNS name. So a microcontroller checks the broker's role with the
+// ordinary name check of its TLS library, even if it connects to an IP address.
+constexpr std::string_view kBrokerDnsName = "broker.dunlin.invalid";
 
 std::string uri_of(const Member& member) {
   std::string uri(kScheme);
@@ -167,7 +170,11 @@ class DerWriter {
 
 Result<Bytes> subject_names(const Member& member, const std::vector<std::string>& hosts) {
   DerWriter der;
+  if (member.role == "broker") der.name(kDns, as_bytes(kBrokerDnsName));
   for (auto host = hosts.rbegin(); host != hosts.rend(); ++host) {
+    // A gateway chooses its hosts when it joins, and a wildcard would match, too.
+    if (lower(*host).find(".dunlin.invalid") != std::string::npos)
+      return {Errc::invalid_argument, "host names in dunlin.invalid are reserved"};
     if (const auto address = address_of(*host)) {
       der.name(kAddress, *address);
     } else {
@@ -374,7 +381,7 @@ Result<Certificate> Certificate::from_der(ByteView der) {
     if (is(kUri) && out.member_ && text == kManages) out.member_->manages = true;
     if (is(kUri) && out.member_ && text.starts_with(kClassUri))
       out.member_->device_class = unescaped(text.substr(kClassUri.size())).value_or("");
-    if (is(kDns)) out.hosts_.push_back(text);
+    if (is(kDns) && text != kBrokerDnsName) out.hosts_.push_back(text);
     if (is(kAddress) && bytes.size() == 4) out.hosts_.push_back(text_of_address(bytes));
   }
   return out;

@@ -9,18 +9,22 @@
 #include <future>
 #include <sstream>
 
+#include "agent/micro/dunlin_micro.h"
 #include "cli/authority/device_list.h"
 #include "cli/authority/join_tokens.h"
+#include "cli/authority/micro_credentials.h"
 #include "cli/broker/broker.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/replication/envelope.h"
+#include "common/security/mbedtls.h"
 #include "common/security/passphrase.h"
 #include "tests/support/as_root.h"
 #include "tests/support/eventually.h"
 #include "tests/support/process.h"
 #include "tests/support/temp_dir.h"
+#include "tests/vectors/golden.h"
 
 namespace dunlin::cli {
 namespace {
@@ -52,6 +56,51 @@ class FleetTest : public testing::Test {
   test::TempDir folder_;
   std::string path_ = folder_.file("fleet");
 };
+
+TEST(MicroCredentialsFile, MatchesItsVectorAndRefusesDamage) {
+  const Result<Bytes> key = from_hex(
+      "30770201010420c9afa9d845ba75166b5c215767b1d6934e50c3db36e89b127b8a622b120f6721a00a"
+      "06082a8648ce3d030107a1440342000460fed4ba255a9d31c961eb74c6356d68c049b8923b61fa6ce6"
+      "69622e60f29fb67903fe1008b8bc99a41ae9e95628bc64f2f1b20c2d7e9f5177a3c294d4462299");
+  const Bytes gateway = test::read_golden("keys.txt").at("public_key");
+  const MicroCredentials pond{"mountain", "north",   "pond",       "10.0.0.1", 8883,
+                              *key,       {0xce, 1}, {0xca, 2, 3}, gateway};
+  Bytes file =
+      test::expect_golden(
+          "credentials.txt",
+          "The credentials of a microcontroller. Device and gateway both have the key of keys.txt.",
+          {{"pond", "mountain, north, pond, 10.0.0.1:8883; the certificates are placeholders",
+            write_credentials(pond)}})
+          .at("pond");
+  EXPECT_TRUE(read_credentials(file).value() == pond);
+  test::for_each_flip(file, [](ByteView damaged, std::size_t bit) {
+    EXPECT_FALSE(read_credentials(damaged).ok()) << bit;
+  });
+  file[14] = 2;  // the version
+  EXPECT_EQ(read_credentials(file).error().code, Errc::unsupported);
+}
+
+TEST_F(FleetTest, OnlyTheBrokerPassesTheNameCheckOfAMicrocontroller) {
+  Fleet fleet = create();
+  const auto passes = [&](const security::Certificate& server) {
+    security::MbedObject<mbedtls_x509_crt, mbedtls_x509_crt_init, mbedtls_x509_crt_free> shown,
+        root;
+    const Bytes& authority = fleet.authority().der();
+    EXPECT_EQ(mbedtls_x509_crt_parse_der(root.get(), authority.data(), authority.size()), 0);
+    EXPECT_EQ(mbedtls_x509_crt_parse_der(shown.get(), server.der().data(), server.der().size()), 0);
+    std::uint32_t flags = 0;
+    return mbedtls_x509_crt_verify(shown.get(), root.get(), nullptr, DUNLIN_MICRO_BROKER_NAME,
+                                   &flags, nullptr, nullptr) == 0;
+  };
+  const auto gateway = [&](const std::string& host) {
+    return fleet.make_bundle({"mountain", "north", "gateway", "gate"}, kNow, 7300, {host});
+  };
+  EXPECT_TRUE(passes(read_certificate(path_ + "/broker/broker.crt").value()));
+  for (const char* host : {"broker.example.org", "*.invalid", "*"})
+    EXPECT_FALSE(passes(gateway(host).value().membership.certificate)) << host;
+  for (const char* host : {DUNLIN_MICRO_BROKER_NAME, "*.Dunlin.invalid"})
+    EXPECT_FALSE(gateway(host).ok()) << host;
+}
 
 TEST_F(FleetTest, RefreshKeepsAuthorityBrokerAndOperatorValidWithTheirKeys) {
   const security::Certificate first = create().authority();

@@ -1,0 +1,235 @@
+#include "cli/authority/micro_credentials.h"
+
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <map>
+
+#include "agent/micro/dunlin_micro.h"
+#include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/core/codec/cbor.h"
+#include "common/node/transport/mqtt/broker_url.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+constexpr std::string_view kMicroMagic = "dunlin micro";
+constexpr std::uint64_t kMicroVersion = 1, kMicroItems = 11;
+constexpr std::size_t kMicroKeyBytes = 121, kGatewayKeyBytes = 91, kMicroChecksumBytes = 4;
+// The signature and the dates of a renewed certificate can take a few more bytes.
+constexpr std::size_t kRenewalSpareBytes = 8;
+
+Result<void> check_micro_size(const security::Certificate& certificate, std::size_t bytes) {
+  constexpr std::size_t kMost = DUNLIN_MICRO_CERTIFICATE_MAX;
+  if (bytes <= kMost) return {};
+  return {Errc::too_large, "the certificate of " + certificate.member()->name + " needs " +
+                               std::to_string(bytes) + " bytes, but a microcontroller takes " +
+                               std::to_string(kMost) + "; shorten the name, cell or class"};
+}
+
+// Converts the result of NodeKey::to_pem().
+Result<Bytes> private_key_der(const std::string& pem) {
+  const std::size_t first = pem.find('\n') + 1;
+  std::string digits = pem.substr(first, pem.find('-', first) - first);
+  std::erase(digits, '\n');
+  Bytes der(digits.size());
+  const int size =
+      EVP_DecodeBlock(der.data(), as_bytes(digits).data(), static_cast<int>(digits.size()));
+  if (size - std::ranges::count(digits, '=') != std::ptrdiff_t{kMicroKeyBytes})
+    return {Errc::malformed, "not a P-256 private key"};
+  der.resize(kMicroKeyBytes);
+  return der;
+}
+
+// Returns the public keys of each cell's unrevoked gateways, in the order of their node ids.
+Result<std::map<std::string, Bytes>> gateway_keys_by_cell(Fleet& fleet) {
+  DUNLIN_ASSIGN(auto fetchers, fleet.unrevoked(fleet.members().gateways_and_mirrors()));
+  std::ranges::sort(fetchers, {}, [](const auto& each) { return each.node().to_string(); });
+  std::map<std::string, Bytes> keys;
+  for (const security::Certificate& each : fetchers) {
+    if (each.member()->role != "gateway") continue;
+    for (const std::string& cell : security::cells_of(each.member()->cell))
+      keys[cell].insert(keys[cell].end(), each.public_key().begin(), each.public_key().end());
+  }
+  return keys;
+}
+
+Result<BrokerUrl> broker_for_micros(const Fleet& fleet) {
+  Result<BrokerUrl> url = BrokerUrl::parse(fleet.addresses().broker);
+  if (!url.ok() || !url->tls || url->host == "0.0.0.0" || url->host == "::")
+    return {Errc::config, "a microcontroller cannot connect to the broker \"" +
+                              fleet.addresses().broker + "\"; begin " + fleet.folder() +
+                              "/authority.crt with the line `broker: mqtts://HOST:PORT`"};
+  DUNLIN_ASSIGN(const auto broker, read_certificate(fleet.folder() + "/broker/broker.crt"));
+  if (as_text(broker.der()).find(DUNLIN_MICRO_BROKER_NAME) == std::string_view::npos)
+    return {Errc::config,
+            "the broker's certificate lacks the name that microcontrollers verify; run `dunlin "
+            "fleet rotate` first"};
+  return url;
+}
+
+// Returns a line for each gateway that `keys` has and `others` lacks.
+std::string gateways_only_in(Fleet& fleet, ByteView keys, ByteView others, const char* label) {
+  std::string lines;
+  for (; keys.size() >= kGatewayKeyBytes; keys = keys.subspan(kGatewayKeyBytes)) {
+    const ByteView key = keys.first(kGatewayKeyBytes);
+    if (as_text(others).find(as_text(key)) != std::string_view::npos) continue;
+    const Result<security::Certificate> known = fleet.member(node_id_of(key));
+    lines += label + (known.ok() ? known->member()->name : node_id_of(key).to_string()) + "\n";
+  }
+  return lines;
+}
+
+Result<storage::Connection> open_micros(const Fleet& fleet) {
+  DUNLIN_ASSIGN(auto db,
+                storage::Connection::open(fleet.folder() + "/members.db", SQLITE_OPEN_READWRITE));
+  DUNLIN_TRY(db.execute("PRAGMA busy_timeout = 30000; PRAGMA synchronous = EXTRA"));
+  return db;
+}
+
+Result<std::vector<std::string>> outdated_micros(Fleet& fleet) {
+  DUNLIN_ASSIGN(auto keys, gateway_keys_by_cell(fleet));
+  DUNLIN_ASSIGN(const auto gone, fleet.revocations());
+  DUNLIN_ASSIGN(auto db, open_micros(fleet));
+  DUNLIN_ASSIGN(auto rows, db.prepare("SELECT node, name, cell, broker, gateways FROM micros"
+                                      " CROSS JOIN members USING(node) ORDER BY name"));
+  std::vector<std::string> names;
+  DUNLIN_FOR_EACH_ROW(rows) {
+    DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(rows.text(0)));
+    const bool current = rows.text(3) == fleet.addresses().broker &&
+                         std::ranges::equal(rows.blob(4), keys[std::string(rows.text(2))]);
+    if (!current && !gone.contains(node)) names.emplace_back(rows.text(1));
+  }
+  return names;
+}
+
+Result<MicroCredentials> read_credential_items(CborReader& in) {
+  MicroCredentials out;
+  for (std::string* name : {&out.fleet, &out.cell, &out.name, &out.broker_host}) {
+    DUNLIN_ASSIGN(const ByteView bytes, in.bytes());
+    *name = as_text(bytes).substr(0, bytes.size() - 1);
+  }
+  DUNLIN_ASSIGN(const std::uint64_t port, in.uint());
+  out.broker_port = static_cast<std::uint16_t>(port);
+  for (Bytes* item : {&out.key, &out.certificate, &out.authority, &out.gateways}) {
+    DUNLIN_ASSIGN(const ByteView bytes, in.bytes());
+    item->assign(bytes.begin(), bytes.end());
+  }
+  return out;
+}
+
+}  // namespace
+
+Bytes write_credentials(const MicroCredentials& credentials) {
+  Bytes file;
+  CborWriter out(file);
+  out.array(kMicroItems);
+  out.text(kMicroMagic);
+  out.uint(kMicroVersion);
+  for (const std::string* name :
+       {&credentials.fleet, &credentials.cell, &credentials.name, &credentials.broker_host})
+    out.bytes(as_bytes(*name + '\0'));
+  out.uint(credentials.broker_port);
+  for (const Bytes* item :
+       {&credentials.key, &credentials.certificate, &credentials.authority, &credentials.gateways})
+    out.bytes(*item);
+  const Hash checksum = sha256(file);
+  file.insert(file.end(), checksum.begin(), checksum.begin() + kMicroChecksumBytes);
+  return file;
+}
+
+bool is_credentials(ByteView file) {
+  return as_text(file).find(kMicroMagic) == 2 && file[0] >= 0x80;
+}
+
+Result<MicroCredentials> read_credentials(ByteView file) {
+  const Error damaged{Errc::corrupt,
+                      "the credentials are damaged; use a copy, or revoke the device and add it"};
+  CborReader in(file);
+  if (!in.array().ok() || !in.text().ok()) return damaged;
+  if (const Result<std::uint64_t> version = in.uint(); version.ok() && *version > kMicroVersion)
+    return {Errc::unsupported, "a newer version of Dunlin wrote these credentials"};
+  Result<MicroCredentials> read = read_credential_items(in);
+  // The comparison also checks the constant items and the checksum.
+  if (!read.ok() || !as_text(file).starts_with(as_text(write_credentials(*read)))) return damaged;
+  return read;
+}
+
+Result<MicroCredentials> make_credentials(Fleet& fleet, const security::Bundle& bundle) {
+  const security::Certificate& certificate = bundle.membership.certificate;
+  DUNLIN_TRY(check_micro_size(certificate, certificate.der().size() + kRenewalSpareBytes));
+  DUNLIN_ASSIGN(const Bytes key, private_key_der(bundle.key_pem));
+  return make_credentials(fleet, certificate, key);
+}
+
+Result<MicroCredentials> make_credentials(Fleet& fleet, const security::Certificate& certificate,
+                                          const Bytes& key) {
+  const security::Member& member = *certificate.member();
+  DUNLIN_TRY(check_micro_size(certificate, certificate.der().size()));
+  DUNLIN_ASSIGN(const BrokerUrl broker, broker_for_micros(fleet));
+  DUNLIN_ASSIGN(auto keys, gateway_keys_by_cell(fleet));
+  const std::size_t gateways = keys[member.cell].size() / kGatewayKeyBytes;
+  if (gateways == 0)
+    return {Errc::invalid_argument,
+            "no gateway serves the cell " + member.cell +
+                "; add one first, because a microcontroller's credentials name its gateways"};
+  if (gateways > DUNLIN_MICRO_GATEWAYS_MAX)
+    return {Errc::invalid_argument,
+            "the cell " + member.cell + " has " + count_of(gateways, "gateway") +
+                ", but a microcontroller takes " + std::to_string(DUNLIN_MICRO_GATEWAYS_MAX) +
+                "; revoke unused ones, or use another cell"};
+  return MicroCredentials{.fleet = fleet.name(),
+                          .cell = member.cell,
+                          .name = member.name,
+                          .broker_host = broker.host,
+                          .broker_port = broker.port,
+                          .key = key,
+                          .certificate = certificate.der(),
+                          .authority = fleet.authority().der(),
+                          .gateways = keys[member.cell]};
+}
+
+Result<void> check_micro_class(const security::Certificate& certificate, const std::string& name) {
+  constexpr std::size_t kClassUriBytes = 20;  // "dunlin:class/" with its tag, and longer lengths
+  const std::string& former = certificate.member()->device_class;
+  if (name.size() <= former.size()) return {};
+  const std::size_t growth = name.size() - former.size() + (former.empty() ? kClassUriBytes : 0);
+  return check_micro_size(certificate, certificate.der().size() + growth + kRenewalSpareBytes);
+}
+
+std::string credential_changes(Fleet& fleet, const MicroCredentials& before,
+                               const MicroCredentials& after) {
+  std::string lines = gateways_only_in(fleet, after.gateways, before.gateways, "new gateway: ");
+  lines += gateways_only_in(fleet, before.gateways, after.gateways, "removed gateway: ");
+  if (before.broker_host != after.broker_host || before.broker_port != after.broker_port)
+    lines += "new broker: " + BrokerUrl{after.broker_host, after.broker_port}.address() + "\n";
+  if (before.authority != after.authority) lines += "new certificate of the authority\n";
+  if (before.certificate != after.certificate) lines += "new certificate of the device\n";
+  return lines;
+}
+
+Result<void> record_credentials(Fleet& fleet, std::span<const security::Certificate> micros) {
+  DUNLIN_ASSIGN(auto keys, gateway_keys_by_cell(fleet));
+  DUNLIN_ASSIGN(auto db, open_micros(fleet));
+  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db));
+  for (const security::Certificate& each : micros) {
+    DUNLIN_TRY(db.run("REPLACE INTO micros VALUES(?, ?, ?)", each.node().to_string(),
+                      fleet.addresses().broker, keys[each.member()->cell]));
+  }
+  return transaction.commit();
+}
+
+std::string credentials_advice(Fleet& fleet) {
+  const Result<std::vector<std::string>> names = outdated_micros(fleet);
+  if (!names.ok())
+    return "Cannot check the credentials of microcontrollers: " + names.error().context + "\n";
+  if (names->empty()) return "";
+  std::string list;
+  for (const std::string& name : *names) list += (list.empty() ? "" : ", ") + name;
+  return "The gateways or the broker of these microcontrollers have changed: " + list +
+         "\nRun `dunlin device renew NAME.credentials` for each, and put the file on the device.\n";
+}
+
+}  // namespace dunlin::cli
