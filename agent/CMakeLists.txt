@@ -1,3 +1,4 @@
+add_subdirectory(micro)
 add_subdirectory(updater)
 dunlin_library(agent COLD
   SOURCES

@@ -1,0 +1,233 @@
+#include "dunlin_micro.h"
+
+#include "gateway_session.h"
+#include "stream_values.h"
+
+namespace dunlin::micro {
+
+namespace {
+
+constexpr uint64_t kOpenMark = 0x64756e6c696e0001;
+constexpr uint32_t kBusyMs = 100, kAfterErrorMs = 5000, kIdleMs = 3600 * 1000;
+
+struct Agent {
+  Agent(const dunlin_micro_config& given, uint64_t nonce)
+      : config(given),
+        store(config),
+        outbox(config, store, nonce),
+        session(config, store, outbox, health) {
+    if (config.receive_max == 0) config.receive_max = DUNLIN_MICRO_RECEIVE_MIN;
+  }
+  // A freestanding compiler may lack <new>.
+  static void* operator new(size_t, dunlin_micro* memory) { return memory->opaque + 1; }
+
+  dunlin_micro_config config;
+  Health health{};
+  Store store;
+  Outbox outbox;
+  Session session;
+  Result error = DUNLIN_MICRO_OK;
+  uint64_t resume_at = 0;  // after an error
+  bool connected = false;
+};
+static_assert(sizeof(Agent) + sizeof kOpenMark <= sizeof(dunlin_micro));
+
+Agent* agent_in(dunlin_micro* memory) {
+  if (memory == nullptr || memory->opaque[0] != kOpenMark) return nullptr;
+  return __builtin_launder(reinterpret_cast<Agent*>(memory->opaque + 1));
+}
+
+Result mount(Agent* agent) {
+  return agent == nullptr ? DUNLIN_MICRO_NOT_OPEN : agent->store.mount();
+}
+
+bool is_complete(const dunlin_micro_config& config) {
+  const dunlin_micro_port* const port = config.port;
+  return port && port->read && port->program && port->erase && port->clock_ms && port->random &&
+         port->publish && FlashRing::supports(*port) && config.send_interval_s <= 31 * 86400 &&
+         (config.receive_max == 0 || config.receive_max >= DUNLIN_MICRO_RECEIVE_MIN);
+}
+
+const char* read_string(Reader& in, size_t size_max) {
+  const Bytes text = in.bytes();
+  in.require(text.size > 1 && text.size <= size_max + 1 && text.data[text.size - 1] == 0);
+  return reinterpret_cast<const char*>(text.data);
+}
+
+}  // namespace
+
+}  // namespace dunlin::micro
+
+using namespace dunlin::micro;
+
+const char* dunlin_micro_explain(dunlin_micro_result result) {
+  static const char* const kSentences[] = {
+      "ok",
+      "the configuration or the port is invalid",
+      "the credentials are absent or damaged",
+      "a stream is invalid or unknown",
+      "a value is invalid or too large",
+      "a message is malformed or forged",
+      "the flash has a log of another size or version; erase it to begin anew",
+      "the catalog is full until a gateway answers",
+      "the flash has failed",
+      "Mbed TLS lacks memory or random bytes",
+      "the agent is not open"};
+  return static_cast<unsigned>(result) <= DUNLIN_MICRO_NOT_OPEN ? kSentences[result]
+                                                                : "unknown result";
+}
+
+dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
+                                                  dunlin_micro_credentials* out) {
+  static constexpr Fixed<7> kKeyPrefix{{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20}};
+  if (out == nullptr) return DUNLIN_MICRO_BAD_CONFIG;
+  const Bytes all{static_cast<const uint8_t*>(file), file == nullptr ? 0 : size};
+  Reader in(all);
+  in.require(in.array() == 11 && equal(in.item().content, bytes_of("dunlin micro")) &&
+             in.number() == 1);
+  *out = {read_string(in, 64),
+          read_string(in, 64),
+          read_string(in, 128),
+          read_string(in, 255),
+          static_cast<uint16_t>(in.number()),
+          {},
+          in.bytes(),
+          in.bytes(),
+          in.bytes(),
+          in.bytes()};
+  in.require(out->key.size == 121 && equal({out->key.data, sizeof kKeyPrefix}, kKeyPrefix) &&
+             out->certificate.size <= DUNLIN_MICRO_CERTIFICATE_MAX && out->gateways.size > 0 &&
+             out->gateways.size % kPublicKeyBytes == 0 &&
+             out->gateways.size / kPublicKeyBytes <= DUNLIN_MICRO_GATEWAYS_MAX);
+  const Hash checksum = hash_of(in.ok() ? in.since(all) : Bytes{});
+  if (!equal(in.raw(4), {checksum.data, 4})) {
+    *out = {};
+    return DUNLIN_MICRO_BAD_CREDENTIALS;
+  }
+  Writer(reinterpret_cast<uint8_t*>(out->node), sizeof out->node)
+      .hex(node_id_of(public_key_of(out->key)));
+  return DUNLIN_MICRO_OK;
+}
+
+dunlin_micro_result dunlin_micro_open(dunlin_micro* memory, const dunlin_micro_config* config) {
+  if (memory == nullptr) return DUNLIN_MICRO_BAD_CONFIG;
+  memory->opaque[0] = 0;
+  if (config == nullptr || !is_complete(*config)) return DUNLIN_MICRO_BAD_CONFIG;
+  if (config->credentials == nullptr || config->credentials->key.size == 0)
+    return DUNLIN_MICRO_BAD_CREDENTIALS;
+  if (!streams_are_valid(config->streams, config->stream_count)) return DUNLIN_MICRO_BAD_STREAM;
+  uint64_t nonce = 0;
+  if (!config->port->random(config->port->context, &nonce, sizeof nonce))
+    return DUNLIN_MICRO_CRYPTO_FAILED;
+  memory->opaque[0] = kOpenMark;
+  return mount(new (memory) Agent(*config, nonce));
+}
+
+dunlin_micro_value dunlin_micro_number(double number) {
+  return {DUNLIN_MICRO_REAL, {number}};
+}
+
+dunlin_micro_value dunlin_micro_integer(int64_t integer) {
+  dunlin_micro_value value{DUNLIN_MICRO_INTEGER, {}};
+  value.as.integer = integer;
+  return value;
+}
+
+dunlin_micro_value dunlin_micro_bool(bool truth) {
+  return {DUNLIN_MICRO_BOOL, dunlin_micro_integer(truth).as};
+}
+
+dunlin_micro_value dunlin_micro_text(const char* text) {
+  dunlin_micro_value value{DUNLIN_MICRO_TEXT, {}};
+  value.as.text = text;
+  return value;
+}
+
+dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, size_t stream,
+                                        const dunlin_micro_value* values, size_t count) {
+  Agent* const agent = agent_in(memory);
+  if (agent == nullptr) return DUNLIN_MICRO_NOT_OPEN;
+  Result result = mount(agent);
+  if (result == DUNLIN_MICRO_OK) result = agent->store.append(stream, values, count);
+  if (result != DUNLIN_MICRO_OK) agent->health.refused += 1;
+  agent->health.flash_failed = result == DUNLIN_MICRO_FLASH_FAILED;
+  return result;
+}
+
+dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory, uint64_t utc_ms) {
+  Agent* const agent = agent_in(memory);
+  DUNLIN_MICRO_TRY(mount(agent));
+  if (!is_plausible_utc(utc_ms)) return DUNLIN_MICRO_BAD_VALUE;
+  agent->session.stop_asking_for_time();
+  return agent->session.set_utc_offset(utc_ms - agent->store.clock_ms(), 1000);
+}
+
+const char* dunlin_micro_subscription(dunlin_micro* memory) {
+  Agent* const agent = agent_in(memory);
+  return agent == nullptr ? "" : agent->outbox.inbox(nullptr);
+}
+
+dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
+                                      dunlin_micro_bytes* payload) {
+  Agent* const agent = agent_in(memory);
+  DUNLIN_MICRO_TRY(mount(agent));
+  DUNLIN_MICRO_TRY(agent->outbox.hello(false));
+  *topic = agent->outbox.topic();
+  *payload = agent->outbox.payload();
+  agent->outbox.clear();
+  return DUNLIN_MICRO_OK;
+}
+
+void dunlin_micro_set_connected(dunlin_micro* memory, bool connected) {
+  Agent* const agent = agent_in(memory);
+  if (agent == nullptr) return;
+  agent->connected = connected;
+  agent->session.restart();
+}
+
+dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, const char* topic, size_t topic_size,
+                                         const void* payload, size_t size) {
+  Agent* const agent = agent_in(memory);
+  DUNLIN_MICRO_TRY(mount(agent));
+  for (Reader keys(agent->config.credentials->gateways);
+       agent->connected && keys.rest().size > 0;) {
+    const Bytes key = keys.raw(kPublicKeyBytes);
+    const NodeId gateway = node_id_of(key);
+    if (equal(bytes_of(agent->outbox.inbox(&gateway)),
+              {reinterpret_cast<const uint8_t*>(topic), topic_size}))
+      return agent->session.receive(key, {static_cast<const uint8_t*>(payload), size});
+  }
+  return DUNLIN_MICRO_OK;
+}
+
+uint32_t dunlin_micro_poll(dunlin_micro* memory) {
+  Agent* const agent = agent_in(memory);
+  if (agent == nullptr || !agent->connected) return kIdleMs;
+  const auto wait_ms = [&] {
+    const uint64_t now = agent->store.clock_ms();
+    const uint64_t due = greater(agent->session.deadline(), agent->resume_at);
+    return static_cast<uint32_t>(lesser(greater(due, now) - now, kIdleMs));
+  };
+  if (agent->outbox.empty() && wait_ms() == 0) {
+    agent->error = mount(agent);
+    if (agent->error == DUNLIN_MICRO_OK) agent->error = agent->session.step();
+    if (agent->error != DUNLIN_MICRO_OK) agent->resume_at = agent->store.clock_ms() + kAfterErrorMs;
+  }
+  return agent->outbox.empty() || agent->outbox.publish() ? wait_ms() : kBusyMs;
+}
+
+void dunlin_micro_flush(dunlin_micro* memory) {
+  if (Agent* const agent = agent_in(memory)) agent->session.flush();
+}
+
+dunlin_micro_status dunlin_micro_get_status(dunlin_micro* memory) {
+  const Agent* const agent = agent_in(memory);
+  if (agent == nullptr) return {0, 0, 0, false, false, DUNLIN_MICRO_NOT_OPEN};
+  const Store& store = agent->store;
+  return {store.state().chain.head - store.state().acked[kReadingsTrack],
+          store.catalog().lost(),
+          store.utc_ms(),
+          agent->session.confirmed(),
+          agent->session.settled(),
+          agent->error};
+}

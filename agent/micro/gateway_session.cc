@@ -1,0 +1,368 @@
+#include "gateway_session.h"
+
+namespace dunlin::micro {
+
+namespace {
+
+constexpr uint64_t kReportEveryMs = 4 * 3600 * 1000;  // the agent asks for the time as often
+constexpr uint64_t kTimeExchangeMaxMs = 30000;
+constexpr uint64_t kSkewUncheckedMs = 2000;  // gateways take a clock within this for right
+
+}  // namespace
+
+void SendQueue::add_newest(Interval entries) {
+  if (entries.first > entries.last) return;
+  if (count_ > 0 && newest().last + 1 >= entries.first) {
+    intervals_[count_ - 1].last = greater(newest().last, entries.last);
+    return;
+  }
+  if (count_ == kCapacity) memmove(intervals_, intervals_ + 1, --count_ * sizeof(Interval));
+  intervals_[count_++] = entries;
+}
+
+void SendQueue::erase(Interval entries) {
+  const SendQueue old = *this;
+  clear();
+  for (const Interval* each = old.intervals_; each < old.intervals_ + old.count_; ++each) {
+    add_newest({each->first, lesser(each->last, entries.first - 1)});
+    add_newest({greater(each->first, entries.last + 1), each->last});
+  }
+}
+
+void Session::restart() {
+  link_ = {};
+  link_.epoch = store_.state().epoch;
+  outbox_.clear();
+}
+
+void Session::flush() {
+  link_.release_at = 0;
+  if (!link_.awaits_ack || store_.state().chain.head > link_.reported_sent)
+    link_.must_report = link_.confirmed;
+}
+
+bool Session::has_queued() const {
+  return !link_.queues[kControlTrack].empty() || !link_.queues[kReadingsTrack].empty() ||
+         link_.unreadable.last != 0 || store_.catalog().newest().seq > link_.control_queued;
+}
+
+bool Session::settled() const {
+  const State& state = store_.state();
+  const bool awaits_time = link_.time_queries == 1;  // a gateway without the time never answers
+  return confirmed() && !link_.awaits_ack && !awaits_time && deadline() > store_.clock_ms() &&
+         outbox_.empty() && state.acked[kReadingsTrack] == state.chain.head;
+}
+
+// ---- what is due ----
+
+uint64_t Session::report_due() const {
+  if (link_.must_report && !has_queued()) return 0;
+  if (link_.awaits_ack) return link_.report_at;
+  if (store_.ring().end() > link_.reported_position + store_.ring().size() / 4) return 0;
+  // A little slack lets a reading that comes once in each interval serve as the sign of life.
+  return lesser(link_.report_at, link_.spoke_at + (contact_seconds(config_) + 5) * uint64_t{1000});
+}
+
+uint64_t Session::due(Task task) const {
+  if (task == Task::hello) return link_.epoch == store_.state().epoch ? link_.hello_at : 0;
+  if (task == Task::report) return report_due();
+  if (!link_.confirmed) return kNever;
+  switch (task) {
+    case Task::time_reply:
+      return link_.their_request != 0 && store_.state().utc_offset != 0 ? 0 : kNever;
+    case Task::time_query:
+      return asks_for_time_ ? link_.time_at : kNever;
+    case Task::release:
+      if (store_.state().sent == store_.state().chain.head) return kNever;
+      return link_.released ? link_.release_at : lesser(link_.release_at, report_due());
+    default:
+      if (link_.window == 0 || !has_queued()) return kNever;
+      // Signing would delay the gateway's answer, and so make the time uncertain.
+      return link_.time_queries == 1 ? link_.asked_at + 1000 : 0;
+  }
+}
+
+uint64_t Session::deadline() const {
+  uint64_t first = kNever;
+  for (uint8_t task = 0; Task{task} != Task::none; ++task) first = lesser(first, due(Task{task}));
+  return first;
+}
+
+Result Session::step() {
+  if (link_.epoch != store_.state().epoch) restart();
+  const uint64_t clock = store_.clock_ms();
+  uint8_t task = 0;
+  while (Task{task} != Task::none && due(Task{task}) > clock) ++task;
+  switch (Task{task}) {
+    case Task::hello:
+      DUNLIN_MICRO_TRY(outbox_.hello(true));
+      link_.hello_at = kNever;
+      link_.greeted_at = clock;
+      break;
+    case Task::time_reply:
+      DUNLIN_MICRO_TRY(outbox_.time_reply(link_.asker, link_.their_request));
+      link_.their_request = 0;
+      break;
+    case Task::time_query:
+      return ask_for_time();
+    case Task::release:
+      link_.released = report_due() <= clock;
+      return release();
+    case Task::push:
+      link_.queues[kControlTrack].add_newest(
+          {link_.control_queued + 1, store_.catalog().newest().seq});
+      link_.control_queued = store_.catalog().newest().seq;
+      return link_.queues[kControlTrack].empty() ? push_readings() : push_control();
+    case Task::report:
+      report();
+      break;
+    case Task::none:
+      break;
+  }
+  return DUNLIN_MICRO_OK;
+}
+
+// ---- sending ----
+
+Result Session::release() {
+  const uint64_t sent = store_.state().sent;
+  DUNLIN_MICRO_TRY(store_.release());
+  link_.queues[kReadingsTrack].add_newest({sent + 1, store_.state().sent});
+  link_.release_at = store_.clock_ms() + greater(config_.send_interval_s, 1) * 1000;
+  return DUNLIN_MICRO_OK;
+}
+
+// Gateways answer all pushes but Continuations.
+void Session::note_push() {
+  link_.spoke_at = store_.clock_ms();
+  if (outbox_.type() == Type::continuation) return;
+  link_.window -= 1;
+  link_.must_report = link_.awaits_ack = true;
+  link_.report_at = link_.spoke_at + link_.retry_ms;
+}
+
+Result Session::push_control() {
+  SendQueue& queue = link_.queues[kControlTrack];
+  const Interval wanted = queue.oldest();
+  Catalog::Entry entry{};
+  while (entry.seq < wanted.first && store_.catalog().next(entry)) continue;
+  const bool found = entry.seq >= wanted.first && entry.seq <= wanted.last;
+  if (found) {
+    DUNLIN_MICRO_TRY(outbox_.control(entry));
+    note_push();
+  }
+  if (entry.seq != wanted.first) link_.needs_max = lesser(link_.needs_max, wanted.first - 1);
+  queue.erase({1, found ? entry.seq : wanted.last});
+  return DUNLIN_MICRO_OK;
+}
+
+// A gateway holds a segment back until it has track 0 up to `needs` without a gap. So `needs` stops
+// before a gap that we cannot fill, unless the Define itself is gone.
+uint64_t Session::needs_of_batch() const {
+  uint64_t needs = 0;
+  for (Batch::Cursor rows(store_.batch()); rows.next();) {
+    const uint64_t id = rows.reading.stream;
+    needs = greater(
+        needs, id > link_.needs_max && store_.catalog().find(id).seq != 0 ? link_.needs_max : id);
+  }
+  return needs;
+}
+
+Result Session::push_readings() {
+  SendQueue& queue = link_.queues[kReadingsTrack];
+  Interval& gone = link_.unreadable;
+  if (queue.empty() || (gone.last != 0 && gone.first != queue.newest().last + 1))
+    return declare_unreadable();
+  const Interval wanted = queue.newest();
+  uint64_t unreadable = 0;
+  DUNLIN_MICRO_TRY(store_.read(wanted.first, wanted.last, unreadable));
+  if (unreadable <= wanted.last) {
+    gone = {unreadable, greater(gone.last, wanted.last)};
+    queue.erase(gone);
+    return DUNLIN_MICRO_OK;
+  }
+  DUNLIN_MICRO_TRY(outbox_.readings(needs_of_batch(), link_.tip));
+  queue.erase({store_.batch().first(), wanted.last});
+  link_.oldest_pushed = lesser(link_.oldest_pushed, store_.batch().first());
+  if (wanted.last == store_.state().sent) link_.tip = wanted.last;
+  note_push();
+  return DUNLIN_MICRO_OK;
+}
+
+// Acknowledged readings are not lost, even if this gateway lacks them. Others stay missing in the
+// Acks until we declare them, so skipping a declaration only delays it.
+Result Session::declare_unreadable() {
+  const Interval gone{greater(link_.unreadable.first, store_.state().acked[kReadingsTrack] + 1),
+                      link_.unreadable.last};
+  link_.unreadable = {};
+  if (gone.first > gone.last || !link_.may_declare) return DUNLIN_MICRO_OK;
+  const Result declared = store_.declare_lost(gone.first, gone.last);
+  return declared == DUNLIN_MICRO_CATALOG_FULL ? DUNLIN_MICRO_OK : declared;
+}
+
+void Session::report() {
+  const uint64_t clock = store_.clock_ms();
+  const bool retry = link_.awaits_ack && clock >= link_.report_at;
+  if (retry) {
+    link_.retry_ms = static_cast<uint32_t>(
+        lesser(link_.retry_ms * uint64_t{2}, contact_seconds(config_) * uint64_t{1000}));
+    if (link_.unanswered < 2) link_.unanswered += 1;
+  }
+  health_.no_ack = link_.unanswered == 2;
+  outbox_.report(health_);
+  // Right after pushes, the next Ack may be older than they are. It would make us repeat them.
+  link_.plans = retry || !link_.awaits_ack;
+  link_.awaits_ack = true;
+  link_.must_report = link_.released = false;
+  link_.reported_sent = store_.state().sent;
+  link_.reported_position = store_.ring().end();
+  link_.reported_at = link_.spoke_at = clock;
+  link_.report_at = clock + link_.retry_ms;
+}
+
+// ---- receiving ----
+
+Result Session::receive(Bytes gateway_key, Bytes payload) {
+  if (link_.epoch != store_.state().epoch) restart();
+  Envelope envelope;
+  if (!envelope.parse(payload)) return DUNLIN_MICRO_BAD_MESSAGE;
+  Reader in(envelope.items);
+  switch (envelope.type) {
+    case Type::ack:
+      if (equal(in.bytes(), store_.node()) && in.number() == outbox_.nonce())
+        return on_ack(gateway_key, envelope, in);
+      break;
+    case Type::time_reply:
+      if (equal(in.bytes(), store_.node()) && in.number() == link_.time_request &&
+          link_.time_queries > 0)
+        return on_time_reply(gateway_key, envelope, in.number() / 1000);
+      break;
+    case Type::vector:  // a whole one means that the gateway is back, or has missed a push
+      in.skip(1);
+      if (in.item().first != kTrue) break;
+      link_.report_at = lesser(link_.report_at, link_.reported_at + kFirstRetryMs);
+      link_.unanswered = 0;
+      break;
+    case Type::hello_query:
+      link_.hello_at = lesser(link_.hello_at, link_.greeted_at + kFirstRetryMs);
+      break;
+    case Type::time_query:
+      link_.their_request = in.number();
+      link_.asker = node_id_of(gateway_key);
+      break;
+    default:
+      break;
+  }
+  return in.ok() ? DUNLIN_MICRO_OK : DUNLIN_MICRO_BAD_MESSAGE;
+}
+
+Result Session::on_ack(Bytes gateway_key, const Envelope& envelope, Reader list) {
+  Held held[2];
+  if (!held[0].parse(list, store_.log(0)) || !held[1].parse(list, store_.log(1)))
+    return DUNLIN_MICRO_BAD_MESSAGE;
+  DUNLIN_MICRO_TRY(envelope.verify_from(gateway_key));
+  bool ours = false;
+  DUNLIN_MICRO_TRY(is_our_branch(held, ours));
+  if (!ours) return store_.begin_epoch();
+  if (!link_.confirmed && !link_.plans) return DUNLIN_MICRO_OK;  // we have not asked yet
+  const State& state = store_.state();
+  DUNLIN_MICRO_TRY(
+      store_.acknowledge(held[0].reach(state.acked[0]), held[1].reach(state.acked[1])));
+  if (!link_.confirmed) {
+    DUNLIN_MICRO_TRY(release());
+    link_.reported_sent = state.sent;
+    link_.confirmed = true;
+  }
+  link_.gateway = node_id_of(gateway_key);
+  if (link_.plans) plan(held);
+  note_progress(held);
+  return DUNLIN_MICRO_OK;
+}
+
+// A gateway may have entries that we never wrote, if somebody has restored an image of the flash.
+Result Session::is_our_branch(const Held (&held)[2], bool& ours) {
+  const Held &control = held[kControlTrack], &readings = held[kReadingsTrack];
+  const State& state = store_.state();
+  const Catalog::Entry entry = store_.catalog().find(control.head);
+  ours = control.head <= store_.catalog().newest().seq &&
+         (entry.seq == 0 || equal(entry.after(), control.hash)) &&
+         readings.head <= state.chain.head;
+  if (link_.plans) link_.tip = 0;
+  if (!ours || readings.head == 0) return DUNLIN_MICRO_OK;
+  uint64_t unreadable = 0;
+  DUNLIN_MICRO_TRY(store_.read(readings.head, readings.head, unreadable));
+  const bool comparable = unreadable > readings.head && !equal(readings.hash, Hash{});
+  ours = comparable ? equal(readings.hash, store_.batch().after()) : readings.head <= state.sent;
+  if (link_.plans && comparable) link_.tip = readings.head;
+  return DUNLIN_MICRO_OK;
+}
+
+// Queues everything. note_progress() then takes out what gateways have.
+void Session::plan(const Held (&held)[2]) {
+  link_.control_queued = store_.catalog().newest().seq;
+  for (SendQueue& queue : link_.queues) queue.clear();
+  link_.queues[kControlTrack].add_newest({1, link_.control_queued});
+  link_.queues[kReadingsTrack].add_newest({1, store_.state().sent});
+  link_.unreadable = {};
+  link_.needs_max = link_.oldest_pushed = kNever;
+  link_.may_declare = true;
+  for (Catalog::Entry entry{}; store_.catalog().next(entry);) {
+    if (entry.code() == Catalog::kLost && held[kControlTrack].reach(entry.seq - 1) < entry.seq)
+      link_.may_declare = false;
+  }
+  // A Continuation gets no answer by itself, and a gateway shows a problem until the next report.
+  link_.must_report =
+      link_.must_report || held[kReadingsTrack].head < link_.reported_sent || health_.no_ack;
+  link_.plans = false;
+}
+
+void Session::note_progress(const Held (&held)[2]) {
+  const State& state = store_.state();
+  uint64_t count = 0;
+  for (size_t track = 0; track < 2; ++track) {
+    Held rest = held[track];
+    for (Interval entries; rest.next(entries); count += entries.last + 1 - entries.first)
+      link_.queues[track].erase(entries);
+  }
+  link_.window = kWindow;
+  link_.unanswered = 0;
+  if (!link_.awaits_ack) return;
+  const uint64_t checked = lesser(link_.oldest_pushed - 1, state.acked[kReadingsTrack]);
+  link_.awaits_ack = held[kReadingsTrack].reach(checked) < link_.reported_sent ||
+                     state.acked[kControlTrack] < link_.control_queued;
+  if (count > link_.most_held) link_.retry_ms = kFirstRetryMs;
+  if (count > link_.most_held || !link_.awaits_ack)
+    link_.report_at = store_.clock_ms() + (link_.awaits_ack ? link_.retry_ms : kReportEveryMs);
+  link_.most_held = greater(link_.most_held, count);
+}
+
+// ---- the time ----
+
+Result Session::ask_for_time() {
+  if (!config_.port->random(config_.port->context, &link_.time_request, sizeof link_.time_request))
+    return DUNLIN_MICRO_CRYPTO_FAILED;
+  outbox_.time_query(link_.gateway, link_.time_request);
+  link_.asked_at = store_.clock_ms();
+  link_.time_at = link_.asked_at + (kFirstRetryMs << link_.time_queries);
+  if (link_.time_queries < 10) link_.time_queries += 1;
+  return DUNLIN_MICRO_OK;
+}
+
+Result Session::on_time_reply(Bytes gateway_key, const Envelope& envelope, uint64_t utc_ms) {
+  const uint64_t half = (store_.clock_ms() - link_.asked_at) / 2;
+  if (half > kTimeExchangeMaxMs / 2 || !asks_for_time_) return DUNLIN_MICRO_OK;
+  DUNLIN_MICRO_TRY(envelope.verify_from(gateway_key));
+  if (!is_plausible_utc(utc_ms)) return DUNLIN_MICRO_BAD_MESSAGE;
+  DUNLIN_MICRO_TRY(set_utc_offset(utc_ms - link_.asked_at - half, half + 1));
+  link_.time_queries = 0;
+  link_.time_at = link_.asked_at + kReportEveryMs;
+  return DUNLIN_MICRO_OK;
+}
+
+// Gateways judge our clock by the last Hello.
+Result Session::set_utc_offset(uint64_t offset, uint64_t uncertainty_ms) {
+  if (distance(offset, store_.state().utc_offset) > kSkewUncheckedMs) link_.hello_at = 0;
+  return store_.set_utc_offset(offset, uncertainty_ms);
+}
+
+}  // namespace dunlin::micro

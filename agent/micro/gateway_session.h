@@ -1,0 +1,106 @@
+#pragma once
+
+#include "mqtt_messages.h"
+
+namespace dunlin::micro {
+
+// Accepts the years 2024 to 2199.
+constexpr bool is_plausible_utc(uint64_t ms) {
+  return ms >= 1704067200000 && ms < 7258118400000;
+}
+
+// The entries of one log that wait to be sent. It forgets its oldest interval when it is full, and
+// a later Ack brings that back.
+class SendQueue {
+ public:
+  void clear() { count_ = 0; }
+  void add_newest(Interval entries);
+  void erase(Interval entries);
+  bool empty() const { return count_ == 0; }
+  const Interval& oldest() const { return intervals_[0]; }
+  const Interval& newest() const { return intervals_[count_ - 1]; }
+
+ private:
+  static constexpr size_t kCapacity = 8;
+  Interval intervals_[kCapacity] = {};
+  size_t count_ = 0;
+};
+
+// Delivers the logs during one connection (docs/internals/micro.md). The agent reports, a gateway
+// answers with an Ack, and the agent pushes what the Ack lacks. All times are those of the port's
+// clock.
+class Session {
+ public:
+  Session(const dunlin_micro_config& config, Store& store, Outbox& outbox, Health& health)
+      : config_(config), store_(store), outbox_(outbox), health_(health) {}
+
+  void restart();
+  void flush();
+  void stop_asking_for_time() {
+    asks_for_time_ = false;
+    link_.time_queries = 0;
+  }
+  Result set_utc_offset(uint64_t offset, uint64_t uncertainty_ms);
+  Result receive(Bytes gateway_key, Bytes payload);
+  // Does the most urgent work, which may put a message into the empty outbox.
+  Result step();
+  // Returns when step() has work.
+  uint64_t deadline() const;
+
+  bool confirmed() const { return link_.confirmed && link_.epoch == store_.state().epoch; }
+  bool settled() const;
+
+ private:
+  static constexpr uint64_t kNever = ~uint64_t{0};
+  static constexpr uint32_t kFirstRetryMs = 3000;
+  static constexpr uint8_t kWindow = 16;  // segments between two Acks
+  enum class Task : uint8_t { hello, time_reply, time_query, release, push, report, none };
+
+  uint64_t due(Task task) const;
+  uint64_t report_due() const;
+  bool has_queued() const;
+  Result ask_for_time();
+  Result release();
+  Result push_control();
+  Result push_readings();
+  Result declare_unreadable();
+  uint64_t needs_of_batch() const;
+  void note_push();
+  void report();
+  Result on_ack(Bytes gateway_key, const Envelope& envelope, Reader list);
+  Result is_our_branch(const Held (&held)[2], bool& ours);
+  void plan(const Held (&held)[2]);
+  void note_progress(const Held (&held)[2]);
+  Result on_time_reply(Bytes gateway_key, const Envelope& envelope, uint64_t utc_ms);
+
+  const dunlin_micro_config& config_;
+  Store& store_;
+  Outbox& outbox_;
+  Health& health_;
+  bool asks_for_time_ = true;
+
+  struct Connection {
+    uint64_t epoch = 0;
+    bool confirmed = false;   // an Ack has shown that no other copy of the flash continued our logs
+    bool awaits_ack = false;  // no Ack has covered everything up to the last report
+    bool plans = false;       // the next Ack fills the queues
+    bool must_report = false;  // as soon as the queues are empty
+    bool may_declare = false;  // the gateway knows all our earlier losses
+    bool released = false;     // for the report that is due
+    uint8_t window = 0, unanswered = 0, time_queries = 0;
+    uint32_t retry_ms = kFirstRetryMs;
+    SendQueue queues[2];
+    Interval unreadable{};            // waits to be declared, unless `last` is 0
+    uint64_t control_queued = 0;      // the head of track 0 when the queue was filled
+    uint64_t needs_max = kNever;      // the gateway lacks the next entry of track 0, and so do we
+    uint64_t tip = 0;                 // a Continuation may follow this entry
+    uint64_t oldest_pushed = kNever;  // since the queues were filled
+    uint64_t reported_sent = 0, reported_position = 0, most_held = 0;
+    uint64_t hello_at = 0, release_at = 0, report_at = 0, time_at = 0;
+    uint64_t greeted_at = 0, reported_at = 0, spoke_at = 0, asked_at = 0;
+    uint64_t time_request = 0, their_request = 0;
+    NodeId gateway{}, asker{};
+  } link_;
+};
+
+}  // namespace dunlin::micro

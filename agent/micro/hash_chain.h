@@ -1,0 +1,64 @@
+// Ids, hashes and signatures, as docs/reference/wire_format.md defines them.
+#pragma once
+
+#include <mbedtls/sha256.h>
+
+#include "cbor_io.h"
+
+namespace dunlin::micro {
+
+constexpr size_t kPublicKeyBytes = 91;
+constexpr uint8_t kControlTrack = 0, kReadingsTrack = 1;
+
+template <size_t N>
+struct Fixed {
+  uint8_t data[N];
+  operator Bytes() const { return {data, N}; }
+};
+using Hash = Fixed<32>;
+using NodeId = Fixed<16>;
+using PublicKey = Fixed<kPublicKeyBytes>;
+using Signature = Fixed<64>;
+
+class Sha256 {
+ public:
+  Sha256();
+  ~Sha256();
+  Sha256(const Sha256&) = delete;
+  Sha256& operator=(const Sha256&) = delete;
+  Sha256& add(Bytes bytes);
+  Hash finish();
+
+ private:
+  mbedtls_sha256_context context_;
+};
+
+// Returns the SHA-256 of `first` and `second`, joined.
+Hash hash_of(Bytes first, Bytes second = {});
+
+// `key` is that of dunlin_micro_credentials.
+PublicKey public_key_of(Bytes key);
+NodeId node_id_of(Bytes public_key);
+
+struct LogId {
+  NodeId node;
+  uint64_t epoch;
+  uint8_t track;
+};
+
+// Returns hash(0) of a log.
+Hash chain_start(const LogId& log);
+// Returns the hash that a segment's signature covers.
+Hash head_statement(const LogId& log, uint64_t last, const Hash& hash);
+
+// Returns the next stamp of the hybrid logical clock. `utc_ms` is 0 if the time is unknown.
+inline uint64_t next_stamp(uint64_t last, uint64_t utc_ms) {
+  return greater(last + 1, utc_ms << 16);
+}
+
+// These two are in signature.cc. The port's random bytes only blind the computation.
+Result sign(const dunlin_micro_port& port, Bytes key, const Hash& hash, Signature& out);
+// Returns DUNLIN_MICRO_BAD_MESSAGE for a wrong signature.
+Result verify(Bytes public_key, const Hash& hash, const Signature& signature);
+
+}  // namespace dunlin::micro
