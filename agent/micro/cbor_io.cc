@@ -2,7 +2,7 @@
 
 namespace dunlin::micro {
 
-bool equal(Bytes a, Bytes b) {
+bool equal(const Bytes& a, const Bytes& b) {
   return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
@@ -10,15 +10,21 @@ Bytes bytes_of(const char* text) {
   return {reinterpret_cast<const uint8_t*>(text), text == nullptr ? 0 : strlen(text)};
 }
 
+Writer::Writer(uint8_t* data, size_t capacity) : data_(data), capacity_(capacity) {}
+
 Writer& Writer::byte(uint8_t value) {
   ok_ = ok_ && size_ < capacity_;
   if (ok_) data_[size_++] = value;
   return *this;
 }
 
-Writer& Writer::raw(Bytes value) {
+Writer& Writer::raw(const Bytes& value) {
   for (size_t i = 0; i < value.size; ++i) byte(value.data[i]);
   return *this;
+}
+
+Writer& Writer::chars(const char* value) {
+  return raw(bytes_of(value));
 }
 
 Writer& Writer::big_endian(uint64_t value, size_t size) {
@@ -26,7 +32,7 @@ Writer& Writer::big_endian(uint64_t value, size_t size) {
   return *this;
 }
 
-Writer& Writer::hex(Bytes value) {
+Writer& Writer::hex(const Bytes& value) {
   static constexpr uint8_t kDigits[] = "0123456789abcdef";
   for (size_t i = 0; i < value.size; ++i)
     byte(kDigits[value.data[i] >> 4]).byte(kDigits[value.data[i] & 15]);
@@ -40,6 +46,10 @@ Writer& Writer::head(Major major, uint64_t value) {
   return byte(static_cast<uint8_t>(type | (24 + log_size))).big_endian(value, 1U << log_size);
 }
 
+Writer& Writer::number(uint64_t value) {
+  return head(Major::number, value);
+}
+
 Writer& Writer::integer(uint64_t twos_complement) {
   return twos_complement >> 63 ? head(Major::negative, ~twos_complement) : number(twos_complement);
 }
@@ -48,7 +58,7 @@ Writer& Writer::array(size_t items) {
   return head(Major::array, items);
 }
 
-Writer& Writer::bytes(Bytes value) {
+Writer& Writer::bytes(const Bytes& value) {
   return head(Major::bytes, value.size).raw(value);
 }
 
@@ -63,6 +73,8 @@ void Writer::insert_head(size_t offset, Major major, uint64_t value) {
   memmove(data_ + offset + (size_ - end), data_ + offset, end - offset);
   Writer(data_ + offset, size_ - end).head(major, value);
 }
+
+Reader::Reader(const Bytes& input) : rest_(input) {}
 
 void Reader::require(bool condition) {
   ok_ = ok_ && condition;
@@ -100,6 +112,18 @@ Reader::Item Reader::expect(Major major) {
   const Item read = item();
   require(read.major() == major);
   return ok_ ? read : Item{};
+}
+
+uint64_t Reader::number() {
+  return expect(Major::number).value;
+}
+
+size_t Reader::array() {
+  return static_cast<size_t>(expect(Major::array).value);
+}
+
+Bytes Reader::bytes() {
+  return expect(Major::bytes).content;
 }
 
 void Reader::bytes_into(uint8_t* out, size_t size) {

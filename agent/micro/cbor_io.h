@@ -25,7 +25,7 @@ constexpr uint64_t distance(uint64_t a, uint64_t b) {
   return lesser(a - b, b - a);
 }
 
-bool equal(Bytes a, Bytes b);
+bool equal(const Bytes& a, const Bytes& b);
 Bytes bytes_of(const char* text);
 
 enum class Major : uint8_t { number, negative, bytes, text, array, map, tag, simple };
@@ -34,18 +34,20 @@ constexpr uint8_t kFalse = 0xf4, kTrue = 0xf5, kNull = 0xf6, kReal = 0xfb;
 // Writes nothing more once the buffer is full, so one check of ok() at the end is enough.
 class Writer {
  public:
-  Writer(uint8_t* data, size_t capacity) : data_(data), capacity_(capacity) {}
+  Writer(uint8_t* data, size_t capacity);
 
   Writer& byte(uint8_t value);
-  Writer& raw(Bytes value);
+  Writer& raw(const Bytes& value);
+  Writer& chars(const char* value);  // without a head
   Writer& big_endian(uint64_t value, size_t size);
-  Writer& hex(Bytes value);
+  Writer& hex(const Bytes& value);
   Writer& head(Major major, uint64_t value);
-  Writer& number(uint64_t value) { return head(Major::number, value); }
+  Writer& number(uint64_t value);
+  Writer& small(uint8_t below_24) { return byte(below_24); }  // a number, in less code
   Writer& integer(uint64_t twos_complement);
   Writer& array(size_t items);
   Writer& boolean(bool value) { return byte(value ? kTrue : kFalse); }
-  Writer& bytes(Bytes value);
+  Writer& bytes(const Bytes& value);
   Writer& text(const char* value);
   // Inserts a head before the bytes from `offset` on, whose size was unknown until now.
   void insert_head(size_t offset, Major major, uint64_t value);
@@ -73,14 +75,14 @@ class Reader {
     Major major() const { return static_cast<Major>(first >> 5); }
   };
 
-  explicit Reader(Bytes input) : rest_(input) {}
+  explicit Reader(const Bytes& input);
 
   Bytes raw(uint64_t size);
   uint64_t big_endian(size_t size);
   Item item();  // of an array, reads only the head
-  uint64_t number() { return expect(Major::number).value; }
-  uint64_t array() { return expect(Major::array).value; }
-  Bytes bytes() { return expect(Major::bytes).content; }
+  uint64_t number();
+  size_t array();
+  Bytes bytes();
   void bytes_into(uint8_t* out, size_t size);
   void skip(uint64_t items);
   void require(bool condition);
@@ -88,7 +90,7 @@ class Reader {
   bool ok() const { return ok_; }
   Bytes rest() const { return rest_; }
   // Returns what was read since rest() returned `earlier`.
-  Bytes since(Bytes earlier) const { return {earlier.data, earlier.size - rest_.size}; }
+  Bytes since(const Bytes& earlier) const { return {earlier.data, earlier.size - rest_.size}; }
 
  private:
   Item expect(Major major);

@@ -5,7 +5,7 @@ namespace dunlin::micro {
 namespace {
 
 // Returns the name and fields of a Define, and nothing of another operation.
-Bytes schema_of(Bytes operation) {
+Bytes schema_of(const Bytes& operation) {
   Reader in(operation);
   in.array();
   in.require(in.number() == Catalog::kDefine);
@@ -48,7 +48,11 @@ Catalog::Entry Catalog::newest() const {
   return entry;
 }
 
-uint64_t Catalog::id_of(Bytes schema) const {
+uint64_t Catalog::head() const {
+  return newest().seq;
+}
+
+uint64_t Catalog::id_of(const Bytes& schema) const {
   uint64_t id = 0;
   for (Entry entry{}; next(entry);) {
     const Bytes defined = schema_of(entry.operation);
@@ -60,7 +64,7 @@ uint64_t Catalog::id_of(Bytes schema) const {
 
 bool Catalog::adopt(size_t size, const LogId& log) {
   size_ = size > kHeader && size <= kBytesMax ? size : kHeader;
-  if (equal(find(1).before, chain_start(log))) return true;
+  if (same_hash(find(1).before, chain_start(log))) return true;
   size_ = kHeader;
   memset(data_, 0, kHeader);
   return false;
@@ -73,7 +77,7 @@ bool Catalog::add(const Entry& entry) {
   return out.ok();
 }
 
-void Catalog::restart(const LogId& log, Bytes open) {
+void Catalog::restart(const LogId& log, const Bytes& open) {
   size_ = kHeader;
   add({1, 1, chain_start(log), open, {}});
 }
@@ -89,7 +93,7 @@ bool Catalog::forget_one(uint64_t acked, bool defines) {
   return false;
 }
 
-bool Catalog::append(Bytes operation, uint64_t utc_ms, uint64_t acked) {
+bool Catalog::append(const Bytes& operation, uint64_t utc_ms, uint64_t acked) {
   const Entry last = newest();
   const Entry entry{last.seq + 1, next_stamp(last.stamp, utc_ms), last.after(), operation, {}};
   // If this forgets the newest entry, it may forget all but Open, and then any operation fits.

@@ -20,17 +20,18 @@ class Catalog {
     uint8_t code() const { return operation.size > 1 ? operation.data[1] : 0xff; }
   };
 
-  void restart(const LogId& log, Bytes open);
+  void restart(const LogId& log, const Bytes& open);
   // Appends an entry. To make room, it forgets entries up to `acked`, and Defines last of all.
   // Returns false if that is not enough.
-  bool append(Bytes operation, uint64_t utc_ms, uint64_t acked);
+  bool append(const Bytes& operation, uint64_t utc_ms, uint64_t acked);
 
   // Advances `entry`, which begins as {}. Returns false and leaves it as it is at the end.
   bool next(Entry& entry) const;
   Entry find(uint64_t seq) const;  // its `seq` is 0 if there is none
   Entry newest() const;
+  uint64_t head() const;
   // Returns the id of a stream's latest Define if that has this name and these fields, else 0.
-  uint64_t id_of(Bytes schema) const;
+  uint64_t id_of(const Bytes& schema) const;
 
   uint64_t lost() const { return Reader({data_, kHeader}).big_endian(kHeader); }
   void count_lost(uint64_t readings) {

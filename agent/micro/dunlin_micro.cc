@@ -23,12 +23,12 @@ struct Agent {
 
   dunlin_micro_config config;
   Health health{};
-  Store store;
-  Outbox outbox;
-  Session session;
   Result error = DUNLIN_MICRO_OK;
   uint64_t resume_at = 0;  // after an error
   bool connected = false;
+  Store store;
+  Outbox outbox;
+  Session session;
 };
 static_assert(sizeof(Agent) + sizeof kOpenMark <= sizeof(dunlin_micro));
 

@@ -159,7 +159,7 @@ Result FlashRing::mount() {
 // ---- writing ----
 
 // Writes a record at `end_`, and reads it back.
-bool FlashRing::write(Kind kind, Bytes body) {
+bool FlashRing::write(Kind kind, const Bytes& body) {
   const uint32_t total = stored_size(body.size);
   if (end_ % kPage + total > kPage || !is_blank(end_, total)) return false;
   cached_ = kNowhere;
@@ -181,7 +181,7 @@ bool FlashRing::write(Kind kind, Bytes body) {
   return true;
 }
 
-uint64_t FlashRing::append(Kind kind, Bytes body) {
+uint64_t FlashRing::append(Kind kind, const Bytes& body) {
   const uint64_t position = end_;
   return position % kPage != 0 && write(kind, body) ? position : 0;
 }

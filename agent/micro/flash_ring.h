@@ -30,7 +30,7 @@ class FlashRing {
   // Reads the record at `position`, and copies up to `capacity` bytes. Returns whether it is valid.
   bool load(uint64_t position, Record& record, uint8_t* body, size_t capacity);
   // Returns the record's position, or 0 if the page is full or has not stored the record.
-  uint64_t append(Kind kind, Bytes body);
+  uint64_t append(Kind kind, const Bytes& body);
   // Moves on to the next page, and erases the oldest sector if need be.
   bool begin_page();
 
@@ -54,7 +54,7 @@ class FlashRing {
   bool is_blank(uint64_t position, uint32_t size);
   Result find_newest_header();
   uint64_t end_of_records(uint64_t page_start);
-  bool write(Kind kind, Bytes body);
+  bool write(Kind kind, const Bytes& body);
 
   const dunlin_micro_port& port_;
   uint64_t end_ = 0;

@@ -86,8 +86,16 @@ class Store::Replay {
 Store::Store(const dunlin_micro_config& config)
     : config_(config),
       node_(node_id_of(public_key_of(config.credentials->key))),
-      ring_(*config.port),
-      clock_restarted_(!config.woke) {}
+      clock_restarted_(!config.woke),
+      ring_(*config.port) {}
+
+LogId Store::log(uint8_t track) const {
+  return {node_, state_.epoch, track};
+}
+
+uint64_t Store::utc_ms() const {
+  return state_.utc_offset == 0 ? 0 : state_.utc_offset + clock_ms();
+}
 
 // ---- recovery ----
 
@@ -135,7 +143,7 @@ uint64_t Store::load_catalog(uint64_t position) {
   FlashRing::Record record;
   const bool valid = ring_.load(position, record, catalog_.buffer(), Catalog::kBytesMax) &&
                      record.kind == Kind::catalog;
-  return catalog_.adopt(valid ? record.size : 0, log(kControlTrack)) ? catalog_.newest().seq : 0;
+  return catalog_.adopt(valid ? record.size : 0, log(kControlTrack)) ? catalog_.head() : 0;
 }
 
 Result Store::restore_catalog() {
@@ -157,7 +165,7 @@ Result Store::begin_epoch() {
   memset(stream_ids_, 0, sizeof stream_ids_);
   Writer open = batch_.scratch();
   open.array(3)
-      .number(Catalog::kOpen)
+      .small(Catalog::kOpen)
       .bytes(public_key_of(config_.credentials->key))
       .text(config_.credentials->name);
   catalog_.restart(log(kControlTrack), open.written());
@@ -178,7 +186,7 @@ bool Store::append_checkpoint() {
 }
 
 // Writes a checkpoint if one is due, and then the record. Each page begins with a checkpoint.
-Result Store::write(Kind kind, Bytes body) {
+Result Store::write(Kind kind, const Bytes& body) {
   constexpr int kNewPagesMax = 3;  // each may erase readings, and the flash may be beyond help
   for (int attempt = 0; attempt <= kNewPagesMax; ++attempt) {
     if (attempt > 0 && !ring_.begin_page()) continue;
@@ -224,10 +232,10 @@ Result Store::add_control(const Writer& operation, uint64_t lost) {
 }
 
 Result Store::define(size_t stream) {
-  const uint64_t next_id = catalog_.newest().seq + 1;
+  const uint64_t next_id = catalog_.head() + 1;
   Writer operation = batch_.scratch();
   const size_t schema =
-      operation.array(5).number(Catalog::kDefine).number(next_id).number(next_id).size();
+      operation.array(5).small(Catalog::kDefine).number(next_id).number(next_id).size();
   write_schema(operation, config_.streams[stream]);
   const uint64_t known_id = catalog_.id_of(operation.written(schema));
   if (known_id == 0) DUNLIN_MICRO_TRY(add_control(operation));
@@ -263,7 +271,7 @@ Result Store::set_utc_offset(uint64_t offset, uint64_t uncertainty_ms) {
   if (state_.unanchored != 0) {
     const uint64_t now = clock_ms();
     Writer anchor = batch_.scratch();
-    anchor.array(6).number(Catalog::kTimeAnchor).number(state_.boot).text("");
+    anchor.array(6).small(Catalog::kTimeAnchor).number(state_.boot).text("");
     anchored = add_control(
         anchor.number(now * 1000).number((offset + now) * 1000).number(uncertainty_ms * 1000));
     if (anchored == DUNLIN_MICRO_FLASH_FAILED) return anchored;
@@ -290,7 +298,7 @@ Result Store::acknowledge(uint64_t control, uint64_t readings) {
 
 Result Store::declare_lost(uint64_t first, uint64_t last) {
   Writer lost = batch_.scratch();
-  lost.array(4).number(Catalog::kLost).number(state_.epoch).number(kReadingsTrack).array(1);
+  lost.array(4).small(Catalog::kLost).number(state_.epoch).small(kReadingsTrack).array(1);
   lost.array(5).number(first).number(last).bytes(Hash{}).bytes(Hash{}).number(last - first + 1);
   return add_control(lost, last - first + 1);
 }
@@ -323,7 +331,7 @@ Result Store::read(uint64_t first, uint64_t last, uint64_t& unreadable) {
     if (!replay.intact || replay.state.epoch != state_.epoch) continue;
     if (replay.record.kind == Kind::checkpoint) {
       // A checkpoint overrules a reading whose write seemed to have failed.
-      if (chain.head <= batch_.last() && !equal(chain.hash, batch_.after())) batch_.restart({});
+      if (chain.head <= batch_.last() && !same_hash(chain.hash, batch_.after())) batch_.restart({});
       if (chain.head >= last) break;
       unreadable = from;  // the ring may have readings before `from`
     } else if (replay.record.kind == Kind::reading && chain.head >= from && chain.head <= last) {

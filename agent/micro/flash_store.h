@@ -49,9 +49,9 @@ class Store {
   const Catalog& catalog() const { return catalog_; }
   const FlashRing& ring() const { return ring_; }
   const NodeId& node() const { return node_; }
-  LogId log(uint8_t track) const { return {node_, state_.epoch, track}; }
+  LogId log(uint8_t track) const;
   uint64_t clock_ms() const { return config_.port->clock_ms(config_.port->context); }
-  uint64_t utc_ms() const { return state_.utc_offset == 0 ? 0 : state_.utc_offset + clock_ms(); }
+  uint64_t utc_ms() const;  // 0 if unknown
 
  private:
   class Replay;
@@ -67,18 +67,19 @@ class Store {
   Result keep_catalog();
   Result commit();
   bool append_checkpoint();
-  Result write(FlashRing::Kind kind, Bytes body);
+  Result write(FlashRing::Kind kind, const Bytes& body);
 
   const dunlin_micro_config& config_;
   NodeId node_;
-  FlashRing ring_;
-  State state_{};
-  Catalog catalog_;
-  Batch batch_;
-  uint64_t stream_ids_[DUNLIN_MICRO_STREAMS_MAX] = {};  // 0 until the stream is used
+
   bool mounted_ = false;
   bool clock_restarted_;
   bool needs_checkpoint_ = false;
+  State state_{};
+  FlashRing ring_;
+  uint64_t stream_ids_[DUNLIN_MICRO_STREAMS_MAX] = {};  // 0 until the stream is used
+  Batch batch_;
+  Catalog catalog_;
 };
 
 }  // namespace dunlin::micro

@@ -10,7 +10,7 @@ constexpr uint64_t kSkewUncheckedMs = 2000;  // gateways take a clock within thi
 
 }  // namespace
 
-void SendQueue::add_newest(Interval entries) {
+void SendQueue::add_newest(const Interval& entries) {
   if (entries.first > entries.last) return;
   if (count_ > 0 && newest().last + 1 >= entries.first) {
     intervals_[count_ - 1].last = greater(newest().last, entries.last);
@@ -20,7 +20,7 @@ void SendQueue::add_newest(Interval entries) {
   intervals_[count_++] = entries;
 }
 
-void SendQueue::erase(Interval entries) {
+void SendQueue::erase(const Interval& entries) {
   const SendQueue old = *this;
   clear();
   for (const Interval* each = old.intervals_; each < old.intervals_ + old.count_; ++each) {
@@ -43,7 +43,7 @@ void Session::flush() {
 
 bool Session::has_queued() const {
   return !link_.queues[kControlTrack].empty() || !link_.queues[kReadingsTrack].empty() ||
-         link_.unreadable.last != 0 || store_.catalog().newest().seq > link_.control_queued;
+         link_.unreadable.last != 0 || store_.catalog().head() > link_.control_queued;
 }
 
 bool Session::settled() const {
@@ -56,7 +56,7 @@ bool Session::settled() const {
 // ---- what is due ----
 
 uint64_t Session::report_due() const {
-  if (link_.must_report && !has_queued()) return 0;
+  if (link_.must_report && (link_.window == 0 || !has_queued())) return 0;
   if (link_.awaits_ack) return link_.report_at;
   if (store_.ring().end() > link_.reported_position + store_.ring().size() / 4) return 0;
   // A little slack lets a reading that comes once in each interval serve as the sign of life.
@@ -109,9 +109,8 @@ Result Session::step() {
       link_.released = report_due() <= clock;
       return release();
     case Task::push:
-      link_.queues[kControlTrack].add_newest(
-          {link_.control_queued + 1, store_.catalog().newest().seq});
-      link_.control_queued = store_.catalog().newest().seq;
+      link_.queues[kControlTrack].add_newest({link_.control_queued + 1, store_.catalog().head()});
+      link_.control_queued = store_.catalog().head();
       return link_.queues[kControlTrack].empty() ? push_readings() : push_control();
     case Task::report:
       report();
@@ -132,7 +131,7 @@ Result Session::release() {
   return DUNLIN_MICRO_OK;
 }
 
-// Gateways answer all pushes but Continuations.
+// A gateway that misses a Continuation says so at the next one. Other pushes need a report.
 void Session::note_push() {
   link_.spoke_at = store_.clock_ms();
   if (outbox_.type() == Type::continuation) return;
@@ -222,7 +221,7 @@ void Session::report() {
 
 // ---- receiving ----
 
-Result Session::receive(Bytes gateway_key, Bytes payload) {
+Result Session::receive(const Bytes& gateway_key, const Bytes& payload) {
   if (link_.epoch != store_.state().epoch) restart();
   Envelope envelope;
   if (!envelope.parse(payload)) return DUNLIN_MICRO_BAD_MESSAGE;
@@ -256,7 +255,7 @@ Result Session::receive(Bytes gateway_key, Bytes payload) {
   return in.ok() ? DUNLIN_MICRO_OK : DUNLIN_MICRO_BAD_MESSAGE;
 }
 
-Result Session::on_ack(Bytes gateway_key, const Envelope& envelope, Reader list) {
+Result Session::on_ack(const Bytes& gateway_key, const Envelope& envelope, const Reader& list) {
   Held held[2];
   if (!held[0].parse(list, store_.log(0)) || !held[1].parse(list, store_.log(1)))
     return DUNLIN_MICRO_BAD_MESSAGE;
@@ -284,22 +283,23 @@ Result Session::is_our_branch(const Held (&held)[2], bool& ours) {
   const Held &control = held[kControlTrack], &readings = held[kReadingsTrack];
   const State& state = store_.state();
   const Catalog::Entry entry = store_.catalog().find(control.head);
-  ours = control.head <= store_.catalog().newest().seq &&
-         (entry.seq == 0 || equal(entry.after(), control.hash)) &&
+  ours = control.head <= store_.catalog().head() &&
+         (entry.seq == 0 || same_hash(entry.after(), control.hash)) &&
          readings.head <= state.chain.head;
   if (link_.plans) link_.tip = 0;
   if (!ours || readings.head == 0) return DUNLIN_MICRO_OK;
   uint64_t unreadable = 0;
   DUNLIN_MICRO_TRY(store_.read(readings.head, readings.head, unreadable));
-  const bool comparable = unreadable > readings.head && !equal(readings.hash, Hash{});
-  ours = comparable ? equal(readings.hash, store_.batch().after()) : readings.head <= state.sent;
+  const bool comparable = unreadable > readings.head && !same_hash(readings.hash, Hash{});
+  ours =
+      comparable ? same_hash(readings.hash, store_.batch().after()) : readings.head <= state.sent;
   if (link_.plans && comparable) link_.tip = readings.head;
   return DUNLIN_MICRO_OK;
 }
 
 // Queues everything. note_progress() then takes out what gateways have.
 void Session::plan(const Held (&held)[2]) {
-  link_.control_queued = store_.catalog().newest().seq;
+  link_.control_queued = store_.catalog().head();
   for (SendQueue& queue : link_.queues) queue.clear();
   link_.queues[kControlTrack].add_newest({1, link_.control_queued});
   link_.queues[kReadingsTrack].add_newest({1, store_.state().sent});
@@ -313,7 +313,6 @@ void Session::plan(const Held (&held)[2]) {
   // A Continuation gets no answer by itself, and a gateway shows a problem until the next report.
   link_.must_report =
       link_.must_report || held[kReadingsTrack].head < link_.reported_sent || health_.no_ack;
-  link_.plans = false;
 }
 
 void Session::note_progress(const Held (&held)[2]) {
@@ -324,16 +323,21 @@ void Session::note_progress(const Held (&held)[2]) {
     for (Interval entries; rest.next(entries); count += entries.last + 1 - entries.first)
       link_.queues[track].erase(entries);
   }
-  link_.window = kWindow;
+  // A gateway with a full disk answers, but stores nothing.
+  const bool progress = count > link_.most_held;
+  if (progress || link_.plans) {
+    link_.window = kWindow;
+    link_.most_held = count;
+  }
+  link_.plans = false;
   link_.unanswered = 0;
   if (!link_.awaits_ack) return;
   const uint64_t checked = lesser(link_.oldest_pushed - 1, state.acked[kReadingsTrack]);
   link_.awaits_ack = held[kReadingsTrack].reach(checked) < link_.reported_sent ||
                      state.acked[kControlTrack] < link_.control_queued;
-  if (count > link_.most_held) link_.retry_ms = kFirstRetryMs;
-  if (count > link_.most_held || !link_.awaits_ack)
+  if (progress || (!link_.awaits_ack && !has_queued())) link_.retry_ms = kFirstRetryMs;
+  if (progress || !link_.awaits_ack)
     link_.report_at = store_.clock_ms() + (link_.awaits_ack ? link_.retry_ms : kReportEveryMs);
-  link_.most_held = greater(link_.most_held, count);
 }
 
 // ---- the time ----
@@ -348,7 +352,7 @@ Result Session::ask_for_time() {
   return DUNLIN_MICRO_OK;
 }
 
-Result Session::on_time_reply(Bytes gateway_key, const Envelope& envelope, uint64_t utc_ms) {
+Result Session::on_time_reply(const Bytes& gateway_key, const Envelope& envelope, uint64_t utc_ms) {
   const uint64_t half = (store_.clock_ms() - link_.asked_at) / 2;
   if (half > kTimeExchangeMaxMs / 2 || !asks_for_time_) return DUNLIN_MICRO_OK;
   DUNLIN_MICRO_TRY(envelope.verify_from(gateway_key));

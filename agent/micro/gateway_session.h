@@ -14,8 +14,8 @@ constexpr bool is_plausible_utc(uint64_t ms) {
 class SendQueue {
  public:
   void clear() { count_ = 0; }
-  void add_newest(Interval entries);
-  void erase(Interval entries);
+  void add_newest(const Interval& entries);
+  void erase(const Interval& entries);
   bool empty() const { return count_ == 0; }
   const Interval& oldest() const { return intervals_[0]; }
   const Interval& newest() const { return intervals_[count_ - 1]; }
@@ -41,7 +41,7 @@ class Session {
     link_.time_queries = 0;
   }
   Result set_utc_offset(uint64_t offset, uint64_t uncertainty_ms);
-  Result receive(Bytes gateway_key, Bytes payload);
+  Result receive(const Bytes& gateway_key, const Bytes& payload);
   // Does the most urgent work, which may put a message into the empty outbox.
   Result step();
   // Returns when step() has work.
@@ -67,11 +67,11 @@ class Session {
   uint64_t needs_of_batch() const;
   void note_push();
   void report();
-  Result on_ack(Bytes gateway_key, const Envelope& envelope, Reader list);
+  Result on_ack(const Bytes& gateway_key, const Envelope& envelope, const Reader& list);
   Result is_our_branch(const Held (&held)[2], bool& ours);
   void plan(const Held (&held)[2]);
   void note_progress(const Held (&held)[2]);
-  Result on_time_reply(Bytes gateway_key, const Envelope& envelope, uint64_t utc_ms);
+  Result on_time_reply(const Bytes& gateway_key, const Envelope& envelope, uint64_t utc_ms);
 
   const dunlin_micro_config& config_;
   Store& store_;
@@ -84,7 +84,7 @@ class Session {
     bool confirmed = false;   // an Ack has shown that no other copy of the flash continued our logs
     bool awaits_ack = false;  // no Ack has covered everything up to the last report
     bool plans = false;       // the next Ack fills the queues
-    bool must_report = false;  // as soon as the queues are empty
+    bool must_report = false;  // as soon as the queues or the window are empty
     bool may_declare = false;  // the gateway knows all our earlier losses
     bool released = false;     // for the report that is due
     uint8_t window = 0, unanswered = 0, time_queries = 0;

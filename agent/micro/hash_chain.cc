@@ -28,7 +28,7 @@ Sha256::~Sha256() {
   mbedtls_sha256_free(&context_);
 }
 
-Sha256& Sha256::add(Bytes bytes) {
+Sha256& Sha256::add(const Bytes& bytes) {
   (void)DUNLIN_MICRO_SHA256(update)(&context_, bytes.data, bytes.size);
   return *this;
 }
@@ -39,11 +39,11 @@ Hash Sha256::finish() {
   return hash;
 }
 
-Hash hash_of(Bytes first, Bytes second) {
+Hash hash_of(const Bytes& first, const Bytes& second) {
   return Sha256().add(first).add(second).finish();
 }
 
-PublicKey public_key_of(Bytes key) {
+PublicKey public_key_of(const Bytes& key) {
   static constexpr Fixed<27> kPrefix{{0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48,
                                       0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a, 0x86, 0x48,
                                       0xce, 0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00, 0x04}};
@@ -52,7 +52,7 @@ PublicKey public_key_of(Bytes key) {
   return out;
 }
 
-NodeId node_id_of(Bytes public_key) {
+NodeId node_id_of(const Bytes& public_key) {
   NodeId node;
   memcpy(node.data, hash_of(public_key).data, sizeof node);
   return node;

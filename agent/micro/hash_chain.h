@@ -11,7 +11,7 @@ constexpr size_t kPublicKeyBytes = 91;
 constexpr uint8_t kControlTrack = 0, kReadingsTrack = 1;
 
 template <size_t N>
-struct Fixed {
+struct alignas(N % 4 == 0 ? 4 : 1) Fixed {  // whole words take less code to copy
   uint8_t data[N];
   operator Bytes() const { return {data, N}; }
 };
@@ -20,13 +20,17 @@ using NodeId = Fixed<16>;
 using PublicKey = Fixed<kPublicKeyBytes>;
 using Signature = Fixed<64>;
 
+inline bool same_hash(const Hash& a, const Hash& b) {
+  return memcmp(&a, &b, sizeof a) == 0;
+}
+
 class Sha256 {
  public:
   Sha256();
   ~Sha256();
   Sha256(const Sha256&) = delete;
   Sha256& operator=(const Sha256&) = delete;
-  Sha256& add(Bytes bytes);
+  Sha256& add(const Bytes& bytes);
   Hash finish();
 
  private:
@@ -34,11 +38,11 @@ class Sha256 {
 };
 
 // Returns the SHA-256 of `first` and `second`, joined.
-Hash hash_of(Bytes first, Bytes second = {});
+Hash hash_of(const Bytes& first, const Bytes& second = {});
 
 // `key` is that of dunlin_micro_credentials.
-PublicKey public_key_of(Bytes key);
-NodeId node_id_of(Bytes public_key);
+PublicKey public_key_of(const Bytes& key);
+NodeId node_id_of(const Bytes& public_key);
 
 struct LogId {
   NodeId node;
@@ -57,8 +61,8 @@ inline uint64_t next_stamp(uint64_t last, uint64_t utc_ms) {
 }
 
 // These two are in signature.cc. The port's random bytes only blind the computation.
-Result sign(const dunlin_micro_port& port, Bytes key, const Hash& hash, Signature& out);
+Result sign(const dunlin_micro_port& port, const Bytes& key, const Hash& hash, Signature& out);
 // Returns DUNLIN_MICRO_BAD_MESSAGE for a wrong signature.
-Result verify(Bytes public_key, const Hash& hash, const Signature& signature);
+Result verify(const Bytes& public_key, const Hash& hash, const Signature& signature);
 
 }  // namespace dunlin::micro

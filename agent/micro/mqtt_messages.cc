@@ -11,7 +11,7 @@ constexpr size_t kSegmentTrailerMax =
 // Writes a capability such as "paced/600".
 void write_capability(Writer& out, const char* prefix, uint32_t number) {
   const size_t start = out.size();
-  out.raw(bytes_of(prefix));
+  out.chars(prefix);
   uint32_t place = 1;
   while (number / place >= 10) place *= 10;
   for (; place > 0; place /= 10) out.byte(static_cast<uint8_t>('0' + number / place % 10));
@@ -36,8 +36,8 @@ void write_problems(Writer& out, const Health& health) {
 
 const char* Outbox::format_topic(const char* kind, const NodeId* reader, const NodeId* sender) {
   Writer out(topic_, sizeof topic_ - 1);
-  out.raw(bytes_of("dunlin/v1/")).raw(bytes_of(config_.credentials->fleet)).byte('/');
-  out.raw(bytes_of(config_.credentials->cell)).byte('/').raw(bytes_of(kind));
+  out.chars("dunlin/v1/").chars(config_.credentials->fleet).byte('/');
+  out.chars(config_.credentials->cell).byte('/').chars(kind);
   if (reader != nullptr) out.hex(*reader).byte('/');
   topic_[(sender != nullptr ? out.hex(*sender) : out.byte('+')).size()] = 0;
   return reinterpret_cast<const char*>(topic_);
@@ -64,8 +64,8 @@ Writer Outbox::begin(Type type, size_t items) {
   clear();
   type_ = type;
   Writer out(message_, sizeof message_);
-  start_ = out.array(5).number(kProtocol).number(0).number(nonce_).number(++counter_).size();
-  return out.array(items).number(static_cast<uint8_t>(type));
+  start_ = out.array(5).small(kProtocol).small(0).number(nonce_).number(++counter_).size();
+  return out.array(items).small(static_cast<uint8_t>(type));
 }
 
 Result Outbox::add_signature(Writer& out, const Hash& statement) {
@@ -84,14 +84,14 @@ Result Outbox::finish(const Writer& out) {
 Result Outbox::hello(bool up) {
   const dunlin_micro_credentials& credentials = *config_.credentials;
   const State& state = store_.state();
-  const uint64_t heads[] = {store_.catalog().newest().seq, state.chain.head};
+  const uint64_t heads[] = {store_.catalog().head(), state.chain.head};
   const size_t logs = !up ? 0 : heads[kReadingsTrack] == 0 ? 1 : 2;
   Writer out = begin(Type::hello, 14);
   out.bytes(store_.node()).bytes(public_key_of(credentials.key)).text(credentials.name);
-  out.number(0).number(up).array(logs);  // the role "agent"
+  out.small(0).small(up).array(logs);  // the role "agent"
   for (size_t track = 0; track < logs; ++track)
     out.array(3).number(state.epoch).number(track).number(heads[track]);
-  out.number(0).array(3).text("micro");  // the minor version, and the capabilities
+  out.small(0).array(3).text("micro");  // the minor version, and the capabilities
   write_capability(out, "max_message/", config_.receive_max);
   write_capability(out, config_.sleeps ? "sleeps/" : "paced/", contact_seconds(config_));
   out.number(nonce_).number(counter_).number(state.chain.stamp);
@@ -118,11 +118,11 @@ void Outbox::report(const Health& health) {
   out.array(state.chain.head == 0 ? 1 : 2);
   add_log(kControlTrack, control.seq, control.after());
   if (state.chain.head > 0) add_log(kReadingsTrack, state.chain.head, state.chain.hash);
-  out.boolean(false).array(3).number(store_.ring().size()).number(store_.free_bytes()).number(0);
+  out.boolean(false).array(3).number(store_.ring().size()).number(store_.free_bytes()).small(0);
   out.array(2).number(health.refused).array(0).byte(kNull);  // no silent streams or failing inputs
   write_problems(out, health);
-  out.array(9).number(0).number(0).number(0).number(0);  // the link has no budget
-  out.number(contact_seconds(config_)).number(0).boolean(config_.sleeps).boolean(false);
+  out.array(9).small(0).small(0).small(0).small(0);  // the link has no budget
+  out.number(contact_seconds(config_)).small(0).boolean(config_.sleeps).boolean(false);
   finish(out.boolean(true));  // wants an Ack
 }
 
@@ -135,19 +135,20 @@ Result Outbox::time_reply(const NodeId& gateway, uint64_t request) {
   reader_ = gateway;
   Writer out = begin(Type::time_reply, 5);
   Writer statement = store_.batch().scratch();
-  statement.raw(bytes_of("dunlin/1 time")).raw(out.written(start_)).bytes(store_.node());
+  statement.chars("dunlin/1 time").raw(out.written(start_)).bytes(store_.node());
   const size_t items = out.size();
   out.bytes(gateway).number(request).number(store_.utc_ms() * 1000);
   DUNLIN_MICRO_TRY(add_signature(out, hash_of(statement.written(), out.written(items))));
   return finish(out);
 }
 
-Writer Outbox::begin_segment(uint8_t track, Interval entries, const Hash& before, uint64_t needs) {
+Writer Outbox::begin_segment(uint8_t track, const Interval& entries, const Hash& before,
+                             uint64_t needs) {
   const bool backlog = track == kReadingsTrack && entries.last != store_.state().sent;
   Writer out = begin(Type::segments, 6);
-  start_ = out.number(backlog).number(0).boolean(false).array(1).size();
+  start_ = out.small(backlog).small(0).boolean(false).array(1).size();
   out.array(12)
-      .number(kSegmentFormat)
+      .small(kSegmentFormat)
       .bytes(store_.node())
       .number(store_.state().epoch)
       .number(track);
@@ -155,7 +156,7 @@ Writer Outbox::begin_segment(uint8_t track, Interval entries, const Hash& before
       .number(entries.last)
       .bytes(before)
       .number(needs)
-      .number(kColumnsCodec);
+      .small(kColumnsCodec);
 }
 
 // `columns` is the offset at which the payload begins.
@@ -203,7 +204,7 @@ Result Outbox::readings(uint64_t needs, uint64_t tip) {
 
 // ---- reading ----
 
-bool Envelope::parse(Bytes payload) {
+bool Envelope::parse(const Bytes& payload) {
   Reader in(payload);
   in.require(in.array() == 5 && in.number() == kProtocol && in.number() == 0);
   instance = in.rest();
@@ -218,7 +219,7 @@ bool Envelope::parse(Bytes payload) {
   return in.ok() && in.rest().size == 0;
 }
 
-Result Envelope::verify_from(Bytes public_key) const {
+Result Envelope::verify_from(const Bytes& public_key) const {
   Reader in(items);
   in.skip(3);
   const Bytes known = in.since(items);

@@ -62,7 +62,7 @@ class Outbox {
   Writer begin(Type type, size_t items);
   Result add_signature(Writer& out, const Hash& statement);
   Result finish(const Writer& out);
-  Writer begin_segment(uint8_t track, Interval entries, const Hash& before, uint64_t needs);
+  Writer begin_segment(uint8_t track, const Interval& entries, const Hash& before, uint64_t needs);
   Result finish_segment(Writer& out, size_t columns, const Hash& statement);
   const char* format_topic(const char* kind, const NodeId* reader, const NodeId* sender);
 
@@ -84,9 +84,9 @@ struct Envelope {
   Bytes head;      // the head of the message's array, and its code
   Bytes items;     // all after the code
 
-  bool parse(Bytes payload);
+  bool parse(const Bytes& payload);
   // Checks the signature of an Ack or a TimeReply.
-  Result verify_from(Bytes public_key) const;
+  Result verify_from(const Bytes& public_key) const;
 };
 
 // What an Ack says of one log. It points into the message.

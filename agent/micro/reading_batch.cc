@@ -62,7 +62,7 @@ class IntegerColumn {
 
 // Writes a column with `value_of` each reading.
 template <typename Function>
-void write_column(IntegerColumn column, Cursor rows, Function value_of) {
+void write_column(IntegerColumn&& column, Cursor rows, Function value_of) {
   while (rows.next()) column.add(value_of(rows));
 }
 
@@ -154,7 +154,7 @@ void write_shape(Writer& out, const Batch& batch, const Reading& shape) {
 
 }  // namespace
 
-Reading Reading::parse(Bytes record) {
+Reading Reading::parse(const Bytes& record) {
   Reader in(record);
   return {static_cast<uint16_t>(in.big_endian(2)), in.number(), in.number(), in.item().value,
           in.rest()};
@@ -181,10 +181,10 @@ void Chain::append(const Reading& reading) {
   append_without_hash(reading);
   uint8_t buffer[56];
   Writer entry(buffer, sizeof buffer);
-  entry.array(3).number(head).number(stamp).array(1).array(4).number(kSamples).number(
+  entry.array(3).number(head).number(stamp).array(1).array(4).small(kSamples).number(
       reading.stream);
   if (reading.boot != 0) entry.array(2).number(reading.boot);
-  entry.integer(time_ms * 1000).array(1).array(1 + reading.cell_count()).number(0);
+  entry.integer(time_ms * 1000).array(1).array(1 + reading.cell_count()).small(0);
   hash = hash_of(hash, hash_of(entry.written(), reading.cells));
 }
 
@@ -193,7 +193,7 @@ void Batch::restart(const Chain& before) {
   count_ = size_ = 0;
 }
 
-void Batch::add(Bytes record, const Hash& after) {
+void Batch::add(const Bytes& record, const Hash& after) {
   while (size_ + 1 + record.size > sizeof records_) drop_oldest();
   size_ += Writer(records_ + size_, 1 + record.size).big_endian(record.size, 1).raw(record).size();
   count_ += 1;
@@ -248,7 +248,7 @@ void Batch::write_columns(Writer& out) const {
                [](const Cursor& row) { return row.chain.stamp & 0xffff; });
 }
 
-void write_raw_columns(Writer& out, Bytes operation, uint64_t stamp) {
+void write_raw_columns(Writer& out, const Bytes& operation, uint64_t stamp) {
   write_varint(out, 0);    // shapes
   write_constant(out, 1);  // operations
   write_constant(out, 0);  // the kind "raw"

@@ -12,7 +12,7 @@ struct Reading {
   uint64_t step;    // its time in milliseconds, minus that of the previous reading
   Bytes cells;      // in canonical CBOR
 
-  static Reading parse(Bytes record);
+  static Reading parse(const Bytes& record);
   void write(Writer& out) const;
   size_t cell_count() const;
 };
@@ -33,7 +33,7 @@ class Batch {
 
   void restart(const Chain& before);
   // Adds the next reading, whose entry has the hash `after`. Drops the oldest ones to make room.
-  void add(Bytes record, const Hash& after);
+  void add(const Bytes& record, const Hash& after);
   void drop_oldest();
   // Writes the payload of the segment ("Columns" in wire_format.md). Makes `out` fail if it is
   // full.
@@ -70,6 +70,6 @@ class Batch {
 };
 
 // Writes the payload of a segment of one entry, whose one operation holds no readings.
-void write_raw_columns(Writer& out, Bytes operation, uint64_t stamp);
+void write_raw_columns(Writer& out, const Bytes& operation, uint64_t stamp);
 
 }  // namespace dunlin::micro

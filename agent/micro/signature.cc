@@ -31,7 +31,7 @@ int draw_random(void* context, unsigned char* out, size_t size) {
 
 }  // namespace
 
-Result sign(const dunlin_micro_port& port, Bytes key, const Hash& hash, Signature& out) {
+Result sign(const dunlin_micro_port& port, const Bytes& key, const Hash& hash, Signature& out) {
   constexpr size_t kScalarOffset = 7;
   Curve curve;
   Number d, r, s, negated;
@@ -46,7 +46,7 @@ Result sign(const dunlin_micro_port& port, Bytes key, const Hash& hash, Signatur
   return failed ? DUNLIN_MICRO_CRYPTO_FAILED : DUNLIN_MICRO_OK;
 }
 
-Result verify(Bytes public_key, const Hash& hash, const Signature& signature) {
+Result verify(const Bytes& public_key, const Hash& hash, const Signature& signature) {
   Curve curve;
   Point point;
   Number r, s, negated;

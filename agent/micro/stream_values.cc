@@ -17,7 +17,7 @@ bool is_name(const char* text) {
 }
 
 // A gateway would refuse the whole segment for one malformed text (RFC 3629).
-bool is_utf8(Bytes text) {
+bool is_utf8(const Bytes& text) {
   static constexpr uint32_t kLeast[] = {0, 0x80, 0x800, 0x10000};
   for (size_t i = 0; i < text.size;) {
     uint32_t code = text.data[i++];
@@ -110,7 +110,7 @@ void write_schema(Writer& out, const dunlin_micro_stream& stream) {
         .text(field.name)
         .number(field.type)
         .text(field.unit)
-        .number(field.decimals);
+        .small(field.decimals);
     if (has_kind) out.number(field.kind).text("").array(0);
   }
 }
