@@ -147,7 +147,7 @@ typedef struct {
 
 // All memory of an agent. Make it static, and do not move it. Deep sleep need not preserve it.
 typedef struct {
-  uint64_t opaque[760 + 8 * sizeof(void*)];
+  uint64_t opaque[664 + 20 * sizeof(void*)];
 } dunlin_micro;
 
 // Recovers the log from the flash, or begins one and overwrites other data. Nothing needs closing.
