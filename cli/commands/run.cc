@@ -24,7 +24,12 @@ bool has_ended(const SqlValues& result) {
 
 int code_of(const SqlResult& results) {
   const auto done = [](const SqlValues& row) { return row.at(1) == SqlValue("done"); };
-  return !results.rows.empty() && std::ranges::all_of(results.rows, done) ? kOk : kFailure;
+  const auto failed = [&](const SqlValues& row) {
+    return !done(row) && row.at(1) != SqlValue("unsupported");
+  };
+  return std::ranges::any_of(results.rows, done) && std::ranges::none_of(results.rows, failed)
+             ? kOk
+             : kFailure;
 }
 
 // Prints the result of each device as it arrives. When the time is up, prints the missing ones.

@@ -74,7 +74,7 @@ Result<int> print_diff(const NodeArguments& args, const SettingsArguments& given
   const auto total = std::ssize(table.rows);
   // An unused scope may belong to the cells of another gateway, so it is no difference.
   const bool differs = std::ranges::any_of(table.rows, [&](const SqlValues& row) {
-    return !applied(row) && row.at(5) != SqlValue("unused");
+    return !applied(row) && row.at(5) != SqlValue("unused") && row.at(5) != SqlValue("unsupported");
   });
   if (!given.all && !args.text) std::erase_if(table.rows, applied);
   if (table.rows.empty() && args.format == "text") {

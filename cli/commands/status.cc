@@ -81,6 +81,7 @@ Result<int> print_status(const NodeArguments& args) {
 std::string version_of(const json& node) {
   constexpr std::string_view kProgram = "dunlin/";
   for (const json& each : node.at("capabilities")) {
+    if (each == "micro") return "micro";
     if (const std::string text = each; text.starts_with(kProgram))
       return text.substr(kProgram.size());
   }

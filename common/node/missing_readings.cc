@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/core/codec/log_state_codec.h"
+#include "common/core/log/incremental_loss.h"
 #include "common/node/peer_state.h"
 #include "common/series/moved_entries.h"
 #include "common/series/replacements.h"
@@ -286,7 +287,7 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
   return {};
 }
 
-// Returns the ranges of the newest Lost record about a log, without the entries that we have.
+// Returns the ranges that a log's author has declared lost, without the entries that we have.
 Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log) {
   DUNLIN_ASSIGN(storage::Statement states,
                 select("SELECT state, id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3"));
@@ -298,12 +299,13 @@ Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log)
   IntervalSet arrived = state.held();
   arrived.insert(state.released());
 
-  // Each record repeats the earlier ones, and a later epoch may report on this one.
+  // A cumulative record repeats the earlier ones, and a later epoch may report on this one.
   DUNLIN_ASSIGN(storage::Statement segments,
                 select("SELECT body FROM logs l JOIN segments s ON s.log = l.id"
                        " WHERE node = ?1 AND track = 0"));
   std::vector<LostRange> ranges;
   std::uint64_t most = 0;
+  IntervalSet increments;
   segments.with(ByteView(log.node.bytes));
   DUNLIN_FOR_EACH_ROW(segments) {
     DUNLIN_ASSIGN(const std::vector<Entry> entries, storage::entries_of(segments.blob(0)));
@@ -311,6 +313,10 @@ Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log)
       for (const Op& op : entry.ops) {
         const auto* lost = std::get_if<Lost>(&op);
         if (lost == nullptr || lost->epoch != log.epoch || lost->track != log.track) continue;
+        if (is_incremental_loss(lost->ranges)) {
+          increments.insert(Interval{lost->ranges[0].first, lost->ranges[0].last});
+          continue;
+        }
         std::uint64_t covered = 0;
         for (const LostRange& range : lost->ranges) covered += range.last - range.first + 1;
         if (covered > most) ranges = lost->ranges;
@@ -324,6 +330,7 @@ SELECT total(1.0 * readings * (min(last, ?3) - max(first, ?2) + 1) / (last - fir
 WHERE log = ?1 AND first <= ?3 AND last >= ?2)sql"));
   std::vector<LostRange> absent;
   for (const LostRange& range : ranges) {
+    increments.erase(Interval{range.first, range.last});
     const IntervalSet rest = arrived.complement({range.first, range.last});
     if (rest.empty() || range.readings == 0) continue;
     DUNLIN_ASSIGN(const std::int64_t held,
@@ -331,6 +338,9 @@ WHERE log = ?1 AND first <= ?3 AND last >= ?2)sql"));
     const std::uint64_t fewer = std::min(static_cast<std::uint64_t>(held), range.readings - 1);
     absent.push_back({*rest.first(), *rest.last(), {}, {}, range.readings - fewer});
   }
+  increments.erase(arrived);
+  for (const Interval& each : increments.intervals())
+    absent.push_back({each.first, each.last, {}, {}, each.size()});
   return absent;
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/ingest/inputs/settings_check.h"
+#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/settings_check.h"
 
 namespace dunlin::gateway {
@@ -16,6 +17,7 @@ namespace {
 Result<SqlResult> configuration_of(const FleetView& view, const NodeId& id) {
   if (!view.devices.contains(id)) return {Errc::invalid_argument, "no device has this id"};
   const fleet::Device& device = view.devices.at(id);
+  if (is_micro(device)) return {Errc::invalid_argument, fleet::micro_lacks("settings")};
   if (device.up && !device.managed)
     return {Errc::invalid_argument,
             "the device runs no dunlin-agent, or its configuration disables [manage]"};
@@ -85,9 +87,19 @@ Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
                                                     const fleet::PlanWriter::Changes& changes) {
   std::map<std::string, DeviceGroups> by_scope;
   for (const std::string& scope : scopes) by_scope.try_emplace(scope);
-  DUNLIN_TRY(
-      controller.read_devices([&](const FleetView& view) { group_devices(view, by_scope); }));
+  std::size_t micro = 0;
+  const auto read = [&](const FleetView& view) {
+    group_devices(view, by_scope);
+    const auto is_named = [&](const std::string& scope) { return by_scope.contains(scope); };
+    for (const auto& [id, device] : view.devices) {
+      if (is_micro(device) && std::ranges::any_of(device.scopes(), is_named)) micro += 1;
+    }
+  };
+  DUNLIN_TRY(controller.read_devices(read));
   api::SettingsCheck::Warnings warnings;
+  if (micro > 0)
+    warnings.push_back("this leaves out " + count_of(micro, "device") + ", because " +
+                       fleet::micro_lacks("settings"));
   for (auto& [scope, groups] : by_scope) {
     if (groups.empty()) groups.try_emplace(inputs::KnownDevice());
     bool accepted = false;
@@ -126,7 +138,7 @@ Result<api::SettingsCheck::Warnings> check_labels(Controller& controller,
     const UtcMicros now = utc_now();
     for (const auto& [id, device] : view.devices) {
       const auto own = by_node.find(id.to_string());
-      if (own == by_node.end() || (device.up && !device.managed)) continue;
+      if (own == by_node.end() || is_micro(device) || (device.up && !device.managed)) continue;
       fleet::Device labelled = device;
       for (const auto& [name, label] : own->second) labelled.labels[name] = label;
       const fleet::Report* const report = device.configuration();

@@ -7,6 +7,7 @@
 #include "common/fleet/input_states.h"
 #include "common/fleet/problems.h"
 #include "common/node/topics.h"
+#include "common/web/api/fleet/micro_devices.h"
 #include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {
@@ -52,6 +53,7 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
     if (fleet::inputs_announced(capability)) device.inputs = capability;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
+  if (is_micro(status)) device.version = fleet::kMicroVersion;
   device.class_uncertified = status.certified_class == "";
   if (status.certified_class && !device.class_uncertified)
     device.device_class = *status.certified_class;
@@ -320,6 +322,7 @@ void Controller::read_nodes(const Moment& now) {
       describe(status, device);
       // The gateways of its own cell manage a device.
       if (std::ranges::count(options_.cells, device.cell) == 0) device.cell.clear();
+      if (device.cell.empty() && is_micro(device)) device.version.clear();
     } else {
       view_.devices.erase(status.node);
     }

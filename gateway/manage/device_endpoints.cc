@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/web/api/fleet/micro_devices.h"
+
 namespace dunlin::gateway {
 
 namespace {
@@ -40,7 +42,10 @@ void add_settings(const FleetView& view, const Device& device, UtcMicros now, Sq
   for (const auto& [key, scope] : scopes) {
     const SqlValue should = value_in(wanted.settings, key), has = value_in(running, key);
     std::string state = "applied", why;
-    if (should == has && report.state == "trying") {
+    if (is_micro(device)) {
+      state = fleet::kUnsupported;
+      why = fleet::micro_lacks("settings");
+    } else if (should == has && report.state == "trying") {
       state = report.state;
       why = "the device keeps it once a gateway has answered";
     } else if (should != has && answered) {
@@ -99,6 +104,9 @@ Answer results_of(const FleetView& view, const http::Request& request, const Mom
       row[2] = result->report.detail;
     } else if (scope == scopes.end()) {
       continue;
+    } else if (is_micro(device)) {
+      row[1] = fleet::kUnsupported;
+      row[2] = fleet::micro_lacks("commands");
     } else if (now.utc >= expiries.at(*scope)) {
       row[1] = "expired";
       row[2] = "the device did not report before the command expired";
@@ -146,6 +154,11 @@ SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& roll
   for (const auto& [node, device] : view.devices) {
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
     if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
+    if (is_micro(device)) {
+      out.rows.push_back({device.name, fleet::kUnsupported, std::int64_t{0},
+                          fleet::micro_lacks("updates"), node.to_string()});
+      continue;
+    }
     fleet::Progress progress = fleet::progress_of(rollout, device, now.mono);
     const bool is_next = step.offered.contains(node) || !device.up;
     const bool needs_consent = progress.over_budget && step.offered.contains(node);

@@ -2,8 +2,12 @@
 
 #include <atomic>
 
+#include "common/base/telemetry/log.h"
 #include "common/base/text.h"
+#include "common/base/wall_clock.h"
 #include "common/series/metadata.h"
+#include "common/storage/log_file.h"
+#include "common/web/api/fleet/micro_devices.h"
 #include "gateway/manage/configurations.h"
 #include "gateway/manage/device_endpoints.h"
 #include "gateway/manage/releases.h"
@@ -38,6 +42,64 @@ void watch_metadata(Context& context) {
   });
 }
 
+// Returns how many boots of a node have readings in stored segments, but no TimeAnchor.
+Result<std::int64_t> count_untimed_boots(storage::Connection& db, const NodeId& node) {
+  DUNLIN_ASSIGN(storage::Statement boots, db.cached(R"sql(
+SELECT count(*) FROM (SELECT DISTINCT epoch, boot FROM logs l JOIN segments s ON s.log = l.id
+  JOIN boot_spans ON segment = s.id WHERE node = ?1) b
+WHERE NOT EXISTS (SELECT 1 FROM anchors WHERE node = ?1 AND epoch = b.epoch AND boot = b.boot))sql"));
+  DUNLIN_TRY(boots.with(ByteView(node.bytes)).step());
+  const std::int64_t count = boots.integer(0);
+  boots.reset();
+  return count;
+}
+
+// Returns a problem for each microcontroller that has readings without a time.
+Result<std::vector<Problem>> untimed_problems(const Context& context) {
+  std::vector<Problem> problems;
+  std::optional<storage::Connection> db;
+  const node::NodeReport report = context.node().gaps_report();
+  for (const replication::NodeStatus& each : report.nodes) {
+    if (!is_micro(each) || each.revoked) continue;
+    if (!db) {
+      DUNLIN_ASSIGN(db, storage::open_log_file(context.log_path()));
+    }
+    DUNLIN_ASSIGN(const std::int64_t boots, count_untimed_boots(*db, each.node));
+    if (boots == 0) continue;
+    problems.push_back({Problem::Severity::notice, "time_unknown",
+                        "The readings of " + count_of(boots, "boot") +
+                            " have no time, because the device has not learned it. Queries by time "
+                            "leave them out.",
+                        "SQL finds them with `time IS NULL`. Check the gateway's clock. A device "
+                        "that loses power while it is offline needs a real-time clock.",
+                        0, each.node});
+  }
+  return problems;
+}
+
+// Reports readings of microcontrollers that have no time. An anchor may be on its way, so a
+// problem counts only if the previous check has found one for that node, too.
+void watch_untimed(Context& context) {
+  struct Watch {
+    std::mutex mutex;
+    Instant due{};
+    std::set<NodeId> found;
+  };
+  Watch& watch = context.keep(std::make_unique<Watch>());
+  context.on_status([&context, &watch](feature::Status&) {
+    const std::unique_lock lock(watch.mutex, std::try_to_lock);
+    const Instant began = steady_now();
+    if (!lock || began < watch.due) return;
+    Result<std::vector<Problem>> problems = untimed_problems(context);
+    watch.due = began + std::chrono::seconds(10) + 200 * (steady_now() - began);
+    if (!problems.ok()) return log::warn("boots_not_read", {{"error", problems.error().message()}});
+    const std::set<NodeId> before = std::exchange(watch.found, {});
+    for (const Problem& each : *problems) watch.found.insert(*each.node);
+    std::erase_if(*problems, [&](const Problem& each) { return !before.contains(*each.node); });
+    context.problems().set("untimed", *std::move(problems));
+  });
+}
+
 }  // namespace
 
 Feature manage_feature(config::Table&) {
@@ -49,6 +111,7 @@ Feature manage_feature(config::Table&) {
     add_device_endpoints(context, controller);
     attach_configurations(context, controller);
     watch_metadata(context);
+    watch_untimed(context);
     DUNLIN_ASSIGN(auto releases, Releases::start(context.database().node_id(),
                                                  context.control_channel(), context.config()));
     context.keep(std::move(releases)).attach(context);

@@ -10,12 +10,15 @@
 
 #include "common/base/files.h"
 #include "common/base/local_user.h"
+#include "common/node/topics.h"
 #include "common/web/client/node_client.h"
 #include "tests/integration/desk.h"
 #include "tests/support/eventually.h"
 #include "tests/support/faketime.h"
 #include "tests/support/fleet.h"
 #include "tests/support/modbus_slave.h"
+#include "tests/support/peer.h"
+#include "tests/support/publisher.h"
 
 namespace dunlin {
 namespace {
@@ -518,6 +521,39 @@ TEST(Commands, DoNotRunAfterTheyExpireOnADeviceWithoutAClock) {
 
 TEST(Commands, DoNotRunAfterTheyExpireOnADeviceWithASlowClock) {
   expect_that_an_expired_command_does_not_run("-14d");
+}
+
+TEST(Manage, NothingWaitsForAMicrocontroller) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  fleet.add_agent("pi");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"command", "run", "pi", "flush"}));
+  test::Peer board;
+  board.name = "board";
+  board.capabilities = {"micro", "max_message/512", "sleeps/600"};
+  test::Publisher link(fleet.broker().url(), "board");
+  const auto say = [&](replication::TopicClass topic, const Bytes& payload) {
+    return link.say(node::topic_name("default", "default", topic, board.node()), payload);
+  };
+  ASSERT_TRUE(say(replication::TopicClass::hello, board.hello()));
+  ASSERT_TRUE(desk.sees({"device", "list"}, ",micro,"));
+
+  for (const Words& words :
+       {Words{"setting", "set", "board", "log.level=debug"}, Words{"setting", "show", "board"},
+        Words{"command", "run", "board", "flush"},
+        Words{"rule", "add", "fan", "air.t > 5", "--device", "board", "--switch", "fan"}}) {
+    const Member::Printed refused = desk.gateway.dunlin(words);
+    EXPECT_NE(refused.code, 0);
+    EXPECT_THAT(refused.text, HasSubstr("a microcontroller does not support"));
+  }
+  const Member::Printed all = desk.gateway.dunlin({"command", "run", "--fleet", "flush"});
+  EXPECT_EQ(all.code, 0);
+  EXPECT_THAT(all.text, HasSubstr("board  unsupported"));
+  EXPECT_THAT(desk.gateway.dunlin({"setting", "set", "--fleet", "log.level=debug"}).text,
+              HasSubstr("leaves out 1 device"));
+  EXPECT_TRUE(desk.sees({"setting", "diff"}, "unsupported"));
+  EXPECT_TRUE(desk.does({"setting", "diff"}));
 }
 
 }  // namespace

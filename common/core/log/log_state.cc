@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/core/log/incremental_loss.h"
 
 namespace dunlin {
 
@@ -106,7 +107,8 @@ void LogState::admit(const SegmentInfo& segment) {
   }
   from = runs_.erase(from, to);
   runs_.insert(from, merged);
-  if (segment.last > head_) {
+  // An incremental Lost sets the head without its hash.
+  if (segment.last > head_ || (segment.last == head_ && head_hash_ == Hash{})) {
     head_ = segment.last;
     head_hash_ = segment.after;
   }
@@ -137,6 +139,7 @@ void LogState::declare_lost(const std::vector<LostRange>& ranges) {
       head_hash_ = range.after;
     }
   }
+  if (is_incremental_loss(ranges)) readings = lost_.count();
   lost_readings_ = std::max(lost_readings_, readings);
 }
 

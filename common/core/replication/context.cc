@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/core/log/limits.h"
+#include "common/core/replication/micro_peer.h"
 
 namespace dunlin::replication {
 
@@ -24,6 +25,51 @@ Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room
   }
   if (item.head > 0) room -= item.missing.intervals().size();
   return item;
+}
+
+std::size_t gaps_of(const Vector::Item& item) {
+  return item.missing.intervals().size();
+}
+
+// Merges the oldest gaps into one, so that at most `gaps_max` remain. The item then claims fewer
+// entries, but keeps the head by which the origin checks its branch.
+void merge_oldest_gaps(Vector::Item& item, std::size_t gaps_max) {
+  const std::vector<Interval>& gaps = item.missing.intervals();
+  if (gaps.size() > gaps_max)
+    item.missing.insert(Interval{gaps.front().first, gaps[gaps.size() - gaps_max].last});
+}
+
+// Returns an upper bound of the size of an Ack or a Vector with these logs.
+std::size_t ack_bytes(const std::vector<Vector::Item>& logs) {
+  constexpr std::uint64_t kLongest = ~std::uint64_t{0};
+  return encode_envelope({Nonce{kLongest}, kLongest, Ack{{}, Nonce{kLongest}, logs, {}}}).size();
+}
+
+// Describes the logs of the origin's present epoch in at most `bytes_max`. Lists none while that
+// epoch is unknown.
+Vector limited_vector(LogTable& table, const NodeId& origin, std::size_t bytes_max) {
+  constexpr std::size_t kTracksMax = 8;
+  Vector vector{{}, true};
+  const auto node = table.nodes.find(origin);
+  if (node == table.nodes.end()) return vector;
+  const auto [begin, end] = table.of(origin);
+  for (auto it = begin; it != end && vector.logs.size() < kTracksMax; ++it) {
+    if (it->first.epoch != node->second.present) continue;
+    const LogState& state = it->second.state;
+    if (it->second.writing().last().value_or(0) > state.head()) vector.whole = false;
+    if (state.head() == 0) continue;
+    vector.logs.push_back({it->first, state.head(), state.head_hash(), state.missing()});
+    merge_oldest_gaps(vector.logs.back(), kGapsMax);
+  }
+  while (ack_bytes(vector.logs) > bytes_max) {
+    Vector::Item& longest = *std::ranges::max_element(vector.logs, {}, gaps_of);
+    if (gaps_of(longest) > 1) {
+      merge_oldest_gaps(longest, gaps_of(longest) * 3 / 4);
+    } else {
+      vector.logs.pop_back();
+    }
+  }
+  return vector;
 }
 
 }  // namespace
@@ -119,6 +165,11 @@ void Context::check_complete(const NodeId& node) {
 }
 
 Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
+  if (const std::optional<std::size_t> bytes_max = max_message_of(peers, origin)) {
+    Vector limited = limited_vector(table, origin, *bytes_max);
+    limited.whole = limited.whole && only == nullptr;
+    return limited;
+  }
   std::size_t room = 8 * kGapsMax;
   Vector vector{{}, only == nullptr};
   const auto add = [&](const LogId& log, const LogRecord& record) {

@@ -6,6 +6,7 @@
 #include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/core/log/limits.h"
+#include "common/core/replication/micro_peer.h"
 
 namespace dunlin::replication {
 
@@ -29,6 +30,8 @@ constexpr Duration kPacedBackoffMax = std::chrono::seconds(4);
 // If a peer delivers none of the requested entries for this long, we may ask other peers for them.
 constexpr Duration kTimeout = std::chrono::seconds(10);
 constexpr Backoff kFetchBackoff{Fetcher::kBackoffFirst, std::chrono::seconds(300)};
+// A microcontroller reports by itself after its Hello and its backlog. We wait so long for that.
+constexpr Duration kReportGrace = std::chrono::seconds(1);
 // The maximum number of ranges of entries that one request asks for in one log.
 constexpr std::size_t kWantIntervalsMax = 512;
 
@@ -76,7 +79,7 @@ void Fetcher::on_peer_up(const Moment& now, const NodeId& peer) {
   DUNLIN_CHECK(record != nullptr && record->up);
   if (record->fetch) fetch_at(peer, *record->fetch, std::nullopt);
   record->fetch = std::make_unique<FetchState>();
-  fetch_at(peer, *record->fetch, now.mono);
+  fetch_at(peer, *record->fetch, now.mono + (is_micro(c_.peers, peer) ? kReportGrace : Duration{}));
 }
 
 void Fetcher::on_peer_down(const NodeId& peer) {
@@ -89,6 +92,7 @@ void Fetcher::schedule(const Moment& now, const NodeId& peer, Duration delay, bo
   if (state_of(peer) == nullptr || sessions_.contains(peer)) return;
   FetchState& source = *state_of(peer);
   if (news) source.backoff = Duration{};
+  if (is_micro(c_.peers, peer)) delay = std::max(delay, kReportGrace);
   // Several agents may lack the same entries. A random delay keeps them from all asking at once.
   const bool soon = c_.peers.is_gateway(peer) && !c_.schedule.paced;
   if (!options_.archives)
@@ -277,6 +281,19 @@ void Fetcher::open_session(const Moment& now, const NodeId& peer, FetchState& so
   Fetch fetch{.request = 0, .credit = 2 * options_.chunk_bytes, .wants = {}};
   add_controls(now, peer, fetch);
   const bool all = add_wants(now, peer, source, fetch);
+  if (is_micro(c_.peers, peer)) {
+    // A whole Vector makes the peer report, and our Ack then tells it which entries to push.
+    if (c_.role != Role::gateway || (fetch.wants.empty() && all && c_.peers.find(peer)->live))
+      return;
+    c_.send(TopicClass::inbox, peer, Lane::live, c_.vector_of(peer));
+    source.backoff = kFetchBackoff.after(source.backoff);
+    if (source.backoff > kPacedBackoffMax) {
+      source.backoff = {};
+    } else {
+      fetch_at(peer, source, now.mono + kFetchPatience.first + source.backoff);
+    }
+    return;
+  }
   if (fetch.wants.empty()) source.waited_since.reset();
   const bool leaves = !fetch.wants.empty() && leaves_to_other(now, peer, source);
   if (leaves) fetch.wants.clear();

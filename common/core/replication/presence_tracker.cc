@@ -1,5 +1,7 @@
 #include "common/core/replication/presence_tracker.h"
 
+#include "common/core/replication/micro_peer.h"
+
 namespace dunlin::replication {
 
 namespace {
@@ -160,7 +162,8 @@ void PresenceTracker::describe(const Moment& now, NodeStatus& status) const {
   status.live = verdict.live && !gateway_has_more(status.node);
   status.cell = presence.cell;
   status.role = presence.role;
-  if (!status.speaks && served_cell(presence)) status.speaks = presence.speaks;
+  if (!status.speaks && (served_cell(presence) || says_micro(presence.speaks.get())))
+    status.speaks = presence.speaks;
   status.silence_max = silence_max(presence.contact);
   // A time in the future says nothing: our clock is wrong now, or was wrong then.
   status.last_seen = presence.last_seen <= now.utc ? presence.last_seen : 0;
@@ -316,8 +319,11 @@ void PresenceTracker::send_roster(const Moment& now) {
     record.told = reach_of(verdict);
     if (!withdraws && !is_worth_telling(record, verdict.state)) continue;
     Presence presence = with_lag(node, record);
-    // A node that is in touch says its capabilities itself.
-    if (verdict.state == PeerState::up || verdict.state == PeerState::asleep) presence.speaks = {};
+    // A node that is in touch says its capabilities itself. The gateways of other cells must know a
+    // microcontroller too, to count its losses.
+    if ((verdict.state == PeerState::up || verdict.state == PeerState::asleep) &&
+        !says_micro(presence.speaks.get()))
+      presence.speaks = {};
     bytes += sizeof node + encode_presence(presence).size();
     roster.nodes.push_back({node, record.told, std::move(presence)});
   }

@@ -8,6 +8,7 @@
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/replication/former_logs.h"
+#include "common/core/replication/micro_peer.h"
 
 namespace dunlin::replication {
 
@@ -48,6 +49,16 @@ void ignore_after(Seq last, DecodedSegment& decoded) {
   for (const Entry& entry : decoded.entries) {
     if (snapshot_ended_by(entry)) decoded.info.snapshot = snapshot_ended_by(entry);
   }
+}
+
+// Returns whether a microcontroller has asked for an Ack, and none of its entries is being written.
+bool is_ready_for_ack(Context& c, const NodeId& origin) {
+  const PeerRecord* const peer = c.peers.find(origin);
+  if (c.role != Role::gateway || peer == nullptr || !peer->report || !peer->report->link ||
+      !peer->report->link->wants_ack || !is_micro(c.peers, origin))
+    return false;
+  const auto [begin, end] = c.table.of(origin);
+  return std::all_of(begin, end, [](const auto& log) { return log.second.writing().empty(); });
 }
 
 Imported imported(const WriteFinished& finished) {
@@ -498,7 +509,10 @@ bool Receiver::on_write_finished(const Moment& now, const WriteFinished& finishe
   }
   if (done.request != 0)
     fetcher_.on_written(now, done.from, done.request, ok ? done.bytes : 0, !news.empty());
-  for (const auto& [origin, durable] : origins) retry_waiting(now, origin);
+  for (const auto& [origin, durable] : origins) {
+    retry_waiting(now, origin);
+    if (is_ready_for_ack(c_, origin)) sign_soon(now, origin);
+  }
   return true;
 }
 
@@ -569,7 +583,9 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
         NodeRecord& node = c_.table.nodes[info.log.node];
         if (c_.members.authority() == nullptr || c_.members.is_authority(info.log.node))
           node.name = open->name;
-        node.present = info.log.epoch;
+        // Another gateway may deliver a former epoch, which must not displace the present one from
+        // a short Ack.
+        if (!max_message_of(c_.peers, info.log.node)) node.present = info.log.epoch;
       } else if (const auto* seal = std::get_if<Seal>(&op)) {
         c_.table.log({info.log.node, seal->epoch, seal->track}).state.seal(seal->last, seal->hash);
       } else if (const auto* lost = std::get_if<Lost>(&op)) {
@@ -616,8 +632,10 @@ void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& 
     return;
   }
   // The signed acknowledgement comes with a delay. So that the author learns of the arrival sooner,
-  // the gateway that is responsible for it also sends an unsigned report now.
-  if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) send_vector(origin, &durable.logs);
+  // the gateway that is responsible for it also sends an unsigned report now. A microcontroller
+  // uses only Acks.
+  if (!is_micro(c_.peers, origin) && c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0)
+    send_vector(origin, &durable.logs);
   sign_soon(now, origin, durable.bytes);
 }
 
@@ -626,6 +644,8 @@ void Receiver::send_vector(const NodeId& origin, const std::set<LogId>* changed)
 }
 
 void Receiver::sign_soon(const Moment& now, const NodeId& origin, std::size_t more_bytes) {
+  // A microcontroller keeps its radio on until the Ack comes, so make the Ack due at once.
+  if (is_ready_for_ack(c_, origin)) more_bytes = AckSchedule::kBytes;
   ack_schedule_.durable(origin, more_bytes, now.mono);
 }
 
@@ -638,8 +658,12 @@ void Receiver::acknowledge_offer(const Moment& now, const NodeId& agent, std::se
 void Receiver::sign_acks(const Moment& now) {
   for (const NodeId& origin : ack_schedule_.take_due(now.mono)) {
     const auto offered = offered_.extract(origin);
-    const PeerRecord* const peer = c_.peers.find(origin);
+    PeerRecord* const peer = c_.peers.find(origin);
     if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns
+    if (is_ready_for_ack(c_, origin)) peer->report->link->wants_ack = false;
+    // An empty Ack would deny entries that we have. The node's next report names its epoch.
+    if (max_message_of(c_.peers, origin) && has_key(origin) && !c_.table.nodes.at(origin).present)
+      continue;
     // An Ack that is overtaken does not count, and the agent repeats an offer anyway.
     if (!offered.empty()) {
       std::vector<Vector::Item> logs = c_.vector_of(origin, &offered.mapped()).logs;

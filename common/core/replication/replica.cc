@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/core/replication/former_logs.h"
+#include "common/core/replication/micro_peer.h"
 
 namespace dunlin::replication {
 
@@ -140,10 +141,17 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
 }
 
 std::optional<Output> Replica::poll() {
-  if (context_.outputs.empty()) return std::nullopt;
-  Output output = std::move(context_.outputs.front());
-  context_.outputs.pop_front();
-  return output;
+  while (!context_.outputs.empty()) {
+    Output output = std::move(context_.outputs.front());
+    context_.outputs.pop_front();
+    const auto* const send = std::get_if<Send>(&output);
+    if (send == nullptr || send->topic != TopicClass::inbox ||
+        send->payload.size() <= kMaxMessageMin ||
+        send->payload.size() <= max_message_of(context_.peers, send->target).value_or(SIZE_MAX))
+      return output;
+    context_.refuse(send->target, {Errc::too_large, "the answer exceeds the node's max_message"});
+  }
+  return std::nullopt;
 }
 
 // Passes results between the replica's components after each input. The comments below say

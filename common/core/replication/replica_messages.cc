@@ -5,6 +5,7 @@
 #include "common/core/log/chain.h"
 #include "common/core/log/repeat_marks.h"
 #include "common/core/replication/former_logs.h"
+#include "common/core/replication/micro_peer.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {
@@ -14,6 +15,8 @@ namespace {
 // A push carries the head of only one log. We assume that an agent has pushed all its logs once it
 // has been online for this long.
 constexpr Duration kAllLogsPushedAfter = std::chrono::seconds(10);
+// A microcontroller gets another Vector if it has not reported after this time.
+constexpr Duration kRepeatVectorAfter = std::chrono::seconds(3);
 
 // Returns whether a copy has data of a former key that it expects a gateway to acknowledge.
 bool has_former_backlog(const Context& c) {
@@ -182,11 +185,24 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   bool all_known = true;
   for (const Vector::Item& item : vector.logs) {
     if (item.log.node != sender || !wants(item.log)) continue;
+    // We may have missed the Hello with the epoch to which a short Ack is confined.
+    if (context_.table.nodes.contains(sender) && max_message_of(peers, sender))
+      context_.table.nodes.at(sender).present = item.log.epoch;
     // Ignore logs that we do not know yet, because this report is unsigned and could be forged.
     // Only signed messages may introduce a log.
     const bool known = context_.table.find(item.log) != nullptr;
     if (known) DUNLIN_TRY(receiver_.on_claim(now, item.log, item.head));
     all_known = all_known && known;
+  }
+  // The Ack tells a microcontroller of our gaps, so cancel the Fetcher's request for a report.
+  if (wants_ack && peer != nullptr && peer->fetch && is_micro(peers, sender)) {
+    fetcher_.on_peer_down(sender);
+    peer->fetch->backoff = {};
+    // A microcontroller never delivers the entries that it has announced in a former epoch.
+    const auto [begin, end] = context_.table.of(sender);
+    for (auto it = begin; names_own_logs && it != end; ++it) {
+      if (it->first.epoch != vector.logs.front().log.epoch) it->second.forget_claim(Instant::max());
+    }
   }
   if (peer != nullptr && names_own_logs && all_known) {
     peer->heads_at = now.utc;
@@ -211,6 +227,7 @@ Result<void> Replica::on_roster(const Moment& now, const Received& received, con
 // each of the N agents that store the node's logs does so with probability 2/N, so that about two
 // reply.
 void Replica::answer_origin(const NodeId& node) {
+  if (is_micro(context_.peers, node)) return;  // it would only report again
   if (options_.role == Role::gateway) return receiver_.send_vector(node);
   if (!options_.interest.keeps_cell() || !context_.peers.gateways().empty()) return;
   if (context_.random.below(1 + context_.peers.replicas(0).size()) < 2) receiver_.send_vector(node);
@@ -222,6 +239,8 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
   if (sender != self()) {
     DUNLIN_TRY(context_.members.check(sender));
     heard(now, received, envelope.nonce);
+    if (max_message_of(context_.peers, sender))
+      return {Errc::malformed, "a node with max_message cannot offer or compare logs"};
     PeerRecord* const peer = context_.peers.find(sender);
     if (context_.peers.is_gateway(sender)) {
       meet(now, sender, received.cell);
@@ -439,6 +458,7 @@ Result<void> Replica::on_continuation(const Moment& now, const Received& receive
   if (options_.role != Role::gateway) return {};
   if (peer != nullptr) peer->live = false;
   receiver_.send_vector(sender);
+  if (is_micro(context_.peers, sender)) fetcher_.schedule(now, sender, kRepeatVectorAfter, true);
   return {};
 }
 

@@ -1,6 +1,7 @@
 // The part of Replica that announces this node (Hello messages) and tracks which peers are online.
 #include <algorithm>
 
+#include "common/core/replication/micro_peer.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {
@@ -226,7 +227,9 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   const bool fresh = !peer.up || !same_instance || !peer.speaks;
   if (!same_instance) {
     peer.last_ack = 0;
-    peer.alive = false;
+    // A microcontroller is a new instance after each deep sleep. A punctual wake is no event.
+    peer.alive = peer.alive && peer.sleeps && says_micro(peer.speaks.get()) &&
+                 now.mono <= peer.last_heard + silence_max(peer.contact);
     peer.roster.clear();
     peer.cadence = {};
   }

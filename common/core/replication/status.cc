@@ -1,5 +1,6 @@
 #include <limits>
 
+#include "common/core/replication/micro_peer.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {
@@ -194,6 +195,9 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
       status.logs.back().complete_until = log->second.complete_until(complete_until);
       status.logs.back().before_gaps = entries_before_gaps(log->second.state, further_gaps);
       status.logs.back().forked = context_.table.forked.contains(log->first);
+      // Each entry of a microcontroller is one reading, so we know how many have arrived after all.
+      if (LogStatus& last = status.logs.back(); last.lost_readings > 0 && is_micro(status))
+        last.lost_readings = last.lost_entries;
     }
     if (status.revoked && ends_early(context_.members, status.logs)) status.lacks_ends = true;
   }

@@ -244,3 +244,4 @@ groups:
           description: >-
             The node renews it through the fleet's server, and `dunlin status` says why that fails.
             Without a server, renew its bundle. The broker refuses an expired certificate.
+            For a microcontroller, run `dunlin device renew NAME.credentials` and write the file to it.

@@ -9,6 +9,7 @@
 #include "common/fleet/report.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/series/replacements.h"
+#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/replaced_nodes.h"
 
@@ -81,7 +82,9 @@ http::Response list_devices(const feature::Context& context, const http::Request
         {node.node.to_string(), node.name, node.cell,
          class_of(node).empty() ? SqlValue() : SqlValue(class_of(node)),
          std::string(name_of(node.role)), std::string(name_of(node.state)), is_managed(node),
-         capability_after(node, "dunlin/"), std::int64_t{node.last_seen}, sql_count(lag.entries),
+         is_micro(node) ? SqlValue(std::string(fleet::kMicroVersion))
+                        : capability_after(node, "dunlin/"),
+         std::int64_t{node.last_seen}, sql_count(lag.entries),
          std::int64_t{lag.age / std::chrono::seconds(1)},
          node.storage ? sql_count(node.storage->log_bytes) : SqlValue(),
          node.storage ? sql_count(node.storage->free_bytes) : SqlValue(), known(link.used_bytes),
@@ -128,6 +131,7 @@ Result<SqlResult> reported_inputs(query::Reader& reader, const NodeStatus& node)
       if (const auto inputs = fleet::inputs_announced(capability)) return input_rows(*inputs, 0);
     }
   }
+  if (is_micro(node)) return {Errc::not_found, fleet::micro_lacks("inputs")};
   return {Errc::not_found, "the node has not described its inputs"};
 }
 

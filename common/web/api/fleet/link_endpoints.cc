@@ -5,6 +5,7 @@
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/link_commands.h"
 #include "common/series/withheld.h"
+#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/plan_endpoints.h"
 #include "common/web/api/request_body.h"
 #include "common/web/api/status/node_state.h"
@@ -85,6 +86,8 @@ Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& 
       std::ranges::find(report.nodes, question.node, &replication::NodeStatus::node);
   if (device == report.nodes.end() || device->revoked)
     return {Errc::not_found, "this node knows no such device"};
+  if (is_micro(*device))
+    return {Errc::invalid_argument, fleet::micro_lacks("fetching; it withholds no readings")};
   query::FetchEstimate estimate;
   reader.show_originals(false);
   DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](auto& samples) -> Result<void> {

@@ -12,8 +12,10 @@
 #include "common/security/keys.h"
 #include "common/series/replacements.h"
 #include "common/tables/access.h"
+#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/settings_check.h"
 #include "common/web/api/request_body.h"
+#include "common/web/api/status/replaced_nodes.h"
 
 namespace dunlin::api {
 
@@ -43,6 +45,24 @@ json describe_rule(const fleet::Plan::ScopedRule& row) {
           {"switch", row.rule.output}};
 }
 
+// Refuses a request that names only microcontrollers. A wider scope may gain other devices later.
+Result<void> check_supported(const feature::Context& context,
+                             const std::vector<std::string>& scopes, const std::string& wanted) {
+  if (scopes.empty() || !scopes.front().starts_with("device:")) return {};
+  const std::set<std::string> named(scopes.begin(), scopes.end());
+  std::set<std::string> micro;
+  const node::NodeReport report = in_service(context.node().gaps_report(), context.log_path());
+  for (const replication::NodeStatus& each : report.nodes) {
+    for (const std::string& scope : {"device:" + each.name, "device:" + each.node.to_string()}) {
+      if (each.revoked || !named.contains(scope)) continue;
+      if (!is_micro(each)) return {};
+      micro.insert(scope);
+    }
+  }
+  if (micro != named) return {};
+  return {Errc::invalid_argument, fleet::micro_lacks(wanted)};
+}
+
 Result<json> post_settings(const feature::Context& context, const PlanWriter& plan,
                            const http::Request& request) {
   Body body(request);
@@ -61,6 +81,8 @@ Result<json> post_settings(const feature::Context& context, const PlanWriter& pl
       return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
     changes[key] = value.get<std::string>();
   }
+  if (std::ranges::any_of(changes, [](const auto& each) { return each.second.has_value(); }))
+    DUNLIN_TRY(check_supported(context, scopes, "settings"));
   SettingsCheck::Warnings warnings;
   if (const SettingsCheck* const check = force ? nullptr : context.find<SettingsCheck>()) {
     DUNLIN_ASSIGN(warnings, check->run(scopes, changes));
@@ -167,7 +189,8 @@ Result<json> post_metadata(const feature::Context& context, const PlanWriter& pl
   return json::object();
 }
 
-Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
+Result<json> put_rule(const feature::Context& context, const PlanWriter& plan,
+                      const http::Request& request) {
   Body body(request);
   const fleet::Plan::ScopedRule row{
       {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
@@ -181,6 +204,8 @@ Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
     return {Errc::invalid_argument,
             "only gateways take limits from tables, so this rule cannot switch an output; write "
             "the limit into the condition"};
+  if (!row.rule.output.empty())
+    DUNLIN_TRY(check_supported(context, {row.scope}, "rules that switch an output"));
   DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
   return json{{"replaced", before ? describe_rule(*before) : json()}};
 }
@@ -225,7 +250,8 @@ Result<json> end_silences(const PlanWriter& plan, const http::Request& request) 
   return json{{"ended", ended}};
 }
 
-Result<json> post_command(const PlanWriter& plan, const http::Request& request) {
+Result<json> post_command(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
   Body body(request);
   const std::vector<std::string> scopes = body.scopes();
   const fleet::Command command{
@@ -234,11 +260,13 @@ Result<json> post_command(const PlanWriter& plan, const http::Request& request) 
   body.require(!command.name.empty(), "name a command");
   DUNLIN_TRY(body.check());
   DUNLIN_TRY(fleet::check_command_argument(command.name, command.argument));
+  DUNLIN_TRY(check_supported(context, scopes, "commands"));
   DUNLIN_TRY(plan.add_command(scopes, command));
   return json{{"id", command.id}};
 }
 
-Result<json> post_rollout(const PlanWriter& plan, const http::Request& request) {
+Result<json> post_rollout(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
   Body body(request);
   const bool dry_run = body.get<bool>("dry_run", false);
   const fleet::Plan::Rollout rollout{{new_id(plan.now), body.get<std::string>("manifest", ""),
@@ -255,6 +283,7 @@ Result<json> post_rollout(const PlanWriter& plan, const http::Request& request) 
   body.require(dry_run || (hash.ok() && hash->size() == sizeof(Hash)),
                "manifest must be the SHA-256 of a release's manifest, in hex");
   DUNLIN_TRY(body.check());
+  DUNLIN_TRY(check_supported(context, {rollout.scope}, "updates"));
   DUNLIN_TRY(plan.add_rollout(rollout, dry_run));
   return dry_run ? json::object() : json{{"id", rollout.update.rollout}};
 }
@@ -332,13 +361,13 @@ void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Cont
   writes("POST", "/v1/settings", std::bind_front(post_settings, std::cref(context)));
   writes("POST", "/v1/labels", std::bind_front(post_labels, std::cref(context)));
   writes("POST", "/v1/metadata", std::bind_front(post_metadata, std::cref(context)));
-  writes("PUT", "/v1/rules/*", put_rule);
+  writes("PUT", "/v1/rules/*", std::bind_front(put_rule, std::cref(context)));
   writes("DELETE", "/v1/rules/*", delete_rule);
   writes("POST", "/v1/acknowledgements", post_silence);
   writes("POST", "/v1/silences", post_silence);
   writes("POST", "/v1/silences/end", end_silences);
-  writes("POST", "/v1/commands", post_command);
-  writes("POST", "/v1/rollouts", post_rollout);
+  writes("POST", "/v1/commands", std::bind_front(post_command, std::cref(context)));
+  writes("POST", "/v1/rollouts", std::bind_front(post_rollout, std::cref(context)));
   writes("POST", "/v1/rollouts/pause", pause_rollout);
   writes("POST", "/v1/rollouts/resume", pause_rollout);
   writes("POST", "/v1/rollouts/stop", stop_rollout);

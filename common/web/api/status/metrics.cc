@@ -13,6 +13,7 @@
 
 #include "common/base/version.h"
 #include "common/core/log/internal_stream.h"
+#include "common/core/replication/micro_peer.h"
 #include "common/security/certificate.h"
 #include "common/security/private_file.h"
 #include "common/web/api/status/node_state.h"
@@ -176,7 +177,8 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
     if (node.certified_until > 0) expiry.add(to_seconds(Duration(node.certified_until)), id);
     if (node.storage) {
       size.add(node.storage->log_bytes, id);
-      room.add(node.storage->free_bytes, id);
+      // The alerts about disks do not fit a small ring, which fills between any two Acks.
+      if (!is_micro(node)) room.add(node.storage->free_bytes, id);
       written.add(node.storage->written_bytes, id);
     }
     refused.add(node.inputs.refused, id);

@@ -3,6 +3,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
+#include "common/core/replication/micro_peer.h"
 #include "common/node/link_problems.h"
 #include "common/web/api/status/node_state.h"
 
@@ -23,8 +24,12 @@ constexpr std::uint64_t kFreeBytesMin = 64 << 20;
 
 constexpr std::uint64_t kSilentSecondsMax = 3600;
 
+constexpr char kRenewMicro[] =
+    "Run `dunlin device renew NAME.credentials`, and write the new file to the device.";
+
 // Returns how to learn more about a node. An agent that takes commands tells it from afar.
 std::string where_to_look(const NodeStatus& node, const node::NodeReport& report) {
+  if (is_micro(node)) return "Its firmware gets the details from the calls of the library.";
   const bool managed = node.speaks && std::ranges::count(node.speaks->capabilities, "managed") > 0;
   if (node.role != Role::agent || !managed)
     return node.node == report.self ? "The log of the service has the details."
@@ -40,20 +45,27 @@ std::string where_to_look(const NodeStatus& node, const node::NodeReport& report
 
 void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   if (node.cloned)
-    out.push_back({critical, "cloned", "Two machines use this node's key.",
-                   "Stop one of them, delete its data directory, and add it as a new device."});
+    out.push_back(
+        {critical, "cloned", "Two machines use this node's key.",
+         is_micro(node)
+             ? "Give each board its own credentials with `dunlin device add NAME --micro`."
+             : "Stop one of them, delete its data directory, and add it as a new device."});
   if (node.turned_away)
     out.push_back({critical, "turned_away",
                    "New logs of this node are refused, because it has too many logs.",
-                   "Give the node a data directory that survives a restart."});
+                   is_micro(node) ? "Keep the firmware from erasing the flash of the log."
+                                  : "Give the node a data directory that survives a restart."});
   if (node.certified_until == 0 || node.certified_until > now + kRenewAhead.count()) return;
   const std::string day = utc_text(node.certified_until).substr(0, 10);
   if (node.certified_until < now) {
-    out.push_back({critical, "certificate_expired", "The certificate expired on " + day + ".",
-                   "Run `dunlin device renew` on its bundle, and copy the bundle to the node."});
+    out.push_back(
+        {critical, "certificate_expired", "The certificate expired on " + day + ".",
+         is_micro(node)
+             ? kRenewMicro
+             : "Run `dunlin device renew` on its bundle, and copy the bundle to the node."});
   } else {
     out.push_back({warning, "certificate_expiring", "The certificate expires on " + day + ".",
-                   "Run `dunlin node renew` on the node."});
+                   is_micro(node) ? kRenewMicro : "Run `dunlin node renew` on the node."});
   }
 }
 
@@ -73,7 +85,10 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
         {notice, "lost",
          "The node dropped " + count_of(lost, "reading") +
              (self ? " before a gateway had confirmed them." : " before a gateway had them."),
-         "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
+         is_micro(node)
+             ? "Give its log more flash, so that it can stay offline longer. Never restore an old "
+               "image of that flash."
+             : "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
   if (const std::uint64_t reduced = reduced_readings_of(node); reduced > 0)
     out.push_back({notice, "reduced",
                    "The node has reduced " + count_of(reduced, "withheld reading") +
@@ -96,6 +111,15 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
                    "database, revoke the node."});
 }
 
+// A microcontroller reports before the Ack that frees its flash. So its figure counts only while
+// we lack entries, or while it accepts no Ack.
+bool has_full_ring(const NodeStatus& node, const node::NodeReport& report) {
+  return node.storage && node.storage->free_bytes < node.storage->log_bytes / 8 &&
+         (lag_of(node, report.now).entries > 0 ||
+          std::ranges::count(node.inputs.problems, "no_ack", &replication::Vector::Problem::code) >
+              0);
+}
+
 void check_running(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
   const bool overdue = node.role == Role::agent && node.state == replication::PeerState::up &&
                        !node.live && node.silence_max == Duration() && node.last_live != 0;
@@ -107,15 +131,24 @@ void check_running(const NodeStatus& node, const node::NodeReport& report, Probl
     out.push_back(
         {warning, "behind", "Readings have been missing for more than ten minutes.",
          "A slow link catches up by itself. If a whole cell is behind, check the broker."});
-  if (node.storage && node.storage->log_bytes > 0 && node.storage->free_bytes < kFreeBytesMin)
+  if (is_micro(node) && has_full_ring(node, report))
+    out.push_back(
+        {warning, "flash_low",
+         "The flash is nearly full of readings that no gateway has acknowledged.",
+         "Keep the device connected until it has caught up, or it drops the oldest readings."});
+  if (!is_micro(node) && node.storage && node.storage->log_bytes > 0 &&
+      node.storage->free_bytes < kFreeBytesMin)
     out.push_back({warning, "disk_low", "The disk has less than 64 MiB free.",
                    "Look for another program that fills the disk, or install a larger one."});
   if (node.skew && std::chrono::abs(*node.skew) > kSkewMax) {
     const auto skew = std::chrono::round<std::chrono::seconds>(*node.skew).count();
-    out.push_back({warning, "clock_skew",
-                   "The clock is " + std::to_string(std::abs(skew)) + " seconds " +
-                       (skew > 0 ? "ahead." : "behind."),
-                   "Check that both machines reach a time server. " + where_to_look(node, report)});
+    out.push_back(
+        {warning, "clock_skew",
+         "The clock is " + std::to_string(std::abs(skew)) + " seconds " +
+             (skew > 0 ? "ahead." : "behind."),
+         is_micro(node)
+             ? "Check the firmware's `clock_ms`, also across deep sleep, and any time that it sets."
+             : "Check that both machines reach a time server. " + where_to_look(node, report)});
   }
 }
 
@@ -131,6 +164,19 @@ void add_reported(const NodeStatus& node, const node::NodeReport& report, Proble
         "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax);
     if (const std::string advice = node::link_advice(said.code); !advice.empty()) {
       out.push_back({said.warning ? warning : notice, said.code, cause, advice});
+      continue;
+    }
+    if (is_micro(node) && said.code == "no_ack") {
+      out.push_back(
+          {warning, said.code,
+           "No gateway that the device's credentials name answers it, so it cannot deliver its "
+           "readings.",
+           std::string("Start such a gateway, or name the present ones. ") + kRenewMicro});
+      continue;
+    }
+    if (is_micro(node) && said.code == "storage_failed") {
+      out.push_back({warning, said.code, cause,
+                     "Check the flash, its driver and the power supply, or replace the board."});
       continue;
     }
     if (said.code == "device_copied" && !node.certified_class) {

@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
+#include "common/core/replication/micro_peer.h"
 #include "common/core/replication/peers.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/report.h"
@@ -319,10 +320,11 @@ bool concerns_author(const query::Catalog& catalog, const Correction& correction
          (correction.nodes.empty() || std::ranges::count(correction.nodes, author.to_string()) > 0);
 }
 
-// Returns whether a node is an agent that gets neither tables nor desired states.
+// Returns whether a node is an agent that answers queries, but gets neither tables nor desired
+// states.
 bool hears_of_no_corrections(const replication::NodeStatus& status) {
   return status.role == Role::agent && !status.revoked && !status.authority &&
-         status.speaks != nullptr &&
+         status.speaks != nullptr && !is_micro(status) &&
          std::ranges::none_of(status.speaks->capabilities, [](const std::string& each) {
            return each == fleet::kManagedCapability || each == fleet::kTablesCapability;
          });

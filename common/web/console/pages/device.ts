@@ -10,7 +10,7 @@ import { sensorCards } from "../sensors";
 import { commandsTab } from "./device_commands";
 import { configurationTab } from "./device_configuration";
 import {
-  Device, diskOf, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
+  Device, diskOf, isMicro, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
 } from "./device_data";
 import { inputsTab } from "./device_inputs";
 import { changeLabels, labelLinks } from "./device_labels";
@@ -66,7 +66,8 @@ function facts(device: Device, report: Report, peak: number) {
     "Losses": lost > 0 && count(lost, "reading"),
     "Version": device.version &&
       h("span", { title: `Protocol ${report.protocol}` }, device.version),
-    "Disk": disk && `${size(disk.used)} used, ${size(disk.free)} free`,
+    "Flash": disk && isMicro(device) && size(disk.used),
+    "Disk": disk && !isMicro(device) && `${size(disk.used)} used, ${size(disk.free)} free`,
     "Link usage": linkText(device),
     "Clock": clock(report),
     "Certificate": until > 0 && `until ${moment(until / 1000).slice(0, 10)}`,
@@ -77,14 +78,16 @@ function facts(device: Device, report: Report, peak: number) {
 // Returns the tabs by name. Each function gets the visit of its tab, and returns the contents.
 function tabsOf(id: string, known: () => Device) {
   const obeys = () => mayOrder() && takesOrders(members.get(id)!) && known().managed !== 0;
-  const deaf = () => known().managed === 0 && placeholder(
+  const micro = () => isMicro(known()) && placeholder("This device is a microcontroller",
+    "It does not support inputs, settings, commands, tables or updates. Its firmware decides.");
+  const deaf = () => micro() || known().managed === 0 && placeholder(
     "This device ignores settings and commands",
     "It runs no `dunlin-agent`, or its configuration disables `[manage]`.");
   const restarted = () => notify("The restart is on its way. The tab Commands has its result.");
   const tabs = new Map<string, (visit: Page) => Child>([
     ["sensors", visit => sensorCards(visit, { node: id, empty: () => placeholder("No readings yet",
       "The tab Inputs shows whether the device reads its sensors.") })],
-    ["inputs", visit => inputsTab(visit, id, obeys, restarted)],
+    ["inputs", visit => micro() || inputsTab(visit, id, obeys, restarted)],
   ]);
   if (isGateway() && takesOrders(members.get(id)!)) {
     tabs.set("settings", visit => deaf() || settingsTab(visit, id));

@@ -13,6 +13,8 @@ export interface Device {
   labels: string | null;
 }
 
+export const isMicro = (device: Device) => device.version === "micro";
+
 export const labelsOf = (device?: Device) => device?.labels?.split(",").filter(Boolean) ?? [];
 
 // Returns the rows of all nodes, or of one, by id.

@@ -2,7 +2,7 @@
 import { Refusal } from "../api";
 import { byName, members, nameOf } from "../fleet";
 import { count, number } from "../format";
-import { Device, labelsOf, takesOrders } from "./device_data";
+import { Device, isMicro, labelsOf, takesOrders } from "./device_data";
 
 // Each named device costs a row in a shared table, so larger groups need a wider scope.
 const NAMED_MAX = 1000;
@@ -64,10 +64,13 @@ export const obstacleOf = ({ scopes }: Target) => (scopes.length <= NAMED_MAX ? 
 
 // Returns sentences about those of the devices that will not follow at once.
 export function delaysOf(devices: Device[]) {
-  const deaf = devices.filter(device => device.managed === 0).length;
+  const micro = devices.filter(isMicro).length;
+  const deaf = devices.filter(device => device.managed === 0 && !isMicro(device)).length;
   const offline = devices.filter(({ node, managed }) =>
     managed !== 0 && members.get(node)?.condition === "offline").length;
   return (offline ? ` ${count(offline, "device is", "devices are")} offline.` : "") +
+    (micro ? ` ${count(micro, "microcontroller does", "microcontrollers do")} not support this.`
+      : "") +
     (deaf ? ` ${count(deaf, "device ignores", "devices ignore")} settings and commands.` : "");
 }
 

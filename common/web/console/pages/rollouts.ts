@@ -29,7 +29,7 @@ const STATES = {
 const PHASES = {
   failed: ["critical", "Failed"] as Look, trying: ["behind", "On trial"] as Look,
   downloading: ["behind", "Downloading"] as Look, waiting: ["notice", "Waiting"] as Look,
-  kept: ["ok", "Updated"] as Look,
+  kept: ["ok", "Updated"] as Look, unsupported: ["notice", "Not supported"] as Look,
 };
 const SEGMENTS = [
   ["kept", "updated"], ["failed", "failed"], ["busy", "in progress"], ["waiting", "waiting"],

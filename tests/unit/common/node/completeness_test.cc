@@ -59,6 +59,15 @@ TEST_F(AnswerCompleteness, MissingEntriesLieBetweenTheirNeighbours) {
   EXPECT_EQ(between(5, 6)["complete"], true);
 }
 
+TEST_F(AnswerCompleteness, CountsEachIncrementalLossOnce) {
+  for (const Interval each : {Interval{20, 29}, {3, 6}, {5, 8}, {5, 8}})
+    origin_.append(kControlTrack,
+                   {Lost{Epoch{1}, kSamplesTrack, {{each.first, each.last, {}, {}, each.size()}}}});
+  origin_.flush(kControlTrack);
+  device().logs[1].lost_readings = 1;  // makes the watch read the declarations
+  EXPECT_EQ(between(0, 60)["lost_readings"], 15);
+}
+
 TEST_F(AnswerCompleteness, ReadingsMayWaitForTheirDefinitions) {
   device().logs[0].proven = 2;
   device().logs[0].head = 3;

@@ -357,5 +357,139 @@ TEST_F(ReceiverLimitsTest, LostRangesOfALogAreBounded) {
   EXPECT_EQ(stored(peer_.log()).lost().intervals().size(), 10u);
 }
 
+class MicroPeerTest : public ReceiverFixture {
+ protected:
+  MicroPeerTest() {
+    peer_.capabilities = {"micro", "max_message/512", "sleeps/600"};
+    start_linked();
+    meet();
+    (void)ask();
+  }
+  void report() {
+    const Vector own{{{peer_.log(kControlTrack), 1, {}, {}}},
+                     false,
+                     Vector::Storage{1 << 20, 1 << 19, 0},
+                     Vector::Inputs{},
+                     LinkReport{.wants_ack = true}};
+    hear(TopicClass::gossip, peer_.node(), peer_.wrap(own));
+    pass(1ms);
+  }
+  // Reports, and returns the logs of the Ack. Checks the size of all messages so far.
+  std::vector<Vector::Item> ask() {
+    report();
+    for (const Output& output : outputs_) {
+      const auto* const send = std::get_if<Send>(&output);
+      EXPECT_TRUE(send == nullptr || send->target != peer_.node() || send->payload.size() <= 512);
+    }
+    const std::vector<Ack> acks = sent<Ack>();
+    outputs_.clear();
+    return acks.empty() ? std::vector<Vector::Item>() : acks.back().logs;
+  }
+};
+
+TEST_F(MicroPeerTest, AShortAckKeepsTheHeadAndTheNewestGaps) {
+  std::vector<SegmentRecord> even;
+  for (int i = 0; i < 150; ++i) {
+    (void)peer_.samples();
+    even.push_back(peer_.samples());
+  }
+  hear_live(peer_, even);
+  serve();
+  const auto logs = ask();
+  ASSERT_EQ(logs.size(), 2u);
+  EXPECT_EQ(logs[1].head, 300u);
+  EXPECT_EQ(logs[1].hash, even.back().info.after);
+  for (Seq seq = 1; seq < 300; seq += 2) EXPECT_TRUE(logs[1].missing.contains(seq)) << seq;
+  for (Seq seq = 200; seq <= 300; seq += 2) EXPECT_FALSE(logs[1].missing.contains(seq)) << seq;
+}
+
+TEST_F(MicroPeerTest, FormerEpochsNeverDisplaceThePresentOne) {
+  std::vector<SegmentRecord> former;
+  for (std::uint64_t epoch = 6; epoch < 26; ++epoch)
+    former.push_back(SegmentMaker(Epoch{epoch}, peer_.shared_key()).open());
+  hear_live(peer_, former);
+  serve();
+  pass(10s);
+  serve();
+  const std::vector<Vector::Item> present{item(peer_.log(kControlTrack), 1)};
+  EXPECT_EQ(sent<Ack>().at(0).logs, present);
+  start_linked();  // and the broker has lost the Hello
+  EXPECT_EQ(ask(), present);
+}
+
+TEST_F(MicroPeerTest, OtherAnswersKeepTheLimitToo) {
+  hear_live(peer_, {peer_.samples(1, 2000)});
+  serve();
+  hear(TopicClass::inbox, peer_.node(), peer_.wrap(Fetch{9, 65536, {{peer_.log(), set_of(1, 1)}}}));
+  const Digest::Log foreign{{SegmentMaker().log(), 1, {}, {}}};
+  hear(TopicClass::inbox, peer_.node(), peer_.wrap(Digest{{}, {}, {{{}, true, {foreign}}}}));
+  serve();
+  EXPECT_EQ(ask().size(), 2u);
+  EXPECT_EQ(refusals(), 2u);
+}
+
+TEST_F(MicroPeerTest, TheAckWaitsOnlyForTheWrites) {
+  hear_live(peer_, {peer_.samples()});
+  report();
+  EXPECT_TRUE(sent<Ack>().empty());
+  serve();
+  EXPECT_EQ(sent<Ack>().at(0).logs.size(), 2u);
+  pass(1min);
+  EXPECT_TRUE(sent<Ack>().empty());
+  EXPECT_TRUE(sent<Vector>().empty());
+}
+
+TEST_F(MicroPeerTest, AGapBringsWholeVectorsUntilTheReport) {
+  for (const bool of_control : {false, true}) {
+    (void)(of_control ? peer_.define(1) : peer_.samples());
+    hear_live(peer_, {peer_.samples()});
+    serve();
+    pass(6s);
+    EXPECT_EQ(std::ranges::count(sent<Vector>(), true, &Vector::whole), 2);
+    report();
+    pass(5min);
+    EXPECT_TRUE(sent<Vector>().empty());
+    EXPECT_TRUE(sent<Fetch>().empty());
+  }
+}
+
+TEST_F(MicroPeerTest, AMirrorSendsItNothing) {
+  ReplicaOptions mirror = agent_options();
+  mirror.interest.scope = Interest::Scope::cell;
+  mirror.receiver.archives = false;
+  start(mirror);
+  ASSERT_TRUE(step(LinkUp{}).ok());
+  greet(peer_, Role::agent, {{peer_.log().epoch, kSamplesTrack, 9}});
+  pass(1min);
+  EXPECT_EQ(status(peer_.log()).missing_entries, 9u);
+  EXPECT_EQ(std::ranges::count(take<Send>(), peer_.node(), &Send::target), 0);
+}
+
+TEST_F(MicroPeerTest, OnlyALateWakeIsAnEvent) {
+  for (const auto pause : {10min, 10min, 60min}) {
+    pass(pause);
+    peer_.nonce.value += 1;
+    greet(peer_, Role::agent);
+    report();
+    EXPECT_EQ(take<Notice>().size(), pause == 10min ? 0u : 1u);
+    EXPECT_TRUE(sent<Vector>().empty());
+  }
+}
+
+TEST_F(MicroPeerTest, IncrementalLossesAddUpInAnyOrder) {
+  (void)peer_.samples(18);
+  const SegmentRecord late = peer_.samples(2);
+  std::vector<SegmentRecord> losses;
+  for (const Interval each : {Interval{1, 5}, {1, 5}, {4, 8}, {11, 20}})
+    losses.push_back(peer_.control(
+        {Lost{peer_.log().epoch, kSamplesTrack, {{each.first, each.last, {}, {}, each.size()}}}}));
+  hear_live(peer_, {losses[2], losses[0], losses[3], losses[1], late});
+  serve();
+  EXPECT_EQ(stored(peer_.log()).lost_readings(), 18u);
+  EXPECT_EQ(stored(peer_.log()).head_hash(), late.info.after);
+  EXPECT_EQ(status(peer_.log()).lost_readings, 16u);
+  EXPECT_EQ(status(peer_.log()).missing, set_of(9, 10));
+}
+
 }  // namespace
 }  // namespace dunlin::replication

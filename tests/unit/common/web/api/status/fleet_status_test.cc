@@ -75,6 +75,21 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   EXPECT_EQ(status()["attention"], 8);
 }
 
+TEST_F(FleetStatusTest, JudgesAMicrocontrollerByItsOwnLimits) {
+  NodeStatus& board = add();
+  board.speaks = std::make_shared<NodeStatus::Protocol>(NodeStatus::Protocol{0, {"micro"}});
+  board.storage = {1 << 20, 4096, 0};  // as reported before the last Ack
+  EXPECT_THAT(codes(), ElementsAre());
+  board.logs.push_back({.missing_entries = 1});
+  EXPECT_THAT(codes(), ElementsAre("flash_low"));
+  board.storage->free_bytes = 1 << 19;
+  board.certified_until = report_.now.utc + 1;
+  board.inputs.problems = {{"no_ack", "", false}, {"storage_failed", "", false}};
+  EXPECT_THAT(codes(), ElementsAre("certificate_expiring", "no_ack", "storage_failed"));
+  for (const std::size_t i : {0U, 1U})
+    EXPECT_THAT(status()["problems"][i].dump(), HasSubstr("renew NAME.credentials"));
+}
+
 TEST_F(FleetStatusTest, CountsOtherCellsAndNamesAnOverdueDevice) {
   add(PeerState::remote);
   NodeStatus& slow = add();
