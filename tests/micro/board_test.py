@@ -55,9 +55,10 @@ def library_stack():
     calls = set(re.findall(r'sourcename: "(.*?)" targetname: "(.*?)"', graph))
     depths = {}
 
-    def depth(function):  # a recursion in the library raises RecursionError
+    def depth(function, *callers):
+        assert function not in callers, f"{function} is recursive, so its stack has no bound"
         if function not in depths:
-            below = [depth(callee) for caller, callee in calls if caller == function]
+            below = [depth(to, function, *callers) for caller, to in calls if caller == function]
             depths[function] = int(frames.get(function, 0)) + max(below, default=0)
         return depths[function]
 
