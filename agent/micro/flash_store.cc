@@ -29,6 +29,10 @@ void apply_reading(State& state, const Reading& reading) {
   state.clock_ms = state.chain.time_ms - state.utc_offset;
 }
 
+bool uses_clock(const State& state) {
+  return state.utc_offset != 0 || state.unanchored != 0;
+}
+
 void apply_catalog(State& state, uint64_t position) {
   state.catalog[0] = state.catalog[1];
   state.catalog[1] = position;
@@ -52,7 +56,6 @@ class Store::Replay {
   bool next() {
     if (!ring_.next(position_, record, body_)) return false;
     if (record.kind == Kind::checkpoint) on_checkpoint();
-    if (record.kind == Kind::catalog) apply_catalog(state, record.position);
     if (record.kind == Kind::reading) on_reading();
     return true;
   }
@@ -110,17 +113,23 @@ Result Store::recover() {
   DUNLIN_MICRO_TRY(ring_.mount());
   memset(stream_ids_, 0, sizeof stream_ids_);
   replay_newest();
+  if (ring_.read_failed()) return DUNLIN_MICRO_FLASH_FAILED;
   clock_restarted_ = clock_restarted_ || clock_ms() < state_.clock_ms;
-  // A torn record may read as valid today and as invalid tomorrow. A checkpoint decides for good.
-  if (clock_restarted_ || ring_.ends_torn()) needs_checkpoint_ = true;
+  after_cut_ = clock_restarted_ || ring_.ends_torn() || !uses_clock(state_);
   // A device that only restarts again and again must not write, because that would drop readings.
-  const bool new_boot = clock_restarted_ && (state_.utc_offset != 0 || state_.unanchored != 0);
+  const bool new_boot = clock_restarted_ && (uses_clock(state_) || ring_.ends_torn());
   if (new_boot || state_.boot == 0) {
     state_.boot += 1;
-    state_.utc_offset = state_.unanchored = 0;
+    state_.utc_offset = 0;
+    state_.unanchored = 1;
   }
   DUNLIN_MICRO_TRY(restore_catalog());
-  if (new_boot) DUNLIN_MICRO_TRY(commit());
+  if (new_boot) {
+    // The next start may reuse this boot only if an untorn checkpoint has ended the previous one.
+    DUNLIN_MICRO_TRY(commit());
+    state_.unanchored = 0;
+    DUNLIN_MICRO_TRY(commit());
+  }
   clock_restarted_ = false;
   return DUNLIN_MICRO_OK;
 }
@@ -151,7 +160,7 @@ Result Store::restore_catalog() {
   const bool found = newer != 0 || load_catalog(state_.catalog[0]) != 0;
   if (ring_.read_failed()) return DUNLIN_MICRO_FLASH_FAILED;
   if (!found) return begin_epoch();
-  return older == newer ? DUNLIN_MICRO_OK : copy_catalog(2);
+  return older == newer ? DUNLIN_MICRO_OK : copy_catalog(newer != 0 ? 1 : 2);
 }
 
 Result Store::begin_epoch() {
@@ -170,8 +179,7 @@ Result Store::begin_epoch() {
       .text(config_.credentials->name);
   catalog_.restart(log(kControlTrack), open.written());
   needs_checkpoint_ = true;
-  DUNLIN_MICRO_TRY(copy_catalog(2));
-  return commit();
+  return copy_catalog(2);
 }
 
 // ---- writing ----
@@ -188,6 +196,13 @@ bool Store::append_checkpoint() {
 // Writes a checkpoint if one is due, and then the record. Each page begins with a checkpoint.
 Result Store::write(Kind kind, const Bytes& body) {
   constexpr int kNewPagesMax = 3;  // each may erase readings, and the flash may be beyond help
+  // A torn record may read as valid today and as invalid tomorrow, so a checkpoint decides for
+  // good. It may also read as erased, and spoil the record that we write over it. So we write two.
+  if (after_cut_) {
+    append_checkpoint();
+    needs_checkpoint_ = true;
+    after_cut_ = false;
+  }
   for (int attempt = 0; attempt <= kNewPagesMax; ++attempt) {
     if (attempt > 0 && !ring_.begin_page()) continue;
     if ((attempt > 0 || needs_checkpoint_) && !append_checkpoint()) continue;
@@ -209,8 +224,13 @@ Result Store::commit() {
   return keep_catalog();
 }
 
+// A copy counts once a checkpoint names it, which shows that the copy is not torn.
 Result Store::copy_catalog(int copies) {
-  for (; copies > 0; --copies) DUNLIN_MICRO_TRY(write(Kind::catalog, catalog_.bytes()));
+  for (; copies > 0; --copies) {
+    DUNLIN_MICRO_TRY(write(Kind::catalog, catalog_.bytes()));
+    needs_checkpoint_ = true;
+    DUNLIN_MICRO_TRY(write(Kind::checkpoint, {}));
+  }
   return DUNLIN_MICRO_OK;
 }
 
@@ -253,6 +273,10 @@ Result Store::append(size_t stream, const dunlin_micro_value* values, size_t cou
   for (size_t i = 0; i < count; ++i)
     write_cell(cells, config_.streams[stream].fields[i], values[i]);
   if (!cells.ok()) return DUNLIN_MICRO_BAD_VALUE;
+  if (!uses_clock(state_)) {  // a torn reading must not be the only trace of its boot
+    state_.unanchored = 1;
+    needs_checkpoint_ = true;
+  }
   if (stream_ids_[stream] == 0) DUNLIN_MICRO_TRY(define(stream));
   DUNLIN_MICRO_TRY(keep_catalog());
   Writer record = batch_.scratch();
@@ -322,19 +346,23 @@ uint64_t Store::page_before(uint64_t seq) {
 }
 
 Result Store::read(uint64_t first, uint64_t last, uint64_t& unreadable) {
-  const uint64_t from = last - lesser(last - first, Batch::kReadingsMax - 1);
+  uint64_t from = last - lesser(last - first, Batch::kReadingsMax - 1);
   unreadable = first;
   batch_.restart({});
   Replay replay(ring_, page_before(from));
   const Chain& chain = replay.state.chain;
   for (Chain before{}; replay.next(); before = chain) {
     if (!replay.intact || replay.state.epoch != state_.epoch) continue;
+    if (chain.head > last) break;  // until here, a checkpoint could have overruled `last`
     if (replay.record.kind == Kind::checkpoint) {
-      // A checkpoint overrules a reading whose write seemed to have failed.
-      if (chain.head <= batch_.last() && !same_hash(chain.hash, batch_.after())) batch_.restart({});
-      if (chain.head >= last) break;
-      unreadable = from;  // the ring may have readings before `from`
-    } else if (replay.record.kind == Kind::reading && chain.head >= from && chain.head <= last) {
+      // A checkpoint overrules a reading whose write seemed to have failed. Earlier ones stay
+      // readable.
+      if (chain.head <= batch_.last() && !same_hash(chain.hash, batch_.after())) {
+        batch_.restart({});
+        if (chain.head >= from) unreadable = from = lesser(chain.head + 1, last);
+      }
+      if (chain.head < last) unreadable = from;  // the ring may have readings before `from`
+    } else if (replay.record.kind == Kind::reading && chain.head >= from) {
       if (batch_.count() == 0 || batch_.last() != before.head) batch_.restart(before);
       batch_.add(replay.body(), chain.hash);
     }

@@ -75,6 +75,7 @@ class Store {
   bool mounted_ = false;
   bool clock_restarted_;
   bool needs_checkpoint_ = false;
+  bool after_cut_ = false;  // the last write may have been torn
   State state_{};
   FlashRing ring_;
   uint64_t stream_ids_[DUNLIN_MICRO_STREAMS_MAX] = {};  // 0 until the stream is used
