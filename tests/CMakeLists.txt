@@ -54,6 +54,7 @@ endfunction()
 
 add_subdirectory(support)
 add_subdirectory(unit)
+add_subdirectory(micro)
 add_subdirectory(queries)
 add_subdirectory(simulation)
 add_subdirectory(integration)

@@ -67,14 +67,15 @@ void write_text(const std::string& target, const std::filesystem::path& file) {
   finish();
 }
 
-// Writes random seeds for the target `replica`, which reads any bytes as a list of operations. Long
+// Writes random seeds for the targets that read any bytes as a list of operations. Long
 // seeds let the fuzzer reach complex states early.
 void write_operations() {
   Random random(1);
   for (int i = 0; i < 32; ++i) {
     Bytes bytes(64 + random.below(512));
     for (std::uint8_t& byte : bytes) byte = static_cast<std::uint8_t>(random.next());
-    write("replica", "random" + std::to_string(i), bytes);
+    for (const char* target : {"micro", "replica"})
+      write(target, "random" + std::to_string(i), bytes);
   }
 }
 
