@@ -123,6 +123,7 @@ TEST_F(MicroStorage, AWeakBitBehindTheLastRecordCostsNothing) {
   append_many(1);
   flash.bytes[end] &= 0x6f;
   wake();
+  EXPECT_EQ(status().utc_ms, gateway.utc_ms);
   append_many(1);
   EXPECT_EQ(audit().arrived, 3U);
 }
