@@ -6,6 +6,7 @@ namespace {
 
 constexpr uint64_t kReportEveryMs = 4 * 3600 * 1000;  // the agent asks for the time as often
 constexpr uint64_t kTimeExchangeMaxMs = 30000;
+constexpr uint64_t kRoundTripMaxMs = 15000;  // a later first Ack rather follows an outage
 constexpr uint64_t kSkewUncheckedMs = 2000;  // gateways take a clock within this for right
 
 }  // namespace
@@ -37,8 +38,11 @@ void Session::restart() {
 
 void Session::flush() {
   link_.release_at = 0;
-  if (!link_.awaits_ack || store_.state().chain.head > link_.reported_sent)
+  if (!link_.awaits_ack) {
+    link_.report_at = 0;
+  } else if (store_.state().chain.head > link_.reported_sent) {
     link_.must_report = link_.confirmed;
+  }
 }
 
 bool Session::has_queued() const {
@@ -46,10 +50,14 @@ bool Session::has_queued() const {
          link_.unreadable.last != 0 || store_.catalog().head() > link_.control_queued;
 }
 
+// A gateway without the time never answers. Readings that lack theirs are worth a second try.
+bool Session::awaits_time() const {
+  return link_.time_queries == 1 || (link_.time_queries == 2 && store_.state().unanchored != 0);
+}
+
 bool Session::settled() const {
   const State& state = store_.state();
-  const bool awaits_time = link_.time_queries == 1;  // a gateway without the time never answers
-  return confirmed() && !link_.awaits_ack && !awaits_time && deadline() > store_.clock_ms() &&
+  return confirmed() && !link_.awaits_ack && !awaits_time() && deadline() > store_.clock_ms() &&
          outbox_.empty() && state.acked[kReadingsTrack] == state.chain.head;
 }
 
@@ -65,7 +73,8 @@ uint64_t Session::report_due() const {
 
 uint64_t Session::due(Task task) const {
   if (task == Task::hello) return link_.epoch == store_.state().epoch ? link_.hello_at : 0;
-  if (task == Task::report) return report_due();
+  const bool pushes = link_.confirmed && link_.window != 0 && has_queued();
+  if (task == Task::report) return pushes ? kNever : report_due();  // so one Ack covers the pushes
   if (!link_.confirmed) return kNever;
   switch (task) {
     case Task::time_reply:
@@ -76,9 +85,9 @@ uint64_t Session::due(Task task) const {
       if (store_.state().sent == store_.state().chain.head) return kNever;
       return link_.released ? link_.release_at : lesser(link_.release_at, report_due());
     default:
-      if (link_.window == 0 || !has_queued()) return kNever;
-      // Signing would delay the gateway's answer, and so make the time uncertain.
-      return link_.time_queries == 1 ? link_.asked_at + 1000 : 0;
+      if (!pushes) return kNever;
+      // Rules need the anchor before its readings, and signing would make the time uncertain.
+      return awaits_time() ? link_.time_at : 0;
   }
 }
 
@@ -210,7 +219,8 @@ void Session::report() {
   health_.no_ack = link_.unanswered == 2;
   outbox_.report(health_);
   // Right after pushes, the next Ack may be older than they are. It would make us repeat them.
-  link_.plans = retry || !link_.awaits_ack;
+  // Nor may one plan lead to the next, or a lagging gateway and a complete one keep us reporting.
+  link_.plans = clock >= link_.report_at || !(link_.awaits_ack || link_.must_report);
   link_.awaits_ack = true;
   link_.must_report = link_.released = false;
   link_.reported_sent = store_.state().sent;
@@ -271,6 +281,9 @@ Result Session::on_ack(const Bytes& gateway_key, const Envelope& envelope, const
     DUNLIN_MICRO_TRY(release());
     link_.reported_sent = state.sent;
     link_.confirmed = true;
+    link_.first_retry_ms +=
+        static_cast<uint32_t>(lesser(store_.clock_ms() - link_.greeted_at, kRoundTripMaxMs));
+    link_.retry_ms = link_.first_retry_ms;
   }
   link_.gateway = node_id_of(gateway_key);
   if (link_.plans) plan(held);
@@ -323,10 +336,10 @@ void Session::note_progress(const Held (&held)[2]) {
     for (Interval entries; rest.next(entries); count += entries.last + 1 - entries.first)
       link_.queues[track].erase(entries);
   }
-  // A gateway with a full disk answers, but stores nothing.
+  // A gateway with a full disk answers, but stores nothing. One segment is enough to try again.
   const bool progress = count > link_.most_held;
   if (progress || link_.plans) {
-    link_.window = kWindow;
+    link_.window = progress || link_.retry_ms <= 2 * link_.first_retry_ms ? kWindow : 1;
     link_.most_held = count;
   }
   link_.plans = false;
@@ -335,7 +348,7 @@ void Session::note_progress(const Held (&held)[2]) {
   const uint64_t checked = lesser(link_.oldest_pushed - 1, state.acked[kReadingsTrack]);
   link_.awaits_ack = held[kReadingsTrack].reach(checked) < link_.reported_sent ||
                      state.acked[kControlTrack] < link_.control_queued;
-  if (progress || (!link_.awaits_ack && !has_queued())) link_.retry_ms = kFirstRetryMs;
+  if (progress || (!link_.awaits_ack && !has_queued())) link_.retry_ms = link_.first_retry_ms;
   if (progress || !link_.awaits_ack)
     link_.report_at = store_.clock_ms() + (link_.awaits_ack ? link_.retry_ms : kReportEveryMs);
 }
@@ -347,7 +360,7 @@ Result Session::ask_for_time() {
     return DUNLIN_MICRO_CRYPTO_FAILED;
   outbox_.time_query(link_.gateway, link_.time_request);
   link_.asked_at = store_.clock_ms();
-  link_.time_at = link_.asked_at + (kFirstRetryMs << link_.time_queries);
+  link_.time_at = link_.asked_at + (link_.first_retry_ms << link_.time_queries);
   if (link_.time_queries < 10) link_.time_queries += 1;
   return DUNLIN_MICRO_OK;
 }

@@ -59,6 +59,7 @@ class Session {
   uint64_t due(Task task) const;
   uint64_t report_due() const;
   bool has_queued() const;
+  bool awaits_time() const;
   Result ask_for_time();
   Result release();
   Result push_control();
@@ -89,6 +90,7 @@ class Session {
     bool released = false;     // for the report that is due
     uint8_t window = 0, unanswered = 0, time_queries = 0;
     uint32_t retry_ms = kFirstRetryMs;
+    uint32_t first_retry_ms = kFirstRetryMs;  // longer by the time that the first Ack took
     SendQueue queues[2];
     Interval unreadable{};            // waits to be declared, unless `last` is 0
     uint64_t control_queued = 0;      // the head of track 0 when the queue was filled

@@ -549,8 +549,11 @@ std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& b
 // has them and we can fetch them again.
 void Receiver::on_failed(const Moment& now, const Batch& batch, const Error& error) {
   c_.notice(Notice::Kind::storage_failed, c_.self(), error.message());
-  for (const SegmentRecord& segment : batch.segments)
-    fetcher_.schedule(now, segment.info.log.node, Fetcher::kBackoffFirst, false);
+  for (const SegmentRecord& segment : batch.segments) {
+    // A microcontroller retries by itself, and a request for a report would end its back-off.
+    if (!is_micro(c_.peers, segment.info.log.node))
+      fetcher_.schedule(now, segment.info.log.node, Fetcher::kBackoffFirst, false);
+  }
   // A node sends its certificate only once, so retry storing it with the next write.
   unkept_.insert(unkept_.end(), batch.members.begin(), batch.members.end());
   // Do not retry writing a refused segment to quarantine, because that could block valid segments.
