@@ -17,6 +17,11 @@ file(GLOB scenarios CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/scenarios/*.cc
 add_library(dunlin_scenarios OBJECT archive.cc run.cc tables/random_sql.cc tables/sim_tables.cc tables/table_fleet.cc ${scenarios})
 target_link_libraries(dunlin_scenarios PUBLIC dunlin_simulation dunlin::api dunlin::shared_tables nlohmann_json::nlohmann_json)
 
+# Scenarios of the agent for microcontrollers.
+add_library(dunlin_micro_scenarios OBJECT
+  micro/light_signature.cc micro/micro_fleet.cc micro/micro_node.cc micro/scenarios.cc)
+target_link_libraries(dunlin_micro_scenarios PRIVATE dunlin_micro dunlin_simulation)
+
 add_subdirectory(page)
 
 # Measures the cost of large fleets and of gateways.
@@ -27,12 +32,12 @@ add_library(dunlin_scale STATIC
 target_link_libraries(dunlin_scale PUBLIC dunlin_simulation dunlin::page nlohmann_json::nlohmann_json)
 
 dunlin_use_precompiled(core dunlin_simulation)
-dunlin_use_precompiled(features dunlin_scenarios dunlin_scale)
+dunlin_use_precompiled(features dunlin_scenarios dunlin_micro_scenarios dunlin_scale)
 
 dunlin_program(dunlin-sim
   SOURCES main.cc
-  DEPS dunlin_scenarios dunlin_scale dunlin_simulation)
+  DEPS dunlin_scenarios dunlin_micro_scenarios dunlin_scale dunlin_simulation)
 
 dunlin_tests(simulation_tests
   LABELS simulation
-  DEPS dunlin_scenarios dunlin_scale dunlin_simulation dunlin::gateway_manage dunlin::daemon)
+  DEPS dunlin_scenarios dunlin_micro_scenarios dunlin_scale dunlin_simulation dunlin::gateway_manage dunlin::daemon)

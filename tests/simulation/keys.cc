@@ -25,7 +25,7 @@ std::string base64(ByteView bytes) {
 }
 
 Signature keyed_hash(ByteView public_key, ByteView message) {
-  const Hash hash = sha256({as_bytes("light signature"), public_key, message});
+  const Hash hash = sha256({public_key, sha256(message)});  // as in micro/light_signature.cc
   Signature signature;
   std::copy(hash.begin(), hash.end(), signature.begin());
   std::copy(hash.begin(), hash.end(), signature.begin() + hash.size());
