@@ -1,5 +1,5 @@
-// The subset of CBOR that docs/reference/wire_format.md uses, in buffers of a fixed size.
 #pragma once
+// The subset of CBOR that docs/reference/wire_format.md uses, in buffers of a fixed size.
 
 #include <string.h>
 

@@ -1,3 +1,4 @@
+#pragma once
 // Dunlin's agent for microcontrollers. It keeps readings in a ring in NOR flash, and delivers them
 // to gateways through the application's MQTT client. docs/guides/microcontrollers.md shows how to
 // use it.
@@ -5,8 +6,6 @@
 // The library has no heap, threads or global state, but Mbed TLS allocates while it signs and
 // verifies. Call the functions of one agent from one task at a time, and never from a callback of
 // its port. Any call may write to the flash, and the power may fail at any moment.
-#ifndef DUNLIN_MICRO_H
-#define DUNLIN_MICRO_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -219,5 +218,4 @@ dunlin_micro_status dunlin_micro_get_status(dunlin_micro* agent);
 
 #ifdef __cplusplus
 }
-#endif
 #endif

@@ -1,5 +1,5 @@
-// Ids, hashes and signatures, as docs/reference/wire_format.md defines them.
 #pragma once
+// Ids, hashes and signatures, as docs/reference/wire_format.md defines them.
 
 #include <mbedtls/sha256.h>
 

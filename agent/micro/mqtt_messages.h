@@ -1,5 +1,5 @@
-// The messages that the agent writes and reads ("Messages" in docs/reference/wire_format.md).
 #pragma once
+// The messages that the agent writes and reads ("Messages" in docs/reference/wire_format.md).
 
 #include "flash_store.h"
 

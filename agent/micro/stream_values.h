@@ -1,5 +1,5 @@
-// Checks the application's streams and values, and encodes them.
 #pragma once
+// Checks the application's streams and values, and encodes them.
 
 #include "cbor_io.h"
 

@@ -179,6 +179,10 @@ TEST(Architecture, IncludesPointInOneDirection) {
       const std::string target = match[1];
       ++seen;
       const std::string place = source.path + ":" + std::to_string(i + 1) + " includes " + target;
+      if (source.path.starts_with("agent/micro/")) {  // a firmware takes this folder alone
+        EXPECT_EQ(target.find('/'), std::string::npos) << place;
+        continue;
+      }
       EXPECT_EQ(target.find("../"), std::string::npos)
           << place << "; include from the repository root";
       if (target.starts_with("dunlin/") || kOpenHeaders.contains(target)) continue;
