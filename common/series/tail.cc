@@ -173,6 +173,10 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
                           columns.tags(row),
                           log.log.track == kWithheldTrack});
       readings.back().imported = imported.contains(part.seq);
+      // A device that does not know the time stamps its entries with an old clock, so rules would
+      // take the reading for a forecast. Readers of a track need the stamps for their order.
+      if (!track_ && part.started.value_or(0) != 0 && part.time(row) > 0)
+        readings.back().logged = static_cast<std::uint64_t>(*part.time(row) / 1000) << 16;
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type == FieldType::tag) continue;
         const Datum value = exact_meaning_of(columns.fields[i], row, fields[i], false);
