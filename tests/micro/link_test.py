@@ -1,0 +1,103 @@
+#!/usr/bin/python3 -Bu
+"""Compares a day's link bytes of agent/micro with those of plain MQTT with JSON.
+
+Both use the same broker and TLS. Neither pays for its first connect or for keep-alives.
+"""
+import json
+import math
+import random
+import time
+
+from device import DECIMAL, INTEGER, Device, Server, link_bytes
+
+from rig import Rig, expect, same
+
+FIELDS = [("temperature", DECIMAL, 2), ("humidity", DECIMAL, 1), ("light", INTEGER),
+          ("battery", DECIMAL, 3)]
+chance = random.Random(65)
+DAY = [[round(chance.gauss(20 + 5 * math.sin(minute / 229), 0.2), 2), round(chance.gauss(50, 0.5), 1),
+        chance.randint(900, 999), round(chance.gauss(3.912, 0.003), 3)] for minute in range(1440)]
+
+
+def let_pass(seconds):
+    """Advances the server's clock, and returns the seconds."""
+    global ahead
+    ahead += seconds
+    (rig.folder / "next").write_text(f"+{ahead:.3f}")
+    (rig.folder / "next").rename(rig.folder / "clock")
+    return seconds
+
+
+def a_minute():
+    time.sleep(0.005)  # the gateway tells a device the time only once in a real second
+    return let_pass(60 + chance.random() / 50)
+
+
+def introduced(name, **options):
+    device = Device(server, name, {"air": FIELDS}, **options)
+    device.append("air", *DAY[0])
+    device.deliver()
+    return device
+
+
+def await_readings(device, count):
+    query = f"SELECT count(*) FROM air WHERE device = '{device.name}'"
+    rig.eventually(lambda: same(query, server.sql(query), [[count]]))
+
+
+def on_an_open_connection():
+    device = introduced("pond")
+    before = link_bytes(device.client)
+    device.published.clear()
+    for minute, values in enumerate(DAY, 1):
+        device.advance(a_minute())
+        device.append("air", *values)
+        device.work()
+        if minute % 240 == 0:
+            device.work_until("an Ack", lambda: device.status().settled)
+    await_readings(device, 1 + len(DAY))
+    same("pushes and reports", [device.published["live"], device.published["gossip"]], [144, 6])
+    return (link_bytes(device.client) - before) / len(DAY)
+
+
+def plain(device, together):
+    """Sends one message at QoS 0 for each reading, and `together` of them in one TLS record."""
+    topic, names = b"sensors/pond/air", ["time", *(name for name, *_ in FIELDS)]
+    packets = []
+    for values in DAY[:together]:
+        text = json.dumps(dict(zip(names, [int(time.time()), *values])), separators=",:")
+        packets.append(bytes([0x30, 2 + len(topic) + len(text), 0, len(topic)]) + topic + text.encode())
+    client = device.dial()
+    before = link_bytes(client)
+    client.socket().sendall(b"".join(packets))
+    return (link_bytes(client) - before) / together
+
+
+def wake(device):
+    device.sleep(ahead)
+    for values in DAY[:10]:
+        device.sleep(a_minute())
+        device.append("air", *values)
+    device.connect()
+    connect = link_bytes(device.client)
+    device.work_until("an Ack", lambda: device.status().settled)
+    await_readings(device, 11)
+    return link_bytes(device.client), connect
+
+
+with Rig() as rig:
+    ahead = 0
+    let_pass(0)
+    server = Server(rig, prefix=[
+        "env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME_NO_CACHE=1",
+        f"FAKETIME_TIMESTAMP_FILE={rig.folder}/clock", "FAKETIME_DONT_FAKE_MONOTONIC=1",
+        "FAKETIME_FORCE_MONOTONIC_FIX=0"]).start()
+    sleeper = introduced("shed", sleeps=True)
+    sleeper.disconnect()
+    single, joined = plain(sleeper, 1), plain(sleeper, 10)
+    ours = on_an_open_connection()
+    print(f"a reading on an open connection: {ours:.1f} B")
+    print(f"plain MQTT, each reading at once: {single:.1f} B; Dunlin takes {ours / single:.0%}")
+    print(f"plain MQTT, ten messages together: {joined:.1f} B; Dunlin takes {ours / joined:.0%}")
+    print("a wake with ten readings: %d B, of which connecting takes %d B" % wake(sleeper))
+    expect(ours <= joined / 2, "a reading takes more than half the bytes of plain MQTT")
