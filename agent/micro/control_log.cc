@@ -8,53 +8,50 @@ namespace {
 Bytes schema_of(const Bytes& operation) {
   Reader in(operation);
   in.array();
-  in.require(in.number() == Catalog::kDefine);
+  in.require(in.number() == ControlEntry::kDefine);
   in.skip(2);
   return in.rest();
 }
 
 }  // namespace
 
-Hash Catalog::Entry::after() const {
+bool ControlEntry::parse(const Bytes& bytes) {
+  Reader in(bytes);
+  seq = in.number();
+  stamp = in.number();
+  in.bytes_into(before.data, sizeof before);
+  operation = in.bytes();
+  stored = in.since(bytes);
+  return in.ok();
+}
+
+void ControlEntry::write(Writer& out) const {
+  out.number(seq).number(stamp).bytes(before).bytes(operation);
+}
+
+Hash ControlEntry::after() const {
   uint8_t buffer[20];
   Writer entry(buffer, sizeof buffer);
   entry.array(3).number(seq).number(stamp).array(1);
   return hash_of(before, hash_of(entry.written(), operation));
 }
 
-bool Catalog::next(Entry& entry) const {
+bool Catalog::next(ControlEntry& entry) const {
   const uint8_t* const start =
-      entry.stored.size == 0 ? data_ + kHeader : entry.stored.data + entry.stored.size;
-  const Bytes rest{start, static_cast<size_t>(data_ + size_ - start)};
-  Reader in(rest);
-  Entry read{in.number(), in.number(), {}, {}, {}};
-  in.bytes_into(read.before.data, sizeof read.before);
-  read.operation = in.bytes();
-  read.stored = in.since(rest);
-  if (in.ok()) entry = read;
-  return in.ok();
+      entry.stored.size == 0 ? data_ : entry.stored.data + entry.stored.size;
+  return entry.parse({start, static_cast<size_t>(data_ + size_ - start)});
 }
 
-Catalog::Entry Catalog::find(uint64_t seq) const {
-  for (Entry entry{}; next(entry);) {
-    if (entry.seq == seq) return entry;
+bool Catalog::find(uint64_t seq, ControlEntry& entry) const {
+  for (entry.stored = {}; next(entry);) {
+    if (entry.seq == seq) return true;
   }
-  return {};
-}
-
-Catalog::Entry Catalog::newest() const {
-  Entry entry{};
-  while (next(entry)) continue;
-  return entry;
-}
-
-uint64_t Catalog::head() const {
-  return newest().seq;
+  return false;
 }
 
 uint64_t Catalog::id_of(const Bytes& schema) const {
   uint64_t id = 0;
-  for (Entry entry{}; next(entry);) {
+  for (ControlEntry entry{}; next(entry);) {
     const Bytes defined = schema_of(entry.operation);
     if (equal(Reader(defined).item().content, Reader(schema).item().content))
       id = equal(defined, schema) ? entry.seq : 0;
@@ -62,29 +59,20 @@ uint64_t Catalog::id_of(const Bytes& schema) const {
   return id;
 }
 
-bool Catalog::adopt(size_t size, const LogId& log) {
-  size_ = size > kHeader && size <= kBytesMax ? size : kHeader;
-  if (same_hash(find(1).before, chain_start(log))) return true;
-  size_ = kHeader;
-  memset(data_, 0, kHeader);
-  return false;
+uint64_t Catalog::adopt(size_t size, const LogId& log) {
+  size_ = size <= kBytesMax ? size : 0;
+  uint64_t newest = 0;
+  for (ControlEntry entry{}; next(entry); newest = entry.seq) {
+    if (newest == 0 && !same_hash(entry.before, chain_start(log))) break;
+  }
+  return newest;
 }
 
-bool Catalog::add(const Entry& entry) {
-  Writer out(data_ + size_, kBytesMax - size_);
-  out.number(entry.seq).number(entry.stamp).bytes(entry.before).bytes(entry.operation);
-  if (out.ok()) size_ += out.size();
-  return out.ok();
-}
-
-void Catalog::restart(const LogId& log, const Bytes& open) {
-  size_ = kHeader;
-  add({1, 1, chain_start(log), open, {}});
-}
-
-bool Catalog::forget_one(uint64_t acked, bool defines) {
-  for (Entry entry{}; next(entry) && entry.seq <= acked;) {
-    if (entry.seq == 1 || (entry.code() == kDefine) != defines) continue;
+bool Catalog::forget_one(uint64_t acked, const StreamIds& in_use) {
+  for (ControlEntry entry{}; next(entry) && entry.seq <= acked;) {
+    bool needed = entry.seq == 1;
+    for (const uint64_t id : in_use) needed = needed || id == entry.seq;
+    if (needed) continue;
     const auto offset = static_cast<size_t>(entry.stored.data - data_);
     size_ -= entry.stored.size;
     memmove(data_ + offset, data_ + offset + entry.stored.size, size_ - offset);
@@ -93,14 +81,15 @@ bool Catalog::forget_one(uint64_t acked, bool defines) {
   return false;
 }
 
-bool Catalog::append(const Bytes& operation, uint64_t utc_ms, uint64_t acked) {
-  const Entry last = newest();
-  const Entry entry{last.seq + 1, next_stamp(last.stamp, utc_ms), last.after(), operation, {}};
-  // If this forgets the newest entry, it may forget all but Open, and then any operation fits.
-  while (!add(entry)) {
-    if (!forget_one(acked, false) && !forget_one(acked, true)) return false;
-  }
-  return true;
+bool Catalog::append(const ControlEntry& entry, uint64_t acked, const StreamIds& in_use) {
+  do {
+    Writer out(data_ + size_, kBytesMax - size_);
+    entry.write(out);
+    if (!out.ok()) continue;
+    size_ += out.size();
+    return true;
+  } while (forget_one(acked, in_use));
+  return false;
 }
 
 }  // namespace dunlin::micro

@@ -32,9 +32,15 @@ struct Agent {
 };
 static_assert(sizeof(Agent) + sizeof kOpenMark <= sizeof(dunlin_micro));
 
+// Each call begins here, so none works with the times of a clock that has restarted.
 Agent* agent_in(dunlin_micro* memory) {
   if (memory == nullptr || memory->opaque[0] != kOpenMark) return nullptr;
-  return __builtin_launder(reinterpret_cast<Agent*>(memory->opaque + 1));
+  Agent* const agent = __builtin_launder(reinterpret_cast<Agent*>(memory->opaque + 1));
+  if (agent->store.notice_clock_restart()) {
+    agent->session.restart_clock();
+    agent->resume_at = 0;
+  }
+  return agent;
 }
 
 Result mount(Agent* agent) {
@@ -60,7 +66,14 @@ const char* read_string(Reader& in, size_t size_max) {
 
 using namespace dunlin::micro;
 
-const char* dunlin_micro_explain(dunlin_micro_result result) {
+// Lets GCC build the library as one unit with -fwhole-program, which makes it smaller.
+#if __has_cpp_attribute(gnu::externally_visible)
+#define DUNLIN_MICRO_API [[gnu::externally_visible]]
+#else
+#define DUNLIN_MICRO_API
+#endif
+
+DUNLIN_MICRO_API const char* dunlin_micro_explain(dunlin_micro_result result) {
   static const char* const kSentences[] = {
       "ok",
       "the configuration or the port is invalid",
@@ -77,8 +90,8 @@ const char* dunlin_micro_explain(dunlin_micro_result result) {
                                                                 : "unknown result";
 }
 
-dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
-                                                  dunlin_micro_credentials* out) {
+DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
+                                                                   dunlin_micro_credentials* out) {
   static constexpr Fixed<7> kKeyPrefix{{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20}};
   if (out == nullptr) return DUNLIN_MICRO_BAD_CONFIG;
   const Bytes all{static_cast<const uint8_t*>(file), file == nullptr ? 0 : size};
@@ -109,7 +122,8 @@ dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
   return DUNLIN_MICRO_OK;
 }
 
-dunlin_micro_result dunlin_micro_open(dunlin_micro* memory, const dunlin_micro_config* config) {
+DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_open(dunlin_micro* memory,
+                                                       const dunlin_micro_config* config) {
   if (memory == nullptr) return DUNLIN_MICRO_BAD_CONFIG;
   memory->opaque[0] = 0;
   if (config == nullptr || !is_complete(*config)) return DUNLIN_MICRO_BAD_CONFIG;
@@ -123,28 +137,29 @@ dunlin_micro_result dunlin_micro_open(dunlin_micro* memory, const dunlin_micro_c
   return mount(new (memory) Agent(*config, nonce));
 }
 
-dunlin_micro_value dunlin_micro_number(double number) {
+DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_number(double number) {
   return {DUNLIN_MICRO_REAL, {number}};
 }
 
-dunlin_micro_value dunlin_micro_integer(int64_t integer) {
+DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_integer(int64_t integer) {
   dunlin_micro_value value{DUNLIN_MICRO_INTEGER, {}};
   value.as.integer = integer;
   return value;
 }
 
-dunlin_micro_value dunlin_micro_bool(bool truth) {
+DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_bool(bool truth) {
   return {DUNLIN_MICRO_BOOL, dunlin_micro_integer(truth).as};
 }
 
-dunlin_micro_value dunlin_micro_text(const char* text) {
+DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_text(const char* text) {
   dunlin_micro_value value{DUNLIN_MICRO_TEXT, {}};
   value.as.text = text;
   return value;
 }
 
-dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, size_t stream,
-                                        const dunlin_micro_value* values, size_t count) {
+DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, size_t stream,
+                                                         const dunlin_micro_value* values,
+                                                         size_t count) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr) return DUNLIN_MICRO_NOT_OPEN;
   Result result = mount(agent);
@@ -154,7 +169,7 @@ dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, size_t stream,
   return result;
 }
 
-dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory, uint64_t utc_ms) {
+DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory, uint64_t utc_ms) {
   Agent* const agent = agent_in(memory);
   DUNLIN_MICRO_TRY(mount(agent));
   if (!is_plausible_utc(utc_ms)) return DUNLIN_MICRO_BAD_VALUE;
@@ -162,13 +177,13 @@ dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory, uint64_t utc_ms)
   return agent->session.set_utc_offset(utc_ms - agent->store.clock_ms(), 1000);
 }
 
-const char* dunlin_micro_subscription(dunlin_micro* memory) {
+DUNLIN_MICRO_API const char* dunlin_micro_subscription(dunlin_micro* memory) {
   Agent* const agent = agent_in(memory);
   return agent == nullptr ? "" : agent->outbox.inbox(nullptr);
 }
 
-dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
-                                      dunlin_micro_bytes* payload) {
+DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
+                                                       dunlin_micro_bytes* payload) {
   Agent* const agent = agent_in(memory);
   DUNLIN_MICRO_TRY(mount(agent));
   DUNLIN_MICRO_TRY(agent->outbox.hello(false));
@@ -178,15 +193,16 @@ dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
   return DUNLIN_MICRO_OK;
 }
 
-void dunlin_micro_set_connected(dunlin_micro* memory, bool connected) {
+DUNLIN_MICRO_API void dunlin_micro_set_connected(dunlin_micro* memory, bool connected) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr) return;
   agent->connected = connected;
   agent->session.restart();
 }
 
-dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, const char* topic, size_t topic_size,
-                                         const void* payload, size_t size) {
+DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, const char* topic,
+                                                          size_t topic_size, const void* payload,
+                                                          size_t size) {
   Agent* const agent = agent_in(memory);
   DUNLIN_MICRO_TRY(mount(agent));
   for (Reader keys(agent->config.credentials->gateways);
@@ -200,7 +216,7 @@ dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, const char* topic
   return DUNLIN_MICRO_OK;
 }
 
-uint32_t dunlin_micro_poll(dunlin_micro* memory) {
+DUNLIN_MICRO_API uint32_t dunlin_micro_poll(dunlin_micro* memory) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr || !agent->connected) return kIdleMs;
   const auto wait_ms = [&] {
@@ -216,16 +232,16 @@ uint32_t dunlin_micro_poll(dunlin_micro* memory) {
   return agent->outbox.empty() || agent->outbox.publish() ? wait_ms() : kBusyMs;
 }
 
-void dunlin_micro_flush(dunlin_micro* memory) {
+DUNLIN_MICRO_API void dunlin_micro_flush(dunlin_micro* memory) {
   if (Agent* const agent = agent_in(memory)) agent->session.flush();
 }
 
-dunlin_micro_status dunlin_micro_get_status(dunlin_micro* memory) {
+DUNLIN_MICRO_API dunlin_micro_status dunlin_micro_get_status(dunlin_micro* memory) {
   const Agent* const agent = agent_in(memory);
   if (agent == nullptr) return {0, 0, 0, false, false, DUNLIN_MICRO_NOT_OPEN};
   const Store& store = agent->store;
   return {store.state().chain.head - store.state().acked[kReadingsTrack],
-          store.catalog().lost(),
+          store.state().lost,
           store.utc_ms(),
           agent->session.confirmed(),
           agent->session.settled(),

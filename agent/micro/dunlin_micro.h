@@ -35,7 +35,7 @@ typedef enum {
   DUNLIN_MICRO_BAD_VALUE,        // a value does not fit its field, or the reading is too large
   DUNLIN_MICRO_BAD_MESSAGE,      // it is malformed, or its signature is wrong
   DUNLIN_MICRO_OTHER_LAYOUT,     // the flash has a log of another size or version; it is untouched
-  DUNLIN_MICRO_CATALOG_FULL,     // too many changes of streams or boots await a gateway
+  DUNLIN_MICRO_CATALOG_FULL,     // too many changes of streams await a gateway
   DUNLIN_MICRO_FLASH_FAILED,     // the next call tries again
   DUNLIN_MICRO_CRYPTO_FAILED,    // Mbed TLS lacks memory, or the port has no random bytes
   DUNLIN_MICRO_NOT_OPEN
@@ -87,7 +87,8 @@ typedef struct {
   bool (*program)(void* context, uint32_t address, const void* data, size_t size);
   // Sets the sector that begins at `address` to 0xff.
   bool (*erase)(void* context, uint32_t address);
-  // Returns the milliseconds since power-up. The clock never wraps, and nobody sets it.
+  // Returns the milliseconds since any moment, such as power-up or 1970. Nobody may set it forward.
+  // A step backwards counts as a cold start, so widen a clock that wraps.
   uint64_t (*clock_ms)(void* context);
   // Gives bytes from a cryptographic generator.
   bool (*random)(void* context, void* out, size_t size);
@@ -139,17 +140,21 @@ typedef struct {
   uint32_t send_interval_s;
   uint32_t receive_max;  // the largest payload that the MQTT client takes; 0 means the minimum
   bool sleeps;           // the application disconnects, and returns every `send_interval_s`
-  bool woke;             // `clock_ms` has run on since the previous open, as through deep sleep
+  // `clock_ms` has run on since an open that succeeded, as through deep sleep. Without it, each
+  // start is cold, and takes up to 1 kB of flash. So a device that powers down between readings
+  // should use its real-time clock as `clock_ms`.
+  bool woke;
 } dunlin_micro_config;
 
 // ---- the agent ----
 
 // All memory of an agent. Make it static, and do not move it. Deep sleep need not preserve it.
 typedef struct {
-  uint64_t opaque[664 + 20 * sizeof(void*)];
+  uint64_t opaque[670 + 20 * sizeof(void*)];
 } dunlin_micro;
 
 // Recovers the log from the flash, or begins one and overwrites other data. Nothing needs closing.
+// With a new key on an old flash, it declares the pending readings lost.
 dunlin_micro_result dunlin_micro_open(dunlin_micro* agent, const dunlin_micro_config* config);
 
 typedef struct {
@@ -177,6 +182,7 @@ dunlin_micro_result dunlin_micro_append(dunlin_micro* agent, size_t stream,
 
 // Tells the agent the milliseconds since 1970, from a real-time clock or GPS. Without that, the
 // agent asks a gateway. Either way, the earlier readings since power-up get their times, too.
+// Call it before the first append if you can, which saves flash and a message.
 // Returns DUNLIN_MICRO_BAD_VALUE for a time outside the years 2024 to 2199.
 dunlin_micro_result dunlin_micro_set_time(dunlin_micro* agent, uint64_t utc_ms);
 

@@ -82,7 +82,7 @@ bool FlashRing::is_blank(uint64_t position, uint32_t size) {
 bool FlashRing::load(uint64_t position, Record& record, uint8_t* body, size_t capacity) {
   const uint8_t high = byte_at(position);
   const auto kind = static_cast<Kind>(high >> 4);
-  const bool small = kind == Kind::reading || kind == Kind::checkpoint;
+  const bool small = kind == Kind::reading || kind == Kind::control || kind == Kind::checkpoint;
   if (position % kPage == 0 ? kind != Kind::page : !small && kind != Kind::catalog) return false;
   Crc crc(position);
   crc.add(high);

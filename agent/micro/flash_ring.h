@@ -12,7 +12,7 @@ class FlashRing {
   static constexpr uint32_t kPage = 4096;
   static constexpr size_t kSmallMax = 250;  // bytes of any record but a catalog
 
-  enum class Kind : uint8_t { page = 3, reading = 5, checkpoint = 9, catalog = 10 };
+  enum class Kind : uint8_t { page = 3, reading = 5, control = 6, checkpoint = 9, catalog = 10 };
   struct Record {
     Kind kind;
     size_t size;

@@ -9,14 +9,21 @@ namespace {
 using Kind = FlashRing::Kind;
 constexpr uint32_t kPage = FlashRing::kPage;
 
-// Visits the numbers of a checkpoint in their stored order.
-template <typename Function>
-void for_each_number(State& s, Function visit) {
-  uint64_t* const numbers[] = {&s.chain.head, &s.chain.stamp, &s.chain.time_ms, &s.epoch,
-                               &s.acked[0],   &s.acked[1],    &s.sent,          &s.boot,
-                               &s.utc_offset, &s.clock_ms,    &s.unanchored,    &s.catalog[0],
-                               &s.catalog[1]};
-  for (uint64_t* const number : numbers) visit(*number);
+uint32_t page_of(uint64_t position) {
+  return static_cast<uint32_t>(position / kPage);
+}
+
+// The numbers of a checkpoint in their stored order.
+constexpr uint8_t kNumbers[] = {
+    offsetof(State, chain.head),   offsetof(State, chain.stamp),   offsetof(State, chain.time_ms),
+    offsetof(State, epoch),        offsetof(State, acked[0]),      offsetof(State, acked[1]),
+    offsetof(State, sent),         offsetof(State, boot),          offsetof(State, utc_offset),
+    offsetof(State, clock_ms),     offsetof(State, unanchored),    offsetof(State, catalog[0]),
+    offsetof(State, catalog[1]),   offsetof(State, lost),          offsetof(State, synced_at),
+    offsetof(State, control.head), offsetof(State, control.stamp), offsetof(State, control.sent)};
+
+uint64_t& number_at(State& state, size_t offset) {
+  return *reinterpret_cast<uint64_t*>(reinterpret_cast<uint8_t*>(&state) + offset);
 }
 
 void apply_reading(State& state, const Reading& reading) {
@@ -27,6 +34,10 @@ void apply_reading(State& state, const Reading& reading) {
     state.unanchored = 1;
   }
   state.clock_ms = state.chain.time_ms - state.utc_offset;
+}
+
+uint64_t head_of(const State& state, uint8_t track) {
+  return track == kControlTrack ? state.control.head : state.chain.head;
 }
 
 bool uses_clock(const State& state) {
@@ -43,9 +54,14 @@ void apply_catalog(State& state, uint64_t position) {
 // Rebuilds the state, record by record.
 class Store::Replay {
  public:
-  Replay(FlashRing& ring, uint64_t position) : ring_(ring), position_(position) {}
+  explicit Replay(FlashRing& ring) : ring_(ring) {}
 
-  bool find_checkpoint() {
+  void move_to(uint32_t page) {
+    position_ = uint64_t{page} * kPage;
+    intact = false;
+  }
+  bool find_checkpoint(uint32_t page) {
+    move_to(page);
     while (ring_.next(position_, record, body_)) {
       if (record.kind != Kind::checkpoint) continue;
       on_checkpoint();
@@ -68,8 +84,9 @@ class Store::Replay {
  private:
   void on_checkpoint() {
     Reader in(body());
-    for_each_number(state, [&](uint64_t& number) { number = in.number(); });
+    for (const uint8_t offset : kNumbers) number_at(state, offset) = in.number();
     in.bytes_into(state.chain.hash.data, sizeof(Hash));
+    in.bytes_into(state.control.hash.data, sizeof(Hash));
     intact = in.ok();
   }
   void on_reading() {
@@ -82,7 +99,7 @@ class Store::Replay {
   }
 
   FlashRing& ring_;
-  uint64_t position_;
+  uint64_t position_ = 0;
   uint8_t body_[FlashRing::kSmallMax];
 };
 
@@ -94,6 +111,21 @@ Store::Store(const dunlin_micro_config& config)
 
 LogId Store::log(uint8_t track) const {
   return {node_, state_.epoch, track};
+}
+
+uint64_t Store::clock_ms() const {
+  return latest_clock_ms_ =
+             greater(latest_clock_ms_, config_.port->clock_ms(config_.port->context));
+}
+
+bool Store::notice_clock_restart() {
+  const uint64_t before = latest_clock_ms_;
+  latest_clock_ms_ = 0;
+  if (clock_ms() >= before) return false;
+  clock_restarted_ = true;
+  mounted_ = false;
+  state_.utc_offset = 0;
+  return true;
 }
 
 uint64_t Store::utc_ms() const {
@@ -136,10 +168,10 @@ Result Store::recover() {
 
 void Store::replay_newest() {
   state_ = {};
-  const uint64_t pages = (ring_.end() + kPage - 1) / kPage;
-  for (uint64_t page = pages; page > ring_.begin() / kPage; --page) {
-    Replay replay(ring_, (page - 1) * kPage);
-    if (!replay.find_checkpoint()) continue;
+  const uint32_t pages = page_of(ring_.end() + kPage - 1);
+  Replay replay(ring_);
+  for (uint32_t page = pages; page > page_of(ring_.begin()); --page) {
+    if (!replay.find_checkpoint(page - 1)) continue;
     while (replay.next()) continue;
     state_ = replay.state;
     if (!replay.intact || page != pages) needs_checkpoint_ = true;
@@ -152,7 +184,7 @@ uint64_t Store::load_catalog(uint64_t position) {
   FlashRing::Record record;
   const bool valid = ring_.load(position, record, catalog_.buffer(), Catalog::kBytesMax) &&
                      record.kind == Kind::catalog;
-  return catalog_.adopt(valid ? record.size : 0, log(kControlTrack)) ? catalog_.head() : 0;
+  return catalog_.adopt(valid ? record.size : 0, log(kControlTrack));
 }
 
 Result Store::restore_catalog() {
@@ -160,7 +192,8 @@ Result Store::restore_catalog() {
   const bool found = newer != 0 || load_catalog(state_.catalog[0]) != 0;
   if (ring_.read_failed()) return DUNLIN_MICRO_FLASH_FAILED;
   if (!found) return begin_epoch();
-  return older == newer ? DUNLIN_MICRO_OK : copy_catalog(newer != 0 ? 1 : 2);
+  if (newer == 0) DUNLIN_MICRO_TRY(copy_catalog());
+  return older == newer ? DUNLIN_MICRO_OK : copy_catalog();
 }
 
 Result Store::begin_epoch() {
@@ -174,22 +207,25 @@ Result Store::begin_epoch() {
   memset(stream_ids_, 0, sizeof stream_ids_);
   Writer open = batch_.scratch();
   open.array(3)
-      .small(Catalog::kOpen)
+      .small(ControlEntry::kOpen)
       .bytes(public_key_of(config_.credentials->key))
       .text(config_.credentials->name);
-  catalog_.restart(log(kControlTrack), open.written());
+  catalog_.clear();
+  state_.control = {0, 0, 0, chain_start(log(kControlTrack))};
   needs_checkpoint_ = true;
-  return copy_catalog(2);
+  return add_control(open);
 }
 
 // ---- writing ----
 
 bool Store::append_checkpoint() {
-  uint8_t body[13 * 9 + 34];
+  uint8_t body[sizeof kNumbers * 9 + 2 * 34];
+  static_assert(sizeof body <= FlashRing::kSmallMax);
   Writer out(body, sizeof body);
   state_.clock_ms = clock_ms();
-  for_each_number(state_, [&](uint64_t number) { out.number(number); });
-  needs_checkpoint_ = ring_.append(Kind::checkpoint, out.bytes(state_.chain.hash).written()) == 0;
+  for (const uint8_t offset : kNumbers) out.number(number_at(state_, offset));
+  out.bytes(state_.chain.hash).bytes(state_.control.hash);
+  needs_checkpoint_ = ring_.append(Kind::checkpoint, out.written()) == 0;
   return !needs_checkpoint_;
 }
 
@@ -218,20 +254,24 @@ Result Store::write(Kind kind, const Bytes& body) {
   return DUNLIN_MICRO_FLASH_FAILED;
 }
 
-Result Store::commit() {
+Result Store::checkpoint() {
   needs_checkpoint_ = true;
-  DUNLIN_MICRO_TRY(write(Kind::checkpoint, {}));
+  return write(Kind::checkpoint, {});
+}
+
+Result Store::commit() {
+  DUNLIN_MICRO_TRY(checkpoint());
   return keep_catalog();
 }
 
-// A copy counts once a checkpoint names it, which shows that the copy is not torn.
-Result Store::copy_catalog(int copies) {
-  for (; copies > 0; --copies) {
-    DUNLIN_MICRO_TRY(write(Kind::catalog, catalog_.bytes()));
-    needs_checkpoint_ = true;
-    DUNLIN_MICRO_TRY(write(Kind::checkpoint, {}));
-  }
-  return DUNLIN_MICRO_OK;
+// A record of track 0 counts once a checkpoint names it, which shows that it is not torn.
+Result Store::write_named(Kind kind, const Bytes& body) {
+  DUNLIN_MICRO_TRY(write(kind, body));
+  return checkpoint();
+}
+
+Result Store::copy_catalog() {
+  return write_named(Kind::catalog, catalog_.bytes());
 }
 
 // Keeps the two copies of the catalog in different sectors, and in the newer half of the ring.
@@ -240,26 +280,44 @@ Result Store::keep_catalog() {
                  newer = ring_.block_of(state_.catalog[1]);
   const uint64_t present = ring_.block_of(ring_.end());
   const bool due = present != newer && (older == newer || present - older >= ring_.size() / 2);
-  return copy_catalog(due ? 1 : 0);
+  return due ? copy_catalog() : DUNLIN_MICRO_OK;
 }
 
-Result Store::add_control(const Writer& operation, uint64_t lost) {
-  memset(stream_ids_, 0, sizeof stream_ids_);  // the catalog may forget a Define
-  if (!catalog_.append(operation.written(), utc_ms(), state_.acked[kControlTrack]))
+// Stores an entry of track 0 twice. Uses the room behind `operation`.
+Result Store::add_control(Writer& operation, uint64_t lost) {
+  auto& end = state_.control;
+  const ControlEntry entry{
+      end.head + 1, next_stamp(end.stamp, utc_ms()), end.hash, operation.written(), {}};
+  const Kind kind = entry.code() <= ControlEntry::kDefine ? Kind::catalog : Kind::control;
+  if (kind == Kind::control) {
+    DUNLIN_MICRO_TRY(keep_catalog());
+    entry.write(operation);
+  } else if (!catalog_.append(entry, state_.acked[kControlTrack], stream_ids_)) {
     return DUNLIN_MICRO_CATALOG_FULL;
-  catalog_.count_lost(lost);
-  return copy_catalog(2);
+  }
+  const Bytes body =
+      kind == Kind::control ? operation.written(entry.operation.size) : catalog_.bytes();
+  DUNLIN_MICRO_TRY(write(kind, body));
+  end = {entry.seq, entry.stamp, end.sent, entry.after()};
+  state_.lost += lost;
+  if (entry.code() == ControlEntry::kTimeAnchor) state_.unanchored = 0;
+  DUNLIN_MICRO_TRY(checkpoint());
+  return write_named(kind, body);
 }
 
 Result Store::define(size_t stream) {
-  const uint64_t next_id = catalog_.head() + 1;
+  for (size_t each = 0; each < config_.stream_count; ++each) {  // the catalog must keep them all
+    Writer schema = batch_.scratch();
+    write_schema(schema, config_.streams[each]);
+    stream_ids_[each] = catalog_.id_of(schema.written());
+  }
+  if (stream_ids_[stream] != 0) return DUNLIN_MICRO_OK;
+  const uint64_t id = state_.control.head + 1;
   Writer operation = batch_.scratch();
-  const size_t schema =
-      operation.array(5).small(Catalog::kDefine).number(next_id).number(next_id).size();
-  write_schema(operation, config_.streams[stream]);
-  const uint64_t known_id = catalog_.id_of(operation.written(schema));
-  if (known_id == 0) DUNLIN_MICRO_TRY(add_control(operation));
-  stream_ids_[stream] = known_id != 0 ? known_id : next_id;
+  write_schema(operation.array(5).small(ControlEntry::kDefine).number(id).number(id),
+               config_.streams[stream]);
+  DUNLIN_MICRO_TRY(add_control(operation));
+  stream_ids_[stream] = id;
   return DUNLIN_MICRO_OK;
 }
 
@@ -288,27 +346,21 @@ Result Store::append(size_t stream, const dunlin_micro_value* values, size_t cou
 }
 
 Result Store::set_utc_offset(uint64_t offset, uint64_t uncertainty_ms) {
+  const uint64_t now = state_.synced_at = clock_ms();
   const bool same = state_.utc_offset != 0 && distance(offset, state_.utc_offset) <= uncertainty_ms;
   if (same && state_.unanchored == 0) return DUNLIN_MICRO_OK;
   state_.utc_offset = offset != 0 ? offset : 1;  // 0 would mean "unknown"
-  Result anchored = DUNLIN_MICRO_OK;
-  if (state_.unanchored != 0) {
-    const uint64_t now = clock_ms();
-    Writer anchor = batch_.scratch();
-    anchor.array(6).small(Catalog::kTimeAnchor).number(state_.boot).text("");
-    anchored = add_control(
-        anchor.number(now * 1000).number((offset + now) * 1000).number(uncertainty_ms * 1000));
-    if (anchored == DUNLIN_MICRO_FLASH_FAILED) return anchored;
-    if (anchored == DUNLIN_MICRO_OK) state_.unanchored = 0;
-  }
-  DUNLIN_MICRO_TRY(commit());
-  return anchored;
+  if (state_.unanchored == 0) return commit();
+  Writer anchor = batch_.scratch();
+  anchor.array(6).small(ControlEntry::kTimeAnchor).number(state_.boot).text("").number(now * 1000);
+  return add_control(anchor.number((offset + now) * 1000).number(uncertainty_ms * 1000));
 }
 
-// The checkpoint keeps the numbers of sent readings from being reused, even if their records decay.
-Result Store::release() {
-  if (state_.sent == state_.chain.head) return DUNLIN_MICRO_OK;
-  state_.sent = state_.chain.head;
+// The checkpoint keeps the numbers of sent entries from being reused, even if their records decay.
+Result Store::release(uint8_t track) {
+  uint64_t& sent = track == kControlTrack ? state_.control.sent : state_.sent;
+  if (sent == head_of(state_, track)) return DUNLIN_MICRO_OK;
+  sent = head_of(state_, track);
   return commit();
 }
 
@@ -320,36 +372,40 @@ Result Store::acknowledge(uint64_t control, uint64_t readings) {
   return commit();
 }
 
-Result Store::declare_lost(uint64_t first, uint64_t last) {
+Result Store::declare_lost(uint8_t track, const Interval& entries) {
+  const uint64_t readings = track == kControlTrack ? 0 : entries.last - entries.first + 1;
+  const Hash unknown{};
   Writer lost = batch_.scratch();
-  lost.array(4).small(Catalog::kLost).number(state_.epoch).small(kReadingsTrack).array(1);
-  lost.array(5).number(first).number(last).bytes(Hash{}).bytes(Hash{}).number(last - first + 1);
-  return add_control(lost, last - first + 1);
+  lost.array(4).small(ControlEntry::kLost).number(state_.epoch).small(track).array(1);
+  lost.array(5).number(entries.first).number(entries.last).bytes(unknown).bytes(unknown);
+  return add_control(lost.number(readings), readings);
 }
 
 // ---- reading ----
 
-// Returns the start of the last page whose first checkpoint is before `seq`, or of the oldest page.
-uint64_t Store::page_before(uint64_t seq) {
-  uint64_t low = ring_.begin() / kPage, high = (ring_.end() - 1) / kPage;
+// Moves to the last page whose first checkpoint is before `seq`, or to the oldest page. Returns its
+// position.
+uint64_t Store::seek(Replay& replay, uint8_t track, uint64_t seq) {
+  uint32_t low = page_of(ring_.begin()), high = page_of(ring_.end() - 1);
   while (low < high) {
-    const uint64_t middle = high - (high - low) / 2;
-    Replay replay(ring_, middle * kPage);
-    if (replay.find_checkpoint() &&
-        (replay.state.epoch != state_.epoch || replay.state.chain.head < seq)) {
+    const uint32_t middle = high - (high - low) / 2;
+    if (replay.find_checkpoint(middle) &&
+        (replay.state.epoch != state_.epoch || head_of(replay.state, track) < seq)) {
       low = middle;
     } else {
       high = middle - 1;
     }
   }
-  return low * kPage;
+  replay.move_to(low);
+  return uint64_t{low} * kPage;
 }
 
 Result Store::read(uint64_t first, uint64_t last, uint64_t& unreadable) {
   uint64_t from = last - lesser(last - first, Batch::kReadingsMax - 1);
   unreadable = first;
   batch_.restart({});
-  Replay replay(ring_, page_before(from));
+  Replay replay(ring_);
+  seek(replay, kReadingsTrack, from);
   const Chain& chain = replay.state.chain;
   for (Chain before{}; replay.next(); before = chain) {
     if (!replay.intact || replay.state.epoch != state_.epoch) continue;
@@ -371,8 +427,37 @@ Result Store::read(uint64_t first, uint64_t last, uint64_t& unreadable) {
   return ring_.read_failed() ? DUNLIN_MICRO_FLASH_FAILED : DUNLIN_MICRO_OK;
 }
 
+Result Store::read_control(uint64_t seq, ControlEntry& entry, uint64_t& unreadable) {
+  unreadable = seq + 1;
+  if (catalog_.find(seq, entry)) return DUNLIN_MICRO_OK;
+  entry.seq = 0;
+  uint64_t previous = 0;  // the last entry before `seq` that a checkpoint names
+  bool reached = false, found = false;
+  Replay replay(ring_);
+  seek(replay, kControlTrack, seq);
+  const auto& named = replay.state.control;
+  // A cut may have left another entry with this number, and a torn checkpoint that names it. So the
+  // last checkpoint in a row decides.
+  while (replay.next()) {
+    const Kind kind = replay.record.kind;
+    if (kind != Kind::checkpoint) {
+      if (found || (reached && kind != Kind::control)) break;
+      if (kind == Kind::control) entry.parse(batch_.scratch().raw(replay.body()).written());
+    } else if (replay.state.epoch == state_.epoch) {
+      if (named.head > seq) break;
+      reached = named.head == seq;
+      if (!reached) previous = named.head;
+      found = entry.seq == seq && same_hash(entry.after(), named.hash);
+    }
+  }
+  if (!found) unreadable = previous + 1;
+  return ring_.read_failed() ? DUNLIN_MICRO_FLASH_FAILED : DUNLIN_MICRO_OK;
+}
+
 uint64_t Store::free_bytes() {
-  return ring_.block_of(page_before(state_.acked[kReadingsTrack] + 1)) + ring_.size() - ring_.end();
+  Replay replay(ring_);
+  return ring_.block_of(seek(replay, kReadingsTrack, state_.acked[kReadingsTrack] + 1)) +
+         ring_.size() - ring_.end();
 }
 
 }  // namespace dunlin::micro

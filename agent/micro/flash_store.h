@@ -6,7 +6,11 @@
 
 namespace dunlin::micro {
 
-// Everything durable but readings and the catalog. A checkpoint stores it, and later records
+struct Interval {
+  uint64_t first, last;
+};
+
+// Everything durable but the entries. A checkpoint stores it, and later records
 // advance it.
 struct State {
   Chain chain;
@@ -18,6 +22,13 @@ struct State {
   uint64_t clock_ms;    // when the last record was written
   uint64_t unanchored;  // 1 if readings of this boot await a TimeAnchor
   uint64_t catalog[2];  // the positions of its two latest copies, the older one first
+  uint64_t lost;        // readings that were declared lost
+  uint64_t synced_at;   // the clock when the agent last learned the time, or earlier
+  struct {
+    uint64_t head, stamp;
+    uint64_t sent;  // no later entry has left the device
+    Hash hash;
+  } control;  // the end of track 0
 };
 
 // The agent's two logs in the flash. After a failure of the flash, mount() recovers them as after a
@@ -26,14 +37,16 @@ class Store {
  public:
   explicit Store(const dunlin_micro_config& config);
 
+  // Returns true once after the clock has gone backwards. The next mount() then begins a new boot.
+  bool notice_clock_restart();
   Result mount();
   Result append(size_t stream, const dunlin_micro_value* values, size_t count);
   // Sets the time at which the clock showed 0. Ignores a change within `uncertainty_ms`.
   Result set_utc_offset(uint64_t offset, uint64_t uncertainty_ms);
-  // Allows sending all readings so far.
-  Result release();
+  // Allows sending all entries of a track so far.
+  Result release(uint8_t track);
   Result acknowledge(uint64_t control, uint64_t readings);
-  Result declare_lost(uint64_t first, uint64_t last);
+  Result declare_lost(uint8_t track, const Interval& entries);
   // Begins new logs. The unacknowledged readings become their first entries, which cannot be read.
   Result begin_epoch();
 
@@ -41,6 +54,9 @@ class Store {
   // `unreadable` to the first of the entries up to `last` that are dropped or damaged, else to last
   // + 1.
   Result read(uint64_t first, uint64_t last, uint64_t& unreadable);
+  // Finds an entry of track 0, which may then point into batch(). Sets `unreadable` as read() does,
+  // but the catalog may have some of the entries before `seq`.
+  Result read_control(uint64_t seq, ControlEntry& entry, uint64_t& unreadable);
   Batch& batch() { return batch_; }
   // Returns how many more bytes fit before the ring drops an unacknowledged reading.
   uint64_t free_bytes();
@@ -50,8 +66,8 @@ class Store {
   const FlashRing& ring() const { return ring_; }
   const NodeId& node() const { return node_; }
   LogId log(uint8_t track) const;
-  uint64_t clock_ms() const { return config_.port->clock_ms(config_.port->context); }
-  uint64_t utc_ms() const;  // 0 if unknown
+  uint64_t clock_ms() const;  // goes backwards only in notice_clock_restart()
+  uint64_t utc_ms() const;    // 0 if unknown
 
  private:
   class Replay;
@@ -60,11 +76,13 @@ class Store {
   void replay_newest();
   Result restore_catalog();
   uint64_t load_catalog(uint64_t position);
-  uint64_t page_before(uint64_t seq);
+  uint64_t seek(Replay& replay, uint8_t track, uint64_t seq);
   Result define(size_t stream);
-  Result add_control(const Writer& operation, uint64_t lost = 0);
-  Result copy_catalog(int copies);
+  Result add_control(Writer& operation, uint64_t lost = 0);
+  Result write_named(FlashRing::Kind kind, const Bytes& body);
+  Result copy_catalog();
   Result keep_catalog();
+  Result checkpoint();
   Result commit();
   bool append_checkpoint();
   Result write(FlashRing::Kind kind, const Bytes& body);
@@ -76,9 +94,10 @@ class Store {
   bool clock_restarted_;
   bool needs_checkpoint_ = false;
   bool after_cut_ = false;  // the last write may have been torn
+  mutable uint64_t latest_clock_ms_ = 0;
   State state_{};
   FlashRing ring_;
-  uint64_t stream_ids_[DUNLIN_MICRO_STREAMS_MAX] = {};  // 0 until the stream is used
+  Catalog::StreamIds stream_ids_ = {};  // 0 until the stream is used
   Batch batch_;
   Catalog catalog_;
 };

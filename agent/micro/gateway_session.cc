@@ -6,6 +6,7 @@ namespace {
 
 constexpr uint64_t kReportEveryMs = 4 * 3600 * 1000;  // the agent asks for the time as often
 constexpr uint64_t kTimeExchangeMaxMs = 30000;
+constexpr uint64_t kClockErrorMaxMs = 60000;
 constexpr uint64_t kRoundTripMaxMs = 15000;  // a later first Ack rather follows an outage
 constexpr uint64_t kSkewUncheckedMs = 2000;  // gateways take a clock within this for right
 
@@ -30,7 +31,15 @@ void SendQueue::erase(const Interval& entries) {
   }
 }
 
+bool SendQueue::contains(uint64_t seq) const {
+  for (const Interval* each = intervals_; each < intervals_ + count_; ++each) {
+    if (each->first <= seq && seq <= each->last) return true;
+  }
+  return false;
+}
+
 void Session::restart() {
+  health_.clock_wrong = false;
   link_ = {};
   link_.epoch = store_.state().epoch;
   outbox_.clear();
@@ -47,7 +56,7 @@ void Session::flush() {
 
 bool Session::has_queued() const {
   return !link_.queues[kControlTrack].empty() || !link_.queues[kReadingsTrack].empty() ||
-         link_.unreadable.last != 0 || store_.catalog().head() > link_.control_queued;
+         link_.unreadable.last != 0 || store_.state().control.head > link_.control_queued;
 }
 
 // A gateway without the time never answers. Readings that lack theirs are worth a second try.
@@ -118,9 +127,7 @@ Result Session::step() {
       link_.released = report_due() <= clock;
       return release();
     case Task::push:
-      link_.queues[kControlTrack].add_newest({link_.control_queued + 1, store_.catalog().head()});
-      link_.control_queued = store_.catalog().head();
-      return link_.queues[kControlTrack].empty() ? push_readings() : push_control();
+      return push();
     case Task::report:
       report();
       break;
@@ -134,14 +141,15 @@ Result Session::step() {
 
 Result Session::release() {
   const uint64_t sent = store_.state().sent;
-  DUNLIN_MICRO_TRY(store_.release());
+  DUNLIN_MICRO_TRY(store_.release(kReadingsTrack));
   link_.queues[kReadingsTrack].add_newest({sent + 1, store_.state().sent});
   link_.release_at = store_.clock_ms() + greater(config_.send_interval_s, 1) * 1000;
   return DUNLIN_MICRO_OK;
 }
 
 // A gateway that misses a Continuation says so at the next one. Other pushes need a report.
-void Session::note_push() {
+void Session::note_push(uint8_t track, uint64_t first) {
+  link_.oldest_pushed[track] = lesser(link_.oldest_pushed[track], first);
   link_.spoke_at = store_.clock_ms();
   if (outbox_.type() == Type::continuation) return;
   link_.window -= 1;
@@ -149,63 +157,93 @@ void Session::note_push() {
   link_.report_at = link_.spoke_at + link_.retry_ms;
 }
 
-Result Session::push_control() {
-  SendQueue& queue = link_.queues[kControlTrack];
-  const Interval wanted = queue.oldest();
-  Catalog::Entry entry{};
-  while (entry.seq < wanted.first && store_.catalog().next(entry)) continue;
-  const bool found = entry.seq >= wanted.first && entry.seq <= wanted.last;
-  if (found) {
-    DUNLIN_MICRO_TRY(outbox_.control(entry));
-    note_push();
+// Sends the catalog, then the rest of track 0, and then the readings. Only the newest readings
+// overtake a long backlog of anchors.
+Result Session::push() {
+  SendQueue& control = link_.queues[kControlTrack];
+  const State& state = store_.state();
+  control.add_newest({link_.control_queued + 1, state.control.head});
+  link_.control_queued = state.control.head;
+  for (ControlEntry entry{}; store_.catalog().next(entry);) {
+    if (control.contains(entry.seq)) return push_control({entry.seq, entry.seq});
   }
-  if (entry.seq != wanted.first) link_.needs_max = lesser(link_.needs_max, wanted.first - 1);
-  queue.erase({1, found ? entry.seq : wanted.last});
+  if (control.empty() ||
+      (link_.anchors_left == 0 && link_.queues[kReadingsTrack].contains(state.sent)))
+    return push_readings();
+  if (link_.anchors_left > 0) link_.anchors_left -= 1;
+  return push_control(control.newest());
+}
+
+// Sends the last of these entries, or declares the newest ones if they are gone.
+Result Session::push_control(const Interval& wanted) {
+  DUNLIN_MICRO_TRY(store_.release(kControlTrack));
+  ControlEntry entry;
+  Interval done = wanted;
+  DUNLIN_MICRO_TRY(store_.read_control(done.last, entry, done.first));
+  if (done.first <= done.last) {
+    done.first = greater(done.first, wanted.first);
+    DUNLIN_MICRO_TRY(declare(kControlTrack, done));
+  } else {
+    DUNLIN_MICRO_TRY(outbox_.control(entry));
+    if (entry.code() == ControlEntry::kLost && entry.seq <= link_.control_planned)
+      link_.may_declare = false;
+    done.first = entry.seq;
+    note_push(kControlTrack, entry.seq);
+  }
+  link_.queues[kControlTrack].erase(done);
   return DUNLIN_MICRO_OK;
 }
 
-// A gateway holds a segment back until it has track 0 up to `needs` without a gap. So `needs` stops
-// before a gap that we cannot fill, unless the Define itself is gone.
-uint64_t Session::needs_of_batch() const {
+// Readings whose Define neither we nor the gateway have would stall its rules and exports, so they
+// count as unreadable. Drops the batch up to the last of them, and returns `needs` for the rest.
+uint64_t Session::trim_batch(uint64_t& unreadable) {
+  Batch& batch = store_.batch();
   uint64_t needs = 0;
-  for (Batch::Cursor rows(store_.batch()); rows.next();) {
+  size_t count = 0, defined = 0, undefined = 0;  // the last reading of each sort, from 1
+  for (Batch::Cursor rows(batch); rows.next();) {
     const uint64_t id = rows.reading.stream;
-    needs = greater(
-        needs, id > link_.needs_max && store_.catalog().find(id).seq != 0 ? link_.needs_max : id);
+    ControlEntry define;
+    const bool gone =
+        id > link_.needs_max && id <= link_.last_lacking && !store_.catalog().find(id, define);
+    (gone ? undefined : defined) = ++count;
+    needs = greater(needs, id);
   }
-  return needs;
+  unreadable -= count - defined;
+  for (; undefined > 0; --undefined) batch.drop_oldest();
+  return lesser(needs, link_.needs_max);
 }
 
 Result Session::push_readings() {
   SendQueue& queue = link_.queues[kReadingsTrack];
   Interval& gone = link_.unreadable;
-  if (queue.empty() || (gone.last != 0 && gone.first != queue.newest().last + 1))
-    return declare_unreadable();
+  if (queue.empty() || (gone.last != 0 && gone.first != queue.newest().last + 1)) {
+    const Interval entries = gone;
+    gone = {};
+    // A queued entry of track 0 may have declared them already.
+    return link_.queues[kControlTrack].empty() ? declare(kReadingsTrack, entries) : DUNLIN_MICRO_OK;
+  }
   const Interval wanted = queue.newest();
   uint64_t unreadable = 0;
   DUNLIN_MICRO_TRY(store_.read(wanted.first, wanted.last, unreadable));
+  const uint64_t needs = trim_batch(unreadable);
   if (unreadable <= wanted.last) {
     gone = {unreadable, greater(gone.last, wanted.last)};
     queue.erase(gone);
     return DUNLIN_MICRO_OK;
   }
-  DUNLIN_MICRO_TRY(outbox_.readings(needs_of_batch(), link_.tip));
+  DUNLIN_MICRO_TRY(outbox_.readings(needs, link_.tip));
   queue.erase({store_.batch().first(), wanted.last});
-  link_.oldest_pushed = lesser(link_.oldest_pushed, store_.batch().first());
   if (wanted.last == store_.state().sent) link_.tip = wanted.last;
-  note_push();
+  note_push(kReadingsTrack, store_.batch().first());
   return DUNLIN_MICRO_OK;
 }
 
-// Acknowledged readings are not lost, even if this gateway lacks them. Others stay missing in the
+// Acknowledged entries are not lost, even if this gateway lacks them. Others stay missing in the
 // Acks until we declare them, so skipping a declaration only delays it.
-Result Session::declare_unreadable() {
-  const Interval gone{greater(link_.unreadable.first, store_.state().acked[kReadingsTrack] + 1),
-                      link_.unreadable.last};
-  link_.unreadable = {};
-  if (gone.first > gone.last || !link_.may_declare) return DUNLIN_MICRO_OK;
-  const Result declared = store_.declare_lost(gone.first, gone.last);
-  return declared == DUNLIN_MICRO_CATALOG_FULL ? DUNLIN_MICRO_OK : declared;
+Result Session::declare(uint8_t track, Interval gone) {
+  gone.first = greater(gone.first, store_.state().acked[track] + 1);
+  return gone.first <= gone.last && link_.may_declare ? store_.declare_lost(track, gone)
+                                                      : DUNLIN_MICRO_OK;
 }
 
 void Session::report() {
@@ -249,7 +287,9 @@ Result Session::receive(const Bytes& gateway_key, const Bytes& payload) {
     case Type::vector:  // a whole one means that the gateway is back, or has missed a push
       in.skip(1);
       if (in.item().first != kTrue) break;
-      link_.report_at = lesser(link_.report_at, link_.reported_at + kFirstRetryMs);
+      // While Acks show progress, the missing pushes may still be under way, and a retry is near.
+      if (!link_.awaits_ack || link_.retry_ms != link_.first_retry_ms)
+        link_.report_at = lesser(link_.report_at, link_.reported_at + kFirstRetryMs);
       link_.unanswered = 0;
       break;
     case Type::hello_query:
@@ -270,6 +310,8 @@ Result Session::on_ack(const Bytes& gateway_key, const Envelope& envelope, const
   if (!held[0].parse(list, store_.log(0)) || !held[1].parse(list, store_.log(1)))
     return DUNLIN_MICRO_BAD_MESSAGE;
   DUNLIN_MICRO_TRY(envelope.verify_from(gateway_key));
+  // Reports have no signature, so a broker could have asked about another epoch.
+  if (!held[kControlTrack].listed) return DUNLIN_MICRO_OK;
   bool ours = false;
   DUNLIN_MICRO_TRY(is_our_branch(held, ours));
   if (!ours) return store_.begin_epoch();
@@ -295,13 +337,18 @@ Result Session::on_ack(const Bytes& gateway_key, const Envelope& envelope, const
 Result Session::is_our_branch(const Held (&held)[2], bool& ours) {
   const Held &control = held[kControlTrack], &readings = held[kReadingsTrack];
   const State& state = store_.state();
-  const Catalog::Entry entry = store_.catalog().find(control.head);
-  ours = control.head <= store_.catalog().head() &&
-         (entry.seq == 0 || same_hash(entry.after(), control.hash)) &&
-         readings.head <= state.chain.head;
+  uint64_t unreadable = 0;
+  ControlEntry entry;
+  ours = readings.head <= state.chain.head;
+  if (control.head == state.control.head) {
+    ours = ours && same_hash(control.hash, state.control.hash);
+  } else if (ours && control.head != 0) {
+    DUNLIN_MICRO_TRY(store_.read_control(control.head, entry, unreadable));
+    ours = unreadable > control.head ? same_hash(control.hash, entry.after())
+                                     : control.head <= state.control.sent;
+  }
   if (link_.plans) link_.tip = 0;
   if (!ours || readings.head == 0) return DUNLIN_MICRO_OK;
-  uint64_t unreadable = 0;
   DUNLIN_MICRO_TRY(store_.read(readings.head, readings.head, unreadable));
   const bool comparable = unreadable > readings.head && !same_hash(readings.hash, Hash{});
   ours =
@@ -312,16 +359,23 @@ Result Session::is_our_branch(const Held (&held)[2], bool& ours) {
 
 // Queues everything. note_progress() then takes out what gateways have.
 void Session::plan(const Held (&held)[2]) {
-  link_.control_queued = store_.catalog().head();
+  link_.control_planned = link_.control_queued = store_.state().control.head;
   for (SendQueue& queue : link_.queues) queue.clear();
   link_.queues[kControlTrack].add_newest({1, link_.control_queued});
   link_.queues[kReadingsTrack].add_newest({1, store_.state().sent});
   link_.unreadable = {};
-  link_.needs_max = link_.oldest_pushed = kNever;
+  link_.oldest_pushed[0] = link_.oldest_pushed[1] = kNever;
   link_.may_declare = true;
-  for (Catalog::Entry entry{}; store_.catalog().next(entry);) {
-    if (entry.code() == Catalog::kLost && held[kControlTrack].reach(entry.seq - 1) < entry.seq)
-      link_.may_declare = false;
+  link_.anchors_left = kAnchorsAhead;
+  // A gateway holds a segment back until it has track 0 up to `needs` without a gap. So `needs`
+  // stops before a gap that we may fill late or never.
+  Held control = held[kControlTrack];
+  const uint64_t gapless = control.reach(1), acked = store_.state().acked[kControlTrack];
+  const bool fills_soon = gapless >= acked && gapless + kAnchorsAhead >= link_.control_queued;
+  link_.needs_max = fills_soon ? kNever : gapless;
+  link_.last_lacking = acked;
+  for (Interval has; control.next(has) && has.first <= acked;) {
+    if (has.last >= acked) link_.last_lacking = has.first - 1;
   }
   // A Continuation gets no answer by itself, and a gateway shows a problem until the next report.
   link_.must_report =
@@ -345,9 +399,11 @@ void Session::note_progress(const Held (&held)[2]) {
   link_.plans = false;
   link_.unanswered = 0;
   if (!link_.awaits_ack) return;
-  const uint64_t checked = lesser(link_.oldest_pushed - 1, state.acked[kReadingsTrack]);
-  link_.awaits_ack = held[kReadingsTrack].reach(checked) < link_.reported_sent ||
-                     state.acked[kControlTrack] < link_.control_queued;
+  const auto reach = [&](uint8_t track) {
+    return held[track].reach(lesser(link_.oldest_pushed[track] - 1, state.acked[track]));
+  };
+  link_.awaits_ack =
+      reach(kReadingsTrack) < link_.reported_sent || reach(kControlTrack) < link_.control_queued;
   if (progress || (!link_.awaits_ack && !has_queued())) link_.retry_ms = link_.first_retry_ms;
   if (progress || !link_.awaits_ack)
     link_.report_at = store_.clock_ms() + (link_.awaits_ack ? link_.retry_ms : kReportEveryMs);
@@ -370,7 +426,13 @@ Result Session::on_time_reply(const Bytes& gateway_key, const Envelope& envelope
   if (half > kTimeExchangeMaxMs / 2 || !asks_for_time_) return DUNLIN_MICRO_OK;
   DUNLIN_MICRO_TRY(envelope.verify_from(gateway_key));
   if (!is_plausible_utc(utc_ms)) return DUNLIN_MICRO_BAD_MESSAGE;
-  DUNLIN_MICRO_TRY(set_utc_offset(utc_ms - link_.asked_at - half, half + 1));
+  const State& state = store_.state();
+  const uint64_t offset = utc_ms - link_.asked_at - half;
+  // Even an RC oscillator drifts by less than a sixteenth.
+  if (state.utc_offset != 0 && distance(offset, state.utc_offset) >
+                                   kClockErrorMaxMs + (link_.asked_at - state.synced_at) / 16)
+    health_.clock_wrong = link_.must_report = true;
+  DUNLIN_MICRO_TRY(set_utc_offset(offset, half + 1));
   link_.time_queries = 0;
   link_.time_at = link_.asked_at + kReportEveryMs;
   return DUNLIN_MICRO_OK;

@@ -17,7 +17,7 @@ class SendQueue {
   void add_newest(const Interval& entries);
   void erase(const Interval& entries);
   bool empty() const { return count_ == 0; }
-  const Interval& oldest() const { return intervals_[0]; }
+  bool contains(uint64_t seq) const;
   const Interval& newest() const { return intervals_[count_ - 1]; }
 
  private:
@@ -35,6 +35,10 @@ class Session {
       : config_(config), store_(store), outbox_(outbox), health_(health) {}
 
   void restart();
+  void restart_clock() {
+    asks_for_time_ = true;
+    restart();
+  }
   void flush();
   void stop_asking_for_time() {
     asks_for_time_ = false;
@@ -53,7 +57,8 @@ class Session {
  private:
   static constexpr uint64_t kNever = ~uint64_t{0};
   static constexpr uint32_t kFirstRetryMs = 3000;
-  static constexpr uint8_t kWindow = 16;  // segments between two Acks
+  static constexpr uint8_t kWindow = 16;       // segments between two Acks
+  static constexpr uint8_t kAnchorsAhead = 8;  // of the newest readings
   enum class Task : uint8_t { hello, time_reply, time_query, release, push, report, none };
 
   uint64_t due(Task task) const;
@@ -62,11 +67,12 @@ class Session {
   bool awaits_time() const;
   Result ask_for_time();
   Result release();
-  Result push_control();
+  Result push();
+  Result push_control(const Interval& wanted);
   Result push_readings();
-  Result declare_unreadable();
-  uint64_t needs_of_batch() const;
-  void note_push();
+  Result declare(uint8_t track, Interval gone);
+  uint64_t trim_batch(uint64_t& unreadable);
+  void note_push(uint8_t track, uint64_t first);
   void report();
   Result on_ack(const Bytes& gateway_key, const Envelope& envelope, const Reader& list);
   Result is_our_branch(const Held (&held)[2], bool& ours);
@@ -89,14 +95,17 @@ class Session {
     bool may_declare = false;  // the gateway knows all our earlier losses
     bool released = false;     // for the report that is due
     uint8_t window = 0, unanswered = 0, time_queries = 0;
+    uint8_t anchors_left = 0;  // until the newest readings have their turn
     uint32_t retry_ms = kFirstRetryMs;
     uint32_t first_retry_ms = kFirstRetryMs;  // longer by the time that the first Ack took
     SendQueue queues[2];
-    Interval unreadable{};            // waits to be declared, unless `last` is 0
-    uint64_t control_queued = 0;      // the head of track 0 when the queue was filled
-    uint64_t needs_max = kNever;      // the gateway lacks the next entry of track 0, and so do we
-    uint64_t tip = 0;                 // a Continuation may follow this entry
-    uint64_t oldest_pushed = kNever;  // since the queues were filled
+    Interval unreadable{};           // waits to be declared, unless `last` is 0
+    uint64_t control_queued = 0;     // the head of track 0 when the queue was filled
+    uint64_t control_planned = 0;    // the same at the last plan
+    uint64_t needs_max = 0;          // the gateway may lack the next entry of track 0 for long
+    uint64_t last_lacking = 0;       // at the gateway, of the acknowledged entries of track 0
+    uint64_t tip = 0;                // a Continuation may follow this entry
+    uint64_t oldest_pushed[2] = {};  // of each track, since the last plan
     uint64_t reported_sent = 0, reported_position = 0, most_held = 0;
     uint64_t hello_at = 0, release_at = 0, report_at = 0, time_at = 0;
     uint64_t greeted_at = 0, reported_at = 0, spoke_at = 0, asked_at = 0;

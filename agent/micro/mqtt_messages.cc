@@ -19,15 +19,16 @@ void write_capability(Writer& out, const char* prefix, uint32_t number) {
 }
 
 void write_problems(Writer& out, const Health& health) {
-  if (!health.flash_failed && !health.no_ack) return void(out.byte(kNull));
-  out.array(health.flash_failed && health.no_ack ? 2 : 1);
-  if (health.flash_failed)
-    out.array(3).text("storage_failed").text("The flash has failed.").boolean(false);
-  if (health.no_ack)
-    out.array(3)
-        .text("no_ack")
-        .text("No gateway that its credentials name answers.")
-        .boolean(false);
+  const size_t count = size_t{health.flash_failed} + health.no_ack + health.clock_wrong;
+  if (count == 0) return void(out.byte(kNull));
+  out.array(count);
+  // Gateways supply the causes.
+  const auto add = [&](const char* code, bool warning) {
+    out.array(3).text(code).text("").boolean(warning);
+  };
+  if (health.flash_failed) add("storage_failed", false);
+  if (health.no_ack) add("no_ack", false);
+  if (health.clock_wrong) add("clock_wrong", true);
 }
 
 }  // namespace
@@ -84,7 +85,7 @@ Result Outbox::finish(const Writer& out) {
 Result Outbox::hello(bool up) {
   const dunlin_micro_credentials& credentials = *config_.credentials;
   const State& state = store_.state();
-  const uint64_t heads[] = {store_.catalog().head(), state.chain.head};
+  const uint64_t heads[] = {state.control.head, state.chain.head};
   const size_t logs = !up ? 0 : heads[kReadingsTrack] == 0 ? 1 : 2;
   Writer out = begin(Type::hello, 14);
   out.bytes(store_.node()).bytes(public_key_of(credentials.key)).text(credentials.name);
@@ -104,7 +105,6 @@ Result Outbox::hello(bool up) {
 
 void Outbox::report(const Health& health) {
   const State& state = store_.state();
-  const Catalog::Entry control = store_.catalog().newest();
   Writer out = begin(Type::vector, 8);
   const auto add_log = [&](uint8_t track, uint64_t head, const Hash& hash) {
     out.array(6)
@@ -116,7 +116,7 @@ void Outbox::report(const Health& health) {
         .array(0);
   };
   out.array(state.chain.head == 0 ? 1 : 2);
-  add_log(kControlTrack, control.seq, control.after());
+  add_log(kControlTrack, state.control.head, state.control.hash);
   if (state.chain.head > 0) add_log(kReadingsTrack, state.chain.head, state.chain.hash);
   out.boolean(false).array(3).number(store_.ring().size()).number(store_.free_bytes()).small(0);
   out.array(2).number(health.refused).array(0).byte(kNull);  // no silent streams or failing inputs
@@ -172,7 +172,7 @@ Result Outbox::finish_segment(Writer& out, size_t columns, const Hash& statement
   return finish(out);
 }
 
-Result Outbox::control(const Catalog::Entry& entry) {
+Result Outbox::control(const ControlEntry& entry) {
   Writer out = begin_segment(kControlTrack, {entry.seq, entry.seq}, entry.before, 0);
   const size_t columns = out.size();
   write_raw_columns(out, entry.operation, entry.stamp);
@@ -247,6 +247,7 @@ bool Held::parse(Reader list, const LogId& log) {
     const Bytes node = list.bytes();
     const uint64_t epoch = list.number(), track = list.number();
     Held item;
+    item.listed = true;
     item.head = list.number();
     list.bytes_into(item.hash.data, sizeof hash);
     uint64_t numbers = list.array();

@@ -17,10 +17,6 @@ enum class Type : uint8_t {
   hello_query = 11
 };
 
-struct Interval {
-  uint64_t first, last;
-};
-
 // Returns the longest silence that the agent announces.
 inline uint32_t contact_seconds(const dunlin_micro_config& config) {
   return config.send_interval_s > 300 ? config.send_interval_s : 300;
@@ -31,6 +27,7 @@ struct Health {
   uint32_t refused;  // readings since the agent was opened
   bool flash_failed;
   bool no_ack;
+  bool clock_wrong;  // as a gateway has shown on this connection
 };
 
 // Builds one message at a time, and keeps it until the MQTT client takes it.
@@ -43,7 +40,7 @@ class Outbox {
   void report(const Health& health);
   void time_query(const NodeId& gateway, uint64_t request);
   Result time_reply(const NodeId& gateway, uint64_t request);
-  Result control(const Catalog::Entry& entry);
+  Result control(const ControlEntry& entry);
   // Sends the store's batch, and drops its oldest readings until it fits. The gateway is known to
   // have the hash of the entry `tip`.
   Result readings(uint64_t needs, uint64_t tip);
@@ -99,6 +96,7 @@ class Held {
   // Returns the end of the entries that follow `seq` without a gap.
   uint64_t reach(uint64_t seq) const;
 
+  bool listed = false;
   uint64_t head = 0;
   Hash hash{};
 

@@ -13,13 +13,11 @@ warnings := -Wall -Wextra -Wshadow -Werror
 
 foreign := $(wildcard $(lwip)/core/*.c $(lwip)/core/ipv4/*.c $(lwip)/netif/ethernet.c) \
   $(filter-out $(mbedtls)/library/psa_%,$(wildcard $(mbedtls)/library/*.c))
-objects := $(foreign:.c=.o) $(patsubst %,$(out)/%.o,board port ethernet tls mqtt) \
-  $(patsubst $(agent)/%.cc,$(out)/agent/%.o,$(wildcard $(agent)/*.cc))
+objects := $(foreign:.c=.o) $(patsubst %,$(out)/%.o,board port ethernet tls mqtt library)
 
 # The second make sees the sources that the first has fetched.
 all:
 	./sources $(out)/sources $(RELEASE)
-	mkdir -p $(out)/agent
 	$(MAKE) $(out)/main.elf $(out)/first_reading.elf
 
 # Nothing defines _sbrk, so a call of malloc fails to link.
@@ -27,8 +25,11 @@ $(out)/%.elf: $(out)/%.o $(objects) board.ld
 	$(compile) -nostartfiles -T board.ld -Wl,--gc-sections,-Map=$(@:.elf=.map) $< $(objects) -o $@
 $(out)/%.o: %.c Makefile
 	$(compile) $(warnings) -c $< -o $@
-$(out)/agent/%.o: $(agent)/%.cc Makefile
-	$(compile) $(warnings) -std=c++17 -fno-exceptions -fno-rtti -fcallgraph-info=su -c $< -o $@
+# As one unit, the library is smaller.
+$(out)/library.o: $(wildcard $(agent)/*.cc $(agent)/*.h) Makefile
+	printf '#include "%s"\n' $(notdir $(wildcard $(agent)/*.cc)) >$(@:.o=.cc)
+	$(compile) $(warnings) -std=c++17 -fno-exceptions -fno-rtti -fwhole-program \
+	  -fno-inline-functions-called-once -fcallgraph-info=su -c $(@:.o=.cc) -o $@
 $(out)/sources/%.o: $(out)/sources/%.c Makefile
 	$(compile) -c $< -o $@
 

@@ -84,6 +84,7 @@ TEST_F(MicroApi, OnlyAGenuineAckOfThisRunCounts) {
   foreign = genuine;
   for (auto& item : foreign.logs) item.log.epoch.value += 1;
   receive(gateway.node(), gateway.sign(foreign));
+  EXPECT_FALSE(status().confirmed);
   EXPECT_EQ(status().pending, 5U);
   EXPECT_TRUE(flash.bytes == image);
   receive(gateway.node(), gateway.sign(genuine));
@@ -127,6 +128,56 @@ TEST_F(MicroApi, OnlyAGenuineAnswerSetsTheTime) {
     EXPECT_EQ(status().utc_ms, gateway.utc_ms);
     pass(20'000);
   }
+}
+
+TEST_F(MicroApi, AClockThatGoesBackwardsBeginsANewBoot) {
+  set_time();
+  for (int wraps = 0; wraps < 2; ++wraps) {
+    pass(uint64_t{1} << 32);
+    append_many(3);
+    deliver();
+    restart_clock();
+    append_many(3);
+    EXPECT_EQ(status().utc_ms, 0U);
+    EXPECT_TRUE(talk(20));
+    EXPECT_EQ(status().utc_ms, gateway.utc_ms);
+  }
+  EXPECT_EQ(audit().untimed, 0U);
+}
+
+TEST_F(MicroApi, AClockThatShowsUtcDatesReadingsThroughPowerGating) {
+  for (const int64_t error_ms : {-5000, 0, 5000}) {
+    MicroRig rig;
+    rig.boot();
+    rig.clock_ms = rig.gateway.utc_ms + static_cast<uint64_t>(error_ms);
+    for (int start = 0; start < 300; ++start) {
+      rig.pass(60'000);
+      ASSERT_EQ(rig.wake(), DUNLIN_MICRO_OK);
+      rig.append_many(1);
+      if (start == 100 && error_ms != 0) rig.deliver();
+    }
+    const Outcome outcome = rig.audit();
+    EXPECT_EQ(outcome.arrived - outcome.untimed, 300U);
+    EXPECT_LE(rig.status().utc_ms - rig.gateway.utc_ms, 1U);  // an offset of 0 is stored as 1
+  }
+}
+
+TEST_F(MicroApi, WarnsOfAClockThatIsOffByMoreThanItsDrift) {
+  const auto problems_after = [&](int64_t error_s) {
+    pass(1'600'000);  // allows 160 s
+    gateway.utc_ms += static_cast<uint64_t>(error_s * 1000);
+    wake();
+    deliver();
+    return gateway.report.inputs.value().problems;
+  };
+  for (const int error_s : {9999, 150, -150}) EXPECT_TRUE(problems_after(error_s).empty());
+  for (const int error_s : {170, -170}) {
+    const auto problem = problems_after(error_s).at(0);
+    EXPECT_EQ(problem.code, "clock_wrong");
+    EXPECT_TRUE(problem.warning && problem.cause.empty());
+  }
+  deliver();
+  EXPECT_TRUE(gateway.report.inputs.value().problems.empty());
 }
 
 TEST_F(MicroApi, RefusesBadValuesWithoutWriting) {

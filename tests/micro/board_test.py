@@ -23,7 +23,7 @@ RELEASE = os.environ.get("RELEASE") or platform.freedesktop_os_release()["VERSIO
 BUILD = ROOT / "build/cortex-m" / RELEASE
 DUNLIN = Path(os.environ.setdefault("DUNLIN_BIN", str(ROOT / "build/check/bin"))) / "dunlin"
 TIMEOUT = int(os.environ.get("DUNLIN_TIMEOUT", 150))
-LIBRARY = [BUILD / "agent" / f"{source.stem}.o" for source in ROOT.glob("agent/micro/*.cc")]
+LIBRARY = BUILD / "library.o"
 
 
 def run(*command):
@@ -48,7 +48,7 @@ def flash_and_ram(*files):
 
 def library_stack():
     """Returns the bytes of the deepest path in GCC's call graph, without Mbed TLS and the port."""
-    graph = "".join(file.with_suffix(".ci").read_text() for file in LIBRARY)
+    graph = LIBRARY.with_suffix(".ci").read_text()
     graph = re.sub(r"([CD])1E", r"\g<1>2E", graph)  # constructors and destructors have two names
     assert "(dynamic)" not in graph, "a stack frame has no bound"
     frames = dict(re.findall(r'title: "(.*?)".*\\n(\d+) bytes', graph))
@@ -69,7 +69,7 @@ def library_stack():
 
 class Figures(unittest.TestCase):
     def test_the_library_fits(self):
-        flash, ram = flash_and_ram(*LIBRARY)
+        flash, ram = flash_and_ram(LIBRARY)
         self.assertEqual(ram, 0, "the library has global state")
         at_most("library, bytes of flash", flash, 24_000)
         symbols = run("arm-none-eabi-nm", "-S", BUILD / "main.o")
@@ -77,7 +77,7 @@ class Figures(unittest.TestCase):
         at_most(f"library, bytes of RAM (agent {agent}, stack {stack})", agent + stack, 8_000)
 
     def test_the_library_needs_no_heap_exceptions_or_libstdcxx(self):
-        used, defined = (set(run("arm-none-eabi-nm", "-j", option, *LIBRARY).split())
+        used, defined = (set(run("arm-none-eabi-nm", "-j", option, LIBRARY).split())
                          for option in ("--undefined-only", "--defined-only"))
         allowed = (r"mbedtls_(?!calloc)\w+|mem(chr|cmp|cpy|move|set)|str(chr|n?cmp|n?len)"
                    r"|__aeabi_(?!unwind|atexit)\w+")

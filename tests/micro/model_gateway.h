@@ -56,6 +56,8 @@ class ModelGateway {
 
   replication::Ack make_ack() {
     replication::Ack ack{hello.node, nonce_};
+    if (const LogId control = report.logs.at(0).log; logs[control].known.empty())
+      ack.logs.push_back({control, 0, Hash{}, {}});
     for (const auto& [id, log] : logs) {
       if (id.control() != report.logs.at(0).log || log.known.empty()) continue;
       const Seq head = *log.known.last();
@@ -129,7 +131,7 @@ class ModelGateway {
   void declare(const Lost& lost) {
     Log& log = logs[{hello.node, lost.epoch, lost.track}];
     for (const LostRange& range : lost.ranges) {
-      EXPECT_EQ(range.readings, range.last - range.first + 1);
+      EXPECT_EQ(range.readings, lost.track == kControlTrack ? 0 : range.last - range.first + 1);
       log.known.insert(Interval{range.first, range.last});
       for (Seq seq = range.first; seq <= range.last; ++seq) log.declared_at.emplace(seq, utc_ms);
     }

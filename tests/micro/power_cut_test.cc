@@ -78,7 +78,7 @@ class Life : public MicroRig {
     }
   }
 
-  // A device that always knows the time has a small catalog, so more cuts hit its readings.
+  // A device that always knows the time writes no anchors, so more cuts hit its readings.
   const bool has_calendar_ = random.below(2) == 0;
   bool online_ = true;
 };

@@ -43,10 +43,14 @@ class MicroRig : public Board {
     config.stream_count = 2;
   }
 
-  dunlin_micro_result boot() {
+  void restart_clock() {
     boot_knew_time_.push_back(false);
     pass(1000);
     clock_ms = random.below(100);
+  }
+
+  dunlin_micro_result boot() {
+    restart_clock();
     config.woke = false;
     return open();
   }
@@ -233,7 +237,11 @@ class MicroRig : public Board {
       attempt.row.set_time(0, samples.base);
       ASSERT_TRUE(samples.rows == attempt.row) << "reading " << index;
       const bool timed = !samples.boot || boot_starts.contains(*samples.boot);
-      ASSERT_TRUE(timed || !boot_knew_time_[attempt.boot])
+      // The link may lose an anchor but not its reading, and then the ring may drop both.
+      const auto declared_since = [&](const auto& lost) { return lost.second >= attempt.gone_at; };
+      ASSERT_TRUE(
+          timed || !boot_knew_time_[attempt.boot] ||
+          (link_loss_percent > 0 && std::ranges::any_of(control.declared_at, declared_since)))
           << "reading " << index << " lacks its time";
       const int64_t time = samples.base + (timed && samples.boot ? boot_starts[*samples.boot] : 0);
       ASSERT_EQ(static_cast<uint64_t>(time), (timed ? attempt.utc_ms : attempt.clock_ms) * 1000)

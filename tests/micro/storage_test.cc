@@ -65,6 +65,109 @@ TEST(MicroCatalog, RefusesNewStreamsWhenFullUntilAGatewayAnswers) {
   EXPECT_EQ(rig.audit().lost, 0U);
 }
 
+// Each start leaves a reading and its TimeAnchor.
+void start_often(MicroRig& rig, int starts) {
+  while (starts-- > 0) {
+    rig.boot();
+    rig.append_many(1);
+    ASSERT_EQ(rig.set_time(), DUNLIN_MICRO_OK);
+  }
+}
+
+const ModelGateway::Log& control_log(MicroRig& rig) {
+  return rig.gateway.logs[rig.gateway.epochs.back().control()];
+}
+
+void blank_gateway(MicroRig& rig) {
+  for (auto& [id, log] : rig.gateway.logs) log = {};
+}
+
+TEST(MicroAnchors, TheNewestReadingsOvertakeThousands) {
+  MicroRig rig({4 << 20, 4096, 1});
+  start_often(rig, 2000);
+  rig.append(1);  // its Define follows all anchors
+  const uint64_t start_ms = rig.clock_ms;
+  rig.connect();
+  rig.talk(20);
+  EXPECT_EQ(rig.gateway.arrivals.at(0).last, 2001U);
+  rig.flash.bytes_read = 0;
+  EXPECT_TRUE(rig.talk(2400));
+  EXPECT_LT(rig.clock_ms - start_ms, 10'000U);
+  EXPECT_LT(rig.flash.bytes_read, 2000U * 8192);
+  EXPECT_EQ(rig.audit().arrived, 2001U);
+}
+
+TEST(MicroAnchors, DroppedOnesAreDeclaredAndTheOthersDateTheirReadings) {
+  MicroRig rig;
+  start_often(rig, 100);
+  const MicroRig::Outcome outcome = rig.audit();
+  EXPECT_GT(outcome.arrived, 15U);
+  EXPECT_EQ(rig.status().lost, outcome.lost);
+  EXPECT_GT(control_log(rig).declared_at.size(), 50U);
+  EXPECT_EQ(control_log(rig).known.intervals().size(), 1U);
+}
+
+TEST(MicroAnchors, TheyRefillARestoredGatewayOverALossyLink) {
+  MicroRig rig({262144, 4096, 1});
+  for (int round = 0; round < 6; ++round) {
+    start_often(rig, 10);
+    rig.deliver();
+  }
+  blank_gateway(rig);
+  rig.link_loss_percent = 20;
+  EXPECT_EQ(rig.audit().arrived, 60U);
+}
+
+TEST(MicroAnchors, OneDamagedRecordLosesNone) {
+  for (uint32_t back = 0; back < 350; back += 25) {
+    MicroRig rig;
+    start_often(rig, 1);
+    rig.flash.bytes[rig.last_programmed - back] ^= 1;
+    rig.excuse(0, 1);
+    start_often(rig, 1);
+    EXPECT_EQ(rig.audit().untimed, 0U);
+  }
+}
+
+TEST(MicroImage, AnOldOneIsNoticedByAnEntryOfTrack0ThatTheRingHasDropped) {
+  MicroRig rig;
+  rig.boot();
+  const Bytes image = rig.flash.bytes;
+  start_often(rig, 1);
+  rig.deliver();
+  rig.gateway.logs[rig.gateway.epochs.at(0)] = {};
+  rig.flash.bytes = image;
+  start_often(rig, 50);
+  rig.deliver();
+  EXPECT_EQ(rig.gateway.epochs.size(), 2U);
+}
+
+TEST(MicroCatalog, ReadingsWithoutADefineHoldNoOthersBack) {
+  MicroRig rig({1 << 20, 4096, 1});
+  dunlin_micro_field fields[] = {{"n", DUNLIN_MICRO_INTEGER}, {"n", DUNLIN_MICRO_INTEGER}};
+  const dunlin_micro_stream streams[] = {{"steady", fields, 1}, {"changing", fields + 1, 1}};
+  const dunlin_micro_value value = dunlin_micro_integer(1);
+  rig.config.streams = streams;
+  for (int version = 0; version < 40; ++version) {
+    fields[1].unit = version % 2 == 0 ? "m" : "s";
+    rig.boot();
+    for (const size_t stream : {1U, 0U})
+      ASSERT_EQ(dunlin_micro_append(rig.agent(), stream, &value, 1), DUNLIN_MICRO_OK);
+    rig.deliver();
+  }
+  blank_gateway(rig);
+  rig.deliver();
+  std::map<std::string, int> counts;
+  for (const auto& [seq, entry] : rig.gateway.logs[rig.gateway.epochs.at(0)].entries) {
+    const Entry& define = control_log(rig).entries.at(std::get<Samples>(entry.ops[0]).stream);
+    counts[std::get<Define>(define.ops[0]).schema.name] += 1;
+  }
+  EXPECT_EQ(counts["steady"], 40);
+  EXPECT_GT(counts["changing"], 20);
+  EXPECT_LT(counts["changing"], 40);
+  EXPECT_EQ(rig.status().lost, 0U);
+}
+
 TEST(MicroDamage, AFlippedBitCostsAtMostItsPage) {
   for (uint64_t seed = 0; seed < 60 && !HasFailure(); ++seed) {
     SCOPED_TRACE(seed);
@@ -254,13 +357,28 @@ double days_in(uint32_t size, uint32_t program_size, dunlin_micro_type type, boo
 }
 
 TEST(MicroCapacity, AMegabyteKeepsTwoWeeksOfFourNumbersAMinute) {
-  for (const uint32_t program_size : {1U, 8U, 32U}) {
+  for (const uint32_t program_size : {1U, 4U, 8U, 16U, 32U}) {
     const double decimals = days_in(1 << 20, program_size, DUNLIN_MICRO_DECIMAL, false);
     const double doubles = days_in(1 << 20, program_size, DUNLIN_MICRO_REAL, false);
     std::printf("program size %2u: %.1f days of decimals, %.1f of doubles\n", program_size,
                 decimals, doubles);
     EXPECT_GE(decimals, 14);
     EXPECT_GE(doubles, program_size == 1 ? 14 : 10);
+  }
+}
+
+TEST(MicroCapacity, AColdStartTakesAboutAKilobyte) {
+  for (const bool time_first : {true, false}) {
+    MicroRig rig({1 << 20, 4096, 1});
+    for (int start = 0; start < 200; ++start) {
+      rig.boot();
+      if (time_first) rig.set_time();
+      rig.append_many(1);
+      rig.set_time();
+    }
+    std::printf("a cold start with one reading: %u bytes\n", rig.last_programmed / 200);
+    EXPECT_EQ(rig.flash.erases.back(), 0U);
+    EXPECT_LT(rig.last_programmed / 200, time_first ? 700U : 1100U);
   }
 }
 

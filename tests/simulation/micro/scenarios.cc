@@ -255,7 +255,7 @@ RunResult restored_gateway(const RunOptions& run) {
   cluster.crash(0);
   const std::any backup = cluster.gateway().backup();
   cluster.start(0);
-  const bool forgets = run.seed % 3 == 1;  // the catalog drops anchors, and the ring readings
+  const bool forgets = run.seed % 3 == 1;  // the ring drops anchors and readings
   for (int boot = forgets ? 40 : 4; boot > 0; --boot) {
     cut_power(fleet);
     fleet.run_for(5min);
