@@ -135,7 +135,9 @@ void write_texts(Writer& out, const Cursor& start, size_t field) {
     indices.add(texts.index_of(cell.content, equal));
 }
 
-void write_shape(Writer& out, const Batch& batch, const Reading& shape) {
+// Inlined, it shares its stack with the other columns.
+[[gnu::always_inline]] inline void write_shape(Writer& out, const Batch& batch,
+                                               const Reading& shape) {
   const Cursor rows(batch, &shape);
   if (shape.boot != 0)
     write_column(IntegerColumn(out), rows, [](const Cursor& row) { return row.reading.boot; });
