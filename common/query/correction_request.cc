@@ -206,6 +206,7 @@ class Planner {
       DUNLIN_TRY(sql.compile(out_));
       Corrector corrector(*context.db, *context.catalog, &sql);
       DUNLIN_TRY(find_heads(*context.catalog, corrector, preview));
+      DUNLIN_TRY(find_untimed_heads(context, corrector, preview));
       return count(context, corrector, preview);
     };
     DUNLIN_TRY(reader_.scan(kCountTimeMax, count_all));
@@ -607,6 +608,35 @@ class Planner {
       }
     }
     return {};
+  }
+
+  // Adds the logs to `heads` in which the correction selects readings without a time. Nothing else
+  // can tell those readings from later ones.
+  Result<void> find_untimed_heads(Snapshot& context, Corrector& corrector, Preview& preview) {
+    if (out_.is_standing() || !out_.entries.empty() || out_.has_time_range()) return {};
+    ScanFilter filter{
+        .wanted = {.stream = {}, .columns = {}, .entries = true, .tags = true},
+        .logs = [&](const Catalog::Log& log) { return preview.writers.contains(log.log.node); },
+        .tags = {},
+        .untimed = true};
+    if (out_.streams.size() == 1) filter.wanted.stream = out_.streams.front();
+    SegmentScan scan(context);
+    DUNLIN_TRY(scan.start(std::move(filter)));
+    while (true) {
+      if (steady_now() < check_until_) reader_.restart_clock();
+      DUNLIN_ASSIGN(const bool more, scan.next());
+      if (!more) return {};
+      const Catalog::Log& log = scan.log();
+      const Catalog::Shape& shape = *scan.part().columns->shape;
+      if (out_.heads.contains(log.log) ||
+          !std::ranges::binary_search(out_.streams, shape.stream->name))
+        continue;
+      DUNLIN_ASSIGN(const std::size_t selected, corrector.count(step_for(shape), log, scan.part()));
+      if (selected == 0) continue;
+      DUNLIN_ASSIGN(const auto newest, corrector.newest_entry(log));
+      out_.heads[log.log] = newest.first;
+      preview.wrong_clocks.insert(log.name);
+    }
   }
 
   Catalog::Step step_for(const Catalog::Shape& shape) const {

@@ -580,8 +580,13 @@ Result<void> Corrector::apply(const Step& step, const Catalog::Log& log,
                                  : with_affinity(values[i], column->type));
     }
   };
+  // The logical clock of a reading without a time does not say when it was written.
+  const bool by_clock = !correction.is_standing() && correction.entries.empty() &&
+                        correction.written_before < kLatestUtc &&
+                        !correction.heads.contains(log.log);
   for (const SegmentRows::Part& part : rows.parts()) {
-    if (part.columns == &columns) DUNLIN_TRY(select(step, log, part, only, take));
+    if (part.columns == &columns && (part.started || !by_clock))
+      DUNLIN_TRY(select(step, log, part, only, take));
   }
   if (!changes.empty()) rows.change(std::move(changes));
   return {};

@@ -26,12 +26,13 @@ Result<void> SegmentScan::prepare() {
                             (snapshot.catalog->has_history() ? "segments_head" : "segments_by_log");
   // This selects a log's segments that overlap both a range of entries and a range of time.
   // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
+  // A segment with more than kBootSpansMax boots has no spans, and covers all times.
   const std::string selected = R"sql(
   compacted = 0 AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
   AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR
     (s.id IN (SELECT segment FROM boot_spans) AND EXISTS (SELECT 1 FROM anchored_spans a
       WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7)))
-  AND (NOT ?8 OR s.id IN (SELECT segment FROM boot_spans)))sql";
+  AND (NOT ?8 OR time_min = -9223372036854775808 OR s.id IN (SELECT segment FROM boot_spans)))sql";
   std::string sql = "SELECT id, first, last, streams";
   if (enough_) {
     const std::string newest =

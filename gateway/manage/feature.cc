@@ -5,8 +5,9 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/query/query.h"
 #include "common/series/metadata.h"
-#include "common/storage/log_file.h"
+#include "common/series/segment_scan.h"
 #include "common/web/api/fleet/micro_devices.h"
 #include "gateway/manage/configurations.h"
 #include "gateway/manage/device_endpoints.h"
@@ -42,38 +43,38 @@ void watch_metadata(Context& context) {
   });
 }
 
-// Returns how many boots of a node have readings in stored segments, but no TimeAnchor.
-Result<std::int64_t> count_untimed_boots(storage::Connection& db, const NodeId& node) {
-  DUNLIN_ASSIGN(storage::Statement boots, db.cached(R"sql(
-SELECT count(*) FROM (SELECT DISTINCT epoch, boot FROM logs l JOIN segments s ON s.log = l.id
-  JOIN boot_spans ON segment = s.id WHERE node = ?1) b
-WHERE NOT EXISTS (SELECT 1 FROM anchors WHERE node = ?1 AND epoch = b.epoch AND boot = b.boot))sql"));
-  DUNLIN_TRY(boots.with(ByteView(node.bytes)).step());
-  const std::int64_t count = boots.integer(0);
-  boots.reset();
-  return count;
-}
-
 // Returns a problem for each microcontroller that has readings without a time.
 Result<std::vector<Problem>> untimed_problems(const Context& context) {
-  std::vector<Problem> problems;
-  std::optional<storage::Connection> db;
+  std::set<NodeId> boards;
   const node::NodeReport report = context.node().gaps_report();
   for (const replication::NodeStatus& each : report.nodes) {
-    if (!is_micro(each) || each.revoked) continue;
-    if (!db) {
-      DUNLIN_ASSIGN(db, storage::open_log_file(context.log_path()));
-    }
-    DUNLIN_ASSIGN(const std::int64_t boots, count_untimed_boots(*db, each.node));
-    if (boots == 0) continue;
-    problems.push_back({Problem::Severity::notice, "time_unknown",
-                        "The readings of " + count_of(boots, "boot") +
-                            " have no time, because the device has not learned it. Queries by time "
-                            "leave them out.",
-                        "SQL finds them with `time IS NULL`. Check the gateway's clock. A device "
-                        "that loses power while it is offline needs a real-time clock.",
-                        0, each.node});
+    if (is_micro(each) && !each.revoked) boards.insert(each.node);
   }
+  std::vector<Problem> problems;
+  if (boards.empty()) return problems;
+  const auto find = [&](query::Snapshot& snapshot) -> Result<void> {
+    query::ScanFilter filter;
+    filter.logs = [boards](const query::Catalog::Log& log) {
+      return boards.contains(log.log.node);
+    };
+    filter.untimed = true;
+    query::SegmentScan scan(snapshot);
+    DUNLIN_TRY(scan.start(std::move(filter)));
+    for (;; scan.skip_log()) {
+      DUNLIN_ASSIGN(const bool more, scan.next());
+      if (!more) return {};
+      if (boards.erase(scan.log().log.node) == 0) continue;
+      problems.push_back(
+          {Problem::Severity::notice, "time_unknown",
+           "Some readings have no time, because the device did not learn it or its record is "
+           "missing here. Queries by time leave them out.",
+           "SQL finds or deletes them with `time IS NULL`. Check the gateway's clock. A device "
+           "that loses power while it is offline needs a real-time clock.",
+           0, scan.log().log.node});
+    }
+  };
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+  DUNLIN_TRY(reader.scan(std::chrono::seconds(3), find));
   return problems;
 }
 

@@ -42,6 +42,8 @@ void survey_samples(const query::Catalog::Log& log, const Samples& samples, doub
   if (found == log.definitions->end()) return;
   const query::Catalog::Shape& shape = *found->second;
   const Rows& rows = samples.rows;
+  const bool timed = !samples.boot || log.boots->contains(*samples.boot);
+  const UtcMicros started = timed && samples.boot ? log.boots->at(*samples.boot) : 0;
   const auto tag = static_cast<std::size_t>(shape.database_tag);
   Group group{rules.shown_name(summarised_stream(shape.stream->name)), "", log.log.track};
   for (std::size_t row = 0; row < rows.size(); ++row) {
@@ -49,8 +51,8 @@ void survey_samples(const query::Catalog::Log& log, const Samples& samples, doub
       const Cell& cell = rows.cell(row, tag);
       group.database = cell.kind == Cell::Kind::text ? rows.text(cell) : "";
     }
-    visit(group,
-          {samples.boot ? TimeSpan() : TimeSpan{rows.time(row), rows.time(row)}, 1, bytes_each});
+    const UtcMicros time = saturating_add(started, rows.time(row));
+    visit(group, {timed ? TimeSpan{time, time} : TimeSpan(), 1, bytes_each});
   }
 }
 

@@ -118,6 +118,8 @@ def only_a_boot_without_any_contact_has_no_times():
     shed.visit()
     shed.check()
     shows(shed.select("round((now() - time) / 3600e6, 1)"), [[None], [None], [3], [2], [1], [0]])
+    preview = server.dunlin("retention", "set", "air", "--raw", "5400s", "--dry-run")
+    same("old readings", preview.splitlines()[1].split()[-2], "2")
     has_problems()
 
 
@@ -237,6 +239,24 @@ def two_overflows_count_exactly():
     becomes("no time", lambda: [each["name"] for each in server.problems("time_unknown")], ["shed"])
 
 
+def a_deletion_spares_later_readings_without_a_time():
+    lamp = Device(server, "lamp", {"light": [("n", INTEGER)]}, sleeps=True)
+    lamp.append("light", 0)
+    lamp.deliver()
+    for boots in 2, 70:  # more boots than the index of a segment lists
+        server.dunlin("sql", "DELETE FROM light")
+        shows("SELECT n FROM light", [])
+        for n in range(boots):
+            lamp.boot()
+            lamp.append("light", n)
+        lamp.boot()
+        lamp.deliver()
+        shows("SELECT time FROM light ORDER BY time", [[None]] * boots)
+    server.dunlin("sql", "DELETE FROM light WHERE time IS NULL")
+    shows("SELECT n FROM light", [])
+    lamp.disconnect()
+
+
 def restart_server():
     server.start()
     pond.disconnect()
@@ -299,7 +319,8 @@ def a_rollout_skips_a_board_and_another_board_replaces_it():
     for device in old, new:
         device.measure()
         device.visit()
-    same("the disk's metric", metric("node_disk_free_bytes", old), [])
+    for name in "node_disk_free_bytes", "node_bytes_written_total", "node_link_used_bytes":
+        same(name, metric(name, old), [])
     rollout = server.ask("/v1/rollouts", {"scope": "fleet", "manifest": "0" * 64})["id"]
     same("states", {each["state"] for each in server.records(f"/v1/rollouts?id={rollout}")}, {"unsupported"})
     same("waiting", server.records("/v1/rollouts")[0]["waiting"], 0)
@@ -339,6 +360,7 @@ with Rig() as rig:
                  a_restarted_server_remembers_losses_and_sleepers, devices_refill_a_restored_server,
                  renewed_credentials_continue_the_log,
                  a_rollout_skips_a_board_and_another_board_replaces_it,
+                 a_deletion_spares_later_readings_without_a_time,
                  a_revocation_keeps_the_readings_and_ends_the_connection]:
         step()
         print("ok:", step.__name__.replace("_", " "))

@@ -51,7 +51,7 @@ Vector limited_vector(LogTable& table, const NodeId& origin, std::size_t bytes_m
   constexpr std::size_t kTracksMax = 8;
   Vector vector{{}, true};
   const auto node = table.nodes.find(origin);
-  if (node == table.nodes.end()) return vector;
+  if (node == table.nodes.end() || !node->second.present) return vector;
   const auto [begin, end] = table.of(origin);
   for (auto it = begin; it != end && vector.logs.size() < kTracksMax; ++it) {
     if (it->first.epoch != node->second.present) continue;
@@ -61,6 +61,10 @@ Vector limited_vector(LogTable& table, const NodeId& origin, std::size_t bytes_m
     vector.logs.push_back({it->first, state.head(), state.head_hash(), state.missing()});
     merge_oldest_gaps(vector.logs.back(), kGapsMax);
   }
+  // Track 0 shows the origin which epoch we mean.
+  const LogId control{origin, *node->second.present, kControlTrack};
+  if (vector.logs.empty() || vector.logs.front().log != control)
+    vector.logs.insert(vector.logs.begin(), Vector::Item{control, 0, {}, {}});
   while (ack_bytes(vector.logs) > bytes_max) {
     Vector::Item& longest = *std::ranges::max_element(vector.logs, {}, gaps_of);
     if (gaps_of(longest) > 1) {

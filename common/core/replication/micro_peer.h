@@ -12,6 +12,10 @@ inline constexpr char kMicro[] = "micro";
 inline constexpr std::string_view kMaxMessage = "max_message/";
 inline constexpr std::size_t kMaxMessageMin = 512;
 
+inline bool is_micro_capability(std::string_view capability) {
+  return capability == kMicro || capability.starts_with(kMaxMessage);
+}
+
 // `speaks` may be null.
 inline bool says_micro(const NodeStatus::Protocol* speaks) {
   return speaks != nullptr && std::ranges::count(speaks->capabilities, kMicro) > 0;

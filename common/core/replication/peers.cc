@@ -6,6 +6,8 @@
 #include "common/base/check.h"
 #include "common/base/sha256.h"
 
+#include "common/core/replication/micro_peer.h"
+
 namespace dunlin::replication {
 
 namespace {
@@ -70,6 +72,7 @@ void Peers::erase(const NodeId& node) {
 
 void Peers::update(PeerRecord& peer, const Hello& hello) {
   NodeStatus::Protocol speaks{hello.minor, hello.capabilities};
+  if (hello.role == Role::gateway) std::erase_if(speaks.capabilities, is_micro_capability);
   if (!speaks_ || *speaks_ != speaks)
     speaks_ = std::make_shared<NodeStatus::Protocol>(std::move(speaks));
   peer.speaks = speaks_;

@@ -17,6 +17,18 @@ constexpr std::size_t kRosterBytes = 16 * 1024, kPresenceRecordsMax = 65'536;
 // Two gateways get the same message within this time, by their own clocks.
 constexpr UtcMicros kSameMessageWithin = 10'000'000;
 
+// Returns whether a Roster calls a node a microcontroller, although we know better. Believing that
+// would end the node's management.
+bool is_false_micro(Context& c, const Roster::Item& item, const Presence& ours) {
+  if (std::ranges::none_of(item.presence.speaks->capabilities, is_micro_capability)) return false;
+  const NodeStatus::Protocol* const known = protocol_of(c.peers, item.node);
+  const Admitted* const says = c.members.identity_of(item.node);
+  const auto [begin, end] = c.table.of(item.node);
+  return (known != nullptr && !says_micro(known)) || ours.role == Role::gateway ||
+         (says != nullptr && says->gateway) ||
+         std::any_of(begin, end, [](const auto& log) { return log.first.track > kSamplesTrack; });
+}
+
 }  // namespace
 
 void PresenceTracker::start(const Moment& now, const std::map<NodeId, Bytes>& stored) {
@@ -239,7 +251,8 @@ void PresenceTracker::merge(const Moment& now, const Roster::Item& item, bool co
   } else if (theirs.last_seen >= ours.last_seen - kSameMessageWithin) {
     ours.dropped = ours.dropped || theirs.dropped;
   }
-  if (theirs.speaks && (newer || !ours.speaks)) ours.speaks = theirs.speaks;
+  if (theirs.speaks && (newer || !ours.speaks) && !is_false_micro(c_, item, ours))
+    ours.speaks = theirs.speaks;
   if (credible) ours.last_seen = std::max(ours.last_seen, std::min(theirs.last_seen, now.utc));
   // The sender's time holds here only if we lack no more than the sender does.
   const bool both_lack = theirs.complete_until < theirs.last_seen - kSameMessageWithin;
@@ -361,7 +374,9 @@ void PresenceTracker::write(const Moment& now) {
     const auto found = c_.peers.presence.find(node);
     if (found == c_.peers.presence.end()) continue;
     // A record waits until storage knows its node, and while a slow disk has earlier writes.
-    const bool known = c_.table.nodes.contains(node) || c_.members.identity_of(node) != nullptr;
+    const auto stored = c_.table.nodes.find(node);
+    const bool known = (stored != c_.table.nodes.end() && !stored->second.public_key.empty()) ||
+                       c_.members.identity_of(node) != nullptr;
     found->second.unsaved = !known || writes_.size() > 1;
     if (!found->second.unsaved)
       out.presence.emplace_back(node, encode_presence(with_lag(node, found->second)));

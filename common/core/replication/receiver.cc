@@ -664,8 +664,9 @@ void Receiver::sign_acks(const Moment& now) {
     PeerRecord* const peer = c_.peers.find(origin);
     if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns
     if (is_ready_for_ack(c_, origin)) peer->report->link->wants_ack = false;
-    // An empty Ack would deny entries that we have. The node's next report names its epoch.
-    if (max_message_of(c_.peers, origin) && has_key(origin) && !c_.table.nodes.at(origin).present)
+    // A short Ack must name an epoch. The node's next report tells us which.
+    if (max_message_of(c_.peers, origin) &&
+        !(c_.table.nodes.contains(origin) && c_.table.nodes.at(origin).present))
       continue;
     // An Ack that is overtaken does not count, and the agent repeats an offer anyway.
     if (!offered.empty()) {

@@ -18,6 +18,28 @@ constexpr Duration kAllLogsPushedAfter = std::chrono::seconds(10);
 // A microcontroller gets another Vector if it has not reported after this time.
 constexpr Duration kRepeatVectorAfter = std::chrono::seconds(3);
 
+// Returns false if an unsigned report contradicts the Hello of a node with short Acks. Without a
+// Hello, the report decides which epoch the Acks list.
+bool accept_epoch(Context& c, const NodeId& node, Epoch reported) {
+  const auto record = c.table.nodes.find(node);
+  if (record == c.table.nodes.end() || !max_message_of(c.peers, node)) return true;
+  const PeerRecord* const peer = c.peers.find(node);
+  if (!record->second.present || peer == nullptr || !peer->speaks)
+    record->second.present = reported;
+  return record->second.present == reported;
+}
+
+// A microcontroller may report `clock_wrong` only once. Keep it until the timeline has seen it.
+void keep_clock_warning(const PeerRecord::Report& former, PeerRecord::Report& next) {
+  const auto is_of_clock = [](const Vector::Problem& each) { return each.code == "clock_wrong"; };
+  const auto said = std::ranges::find_if(former.inputs.problems, is_of_clock);
+  if (said == former.inputs.problems.end() || next.at > former.at + std::chrono::minutes(1) ||
+      std::ranges::any_of(next.inputs.problems, is_of_clock))
+    return;
+  next.inputs.problems.push_back(*said);
+  next.at = former.at;
+}
+
 // Returns whether a copy has data of a former key that it expects a gateway to acknowledge.
 bool has_former_backlog(const Context& c) {
   if (c.former_nodes.empty()) return false;
@@ -155,8 +177,10 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   if (peer != nullptr && names_own_logs) peer->live = true;
   if (peer != nullptr && received.topic == TopicClass::gossip) peer->cadence.reported();
   if (peer != nullptr && vector.storage) {
-    peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono,
-                    vector.link};
+    PeerRecord::Report report{*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono,
+                              vector.link};
+    if (peer->report && is_micro(peers, sender)) keep_clock_warning(*peer->report, report);
+    peer->report = std::move(report);
     if (vector.link && vector.link->contact_seconds > 0) {
       peer->set_contact(vector.link->contact_seconds);
       peer->sleeps = vector.link->sleeps;
@@ -175,6 +199,12 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   // A direct report without logs of its sender is an answer, from a gateway whose Hello we missed.
   // If we answered it, the two of us could go on for ever.
   if (received.topic == TopicClass::inbox && !names_own_logs) return {};
+  if (names_own_logs && !accept_epoch(context_, sender, vector.logs.front().log.epoch)) {
+    // The report is forged, or we have missed a Hello.
+    if (options_.role == Role::gateway)
+      context_.send(TopicClass::inbox, sender, Lane::live, HelloQuery{});
+    return {};
+  }
   // An agent has reported its newest entries, so reply with the entries that we store. If it sent
   // the report directly to us instead of broadcasting it, it also wants a signed acknowledgement.
   // The Ack alone answers a report that asks for one.
@@ -185,9 +215,6 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   bool all_known = true;
   for (const Vector::Item& item : vector.logs) {
     if (item.log.node != sender || !wants(item.log)) continue;
-    // We may have missed the Hello with the epoch to which a short Ack is confined.
-    if (context_.table.nodes.contains(sender) && max_message_of(peers, sender))
-      context_.table.nodes.at(sender).present = item.log.epoch;
     // Ignore logs that we do not know yet, because this report is unsigned and could be forged.
     // Only signed messages may introduce a log.
     const bool known = context_.table.find(item.log) != nullptr;

@@ -6,6 +6,30 @@
 
 namespace dunlin::replication {
 
+namespace {
+
+// Returns whether a microcontroller announces new entries in an epoch that another has replaced.
+bool resumes_former_epoch(const LogTable& table, const Hello& hello) {
+  const auto node = table.nodes.find(hello.node);
+  if (node == table.nodes.end() || !node->second.present ||
+      std::ranges::count(hello.capabilities, kMicro) == 0)
+    return false;
+  return std::ranges::any_of(hello.heads, [&](const Hello::Head& head) {
+    const LogRecord* const log = table.find({hello.node, head.epoch, head.track});
+    return head.epoch != node->second.present && log != nullptr && head.head > log->known_head();
+  });
+}
+
+// Boards that sleep never repeat a nonce, so describe the return of an epoch as two runs that take
+// turns. Returns true from the third return on; fewer may come from an old image of the flash.
+bool count_return(CloneDetector& clones, std::uint64_t fresh_number) {
+  clones.heard(Nonce{fresh_number}, 0);
+  clones.heard(Nonce{~fresh_number}, 0);
+  return clones.heard(Nonce{fresh_number}, 1);
+}
+
+}  // namespace
+
 // ---- announcing this node ----
 
 std::vector<std::string> Replica::capabilities() const {
@@ -195,7 +219,10 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
     on_will(now, hello, *peer);
     return {};
   }
-  if (peer->clones.heard(hello.nonce, hello.counter)) {
+  const bool alternates = !received.retained && !same_instance &&
+                          resumes_former_epoch(context_.table, hello) &&
+                          count_return(peer->clones, ++context_.last_counter);
+  if (peer->clones.heard(hello.nonce, hello.counter) || alternates) {
     context_.stats.clones += 1;
     context_.notice(Notice::Kind::clone, hello.node,
                     "two machines run with the key of " + hello.name);
@@ -272,6 +299,10 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
     if (gateway) time_sync_.on_gateway_up(now, has_connected);
     context_.table.touch(hello.node);  // rehash the node's logs, now that we know its group
   }
+  // Even the first short Ack names the epoch.
+  if (options_.role == Role::gateway && max_message_of(context_.peers, hello.node) &&
+      context_.table.nodes.size() < options_.receiver.logs_max)
+    context_.table.nodes.try_emplace(hello.node, NodeRecord{{}, hello.name});
   const auto record = context_.table.nodes.find(hello.node);
   if (record != context_.table.nodes.end() && !hello.heads.empty())
     record->second.present = hello.heads.front().epoch;  // the current logs are listed first

@@ -64,7 +64,8 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
     status.complete = status.missing.empty() ? status.head : *status.missing.first() - 1;
     if (!status.missing.empty()) status.behind_since = log.heard_of(status.complete + 1);
   }
-  if (!state.lost().empty()) {
+  // Lost entries of track 0 are anchors that no reading needs any more.
+  if (!state.lost().empty() && id.track != kControlTrack) {
     IntervalSet lost = state.lost();
     lost.erase(state.held());
     // An author may declare entries lost that had reached another node after all. So do not count

@@ -179,7 +179,7 @@ void add_listed(MetricsPage& page, const std::vector<Awaited>& listed) {
       size.add(node.storage->log_bytes, id);
       // The alerts about disks do not fit a small ring, which fills between any two Acks.
       if (!is_micro(node)) room.add(node.storage->free_bytes, id);
-      written.add(node.storage->written_bytes, id);
+      if (!is_micro(node)) written.add(node.storage->written_bytes, id);
     }
     refused.add(node.inputs.refused, id);
     for (const auto& [stream, time] : node.inputs.silent) {
@@ -197,7 +197,7 @@ void add_links(MetricsPage& page, const std::vector<Awaited>& listed,
                               "Bytes that the node expects to have used when its month ends.");
   auto& budget = page.gauge("dunlin_node_link_budget_bytes", "Budget of the node for this month.");
   const auto add = [&](const NodeStatus& node) {
-    if (!node.link) return;
+    if (!node.link || is_micro(node)) return;  // a microcontroller counts no bytes
     const MetricsPage::Labels id{{"node", node.node.to_string()}};
     used.add(node.link->used_bytes, id);
     if (node.link->forecast_bytes > 0) forecast.add(node.link->forecast_bytes, id);

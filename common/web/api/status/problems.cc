@@ -86,8 +86,8 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
          "The node dropped " + count_of(lost, "reading") +
              (self ? " before a gateway had confirmed them." : " before a gateway had them."),
          is_micro(node)
-             ? "Give its log more flash, so that it can stay offline longer. Never restore an old "
-               "image of that flash."
+             ? "Give its log more flash, so that it can stay offline longer. A new key or an old "
+               "image of the flash also drops the readings that wait."
              : "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
   if (const std::uint64_t reduced = reduced_readings_of(node); reduced > 0)
     out.push_back({notice, "reduced",
@@ -127,7 +127,15 @@ void check_running(const NodeStatus& node, const node::NodeReport& report, Probl
     out.push_back({warning, "overdue", "The node seems connected, but its next message is overdue.",
                    "Its link may hang. It sends its stored readings when it connects again.",
                    node.last_live});
-  if (lag_of(node, report.now).age > kLagMax && !node.turned_away)
+  const bool behind = lag_of(node, report.now).age > kLagMax && !node.turned_away;
+  if (behind && is_micro(node))
+    out.push_back({warning, "behind",
+                   "Readings or their times have been missing for more than ten minutes. The "
+                   "device may no longer have them.",
+                   "It sends all that it has while it is connected. A gap that remains, as after a "
+                   "restore of this gateway, closes only from another gateway or a newer backup. "
+                   "See `dunlin fleet gaps`."});
+  if (behind && !is_micro(node))
     out.push_back(
         {warning, "behind", "Readings have been missing for more than ten minutes.",
          "A slow link catches up by itself. If a whole cell is behind, check the broker."});
@@ -175,8 +183,16 @@ void add_reported(const NodeStatus& node, const node::NodeReport& report, Proble
       continue;
     }
     if (is_micro(node) && said.code == "storage_failed") {
-      out.push_back({warning, said.code, cause,
+      out.push_back({warning, said.code, "The device cannot read or write its flash.",
                      "Check the flash, its driver and the power supply, or replace the board."});
+      continue;
+    }
+    if (is_micro(node) && said.code == "clock_wrong") {
+      out.push_back({warning, said.code,
+                     "The device's clock was far off when it asked for the time. Its readings "
+                     "since the previous contact may have wrong times.",
+                     "Check that the firmware sets `woke` only if `clock_ms` has kept counting, "
+                     "and check any time that it sets."});
       continue;
     }
     if (said.code == "device_copied" && !node.certified_class) {

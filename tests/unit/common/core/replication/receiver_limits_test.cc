@@ -417,6 +417,70 @@ TEST_F(MicroPeerTest, FormerEpochsNeverDisplaceThePresentOne) {
   EXPECT_EQ(ask(), present);
 }
 
+TEST_F(MicroPeerTest, AnAckNamesTheEpochOfTheHello) {
+  peer_ = Peer();  // of which we have nothing
+  peer_.capabilities = {"micro", "max_message/512"};
+  greet(peer_, Role::agent, {{Epoch{9}, kControlTrack, 1}});
+  report();  // of another epoch
+  EXPECT_EQ(sent<HelloQuery>().size(), 1u);
+  EXPECT_TRUE(sent<Ack>().empty());
+  greet(peer_, Role::agent, {{peer_.log().epoch, kControlTrack, 1}});
+  const std::vector<Vector::Item> nothing{{peer_.log(kControlTrack), 0, {}, {}}};
+  EXPECT_EQ(ask(), nothing);
+}
+
+TEST_F(MicroPeerTest, ALossClosesAGapOfTrackZero) {
+  (void)peer_.define(1);
+  hear_live(peer_, {peer_.control({Lost{peer_.log().epoch, kControlTrack, {{2, 2, {}, {}, 0}}}})});
+  for (const Seq readings : {1u, 2u}) {
+    hear_live(peer_, {peer_.samples()});
+    serve();
+    EXPECT_EQ(status(peer_.log()).held_entries, readings);
+    EXPECT_EQ(status(peer_.log(kControlTrack)).lost_entries, 0u);
+    EXPECT_TRUE(ask().at(0).missing.empty());
+    start_linked();
+    greet(peer_, Role::agent);
+  }
+}
+
+TEST_F(MicroPeerTest, EpochsThatTakeTurnsShowClones) {
+  for (const Seq head : {1u, 1u, 2u}) {  // the second round is a replay
+    for (std::uint64_t board = 10; board < 20; ++board) {
+      peer_.nonce.value += 1;
+      greet(peer_, Role::agent, {{Epoch{board}, kSamplesTrack, head}});
+      EXPECT_EQ(known(peer_.node())->cloned, head == 2 && board >= 12);
+    }
+  }
+}
+
+TEST_F(MicroPeerTest, AWrongClockOutlastsTheNextReport) {
+  Vector said{{}, false, Vector::Storage{}, Vector::Inputs{}};
+  said.inputs->problems = {{"clock_wrong", "", true}};
+  hear(TopicClass::gossip, peer_.node(), peer_.wrap(said));
+  for (const std::size_t problems : {1u, 0u}) {
+    pass(40s);
+    report();
+    EXPECT_EQ(known(peer_.node())->inputs.problems.size(), problems);
+  }
+}
+
+TEST_F(MicroPeerTest, AGatewayCannotMakeOthersMicrocontrollers) {
+  Peer pi, liar(Role::gateway);
+  liar.capabilities = peer_.capabilities;
+  greet(pi, Role::agent);
+  hear_live(pi, {pi.open()});
+  serve();
+  pass(10s);
+  serve();
+  start_linked();
+  greet(liar, Role::gateway);
+  Roster::Item lie{pi.node(), Roster::Reach::heard, {"default", Role::agent, now_.utc, 0}};
+  lie.presence.speaks = std::make_shared<Protocol>(Protocol{0, {"micro"}});
+  hear(TopicClass::gossip, liar.node(), liar.wrap(Roster{{lie}}));
+  for (const NodeId& node : {pi.node(), liar.node()})
+    EXPECT_EQ(std::ranges::count(known(node)->speaks->capabilities, "micro"), 0);
+}
+
 TEST_F(MicroPeerTest, OtherAnswersKeepTheLimitToo) {
   hear_live(peer_, {peer_.samples(1, 2000)});
   serve();

@@ -88,6 +88,10 @@ TEST_F(FleetStatusTest, JudgesAMicrocontrollerByItsOwnLimits) {
   EXPECT_THAT(codes(), ElementsAre("certificate_expiring", "no_ack", "storage_failed"));
   for (const std::size_t i : {0U, 1U})
     EXPECT_THAT(status()["problems"][i].dump(), HasSubstr("renew NAME.credentials"));
+  board.inputs.problems.push_back({"clock_wrong", "", false});
+  board.logs.back().behind_since = report_.now.mono - std::chrono::hours(1);
+  for (const char* text : {"write its flash", "`woke`", "may no longer have them"})
+    EXPECT_THAT(status()["problems"].dump(), HasSubstr(text));
 }
 
 TEST_F(FleetStatusTest, CountsOtherCellsAndNamesAnOverdueDevice) {
