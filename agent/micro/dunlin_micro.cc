@@ -8,7 +8,8 @@ namespace dunlin::micro {
 namespace {
 
 constexpr uint64_t kOpenMark = 0x64756e6c696e0001;
-constexpr uint32_t kBusyMs = 100, kAfterErrorMs = 5000, kIdleMs = 3600 * 1000;
+constexpr uint32_t kBusyMs = 100, kAfterErrorMs = 5000, kAfterFailedWriteMs = 60000,
+                   kIdleMs = 3600 * 1000;
 
 struct Agent {
   Agent(const dunlin_micro_config& given, uint64_t nonce)
@@ -45,6 +46,19 @@ Agent* agent_in(dunlin_micro* memory) {
 
 Result mount(Agent* agent) {
   return agent == nullptr ? DUNLIN_MICRO_NOT_OPEN : agent->store.mount();
+}
+
+// An unconfirmed session only greets and reports, and writes nothing. So it can tell of a failed
+// flash.
+void work(Agent& agent) {
+  const bool only_reports = agent.store.write_failed() && !agent.session.confirmed() &&
+                            agent.store.state().control.head > 0;
+  agent.error = only_reports ? DUNLIN_MICRO_OK : agent.store.mount();
+  if (agent.error == DUNLIN_MICRO_OK) agent.error = agent.session.step();
+  if (agent.error == DUNLIN_MICRO_OK) return;
+  const bool unwritable = agent.store.write_failed();
+  if (unwritable) agent.session.restart();
+  agent.resume_at = agent.store.clock_ms() + (unwritable ? kAfterFailedWriteMs : kAfterErrorMs);
 }
 
 bool is_complete(const dunlin_micro_config& config) {
@@ -165,7 +179,6 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, s
   Result result = mount(agent);
   if (result == DUNLIN_MICRO_OK) result = agent->store.append(stream, values, count);
   if (result != DUNLIN_MICRO_OK) agent->health.refused += 1;
-  agent->health.flash_failed = result == DUNLIN_MICRO_FLASH_FAILED;
   return result;
 }
 
@@ -173,8 +186,9 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory,
   Agent* const agent = agent_in(memory);
   DUNLIN_MICRO_TRY(mount(agent));
   if (!is_plausible_utc(utc_ms)) return DUNLIN_MICRO_BAD_VALUE;
+  DUNLIN_MICRO_TRY(agent->session.set_utc_offset(utc_ms - agent->store.clock_ms(), 1000));
   agent->session.stop_asking_for_time();
-  return agent->session.set_utc_offset(utc_ms - agent->store.clock_ms(), 1000);
+  return DUNLIN_MICRO_OK;
 }
 
 DUNLIN_MICRO_API const char* dunlin_micro_subscription(dunlin_micro* memory) {
@@ -185,7 +199,7 @@ DUNLIN_MICRO_API const char* dunlin_micro_subscription(dunlin_micro* memory) {
 DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
                                                        dunlin_micro_bytes* payload) {
   Agent* const agent = agent_in(memory);
-  DUNLIN_MICRO_TRY(mount(agent));
+  if (agent == nullptr) return DUNLIN_MICRO_NOT_OPEN;
   DUNLIN_MICRO_TRY(agent->outbox.hello(false));
   *topic = agent->outbox.topic();
   *payload = agent->outbox.payload();
@@ -224,11 +238,7 @@ DUNLIN_MICRO_API uint32_t dunlin_micro_poll(dunlin_micro* memory) {
     const uint64_t due = greater(agent->session.deadline(), agent->resume_at);
     return static_cast<uint32_t>(lesser(greater(due, now) - now, kIdleMs));
   };
-  if (agent->outbox.empty() && wait_ms() == 0) {
-    agent->error = mount(agent);
-    if (agent->error == DUNLIN_MICRO_OK) agent->error = agent->session.step();
-    if (agent->error != DUNLIN_MICRO_OK) agent->resume_at = agent->store.clock_ms() + kAfterErrorMs;
-  }
+  if (agent->outbox.empty() && wait_ms() == 0) work(*agent);
   return agent->outbox.empty() || agent->outbox.publish() ? wait_ms() : kBusyMs;
 }
 
@@ -245,5 +255,5 @@ DUNLIN_MICRO_API dunlin_micro_status dunlin_micro_get_status(dunlin_micro* memor
           store.utc_ms(),
           agent->session.confirmed(),
           agent->session.settled(),
-          agent->error};
+          store.write_failed() ? DUNLIN_MICRO_FLASH_FAILED : agent->error};
 }

@@ -217,7 +217,7 @@ typedef struct {
   uint64_t utc_ms;   // the present time, or 0 if it is unknown
   bool confirmed;    // a gateway has answered on this connection
   bool settled;      // and it has acknowledged everything, so this is a good moment to sleep
-  dunlin_micro_result error;  // of the last poll that had work
+  dunlin_micro_result error;  // of the last write, or else of the last poll that had work
 } dunlin_micro_status;
 
 dunlin_micro_status dunlin_micro_get_status(dunlin_micro* agent);

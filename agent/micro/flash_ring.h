@@ -33,6 +33,8 @@ class FlashRing {
   uint64_t append(Kind kind, const Bytes& body);
   // Moves on to the next page, and erases the oldest sector if need be.
   bool begin_page();
+  // Gives up the sectors after that of `position`. They are erased again before their next use.
+  void end_with_block_of(uint64_t position) { end_ = lesser(end_, block_of(position) + block()); }
 
   // Once a read has failed, records may seem damaged. So the ring writes nothing until mount().
   bool read_failed() const { return read_failed_; }
@@ -40,6 +42,7 @@ class FlashRing {
   uint64_t begin() const;
   uint64_t end() const { return end_; }
   uint32_t size() const { return port_.flash_size; }
+  uint32_t blocks() const { return size() / block(); }
   // Returns the start of the bytes that are erased together with `position`.
   uint64_t block_of(uint64_t position) const { return position & ~uint64_t{block() - 1}; }
 

@@ -172,7 +172,10 @@ void Store::replay_newest() {
   Replay replay(ring_);
   for (uint32_t page = pages; page > page_of(ring_.begin()); --page) {
     if (!replay.find_checkpoint(page - 1)) continue;
-    while (replay.next()) continue;
+    uint64_t last = replay.record.position;
+    while (replay.next()) last = replay.record.position;
+    // Failed writes leave sectors without records. Reuse them, or they would eat the whole ring.
+    ring_.end_with_block_of(last);
     state_ = replay.state;
     if (!replay.intact || page != pages) needs_checkpoint_ = true;
     return;
@@ -231,7 +234,9 @@ bool Store::append_checkpoint() {
 
 // Writes a checkpoint if one is due, and then the record. Each page begins with a checkpoint.
 Result Store::write(Kind kind, const Bytes& body) {
-  constexpr int kNewPagesMax = 3;  // each may erase readings, and the flash may be beyond help
+  // Each new page may erase readings, and the flash may be beyond help.
+  const uint32_t new_pages_max = 3 + ring_.blocks() / 32;
+  write_failed_ = false;
   // A torn record may read as valid today and as invalid tomorrow, so a checkpoint decides for
   // good. It may also read as erased, and spoil the record that we write over it. So we write two.
   if (after_cut_) {
@@ -239,7 +244,7 @@ Result Store::write(Kind kind, const Bytes& body) {
     needs_checkpoint_ = true;
     after_cut_ = false;
   }
-  for (int attempt = 0; attempt <= kNewPagesMax; ++attempt) {
+  for (uint32_t attempt = 0; attempt <= new_pages_max; ++attempt) {
     if (attempt > 0 && !ring_.begin_page()) continue;
     if ((attempt > 0 || needs_checkpoint_) && !append_checkpoint()) continue;
     if (kind == Kind::checkpoint) return DUNLIN_MICRO_OK;
@@ -250,7 +255,7 @@ Result Store::write(Kind kind, const Bytes& body) {
     return DUNLIN_MICRO_OK;
   }
   mounted_ = false;
-  needs_checkpoint_ = true;
+  needs_checkpoint_ = write_failed_ = true;
   return DUNLIN_MICRO_FLASH_FAILED;
 }
 

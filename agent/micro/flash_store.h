@@ -61,6 +61,7 @@ class Store {
   // Returns how many more bytes fit before the ring drops an unacknowledged reading.
   uint64_t free_bytes();
 
+  bool write_failed() const { return write_failed_; }  // until a write succeeds
   const State& state() const { return state_; }
   const Catalog& catalog() const { return catalog_; }
   const FlashRing& ring() const { return ring_; }
@@ -93,6 +94,7 @@ class Store {
   bool mounted_ = false;
   bool clock_restarted_;
   bool needs_checkpoint_ = false;
+  bool write_failed_ = false;
   bool after_cut_ = false;  // the last write may have been torn
   mutable uint64_t latest_clock_ms_ = 0;
   State state_{};

@@ -91,7 +91,8 @@ uint64_t Session::due(Task task) const {
     case Task::time_query:
       return asks_for_time_ ? link_.time_at : kNever;
     case Task::release:
-      if (store_.state().sent == store_.state().chain.head) return kNever;
+      // Each release takes flash, which an outage of the gateways needs for readings.
+      if (store_.state().sent == store_.state().chain.head || link_.unanswered == 2) return kNever;
       return link_.released ? link_.release_at : lesser(link_.release_at, report_due());
     default:
       if (!pushes) return kNever;
@@ -254,7 +255,8 @@ void Session::report() {
         lesser(link_.retry_ms * uint64_t{2}, contact_seconds(config_) * uint64_t{1000}));
     if (link_.unanswered < 2) link_.unanswered += 1;
   }
-  health_.no_ack = link_.unanswered == 2;
+  health_.flash_failed = store_.write_failed();
+  health_.no_ack = link_.unanswered == 2 && !health_.flash_failed;
   outbox_.report(health_);
   // Right after pushes, the next Ack may be older than they are. It would make us repeat them.
   // Nor may one plan lead to the next, or a lagging gateway and a complete one keep us reporting.
@@ -378,8 +380,8 @@ void Session::plan(const Held (&held)[2]) {
     if (has.last >= acked) link_.last_lacking = has.first - 1;
   }
   // A Continuation gets no answer by itself, and a gateway shows a problem until the next report.
-  link_.must_report =
-      link_.must_report || held[kReadingsTrack].head < link_.reported_sent || health_.no_ack;
+  link_.must_report = link_.must_report || held[kReadingsTrack].head < link_.reported_sent ||
+                      health_.no_ack || health_.flash_failed;
 }
 
 void Session::note_progress(const Held (&held)[2]) {

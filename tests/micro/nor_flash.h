@@ -40,6 +40,7 @@ class NorFlash {
   bool ecc = false;        // a torn unit of `program_size` reads as zeros
   std::set<uint32_t> worn_sectors;              // they ignore programs and erases
   bool wear_is_reported = true;                 // otherwise a worn sector claims success
+  size_t program_bytes_max = 64;                // longer programs fail, as on a weak supply
   std::optional<uint64_t> reads_until_failure;  // one read fails after so many good ones
 
   // Lets so many programs and erases succeed, and cuts the power at a random byte of the next one.
@@ -78,6 +79,7 @@ class NorFlash {
       return false;
     }
     if (worn_sectors.count(address / geometry.erase_size) > 0) return !wear_is_reported;
+    if (size > program_bytes_max) return false;
     const auto* wanted = static_cast<const uint8_t*>(data);
     for (uint32_t i = 0; i < size; ++i) {
       if (!require(bytes[address + i] == 0xff, "program without an erase", address + i))

@@ -255,6 +255,82 @@ TEST_F(MicroStorage, AFailedFlashIsReportedAndTriedAgain) {
   EXPECT_TRUE(gateway.report.inputs.value().problems.empty());
 }
 
+TEST_F(MicroStorage, FailingWritesDoNotEatTheRing) {
+  append_many(50);
+  flash.program_bytes_max = 16;  // only headers succeed
+  for (int i = 0; i < 40; ++i) boot();
+  flash.program_bytes_max = 64;
+  ASSERT_EQ(boot(), DUNLIN_MICRO_OK);
+  for (int i = 0; i < 5; ++i) {
+    append_many(10);
+    ASSERT_EQ(wake(), DUNLIN_MICRO_OK);
+  }
+  EXPECT_EQ(audit().arrived, 100U);
+}
+
+TEST_F(MicroStorage, BrownoutsDoNotEatTheRing) {
+  append_many(50);
+  for (uint64_t i = 0; i < 1500; ++i) {
+    flash.cut_after(i % 3);
+    boot();
+    flash.power_up();
+  }
+  ASSERT_EQ(boot(), DUNLIN_MICRO_OK);
+  const Outcome outcome = audit();
+  EXPECT_EQ(outcome.arrived + outcome.lost, 50U);
+}
+
+TEST(MicroWear, ALargeRingPassesManyWornSectorsInARow) {
+  MicroRig rig({.size = 1 << 20});
+  rig.flash.worn_sectors = {1, 2, 3, 4, 5, 6, 7, 8};
+  rig.boot();
+  rig.append_many(300);
+  EXPECT_EQ(rig.audit().arrived, 300U);
+}
+
+TEST_F(MicroStorage, AnUnwritableFlashIsReportedWhileConnectedAndAfterABoot) {
+  deliver();
+  append_many(10);
+  flash.program_bytes_max = 0;
+  for (const bool boots : {false, true}) {
+    if (boots) {
+      EXPECT_EQ(boot(), DUNLIN_MICRO_FLASH_FAILED);
+      connect();
+    }
+    gateway.report = {};
+    EXPECT_FALSE(talk(20));
+    EXPECT_EQ(status().error, DUNLIN_MICRO_FLASH_FAILED);
+    ASSERT_EQ(gateway.report.inputs.value().problems.size(), 1U);
+    EXPECT_EQ(gateway.report.inputs->problems[0].code, "storage_failed");
+  }
+  flash.program_bytes_max = 64;
+  EXPECT_TRUE(talk(100));
+  EXPECT_TRUE(gateway.report.inputs.value().problems.empty());
+  EXPECT_EQ(audit().arrived, 10U);
+}
+
+TEST_F(MicroStorage, AFailedSetTimeLeavesTheTimeToTheGateway) {
+  append_many(3);
+  flash.program_bytes_max = 0;
+  EXPECT_EQ(set_time(), DUNLIN_MICRO_FLASH_FAILED);
+  flash.program_bytes_max = 64;
+  append_many(3);
+  EXPECT_EQ(audit().untimed, 0U);
+}
+
+TEST_F(MicroStorage, ABrokerWithoutGatewaysCostsLittleFlash) {
+  config.send_interval_s = 1;
+  ASSERT_EQ(wake(), DUNLIN_MICRO_OK);
+  deliver();
+  link_loss_percent = 100;
+  for (int i = 0; i < 300; ++i) {
+    append_many(1);
+    while (send() == 0) continue;
+  }
+  link_loss_percent = 0;
+  EXPECT_EQ(audit().arrived, 300U);
+}
+
 TEST_F(MicroStorage, AFailedReadLosesNothing) {
   for (uint64_t round = 0; round < 600 && !HasFailure(); ++round) {
     flash.reads_until_failure = random.below(round % 3 == 0 ? 400 : round % 3 == 1 ? 10 : 100);
