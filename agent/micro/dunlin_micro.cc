@@ -88,18 +88,17 @@ using namespace dunlin::micro;
 #endif
 
 DUNLIN_MICRO_API const char* dunlin_micro_explain(dunlin_micro_result result) {
-  static const char* const kSentences[] = {
-      "ok",
-      "the configuration or the port is invalid",
-      "the credentials are absent or damaged",
-      "a stream is invalid or unknown",
-      "a value is invalid or too large",
-      "a message is malformed or forged",
-      "the flash has a log of another size or version; erase it to begin anew",
-      "the catalog is full until a gateway answers",
-      "the flash has failed",
-      "Mbed TLS lacks memory or random bytes",
-      "the agent is not open"};
+  static const char* const kSentences[] = {"ok",
+                                           "the configuration or the port is invalid",
+                                           "the credentials are absent or damaged",
+                                           "a stream is invalid or unknown",
+                                           "a value is invalid or too large",
+                                           "a message is malformed or forged",
+                                           "the flash has another layout; erase it",
+                                           "the catalog is full until a gateway answers",
+                                           "the flash has failed",
+                                           "Mbed TLS lacks memory or random bytes",
+                                           "the agent is not open"};
   return static_cast<unsigned>(result) <= DUNLIN_MICRO_NOT_OPEN ? kSentences[result]
                                                                 : "unknown result";
 }

@@ -41,6 +41,7 @@ bool SendQueue::contains(uint64_t seq) const {
 void Session::restart() {
   health_.clock_wrong = false;
   link_ = {};
+  link_.retry_ms = link_.first_retry_ms = kFirstRetryMs;
   link_.epoch = store_.state().epoch;
   outbox_.clear();
 }
@@ -158,8 +159,8 @@ void Session::note_push(uint8_t track, uint64_t first) {
   link_.report_at = link_.spoke_at + link_.retry_ms;
 }
 
-// Sends the catalog, then the rest of track 0, and then the readings. Only the newest readings
-// overtake a long backlog of anchors.
+// Sends the catalog, then the rest of track 0, and then the readings. Only the newest reading
+// overtakes a long backlog of anchors, because older ones would arrive without their times.
 Result Session::push() {
   SendQueue& control = link_.queues[kControlTrack];
   const State& state = store_.state();
@@ -223,7 +224,8 @@ Result Session::push_readings() {
     // A queued entry of track 0 may have declared them already.
     return link_.queues[kControlTrack].empty() ? declare(kReadingsTrack, entries) : DUNLIN_MICRO_OK;
   }
-  const Interval wanted = queue.newest();
+  Interval wanted = queue.newest();
+  if (!link_.queues[kControlTrack].empty()) wanted.first = wanted.last;
   uint64_t unreadable = 0;
   DUNLIN_MICRO_TRY(store_.read(wanted.first, wanted.last, unreadable));
   const uint64_t needs = trim_batch(unreadable);

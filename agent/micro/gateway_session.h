@@ -22,8 +22,8 @@ class SendQueue {
 
  private:
   static constexpr size_t kCapacity = 8;
-  Interval intervals_[kCapacity] = {};
-  size_t count_ = 0;
+  Interval intervals_[kCapacity];
+  size_t count_;  // without an initialiser, so that one memset clears a Connection
 };
 
 // Delivers the logs during one connection (docs/internals/micro.md). The agent reports, a gateway
@@ -87,31 +87,31 @@ class Session {
   bool asks_for_time_ = true;
 
   struct Connection {
-    uint64_t epoch = 0;
-    bool confirmed = false;   // an Ack has shown that no other copy of the flash continued our logs
-    bool awaits_ack = false;  // no Ack has covered everything up to the last report
-    bool plans = false;       // the next Ack fills the queues
-    bool must_report = false;  // as soon as the queues or the window are empty
-    bool may_declare = false;  // the gateway knows all our earlier losses
-    bool released = false;     // for the report that is due
-    uint8_t window = 0, unanswered = 0, time_queries = 0;
-    uint8_t anchors_left = 0;  // until the newest readings have their turn
-    uint32_t retry_ms = kFirstRetryMs;
-    uint32_t first_retry_ms = kFirstRetryMs;  // longer by the time that the first Ack took
+    uint64_t epoch;
+    bool confirmed;    // an Ack has shown that no other copy of the flash continued our logs
+    bool awaits_ack;   // no Ack has covered everything up to the last report
+    bool plans;        // the next Ack fills the queues
+    bool must_report;  // as soon as the queues or the window are empty
+    bool may_declare;  // the gateway knows all our earlier losses
+    bool released;     // for the report that is due
+    uint8_t window, unanswered, time_queries;
+    uint8_t anchors_left;  // until the newest readings have their turn
+    uint32_t retry_ms;
+    uint32_t first_retry_ms;  // longer by the time that the first Ack took
     SendQueue queues[2];
-    Interval unreadable{};           // waits to be declared, unless `last` is 0
-    uint64_t control_queued = 0;     // the head of track 0 when the queue was filled
-    uint64_t control_planned = 0;    // the same at the last plan
-    uint64_t needs_max = 0;          // the gateway may lack the next entry of track 0 for long
-    uint64_t last_lacking = 0;       // at the gateway, of the acknowledged entries of track 0
-    uint64_t tip = 0;                // a Continuation may follow this entry
-    uint64_t oldest_pushed[2] = {};  // of each track, since the last plan
-    uint64_t reported_sent = 0, reported_position = 0, most_held = 0;
-    uint64_t hello_at = 0, release_at = 0, report_at = 0, time_at = 0;
-    uint64_t greeted_at = 0, reported_at = 0, spoke_at = 0, asked_at = 0;
-    uint64_t time_request = 0, their_request = 0;
-    NodeId gateway{}, asker{};
-  } link_;
+    Interval unreadable;        // waits to be declared, unless `last` is 0
+    uint64_t control_queued;    // the head of track 0 when the queue was filled
+    uint64_t control_planned;   // the same at the last plan
+    uint64_t needs_max;         // the gateway may lack the next entry of track 0 for long
+    uint64_t last_lacking;      // at the gateway, of the acknowledged entries of track 0
+    uint64_t tip;               // a Continuation may follow this entry
+    uint64_t oldest_pushed[2];  // of each track, since the last plan
+    uint64_t reported_sent, reported_position, most_held;
+    uint64_t hello_at, release_at, report_at, time_at;
+    uint64_t greeted_at, reported_at, spoke_at, asked_at;
+    uint64_t time_request, their_request;
+    NodeId gateway, asker;
+  } link_{};
 };
 
 }  // namespace dunlin::micro

@@ -82,14 +82,14 @@ void blank_gateway(MicroRig& rig) {
   for (auto& [id, log] : rig.gateway.logs) log = {};
 }
 
-TEST(MicroAnchors, TheNewestReadingsOvertakeThousands) {
+TEST(MicroAnchors, OnlyTheNewestReadingOvertakesThousands) {
   MicroRig rig({4 << 20, 4096, 1});
   start_often(rig, 2000);
   rig.append(1);  // its Define follows all anchors
   const uint64_t start_ms = rig.clock_ms;
   rig.connect();
   rig.talk(20);
-  EXPECT_EQ(rig.gateway.arrivals.at(0).last, 2001U);
+  EXPECT_EQ(rig.gateway.arrivals.at(0).first, 2001U);
   rig.flash.bytes_read = 0;
   EXPECT_TRUE(rig.talk(2400));
   EXPECT_LT(rig.clock_ms - start_ms, 10'000U);
