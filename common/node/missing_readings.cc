@@ -7,6 +7,7 @@
 #include "common/node/peer_state.h"
 #include "common/series/moved_entries.h"
 #include "common/series/replacements.h"
+#include "common/storage/history.h"
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"
 
@@ -109,6 +110,34 @@ Result<std::int64_t> first_integer(storage::Statement& rows, int column, std::in
   return value;
 }
 
+// Returns the entries of the segments and chunks of a log that may have readings without a time.
+Result<IntervalSet> undated_entries(storage::Connection& db, const LogId& log, std::int64_t id) {
+  IntervalSet entries;
+  // A segment with very many boots has no spans, and covers all times.
+  DUNLIN_ASSIGN(storage::Statement rows, db.cached(R"sql(
+SELECT first, last FROM segments s WHERE log = ?4 AND (time_min = -9223372036854775808
+  OR EXISTS (SELECT 1 FROM boot_spans b WHERE segment = s.id AND NOT EXISTS
+    (SELECT 1 FROM anchors WHERE node = ?1 AND epoch = ?2 AND boot = b.boot))))sql"));
+  rows.with(log, id);
+  DUNLIN_FOR_EACH_ROW(rows) {
+    entries.insert(Interval{storage::loaded(rows.integer(0)), storage::loaded(rows.integer(1))});
+  }
+  DUNLIN_ASSIGN(const bool has_history, storage::has_history(db));
+  if (!has_history) return entries;
+  const storage::History history(db);
+  DUNLIN_ASSIGN(const auto mixed,
+                history.select<storage::SeriesInfo>(
+                    "SELECT record FROM history_series WHERE mixed AND node = ?1", log.node.bytes));
+  for (const storage::SeriesInfo& series : mixed) {
+    if (series.key.tags != storage::SeriesKey::kUntimed) continue;
+    DUNLIN_ASSIGN(const auto chunks, history.chunks(series));
+    for (const storage::ChunkInfo& chunk : chunks) {
+      if (chunk.log == log) entries.insert(chunk.entries);
+    }
+  }
+  return entries;
+}
+
 }  // namespace
 
 std::shared_ptr<const MissingReadings> MissingReadingsWatch::get() {
@@ -207,8 +236,10 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
   if (role_ != Role::gateway && std::ranges::none_of(node.logs, has_readings)) return {};
   bool defined = false, undefined = node.turned_away.has_value();
   bool held_up = node.turned_away.has_value();  // we cannot store what the node pushes yet
+  std::set<std::uint64_t> may_lack_anchors;     // epochs
   for (const LogStatus& log : node.logs) {
     if (log.log.track != kControlTrack) continue;
+    if (log.missing_entries > 0) may_lack_anchors.insert(log.log.epoch.value);
     defined = defined || log.held_entries > 0;
     undefined = undefined || log.missing_entries > 0;
     held_up = held_up || (log.head > log.proven && !log.sealed);
@@ -219,6 +250,16 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
     DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*log.missing.first(), *log.missing.last()},
                                   at_most(log.complete_until, now)));
     gap.any_stream = any_stream;
+    gaps.push_back(std::move(gap));
+  }
+  // Answers by time lack the readings whose anchors have not arrived.
+  for (const LogStatus& log : node.logs) {
+    if (!has_readings(log) || !may_lack_anchors.contains(log.log.epoch.value)) continue;
+    DUNLIN_ASSIGN(storage::Statement ids, select(kSelectLogRow));
+    DUNLIN_ASSIGN(const std::int64_t id, first_integer(ids.with(log.log), 0, -1));
+    DUNLIN_ASSIGN(const IntervalSet undated, undated_entries(*db_, log.log, id));
+    if (undated.empty()) continue;
+    DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*undated.first(), *undated.last()}, now));
     gaps.push_back(std::move(gap));
   }
   const bool heard = node.live && !is_away(node);

@@ -12,6 +12,71 @@
 
 namespace dunlin::query {
 
+namespace {
+
+// Bounds the times of a segment's undated readings by the later entries of their log.
+class UndatedBounds {
+ public:
+  explicit UndatedBounds(const Catalog::Log& log) : log_(log) {}
+
+  Result<void> read(Follower& follower, const SegmentRows& rows,
+                    const std::vector<Entry>& entries) {
+    for (const SegmentRows::Part& part : rows.parts()) {
+      if (part.started == 0 && part.begin < part.end)
+        add(part.seq, part.time(part.begin).value_or(0),
+            std::ranges::lower_bound(entries, part.seq, {}, &Entry::seq)->hlc);
+    }
+    DUNLIN_ASSIGN(head_, follower.db().query_integer(
+                             "SELECT ifnull((SELECT last FROM segments WHERE log = " +
+                             std::to_string(log_.id) + " ORDER BY first DESC LIMIT 1), 0)"));
+    DUNLIN_ASSIGN(storage::Statement later, follower.db().cached(R"sql(
+SELECT last, time_min FROM (SELECT last, time_min, time_max FROM segments
+  WHERE log = ?1 AND first > ?2 ORDER BY first LIMIT 1000)
+WHERE time_min BETWEEN 0 AND time_max LIMIT 1)sql"));
+    DUNLIN_ASSIGN(const bool found, later.with(log_.id, entries.back().seq).step());
+    if (!found) return {};
+    const Seq last = static_cast<Seq>(later.integer(0));
+    const UtcMicros time = later.integer(1);
+    later.reset();
+    DUNLIN_ASSIGN(const std::optional<Hlc> clock, follower.clock_of({log_.id, log_.log}, last));
+    if (clock) add(last, time, *clock);
+    return {};
+  }
+
+  // Returns a time just before the next boot or reading whose time is known.
+  std::optional<UtcMicros> of(const Entry& entry) const {
+    std::optional<UtcMicros> bound;
+    const auto dated = dated_.upper_bound(entry.seq);
+    if (dated != dated_.end() && dated->second / 1000 >= millis_of(entry.hlc))
+      bound = dated->second;
+    for (const Op& op : entry.ops) {
+      const auto* const samples = std::get_if<Samples>(&op);
+      if (samples == nullptr || !samples->boot) continue;
+      const auto boot = log_.boots->upper_bound(*samples->boot);
+      if (boot != log_.boots->end() && boot->second >= kEarliestPlausibleUtc)
+        bound = std::min(bound.value_or(boot->second), boot->second);
+    }
+    // A microsecond for each entry keeps those with the same bound in order.
+    if (bound)
+      *bound -=
+          1 + std::clamp<std::int64_t>(head_ - static_cast<std::int64_t>(entry.seq), 0, 1'000'000);
+    return bound;
+  }
+
+ private:
+  static std::int64_t millis_of(Hlc clock) { return static_cast<std::int64_t>(clock.millis()); }
+  // An import or a forecast is no bound, so a time must lie between the clocks of both entries.
+  void add(Seq seq, UtcMicros time, Hlc clock) {
+    if (time >= kEarliestPlausibleUtc && time / 1000 <= millis_of(clock)) dated_.emplace(seq, time);
+  }
+
+  const Catalog::Log& log_;
+  std::map<Seq, UtcMicros> dated_;
+  std::int64_t head_ = 0;
+};
+
+}  // namespace
+
 Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string stream) {
   DUNLIN_ASSIGN(Follower follower, Follower::open(path));
   DUNLIN_ASSIGN(const std::vector<FollowedLog> logs, follower.poll());
@@ -152,6 +217,14 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
   for (const SegmentRows::Part& part : rows.parts()) {
     if (part.columns->shape->stream->name == kImportMarks) imported.insert(part.seq);
   }
+  // Rules order readings by time, so an undated one must get a place before the later entries.
+  const auto needs_place = [&](const SegmentRows::Part& part) {
+    return summaries_ && !part.started;
+  };
+  UndatedBounds bounds(log);
+  if (std::ranges::any_of(rows.parts(), needs_place))
+    DUNLIN_TRY(bounds.read(follower_, rows, entries));
+  const Seq newest = taken_[log.log].last().value_or(0);
   std::vector<Reading> readings;
   for (const SegmentRows::Part& part : rows.parts()) {
     const SegmentRows::Columns& columns = *part.columns;
@@ -163,6 +236,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
     }
     if (!segment.fresh.contains(part.seq) || part.seq > log.last || !wants(*columns.shape))
       continue;
+    const std::optional<UtcMicros> bound = needs_place(part) ? bounds.of(*entry) : std::nullopt;
     for (std::size_t row = part.begin; row < part.end; ++row) {
       readings.push_back({part.time(row) ? Value(*part.time(row)) : Value(),
                           columns.shape->stream->name,
@@ -177,6 +251,13 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
       // take the reading for a forecast. Readers of a track need the stamps for their order.
       if (!track_ && part.started.value_or(0) != 0 && part.time(row) > 0)
         readings.back().logged = static_cast<std::uint64_t>(*part.time(row) / 1000) << 16;
+      if (bound) {
+        readings.back().time = *bound;
+        readings.back().logged = static_cast<std::uint64_t>(*bound / 1000) << 16;
+      } else if (needs_place(part)) {
+        // The clock is useless, so it tells DeviceRules how many entries have overtaken this one.
+        readings.back().logged = newest > segment.interval.last ? newest - part.seq : 0;
+      }
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type == FieldType::tag) continue;
         const Datum value = exact_meaning_of(columns.fields[i], row, fields[i], false);

@@ -12,6 +12,8 @@ namespace {
 constexpr Duration kBacklogTimeout = std::chrono::minutes(2);
 // The clock of a device may be off by this much.
 constexpr Duration kSlack = std::chrono::minutes(1);
+// The gateway notices a gap at most this long after it has taken the readings that follow it.
+constexpr Duration kGapNoticedWithin = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -149,6 +151,11 @@ void DeviceRules::observe(const query::Reading& reading, const Moment& now, bool
     if (logged > now.utc + kSlack.count() && input.time <= logged + kSlack.count() &&
         input.time >= logged - rules::kLagMax.count())
       input.time = std::min(input.time, now.utc);
+  } else if (reading.logged != 0) {
+    // The Tail says that this many entries have overtaken the reading. It belongs before them.
+    const std::chrono::milliseconds earlier(std::min<std::uint64_t>(reading.logged, 1'000'000));
+    behind_since_ = behind_since_.value_or(now.mono);
+    input.time -= Duration(now.mono - *behind_since_ + kGapNoticedWithin + earlier).count();
   }
   if (is_summary) input.time = input.logged;
   // Even a small skew must not postpone a silence.

@@ -8,6 +8,7 @@ import re
 import shutil
 import sqlite3
 import time
+import types
 import urllib.parse
 
 from device import BOOL, DECIMAL, INTEGER, REAL, TAG, TEXT, Device, Server
@@ -257,6 +258,54 @@ def a_deletion_spares_later_readings_without_a_time():
     lamp.disconnect()
 
 
+def a_reading_without_a_time_never_outranks_later_ones():
+    server.dunlin("rule", "add", "full", "tank.level > 50")
+    wanted = []
+    for later in "anchored", "dated", "undated":
+        tank = Device(server, later, {"tank": [("side", TAG), ("level", INTEGER)]}, sleeps=True)
+        tank.append("tank", "once", 99)
+        for levels in [(20, 99)] * 600 + [None, (99, 20)]:  # several rounds, newest first
+            if levels:
+                tank.append("tank", "rises", levels[0])
+                tank.append("tank", "falls", levels[1])
+                continue
+            tank.boot()
+            if later == "dated":
+                tank.set_time(time.time() - 30)
+        tank.advance(30)
+        if later == "undated":
+            tank.boot()
+        tank.deliver()
+        tank.disconnect()
+        wanted += [(later, '{"side":"once"}'), (later, '{"side":"rises"}')]
+        becomes("alerts", alerts, wanted)
+
+
+def answers_by_time_have_a_note_while_anchors_are_missing():
+    mill = Device(server, "mill", {"flour": [("n", INTEGER)]}, sleeps=True)
+    for hours in 9, 8, 0:
+        mill.boot()
+        mill.append("flour", hours)
+        mill.set_time(time.time() - 3600 * hours)
+    query = f"SELECT count(*) FROM flour WHERE time < {int(time.time() - 7200) * 10**6}"
+    has_note = lambda: "mill is behind" in rig.run("dunlin", "sql", query, "--config", server.config).stderr
+    mill.connect()
+    publish = mill.client.publish
+    anchor = bytes([0x86, 8, 2, 0x60])  # of the second boot
+    mill.client.publish = lambda topic, payload, *rest: (
+        types.SimpleNamespace(rc=0) if anchor in payload else publish(topic, payload, *rest))
+    mill.work_until("one gap", lambda: [(0, 4, 4)] == [
+        (each["track"], each["first"], each["last"])
+        for each in server.ask("/v1/gaps")["gaps"] if each["name"] == "mill"])
+    mill.sleep(0)
+    shows(query, [[1]])
+    becomes("the note", has_note, True)
+    mill.deliver()
+    mill.disconnect()
+    shows(query, [[2]])
+    becomes("the note", has_note, False)
+
+
 def restart_server():
     server.start()
     pond.disconnect()
@@ -361,6 +410,8 @@ with Rig() as rig:
                  renewed_credentials_continue_the_log,
                  a_rollout_skips_a_board_and_another_board_replaces_it,
                  a_deletion_spares_later_readings_without_a_time,
+                 a_reading_without_a_time_never_outranks_later_ones,
+                 answers_by_time_have_a_note_while_anchors_are_missing,
                  a_revocation_keeps_the_readings_and_ends_the_connection]:
         step()
         print("ok:", step.__name__.replace("_", " "))
