@@ -255,8 +255,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
         readings.back().time = *bound;
         readings.back().logged = static_cast<std::uint64_t>(*bound / 1000) << 16;
       } else if (needs_place(part)) {
-        // The clock is useless, so it tells DeviceRules how many entries have overtaken this one.
-        readings.back().logged = newest > segment.interval.last ? newest - part.seq : 0;
+        readings.back().overtaken_by = newest > segment.interval.last ? newest - part.seq : 0;
       }
       for (std::size_t i = 0; i < std::min(fields.size(), columns.fields.size()); ++i) {
         if (fields[i].type == FieldType::tag) continue;

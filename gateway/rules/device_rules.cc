@@ -151,9 +151,10 @@ void DeviceRules::observe(const query::Reading& reading, const Moment& now, bool
     if (logged > now.utc + kSlack.count() && input.time <= logged + kSlack.count() &&
         input.time >= logged - rules::kLagMax.count())
       input.time = std::min(input.time, now.utc);
-  } else if (reading.logged != 0) {
-    // The Tail says that this many entries have overtaken the reading. It belongs before them.
-    const std::chrono::milliseconds earlier(std::min<std::uint64_t>(reading.logged, 1'000'000));
+  } else if (reading.overtaken_by != 0) {
+    // The reading belongs before the entries that have overtaken it.
+    const std::chrono::milliseconds earlier(
+        std::min<std::uint64_t>(reading.overtaken_by, 1'000'000));
     behind_since_ = behind_since_.value_or(now.mono);
     input.time -= Duration(now.mono - *behind_since_ + kGapNoticedWithin + earlier).count();
   }
