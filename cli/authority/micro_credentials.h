@@ -35,8 +35,8 @@ std::string credential_changes(Fleet& fleet, const MicroCredentials& before,
 
 // Notes in members.db that these members have credentials with the present broker and gateways.
 Result<void> record_credentials(Fleet& fleet, std::span<const security::Certificate> micros);
-// Returns lines that name the microcontrollers whose broker or gateways have changed since then, or
-// that give an error. Returns "" if all credentials are up to date.
+// Returns a message that names the microcontrollers whose credentials have an outdated broker or
+// gateways, or "" if there are none. If the check fails, the message says why.
 std::string credentials_advice(Fleet& fleet);
 
 }  // namespace dunlin::cli
