@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
@@ -100,6 +101,10 @@ Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequ
       cursors.pop_front();
     }
   }
+  const UtcMicros now = utc_now();
+  for (const LatestLine& line : lines) {
+    if (line.time > now) warn_if_future(context.read_set, *line.stream, *line.log, line.time);
+  }
   return lines;
 }
 
@@ -161,6 +166,16 @@ struct LatestFunction {
 };
 
 }  // namespace
+
+void warn_if_future(ReadSet& read_set, const Catalog::Stream& stream, const Catalog::Log& log,
+                    UtcMicros time) {
+  constexpr Duration kTolerance = std::chrono::minutes(5);
+  if (time <= utc_now() + kTolerance.count()) return;
+  read_set.warn(
+      "Some latest values are dated in the future, so they hide the present ones. Unless they are "
+      "forecasts, check the clocks and delete those readings of",
+      stream.declared + " from " + log.name);
+}
 
 Result<void> register_latest(Snapshot& context) {
   return register_function<LatestFunction>(context);

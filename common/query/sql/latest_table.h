@@ -17,6 +17,10 @@ namespace dunlin::query {
 // Each field has its own newest value, because a sensor may report its fields in separate readings.
 // Readings without a UTC timestamp are ignored.
 
+// Warns if the newest value of a series has a `time` in the future, and so hides the present one.
+void warn_if_future(ReadSet& read_set, const Catalog::Stream& stream, const Catalog::Log& log,
+                    UtcMicros time);
+
 // Registers the SQL function latest().
 Result<void> register_latest(Snapshot& context);
 

@@ -9,6 +9,7 @@
 #include "common/core/log/repeat_marks.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/sql/constraints.h"
+#include "common/query/sql/latest_table.h"
 #include "common/query/sql/table_function.h"
 #include "common/query/sql/time_check.h"
 #include "common/series/datum.h"
@@ -104,6 +105,7 @@ struct BucketRows {
       of_latest.cells.push_back({.has_row = point.exists()});
       if (point.exists()) of_latest.first_time = std::max(of_latest.first_time, point.time);
     }
+    warn_if_future(read_set, *fields.stream, *found.log, of_latest.first_time);
     return {};
   }
   Value value(std::size_t cell) {

@@ -44,8 +44,7 @@ class Readings::Collection {
   };
 
  public:
-  Collection(UtcMicros now, std::set<std::size_t>& listed)
-      : oldest_(now - kAgeMax.count()), listed_(listed) {}
+  Collection(UtcMicros now, std::set<std::size_t>& listed) : now_(now), listed_(listed) {}
 
   std::chrono::milliseconds time_left() const {
     const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -63,8 +62,10 @@ class Readings::Collection {
       const std::int64_t time = std::get<std::int64_t>(row[0]);
       if (integer == nullptr && real == nullptr) {
         leave_out("text", 1);
-      } else if (time < oldest_) {
+      } else if (time < now_ - kAgeMax.count()) {
         leave_out("old", 1);
+      } else if (time > now_ + kAgeMax.count()) {
+        leave_out("future", 1);
       } else if (std::get<std::string>(row[5]).size() > rules::kSeriesKeyBytesMax) {
         leave_out("too_long", 1);
       } else {
@@ -146,12 +147,13 @@ class Readings::Collection {
 
   const std::chrono::steady_clock::time_point end_ =
       std::chrono::steady_clock::now() + std::chrono::seconds(2);
-  const UtcMicros oldest_;
+  const UtcMicros now_;
   std::set<std::size_t>& listed_;
   std::map<std::string, Count> counts_;  // by stream
   std::vector<Newest> readings_;
-  std::map<std::string, std::uint64_t> left_out_{{"failed", 0},   {"old", 0},      {"text", 0},
-                                                 {"too_long", 0}, {"too_many", 0}, {"unknown", 0}};
+  std::map<std::string, std::uint64_t> left_out_{{"failed", 0}, {"future", 0},   {"old", 0},
+                                                 {"text", 0},   {"too_long", 0}, {"too_many", 0},
+                                                 {"unknown", 0}};
 };
 
 // Bounds the memory of a scrape when a tag differs in every reading.

@@ -4,6 +4,7 @@
 
 #include <limits>
 
+#include "common/base/wall_clock.h"
 #include "common/core/log/stream_quota.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/query/correction_request.h"
@@ -535,6 +536,20 @@ TEST_F(SamplesTableTest, AnAgentSaysThatRetentionHasCutAnAnswer) {
   for (const std::string& whole : Lines{"whole", "latest('s')", "s ORDER BY time DESC LIMIT 1",
                                         "s WHERE time >= " + std::to_string(kStart + 2)})
     EXPECT_EQ(warnings("SELECT * FROM " + whole), Lines()) << whole;
+}
+
+TEST_F(SamplesTableTest, LatestWarnsOfAValueFromTheFuture) {
+  Origin origin(*store_, 1);
+  origin.define(1, 1, {"air", {kTemperature}});
+  const auto warnings_after = [&](UtcMicros time, const std::string& table) {
+    origin.append({integers(1, {{time, {100}}})});
+    origin.flush();
+    return Reader::open(path_)->query("SELECT * FROM " + table).value().warnings;
+  };
+  const auto warns = testing::ElementsAre(testing::ContainsRegex("future.*air from node"));
+  EXPECT_EQ(warnings_after(utc_now() + 60 * kSecond, "latest('air')"), Lines());
+  EXPECT_THAT(warnings_after(utc_now() + kUtcDay, "latest('air')"), warns);
+  EXPECT_THAT(warnings_after(utc_now(), "air('latest')"), warns);
 }
 
 TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {

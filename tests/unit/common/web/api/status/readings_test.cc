@@ -65,6 +65,16 @@ TEST_F(ReadingsTest, ShowNumbersAndCountOmittedFields) {
   EXPECT_EQ(left_out_, "");
 }
 
+TEST_F(ReadingsTest, ShowNoValueFromTheFarFuture) {
+  Origin origin(*store_, 1);
+  define_air(origin);
+  write(origin, kStart + 2 * kHour);
+  EXPECT_THAT(shown({{"air", {"t"}}}), ElementsAre("air.t 21.500000"));
+  write(origin, kStart + 25 * kHour);
+  EXPECT_THAT(shown({{"air", {"t"}}}), ElementsAre());
+  EXPECT_EQ(left_out_, "future 1 ");
+}
+
 TEST_F(ReadingsTest, ShowNoNumberAfterAWord) {
   Origin origin(*store_, 1);
   define_air(origin);
