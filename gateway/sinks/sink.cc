@@ -442,6 +442,10 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
       break;
     }
     request->weight_max = weight_max - weight;
+    if (!request->overdue.empty()) {
+      DUNLIN_ASSIGN(request->awaits_anchors, logs_->awaits_anchors(log, steady_now()));
+    }
+
     DUNLIN_ASSIGN(const StoredLogs::Collected found, logs_->collect(*request, batch));
     weight += found.weight;
     locked([&](Backlog& backlog) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/wall_clock.h"
+#include "common/core/codec/log_state_codec.h"
 #include "common/core/log/points.h"
 #include "common/series/corrector.h"
 #include "common/storage/history.h"
@@ -74,6 +75,26 @@ std::string StoredLogs::name_of(const NodeId& node) const {
   const auto found = std::ranges::lower_bound(catalog_->logs(), node, {},
                                               [](const auto& each) { return each.log.node; });
   return found != catalog_->logs().end() && found->log.node == node ? found->name : "";
+}
+
+Result<bool> StoredLogs::awaits_anchors(const LogId& log, Instant now) {
+  const LogId control{log.node, log.epoch, kControlTrack};
+  DUNLIN_ASSIGN(
+      storage::Statement rows,
+      follower_.db().cached("SELECT state FROM logs WHERE node = ? AND epoch = ? AND track = ?"));
+  std::optional<Seq> missing;
+  rows.with(control);
+  DUNLIN_FOR_EACH_ROW(rows) {
+    DUNLIN_ASSIGN(const LogState state, decode_log_state(control, rows.blob(0)));
+    missing = state.missing().last();
+  }
+  if (!missing) {
+    control_gaps_.erase(control);
+    return false;
+  }
+  ControlGap& gap = control_gaps_[control];
+  if (*missing > gap.last) gap = {*missing, now};
+  return now - gap.since < std::chrono::days(1);
 }
 
 void StoredLogs::follow(std::shared_ptr<const query::Corrections> corrections) {
@@ -196,7 +217,8 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
   const bool overdue = request.overdue.contains(*segment.fresh.first());
   if (overdue && defined < segment.readings)
     out.damage = "readings of log " + request.log.log.to_string() + ": their stream is not defined";
-  if (defined < segment.readings || (!timed && !overdue)) return std::nullopt;
+  if (defined < segment.readings || (!timed && (!overdue || request.awaits_anchors)))
+    return std::nullopt;
   const auto has_points = [](const auto& part) { return databases_of(*part.columns) != nullptr; };
   std::map<Seq, std::int64_t> logged;
   if (request.values && std::ranges::any_of(rows->parts(), has_points)) {

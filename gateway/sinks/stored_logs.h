@@ -39,6 +39,10 @@ class StoredLogs {
   std::uint64_t catalog_version() const { return catalog_version_; }
   std::string name_of(const NodeId& node) const;
 
+  // Returns whether a time anchor of a log may still arrive, because its control log has a gap. A
+  // gap may also stay for ever, so it counts for only a day from the first call that sees it.
+  Result<bool> awaits_anchors(const LogId& log, Instant now);
+
   struct Request {
     query::FollowedLog log;
     IntervalSet wanted;
@@ -49,7 +53,8 @@ class StoredLogs {
     bool with_deleted = false;  // fills Batch::with_deleted
     // Entries that may lack readings of these streams count as unready.
     const std::set<std::string>* whole = nullptr;
-    bool shared = false;  // another gateway may deliver the entries whole
+    bool shared = false;          // another gateway may deliver the entries whole
+    bool awaits_anchors = false;  // readings without a time wait, even if they are overdue
   };
   struct Collected {
     // The work for an output, in readings. A wide reading or a small segment counts as several.
@@ -94,6 +99,11 @@ class StoredLogs {
   query::Replacements replaced_;  // read only if there are corrections
   std::uint64_t catalog_version_ = 0;
   Instant next_load_{};
+  struct ControlGap {
+    Seq last = 0;
+    Instant since{};
+  };
+  std::map<LogId, ControlGap> control_gaps_;
 };
 
 }  // namespace dunlin::gateway

@@ -1,0 +1,45 @@
+#include "gateway/sinks/stored_logs.h"
+
+#include "tests/unit/common/storage/fleet_fixture.h"
+
+namespace dunlin::storage::fleet {
+namespace {
+
+using StoredLogsTest = FleetTest;
+
+TEST_F(StoredLogsTest, OverdueReadingsWaitADayForAnAnchorThatMayBeInAGap) {
+  Origin origin(*store_, 1);
+  origin.define(1, 1, {"air", {{"n", FieldType::int64}}});
+  Samples since_boot = integers(1, {{5 * kSecond, {1}}});
+  since_boot.boot = 3;
+  origin.append({since_boot});
+  origin.flush();
+  const auto logs = *gateway::StoredLogs::open(path_, {});
+  const auto readings_at = [&](int hour) {
+    const gateway::StoredLog log = logs->changed(true)->at(0);
+    gateway::StoredLogs::Request request{.log = log, .wanted = log.held, .overdue = log.held};
+    request.awaits_anchors = *logs->awaits_anchors(log.log, Instant(std::chrono::hours(hour)));
+    gateway::Batch batch;
+    EXPECT_TRUE(logs->collect(request, batch).ok());
+    return batch.readings;
+  };
+  const auto lose_anchor = [&](std::uint64_t boot) {
+    const Seq lost = origin.append(kControlTrack, {TimeAnchor{boot, "a", 0, kStart, 0}});
+    origin.append(kControlTrack, {TimeAnchor{boot + 1, "b", 0, kStart, 0}});
+    origin.store(kControlTrack, lost + 1, lost + 1);
+    return lost;
+  };
+  EXPECT_EQ(readings_at(100), 1U);
+  lose_anchor(1);
+  EXPECT_EQ(readings_at(100), 0U);
+  EXPECT_EQ(readings_at(123), 0U);
+  EXPECT_EQ(readings_at(124), 1U);
+  const Seq later = lose_anchor(5);
+  EXPECT_EQ(readings_at(125), 0U) << "a later gap gets a day of its own";
+  origin.store(kControlTrack, later - 2, later - 2);
+  origin.store(kControlTrack, later, later);
+  EXPECT_EQ(readings_at(125), 1U);
+}
+
+}  // namespace
+}  // namespace dunlin::storage::fleet
