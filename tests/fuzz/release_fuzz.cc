@@ -7,7 +7,7 @@ void dunlin::fuzz::take(ByteView input) {
   using namespace update;
   static const auto key = security::NodeKey::generate().value();
   DUNLIN_CHECK(!open_release(input, {}).ok());
-  if (const Result<Release> release = read_release(input); release.ok()) {
+  if (const auto release = read_release(input); release.ok()) {
     (void)check_succeeds(*release, {release->target, "0.2.0", 0});
     const Result<Bytes> again = sign_release(*release, *key, {});
     DUNLIN_CHECK(again.ok() && *read_release(*again) == *release);

@@ -95,8 +95,8 @@ class Machine {
     const std::size_t fields = 1 + below(3);
     for (std::size_t i = 0; i < fields; ++i) {
       // Usually keep the types of earlier readings, so that the replica accepts most of them.
-      const auto odd = below(8) == 0 ? below(5) : i;
-      const auto type = static_cast<FieldType>(odd % 5);
+      const auto odd = below(8) == 0 ? below(6) : i;
+      const auto type = static_cast<FieldType>(odd);
       const auto decimals = static_cast<std::uint8_t>(type == FieldType::decimal ? below(4) : 0);
       schema.fields.push_back({"f" + std::to_string(i), type, "", decimals});
     }
@@ -124,6 +124,7 @@ class Machine {
       case FieldType::boolean:
         return rows.add_boolean(data_.ConsumeBool());
       case FieldType::text:
+      case FieldType::tag:
         return rows.add_text(std::string(below(2) == 0 ? below(5) : below(2000), 'x'));
     }
   }
