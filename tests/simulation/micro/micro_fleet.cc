@@ -1,6 +1,7 @@
 #include "tests/simulation/micro/micro_fleet.h"
 
 #include "common/core/codec/segment_codec.h"
+#include "common/core/log/limits.h"
 
 namespace dunlin::simulation {
 
