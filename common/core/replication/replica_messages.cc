@@ -3,6 +3,7 @@
 
 #include "common/base/backoff.h"
 #include "common/core/log/chain.h"
+#include "common/core/log/limits.h"
 #include "common/core/log/repeat_marks.h"
 #include "common/core/replication/former_logs.h"
 #include "common/core/replication/micro_peer.h"
