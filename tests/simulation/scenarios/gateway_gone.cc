@@ -1,5 +1,5 @@
 // One of two gateways is down for half a day. The agents continue with the other one and are never
-// blocked. After its return, the first gateway gets everything.
+// blocked. After its return, the first gateway gets everything, and the fleet becomes quiet.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {
@@ -24,6 +24,12 @@ RunResult gateway_gone(const RunOptions& options) {
   Problems problems = settle(cluster, {.crashes = false, .settles_within = minutes(5)});
   const Problems budgets = check_budgets(cluster);
   problems.insert(problems.end(), budgets.begin(), budgets.end());
+  // An idle agent backs off to one report in five minutes.
+  const auto sent = [&] { return cluster.audit().sent_messages(cluster.first_agent()); };
+  const std::uint64_t before = sent();
+  cluster.run_for(hours(1));
+  if (const std::uint64_t idle = sent() - before; idle > 30)
+    problems.push_back("an idle agent sent " + std::to_string(idle) + " messages in an hour");
   return finish(cluster, std::move(problems));
 }
 
