@@ -17,7 +17,7 @@
 namespace dunlin::test {
 
 // Stores the readings of drivers. Set `refuse` to make append() return an error.
-class FakeSink final : public inputs::InputSink {
+class FakeSink : public inputs::InputSink {
  public:
   struct Batch {
     StreamSchema schema;

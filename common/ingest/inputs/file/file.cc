@@ -31,6 +31,8 @@ constexpr int kLastPolls = 5;
 // The earlier rows tell whether the next row is in the first or the second of these hours.
 constexpr std::uint64_t kTimesBefore = 64 * 1024;
 constexpr std::size_t kFileBatchRows = 500;
+// A file was overwritten if one of this many bytes before the read position has changed.
+constexpr std::size_t kFileTailBytes = 4096;
 
 struct FileOptions {
   std::string file;
@@ -50,6 +52,18 @@ struct FileOptions {
 std::uint64_t mixed(std::uint64_t check, std::string_view line) {
   for (const char c : line) check = (check ^ static_cast<unsigned char>(c)) * 0x100000001b3;
   return (check ^ '\n') * 0x100000001b3;
+}
+
+// Returns whether a file still has the bytes of `tail` before the offset `end`.
+bool still_has(int file, const std::string& tail, std::uint64_t end) {
+  std::string found(tail.size(), '\0');
+  const ssize_t n = pread(file, found.data(), found.size(), static_cast<off_t>(end - tail.size()));
+  return n < 0 || (n == std::ssize(tail) && found == tail);  // the next read reports an error
+}
+
+bool was_just_written(const std::string& path) {
+  struct stat file {};
+  return ::stat(path.c_str(), &file) == 0 && utc_now() / 1'000'000 - file.st_mtime < 60;
 }
 
 // Returns the name of a column that seems to have the time of a row, or "".
@@ -137,13 +151,14 @@ class Replay {
     other_file_ = identified_ = false;
     if (!options_.follow || pass == Pass::afresh) repeated_hour_ = {};
     skip_to_.reset();
+    untimed_backlog_ = 0;
     check_ = options_.meaning;
     Result<void> state;
     const LineSplitter::OnLine on_line = [&](std::uint64_t number, Result<std::string_view> line) {
       if (!state.ok() || other_file_ || stop_.stop_requested()) return;
       state = take(lines.offset(), number, line);
     };
-    std::string buffer(64 * 1024, '\0');
+    std::string buffer(64 * 1024, '\0'), tail;
     std::uint64_t size = 0;
     int last_polls = 0;
     bool truncated = false;
@@ -159,6 +174,9 @@ class Replay {
             !ends.ok())
           return Error{Errc::config, path + ": " + ends.error().context};
         lines.feed(bytes, on_line);
+        tail += bytes.substr(bytes.size() - std::min(bytes.size(), kFileTailBytes));
+        tail.erase(0, tail.size() - std::min(tail.size(), kFileTailBytes));
+
         continue;
       }
       if (skip_to_) lines.release(on_line);  // an earlier run may have read past a stray quote
@@ -168,12 +186,14 @@ class Replay {
       streams_.set_repeated(false);
       caught_up_ = true;
       sink_.waiting(std::nullopt);  // ends the backlog
-      const Place place = place_of(file.get(), size);
-      truncated = place == Place::truncated;
-      rotated_ = truncated || (place == Place::renamed && ++last_polls > kLastPolls);
+      untimed_backlog_.reset();
+      rotated_ = was_renamed(file.get()) && ++last_polls > kLastPolls;
       if (rotated_) break;
       wait_for(stop_, kFilePollEvery);
       now_ = sink_.now();
+      // The size does not tell, because the file may have grown again during the wait.
+      rotated_ = truncated = !still_has(file.get(), tail, size);
+      if (truncated) break;
     }
     // The last line may be incomplete: its rest may follow later, or be in the next file.
     if (!stop_.stop_requested() && !truncated) lines.finish(on_line);
@@ -187,16 +207,22 @@ class Replay {
     return Error{finished.error().code, path + ": " + finished.error().context};
   }
 
-  enum class Place { same, renamed, truncated };
-  // Detects rotation: returns whether the open file is still at the configured path, was renamed,
-  // or was truncated below the `size` bytes already read.
-  Place place_of(int file, std::uint64_t size) const {
+  // Returns whether another file has taken the place of the open one.
+  bool was_renamed(int file) const {
     struct stat open {
     }, named{};
-    if (::fstat(file, &open) != 0 || ::stat(options_.file.c_str(), &named) != 0) return Place::same;
-    if (static_cast<std::uint64_t>(open.st_size) < size) return Place::truncated;
-    const bool same = open.st_ino == named.st_ino && open.st_dev == named.st_dev;
-    return same ? Place::same : Place::renamed;
+    return ::fstat(file, &open) == 0 && ::stat(options_.file.c_str(), &named) == 0 &&
+           (open.st_ino != named.st_ino || open.st_dev != named.st_dev);
+  }
+
+  // Warns of rows without times that the input has not seen arrive. A single one in a file that was
+  // just written is new.
+  void note_untimed_row() {
+    if (!untimed_backlog_ || options_.is_played() || ++*untimed_backlog_ > 2) return;
+    if (*untimed_backlog_ == 1 && was_just_written(path_)) return;
+    sink_.doubt_times("it found rows without times in " + path_ +
+                      ", and gave them the present time. If the file was edited or restored, they "
+                      "may be stored twice");
   }
 
   Result<void> take(std::uint64_t offset, std::uint64_t number,
@@ -238,6 +264,7 @@ class Replay {
     if (!options_.is_played() && !identified_)
       DUNLIN_TRY(identify(read->front().time_us.has_value()));
     if (was_read(offset)) return {};
+    if (!read->front().time_us) note_untimed_row();
     for (Reading& reading : *read) {
       if (&reading == &read->back()) stored_to_ = {offset, check_};
       if (!options_.is_played()) reading.reached = stored_to_;
@@ -265,6 +292,11 @@ class Replay {
     if (position.offset > 0) {
       skip_to_ = position;
       resumed_ = true;
+      if (!timed && caught_up_ && pass_ == Pass::resume)
+        sink_.doubt_times(path_ +
+                          " begins again with a known row, and without times it cannot tell new "
+                          "rows from old ones");
+
     } else if (pass_ == Pass::rest) {
       other_file_ = true;
     }
@@ -357,8 +389,11 @@ class Replay {
   Pass pass_ = Pass::resume;
   std::uint64_t check_ = 0;
   bool first_line_ = true, identified_ = false, other_file_ = false;
-  SourcePosition stored_to_;               // the end of the last line that had readings
-  std::optional<SourcePosition> skip_to_;  // rows before this position are already stored
+  SourcePosition stored_to_;  // the end of the last line that had readings
+  std::optional<SourcePosition>
+      skip_to_;  // rows before this position are already stored
+                 // Counts the rows without times until the input first reaches the end of the file.
+  std::optional<std::uint64_t> untimed_backlog_;
   bool first_of_pass_ = true;
   std::uint64_t rows_ = 0, rows_of_pass_ = 0, rows_since_flush_ = 0;
   std::int64_t first_us_ = 0, last_us_ = 0,

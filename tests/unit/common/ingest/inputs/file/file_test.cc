@@ -309,6 +309,9 @@ class CsvFollowTest : public CsvInputTest {
   void append(std::string_view text) const {
     std::ofstream(file_, std::ios::app | std::ios::binary) << text;
   }
+  void overwrite(std::string_view start) const {
+    std::fstream(file_, std::ios::in | std::ios::out | std::ios::binary) << start;
+  }
   std::unique_ptr<Input> input() const {
     return test::make_input("type = \"csv\"\nfile = \"" + file_ +
                             "\"\ntime = \"ts\"\nfollow = true\n")
@@ -375,6 +378,39 @@ TEST_F(CsvFollowTest, FollowsAFileThatIsCopiedAndTruncated) {
   ASSERT_TRUE(comes_to(3));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(lines(), ElementsAre("v=1", "v=2", "v=3"));
+}
+
+// The old end of the file now lies within a row, or at the new end.
+TEST_F(CsvFollowTest, NoticesAnOverwrittenFileThatIsNoShorter) {
+  dir_.write("data.csv", "ts,v\n1700000001,1\n");
+  test::InputRun run(sink_, input());
+  ASSERT_TRUE(comes_to(1));
+  overwrite("ts,v\n1700000002,2\n");
+  ASSERT_TRUE(comes_to(2));
+  overwrite("ts,v\n1700000003,3333\n");
+  ASSERT_TRUE(comes_to(3));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(lines(), ElementsAre("v=1", "v=2", "v=3333"));
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+}
+
+TEST_F(CsvFollowTest, WarnsOfRowsWithoutTimesThatItDidNotSeeArrive) {
+  struct : test::FakeSink {
+    void doubt_times(const std::string&) override { ++doubts; }
+    std::atomic<int> doubts = 0;
+  } sink;
+  dir_.write("data.csv", "v\n1\n");
+  test::InputRun run(
+      sink, test::make_input("type = \"csv\"\nfollow = true\nfile = \"" + file_ + "\"\n").input);
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 1; }));
+  append("2\n3\n");
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 3; }));
+  EXPECT_EQ(sink.doubts, 0);
+  overwrite("v\n9\n");  // edits the first row
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 6; }));
+  EXPECT_EQ(sink.doubts, 1);
+  overwrite("v\n1\n");  // the input skips these rows, which may be new
+  EXPECT_TRUE(test::eventually([&] { return sink.doubts == 2; }));
 }
 
 TEST_F(CsvInputTest, RereadsRowsThatTheLogRefused) {
