@@ -64,6 +64,7 @@ struct Batch {
   std::map<std::string, std::vector<Block>> streams;
   Entries entries;  // includes entries whose readings the filter removed
   std::size_t readings = 0;
+  bool has_undated = false;  // some of them have no time
   // Only on request: the readings of all streams, with those that corrections have deleted.
   std::vector<Block> with_deleted;
   // The next members concern entries that were rebuilt from history.

@@ -180,6 +180,11 @@ void Sinks::add_status(feature::Status& status) const {
                " may keep earlier values of points that were written again, as in the stream " +
                foreign_text(sink.rewritten) + ".",
            "Ask the gateway for these points. This notice ends after a week."});
+    if (sink.undated_at != 0)
+      out.push_back(
+          {notice, "sink_not_corrected",
+           subject + " has sent readings without a time, and does not add times that arrive later.",
+           "Ask the gateway for these readings. This notice ends after a week."});
     if (sink.lost_entries > 0)
       out.push_back(
           {notice, "sink_lost",

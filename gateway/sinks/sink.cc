@@ -142,6 +142,7 @@ Result<void> Sink::open() {
   DUNLIN_ASSIGN(const std::string followed, file.text("corrections"));
   DUNLIN_ASSIGN(const std::string rewritten, file.text("rewritten"));
   DUNLIN_ASSIGN(const UtcMicros rewritten_at, file.time("rewritten_at"));
+  DUNLIN_ASSIGN(const UtcMicros undated_at, file.time("undated_at"));
   correcting_.restore(followed);
   if (config_.output.takes_tables) quota_.emplace(config_.limits, charges);
   if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
@@ -149,6 +150,7 @@ Result<void> Sink::open() {
   added_ = added;
   saved_behind_ = behind;
   saved_rewritten_at_ = rewritten_at;
+  state_.undated_at = saved_undated_at_ = undated_at;
   if (rewritten_at_ == 0) {
     state_.rewritten = rewritten;
     rewritten_at_ = rewritten_at;
@@ -225,6 +227,11 @@ Result<void> Sink::save() {
     DUNLIN_TRY(file_->set_text("rewritten", rewritten));
     DUNLIN_TRY(file_->set_time("rewritten_at", rewritten_at));
     saved_rewritten_at_ = rewritten_at;
+  }
+  const UtcMicros undated_at = locked([this](Backlog&) { return state_.undated_at; });
+  if (std::abs(undated_at - saved_undated_at_) > Duration(1h).count()) {
+    DUNLIN_TRY(file_->set_time("undated_at", undated_at));
+    saved_undated_at_ = undated_at;
   }
   const ProgressByLog changed = locked([](Backlog& backlog) { return backlog.unsaved(); });
   if (changed.empty()) return {};
@@ -491,6 +498,7 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
     const std::uint64_t total = locked([&](Backlog& backlog) {
       backlog.delivered(batch.entries, batch.incomplete);
       for (const auto& [log, of_log] : refused->by_log) backlog.refused(log, of_log);
+      if (batch.has_undated) state_.undated_at = utc_now();
       state_.readings += batch.readings - refused->readings;
       return state_.refused_readings += refused->readings;
     });
@@ -576,6 +584,7 @@ SinkState Sink::state() const {
   if (config_.output.takes_tables)
     state.lag = std::max<Duration>(state.lag, now - tables_.waits_since().value_or(now));
   if (utc_now() - rewritten_at_ > kRewriteShownFor.count()) state.rewritten.clear();
+  if (utc_now() - state.undated_at > kRewriteShownFor.count()) state.undated_at = 0;
   if (state.up) state.error.clear();
   if (now - complained_at_ > kComplaintShownFor) state.problem = lasting_problem_;
   return state;

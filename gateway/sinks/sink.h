@@ -24,6 +24,7 @@ struct SinkState {
   std::uint64_t readings = 0, refused_readings = 0, failures = 0;
   std::vector<std::string> not_corrected = {};  // see Correcting::failures()
   std::string rewritten = {};  // a stream of which the output has lately kept replaced points
+  UtcMicros undated_at = 0;    // when the output last got readings without a time; 0 after a week
 };
 
 // Feeds one output from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
@@ -126,6 +127,7 @@ class Sink {
   // Since when entries have been waiting, as last saved in the file. Guarded by save_mutex_.
   UtcMicros saved_behind_ = 0;
   UtcMicros saved_rewritten_at_ = 0;          // guarded by save_mutex_
+  UtcMicros saved_undated_at_ = 0;            // guarded by save_mutex_
   mutable std::optional<ProgressFile> file_;  // guarded by save_mutex_
 
   mutable std::mutex mutex_;  // guards the members below

@@ -79,14 +79,17 @@ std::string StoredLogs::name_of(const NodeId& node) const {
 
 Result<bool> StoredLogs::awaits_anchors(const LogId& log, Instant now) {
   const LogId control{log.node, log.epoch, kControlTrack};
-  DUNLIN_ASSIGN(
-      storage::Statement rows,
-      follower_.db().cached("SELECT state FROM logs WHERE node = ? AND epoch = ? AND track = ?"));
+  DUNLIN_ASSIGN(storage::Statement rows, follower_.db().cached(R"sql(
+SELECT state, (SELECT max(boot) FROM anchors WHERE node = ?1 AND epoch = ?2)
+  < (SELECT max(boot) FROM boot_spans WHERE segment = (SELECT id FROM segments
+    WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?4)
+    ORDER BY first DESC LIMIT 1))
+FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)sql"));
   std::optional<Seq> missing;
-  rows.with(control);
+  rows.with(control, log.track.value);
   DUNLIN_FOR_EACH_ROW(rows) {
     DUNLIN_ASSIGN(const LogState state, decode_log_state(control, rows.blob(0)));
-    missing = state.missing().last();
+    missing = rows.integer(1) != 0 ? state.head() + 1 : state.missing().last();
   }
   if (!missing) {
     control_gaps_.erase(control);
@@ -248,6 +251,7 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
     }
     if (blocks == nullptr) continue;
     blocks->push_back({log, part});
+    batch.has_undated = batch.has_undated || !part.started;
     if (!logged.empty()) {
       blocks->back().databases = databases_of(*part.columns);
       blocks->back().logged = logged[part.seq];

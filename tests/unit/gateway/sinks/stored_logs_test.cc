@@ -21,6 +21,7 @@ TEST_F(StoredLogsTest, OverdueReadingsWaitADayForAnAnchorThatMayBeInAGap) {
     request.awaits_anchors = *logs->awaits_anchors(log.log, Instant(std::chrono::hours(hour)));
     gateway::Batch batch;
     EXPECT_TRUE(logs->collect(request, batch).ok());
+    EXPECT_EQ(batch.has_undated, batch.readings > 0);
     return batch.readings;
   };
   const auto lose_anchor = [&](std::uint64_t boot) {
@@ -30,11 +31,14 @@ TEST_F(StoredLogsTest, OverdueReadingsWaitADayForAnAnchorThatMayBeInAGap) {
     return lost;
   };
   EXPECT_EQ(readings_at(100), 1U);
-  lose_anchor(1);
+    const Seq first = origin.append(kControlTrack, {TimeAnchor{0, "z", 0, kStart, 0}});
+  origin.store(kControlTrack, first, first);
+  EXPECT_EQ(readings_at(100), 0U) << "the next entry may date the newest boot";
+  lose_anchor(4);
   EXPECT_EQ(readings_at(100), 0U);
   EXPECT_EQ(readings_at(123), 0U);
   EXPECT_EQ(readings_at(124), 1U);
-  const Seq later = lose_anchor(5);
+  const Seq later = lose_anchor(6);
   EXPECT_EQ(readings_at(125), 0U) << "a later gap gets a day of its own";
   origin.store(kControlTrack, later - 2, later - 2);
   origin.store(kControlTrack, later, later);
