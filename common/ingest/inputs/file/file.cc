@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <filesystem>
 
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
@@ -25,7 +26,8 @@ constexpr std::size_t kFileLineBytesMax = 1 << 20;
 constexpr std::chrono::seconds kFilePollEvery(1);  // how often to poll a file for new rows
 // In a file that grows, a quote that stays open for this long counts as a stray one.
 constexpr std::chrono::minutes kFileQuoteTimeout(1);
-// The input stops following a renamed file after this many reads that find no new rows.
+// Once its successor has rows, the input leaves a renamed file after this many reads that find
+// none.
 constexpr int kLastPolls = 5;
 // Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
 // The earlier rows tell whether the next row is in the first or the second of these hours.
@@ -37,6 +39,7 @@ constexpr std::size_t kFileTailBytes = 4096;
 struct FileOptions {
   std::string file;
   InputFormat format;
+  bool is_csv = false;
   double speed = 0;
   bool repeat = false;
   bool shift_to_now = false;
@@ -64,6 +67,20 @@ bool still_has(int file, const std::string& tail, std::uint64_t end) {
 bool was_just_written(const std::string& path) {
   struct stat file {};
   return ::stat(path.c_str(), &file) == 0 && utc_now() / 1'000'000 - file.st_mtime < 60;
+}
+
+// Returns whether a file has neighbours such as FILE.2.gz or FILE-20270102.
+bool has_rotated_files(const std::filesystem::path& file) {
+  const std::string name = file.filename();
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(file.parent_path() / ".", error), end;
+       !error && it != end; it.increment(error)) {
+    const std::string other = it->path().filename();
+    if ((other.starts_with(name + ".") || other.starts_with(name + "-")) &&
+        other.find_first_of("0123456789", name.size()) == name.size() + 1)
+      return true;
+  }
+  return false;
 }
 
 // Returns the name of a column that seems to have the time of a row, or "".
@@ -99,7 +116,8 @@ class Replay {
                  : options.follow    ? SelfDefiningStreams::Times::live
                                      : SelfDefiningStreams::Times::recorded),
         parser_(options.format.data.make_parser()),
-        rotated_(options.follow) {}
+        rotated_(options.follow),
+        lost_track_(options.follow) {}
 
   Result<void> run() {
     while (!stop_.stop_requested()) {
@@ -109,6 +127,8 @@ class Replay {
       const std::string rotated = options_.file + ".1";
       if (std::exchange(rotated_, false) && ::access(rotated.c_str(), R_OK) == 0)
         DUNLIN_TRY(read_file(rotated, Pass::rest));
+      if (std::exchange(cut_is_news_, false))
+        report_loss("the last row had no line end when the file was replaced, so it is left out");
       DUNLIN_ASSIGN(const bool known, read_file(options_.file, Pass::resume));
       if (!known) DUNLIN_TRY(read_file(options_.file, Pass::afresh));
       if (options_.follow) continue;
@@ -147,7 +167,7 @@ class Replay {
     });
     path_ = path;
     pass_ = pass;
-    first_of_pass_ = first_line_ = true;
+    first_of_pass_ = true;
     other_file_ = identified_ = false;
     if (!options_.follow || pass == Pass::afresh) repeated_hour_ = {};
     skip_to_.reset();
@@ -160,23 +180,23 @@ class Replay {
     };
     std::string buffer(64 * 1024, '\0'), tail;
     std::uint64_t size = 0;
-    int last_polls = 0;
-    bool truncated = false;
+    Successor successor;
+    bool truncated = false, has_new_lines = false;
     while (state.ok() && !other_file_ && !stop_.stop_requested()) {
       const ssize_t n = read(file.get(), buffer.data(), buffer.size());
       if (n < 0 && errno == EINTR) continue;
       if (n < 0) return Error{Errc::io, path + ": " + last_os_error()};
       size += static_cast<std::uint64_t>(n);
       if (n > 0) {
-        last_polls = 0;
+        successor.polls = 0;
         const std::string_view bytes(buffer.data(), static_cast<std::size_t>(n));
         if (const Result<void> ends = check_line_ends(size == bytes.size() ? bytes : "");
             !ends.ok())
           return Error{Errc::config, path + ": " + ends.error().context};
         lines.feed(bytes, on_line);
+        has_new_lines = lines.offset() > 0;
         tail += bytes.substr(bytes.size() - std::min(bytes.size(), kFileTailBytes));
         tail.erase(0, tail.size() - std::min(tail.size(), kFileTailBytes));
-
         continue;
       }
       if (skip_to_) lines.release(on_line);  // an earlier run may have read past a stray quote
@@ -187,7 +207,10 @@ class Replay {
       caught_up_ = true;
       sink_.waiting(std::nullopt);  // ends the backlog
       untimed_backlog_.reset();
-      rotated_ = was_renamed(file.get()) && ++last_polls > kLastPolls;
+      if (std::exchange(has_new_lines, false) && lacks_header())
+        report_loss(parser_->finish().error().context +
+                    "; give each file a header, or set `header` to false");
+      rotated_ = is_superseded(file.get(), successor);
       if (rotated_) break;
       wait_for(stop_, kFilePollEvery);
       now_ = sink_.now();
@@ -195,8 +218,21 @@ class Replay {
       rotated_ = truncated = !still_has(file.get(), tail, size);
       if (truncated) break;
     }
-    // The last line may be incomplete: its rest may follow later, or be in the next file.
-    if (!stop_.stop_requested() && !truncated) lines.finish(on_line);
+    // A copy, a rotation or a crash may cut a row. Neither of its parts has the right values.
+    const bool at_end = !other_file_ && !skip_to_;
+    const std::string_view row_ends = options_.is_csv ? "\n" : "\n}]";
+    const bool cut =
+        at_end && options_.follow && !tail.empty() && row_ends.find(tail.back()) == row_ends.npos;
+    const bool was_last = identified_ && (former_source_.empty() || source_ == former_source_);
+    if (at_end && (follows || (pass == Pass::rest && was_last))) {
+      cut_is_news_ = begins_cut_ = cut;
+      lost_track_ = truncated;
+    }
+    if (at_end && follows) {
+      if (identified_) former_source_ = source_;
+      untimed_backlog_ = 1;  // a last JSON document without a line end has waited
+    }
+    cut ? lines.release(on_line) : lines.finish(on_line);
     DUNLIN_TRY(state);
     if (stop_.stop_requested()) return true;
     if (other_file_ || skip_to_) return false;
@@ -207,12 +243,44 @@ class Replay {
     return Error{finished.error().code, path + ": " + finished.error().context};
   }
 
-  // Returns whether another file has taken the place of the open one.
-  bool was_renamed(int file) const {
+  void report_loss(const std::string& what) {
+    sink_.report(options_.file, {Errc::malformed, what});
+  }
+  bool lacks_header() const { return options_.is_csv && !parser_->finish().ok(); }
+
+  // The file that has taken the name of the open one.
+  struct Successor {
+    std::optional<ino_t> inode;
+    int polls = 0;
+  };
+  // Returns whether to leave the open file. Its writer may go on long after a rename.
+  bool is_superseded(int file, Successor& successor) {
     struct stat open {
     }, named{};
-    return ::fstat(file, &open) == 0 && ::stat(options_.file.c_str(), &named) == 0 &&
-           (open.st_ino != named.st_ino || open.st_dev != named.st_dev);
+    if (::fstat(file, &open) != 0 || ::stat(options_.file.c_str(), &named) != 0 ||
+        (open.st_ino == named.st_ino && open.st_dev == named.st_dev) || !successor_has_rows())
+      return false;
+    if (std::exchange(successor.inode, named.st_ino).value_or(named.st_ino) != named.st_ino)
+      report_loss("the file was replaced again before the input could read it");
+    return open.st_nlink == 0 || ++successor.polls > kLastPolls;
+  }
+
+  // Returns false if the file with the configured name is empty or has only its header.
+  bool successor_has_rows() const {
+    const FileDescriptor file(open(options_.file.c_str(), O_RDONLY | O_CLOEXEC));
+    std::string start(16 * 1024, '\0');
+    const ssize_t n = read(file.get(), start.data(), start.size());
+    if (n <= 0 || n == std::ssize(start)) return n != 0;
+    const std::unique_ptr<Parser> parser = options_.format.data.make_parser();
+    bool found = false;
+    const LineSplitter::OnLine look = [&](std::uint64_t, Result<std::string_view> line) {
+      const auto read = parser->parse(*line, {options_.format.stream, now_.time_us});
+      found = found || !read.ok() || !read->empty();
+    };
+    LineSplitter lines(kFileLineBytesMax);
+    lines.feed({start.data(), static_cast<std::size_t>(n)}, look);
+    lines.finish(look);
+    return found || !parser->finish().ok();
   }
 
   // Warns of rows without times that the input has not seen arrive. A single one in a file that was
@@ -229,9 +297,12 @@ class Replay {
                     const Result<std::string_view>& line) {
     check_ = mixed(check_, line.ok() ? *line : std::string_view());
     // After the file was truncated, its first line may be a new header or just the next row. Detect
-    // the columns again unless the line continues the old ones.
-    if (std::exchange(first_line_, false) && !(line.ok() && parser_->goes_on(*line)))
-      parser_ = options_.format.data.make_parser();
+    // the columns again unless the line continues the old ones. The rest of a cut row may precede
+    // it.
+    if (number == 1) former_parser_ = std::exchange(parser_, options_.format.data.make_parser());
+    if (former_parser_ && number <= 2 && line.ok() && lacks_header() &&
+        (number == 1 || begins_cut_) && former_parser_->goes_on(*line))
+      parser_ = std::move(former_parser_);
     if (skip_to_ && offset + kTimesBefore < skip_to_->offset) return {};
     const Result<std::span<Reading>> read =
         line.ok() ? parser_->parse(*line, {options_.format.stream, now_.time_us}) : line.error();
@@ -264,6 +335,10 @@ class Replay {
     if (!options_.is_played() && !identified_)
       DUNLIN_TRY(identify(read->front().time_us.has_value()));
     if (was_read(offset)) return {};
+    if (number == 1 && begins_cut_) {
+      report_loss("the first row may be the rest of a cut one, so it is left out");
+      return {};
+    }
     if (!read->front().time_us) note_untimed_row();
     for (Reading& reading : *read) {
       if (&reading == &read->back()) stored_to_ = {offset, check_};
@@ -282,21 +357,27 @@ class Replay {
   // rewritten copy, so the log may already have some of its readings.
   Result<void> identify(bool timed) {
     identified_ = true;
-    const std::string source = options_.format.stream + " " + std::to_string(check_);
-    streams_.set_source(source);
+    source_ = options_.format.stream + " " + std::to_string(check_);
+    streams_.set_source(source_);
     SourcePosition position;
-    if (pass_ != Pass::afresh) {
-      DUNLIN_ASSIGN(position, sink_.position(source));
+    // Without times, a new file may well begin like an old one. It can only continue the last one.
+    const bool replaced = !timed && pass_ == Pass::resume && !former_source_.empty();
+    if (pass_ != Pass::afresh && (!replaced || source_ == former_source_)) {
+      DUNLIN_ASSIGN(position, sink_.position(source_));
     }
+    if (pass_ != Pass::rest && std::exchange(lost_track_, false) && position.offset == 0 &&
+        has_rotated_files(options_.file))
+      report_loss(
+          "its rotated files may have rows that the input has not read; use `dunlin reading "
+          "import` for them");
     stored_to_ = position;
     if (position.offset > 0) {
       skip_to_ = position;
       resumed_ = true;
-      if (!timed && caught_up_ && pass_ == Pass::resume)
+      if (replaced)
         sink_.doubt_times(path_ +
-                          " begins again with a known row, and without times it cannot tell new "
-                          "rows from old ones");
-
+                          " was replaced by a file that begins alike. Its rows have no times, so "
+                          "new ones may be skipped as copies");
     } else if (pass_ == Pass::rest) {
       other_file_ = true;
     }
@@ -381,14 +462,19 @@ class Replay {
   RepeatedHour repeated_hour_;  // also sees the rows before the saved position
   bool caught_up_ = false;      // the input reads rows as soon as they are written
   bool resumed_ = false;        // an earlier run has read the rows that the file had at first
-  std::unique_ptr<Parser> parser_;
+  std::unique_ptr<Parser> parser_, former_parser_;
   std::string last_stream_;
-  bool rotated_;  // unread rows may remain in a rotated file
+  bool rotated_;               // unread rows may remain in a rotated file
+  bool lost_track_;            // the input has not seen the end of the file that it read last
+  bool begins_cut_ = false;    // that file ended within a row
+  bool cut_is_news_ = false;   // the input has not reported that yet
+  std::string former_source_;  // of that file, if this run has read it
   // State of the current file.
   std::string path_;
   Pass pass_ = Pass::resume;
   std::uint64_t check_ = 0;
-  bool first_line_ = true, identified_ = false, other_file_ = false;
+  std::string source_;
+  bool identified_ = false, other_file_ = false;
   SourcePosition stored_to_;  // the end of the last line that had readings
   std::optional<SourcePosition>
       skip_to_;  // rows before this position are already stored
@@ -426,6 +512,7 @@ Result<std::unique_ptr<Input>> make_file_input(config::Table& table, const std::
   FileOptions options;
   if (!table.required_text("file").empty()) options.file = table.path("file");
   options.format = InputFormat::from(table, format, stream_default, DataFormat::Source::file);
+  options.is_csv = format == "csv";
   options.speed = table.real("speed", 0, 0, 1e9);
   options.repeat = table.boolean("repeat", false);
   options.shift_to_now = table.boolean("shift_to_now", false);

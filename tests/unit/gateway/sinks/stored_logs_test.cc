@@ -31,7 +31,7 @@ TEST_F(StoredLogsTest, OverdueReadingsWaitADayForAnAnchorThatMayBeInAGap) {
     return lost;
   };
   EXPECT_EQ(readings_at(100), 1U);
-    const Seq first = origin.append(kControlTrack, {TimeAnchor{0, "z", 0, kStart, 0}});
+  const Seq first = origin.append(kControlTrack, {TimeAnchor{0, "z", 0, kStart, 0}});
   origin.store(kControlTrack, first, first);
   EXPECT_EQ(readings_at(100), 0U) << "the next entry may date the newest boot";
   lose_anchor(4);

@@ -409,8 +409,51 @@ TEST_F(CsvFollowTest, WarnsOfRowsWithoutTimesThatItDidNotSeeArrive) {
   overwrite("v\n9\n");  // edits the first row
   ASSERT_TRUE(test::eventually([&] { return sink.rows() == 6; }));
   EXPECT_EQ(sink.doubts, 1);
-  overwrite("v\n1\n");  // the input skips these rows, which may be new
-  EXPECT_TRUE(test::eventually([&] { return sink.doubts == 2; }));
+  std::filesystem::rename(dir_.write("next", "v\n9\n2\n3\n"), file_);  // these rows may be new
+  ASSERT_TRUE(test::eventually([&] { return sink.doubts == 2; }));
+  overwrite("v\n1\n");  // these are new, although the first file had the same
+  EXPECT_TRUE(test::eventually([&] { return sink.rows() == 9; }));
+}
+
+TEST_F(CsvFollowTest, LeavesOutARowThatARotationHasCut) {
+  append("00002,10");
+  test::InputRun run(sink_, input());
+  ASSERT_TRUE(comes_to(1));
+  std::filesystem::copy_file(file_, file_ + ".1");
+  dir_.write("data.csv", "4\n1700000003,3\n1700000004,4");
+  ASSERT_TRUE(comes_to(2));
+  std::filesystem::rename(dir_.write("next", "ts,v\n1700000004,44\n"), file_);  // as rsync does
+  ASSERT_TRUE(comes_to(3));
+  EXPECT_THAT(lines(), ElementsAre("v=1", "v=3", "v=44"));
+  EXPECT_FALSE(sink_.reports().empty());
+}
+
+TEST_F(CsvFollowTest, ReportsAMissingHeaderAndReadsTheRowsOnceItIsThere) {
+  dir_.write("data.csv", "1700000001,1\n");
+  test::InputRun run(sink_, input());
+  ASSERT_TRUE(test::eventually([&] { return !sink_.reports().empty(); }));
+  overwrite("ts,v\n1700000001,1\n");
+  EXPECT_TRUE(comes_to(1));
+}
+
+TEST_F(CsvFollowTest, WaitsForTheRestOfAJsonDocument) {
+  dir_.write("data.csv", "{\n\"v\":1}\n{\n");
+  const std::string keys = "type = \"file\"\nformat = \"json\"\nfollow = true\n";
+  test::InputRun run(sink_, test::make_input(keys + "file = \"" + file_ + "\"\n").input);
+  ASSERT_TRUE(comes_to(1));
+  append("\"v\":2}\n");
+  EXPECT_TRUE(comes_to(2));
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+}
+
+TEST_F(CsvFollowTest, ReportsRotatedFilesThatItCannotFollow) {
+  dir_.write("data.csv.1.gz", "");
+  for (const std::size_t rows : {2U, 3U}) {  // the second run knows the file
+    append("0000" + std::to_string(rows) + ",2\n17000");
+    test::InputRun run(sink_, input());
+    ASSERT_TRUE(comes_to(rows));
+    EXPECT_THAT(sink_.reports(), SizeIs(1));
+  }
 }
 
 TEST_F(CsvInputTest, RereadsRowsThatTheLogRefused) {
