@@ -54,7 +54,7 @@ void apply_catalog(State& state, uint64_t position) {
 // Rebuilds the state, record by record.
 class Store::Replay {
  public:
-  explicit Replay(FlashRing& ring) : ring_(ring) {}
+  [[gnu::noinline]] explicit Replay(FlashRing& ring) : ring_(ring) {}
 
   void move_to(uint32_t page) {
     position_ = uint64_t{page} * kPage;

@@ -27,8 +27,8 @@ void write_constant(Writer& out, uint64_t value) {
 class IntegerColumn {
  public:
   enum Mode : uint8_t { kDelta = 2, kDelta2 = 3 };
-  // The column holds the values times `scale`.
-  explicit IntegerColumn(Writer& out, Mode mode = kDelta, uint32_t scale = 1)
+  // The column holds the values times `scale`. GCC 14 would inline this, which costs flash.
+  [[gnu::noinline]] explicit IntegerColumn(Writer& out, Mode mode = kDelta, uint32_t scale = 1)
       : out_(out), start_(out.size()), scale_(scale), mode_(mode) {}
 
   void add(uint64_t value) {
@@ -110,7 +110,7 @@ struct Dictionary {
 
   // Returns N if there is no room.
   template <typename Same>
-  size_t index_of(const T& value, Same same) {
+  [[gnu::noinline]] size_t index_of(const T& value, Same same) {
     size_t index = 0;
     while (index < size && !same(values[index], value)) ++index;
     if (index == size && size < N) values[size++] = value;
