@@ -26,8 +26,7 @@ constexpr std::size_t kFileLineBytesMax = 1 << 20;
 constexpr std::chrono::seconds kFilePollEvery(1);  // how often to poll a file for new rows
 // In a file that grows, a quote that stays open for this long counts as a stray one.
 constexpr std::chrono::minutes kFileQuoteTimeout(1);
-// Once its successor has rows, the input leaves a renamed file after this many reads that find
-// none.
+// Once the new file has rows, the input closes the rotated one after this many empty reads.
 constexpr int kLastPolls = 5;
 // Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
 // The earlier rows tell whether the next row is in the first or the second of these hours.
@@ -248,12 +247,12 @@ class Replay {
   }
   bool lacks_header() const { return options_.is_csv && !parser_->finish().ok(); }
 
-  // The file that has taken the name of the open one.
+  // Tracks the new file at the configured path after a rotation.
   struct Successor {
     std::optional<ino_t> inode;
     int polls = 0;
   };
-  // Returns whether to leave the open file. Its writer may go on long after a rename.
+  // Returns whether to switch to the new file. A writer may append to the rotated one for a while.
   bool is_superseded(int file, Successor& successor) {
     struct stat open {
     }, named{};
@@ -283,8 +282,8 @@ class Replay {
     return found || !parser->finish().ok();
   }
 
-  // Warns of rows without times that the input has not seen arrive. A single one in a file that was
-  // just written is new.
+  // Warns if rows without timestamps were already in the file when the input opened it. A single
+  // row causes no warning if the file was modified within the last minute.
   void note_untimed_row() {
     if (!untimed_backlog_ || options_.is_played() || ++*untimed_backlog_ > 2) return;
     if (*untimed_backlog_ == 1 && was_just_written(path_)) return;
@@ -475,10 +474,10 @@ class Replay {
   std::uint64_t check_ = 0;
   std::string source_;
   bool identified_ = false, other_file_ = false;
-  SourcePosition stored_to_;  // the end of the last line that had readings
-  std::optional<SourcePosition>
-      skip_to_;  // rows before this position are already stored
-                 // Counts the rows without times until the input first reaches the end of the file.
+  SourcePosition stored_to_;               // the end of the last line that had readings
+  std::optional<SourcePosition> skip_to_;  // rows before this position are already stored
+
+  // Counts the rows without times until the input first reaches the end of the file.
   std::optional<std::uint64_t> untimed_backlog_;
   bool first_of_pass_ = true;
   std::uint64_t rows_ = 0, rows_of_pass_ = 0, rows_since_flush_ = 0;
