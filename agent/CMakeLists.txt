@@ -11,12 +11,12 @@ dunlin_library(agent COLD
 dunlin_program(dunlin-agent
   SOURCES main.cc
   DEPS dunlin::agent dunlin_metered_heap)
-# Both options save memory (docs/decisions/0008). Not every linker understands the script.
+# The script saves memory (docs/decisions/0008). Not every linker understands it.
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
   set(script ${CMAKE_CURRENT_SOURCE_DIR}/busy_code.ld)
   include(CheckLinkerFlag)
   check_linker_flag(CXX -Wl,-T,${script} DUNLIN_LINKER_ORDERS_CODE)
-  target_link_options(dunlin-agent PRIVATE -Wl,-z,now $<$<BOOL:${DUNLIN_LINKER_ORDERS_CODE}>:-T${script}>)
+  target_link_options(dunlin-agent PRIVATE $<$<BOOL:${DUNLIN_LINKER_ORDERS_CODE}>:-T${script}>)
   set_target_properties(dunlin-agent PROPERTIES LINK_DEPENDS ${script})
 endif()
 

@@ -46,6 +46,19 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
 endif()
 target_compile_options(dunlin_options INTERFACE -ffunction-sections -fdata-sections)
 target_link_options(dunlin_options INTERFACE -Wl,--gc-sections -Wl,--as-needed)
+
+# Debian's hardening flags, as `dpkg-buildflags` of Debian 13 gives them for hardening=+all.
+# _FORTIFY_SOURCE needs optimisation, and the compilers of Ubuntu define it themselves.
+include(CheckPIESupported)
+check_pie_supported(LANGUAGES CXX)
+target_compile_options(dunlin_options INTERFACE
+  -fstack-protector-strong -Wformat -Werror=format-security
+  $<$<AND:$<CXX_COMPILER_ID:GNU>,$<EQUAL:${CMAKE_SIZEOF_VOID_P},8>>:-fstack-clash-protection>
+  $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},x86_64>:-fcf-protection>
+  $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},aarch64>:-mbranch-protection=standard>
+  "$<$<CONFIG:Release,MinSizeRel,RelWithDebInfo>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=2>")
+target_link_options(dunlin_options INTERFACE -Wl,-z,relro -Wl,-z,now)
+
 if(DUNLIN_SANITIZE)
   # AddressSanitizer finds the same faults as the checks that are off, which take a fifth of the build.
   target_compile_options(dunlin_options INTERFACE

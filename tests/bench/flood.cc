@@ -71,7 +71,7 @@ int flood_main(const FloodOptions& options) {
   }
   Transport& transport = **made;
   // Run at lowest priority, because a real attacker would not compete for this machine's CPU.
-  (void)::nice(19);
+  std::ignore = ::nice(19);
   Events events;
   if (!transport.start(events, {}, {}).ok()) return 1;
   while (!events.connected) std::this_thread::sleep_for(std::chrono::milliseconds(1));
