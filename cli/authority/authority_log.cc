@@ -53,7 +53,7 @@ Result<AuthorityLog> AuthorityLog::open_store(const std::string& path, const Nod
   options.fresh_epoch = first;
   options.authority = authority;
   options.compaction.fan_in = 2;
-  const std::unique_ptr<Verifier> verifier = security::make_mbedtls_verifier();
+  const std::unique_ptr<Verifier> verifier = security::make_openssl_verifier();
   DUNLIN_ASSIGN(storage::LogStore store,
                 storage::LogStore::open(options, authority, *verifier, nullptr));
   return AuthorityLog(std::move(store));
@@ -131,7 +131,7 @@ Result<void> AuthorityLog::write(UtcMicros now, const Operations& operations,
 
 Result<bool> AuthorityLog::take_back(UtcMicros now, const std::vector<Bytes>& segments,
                                      security::NodeKey& key) {
-  const std::unique_ptr<Verifier> verifier = security::make_mbedtls_verifier();
+  const std::unique_ptr<Verifier> verifier = security::make_openssl_verifier();
   bool news = false;
   for (const Bytes& bytes : segments) {
     DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(bytes));

@@ -83,7 +83,7 @@ Result<CardCopy> read_copy_claim(const std::string& claim, const std::string& si
   DUNLIN_TRY(read_hex_into(given, signature));
   DUNLIN_ASSIGN(const auto original, security::Certificate::from_pem(text_of(read, "certificate")));
   DUNLIN_TRY(verify(original, authority, std::nullopt));
-  DUNLIN_TRY(security::make_mbedtls_verifier()->verify(
+  DUNLIN_TRY(security::make_openssl_verifier()->verify(
       original.public_key(), as_bytes(copy_statement(node, claim)), given));
   if (original.node() == node || !original.member()->is_agent())
     return {Errc::untrusted, "a copy needs a new key, and its original must be a device"};

@@ -276,15 +276,19 @@ Result<void> Fleet::refresh(UtcMicros now) {
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
   const UtcMicros until =
       std::min({authority_.validity().until, broker.validity().until, me.validity().until});
-  if (until > now + kYears * 365 * kUtcDay / 2) return {};
+  if (until > now + kYears * 365 * kUtcDay / 2 && !authority_.is_outdated() &&
+      !broker.is_outdated())
+    return {};
+  // Members take only a successor that expires later, and our clock may be behind.
+  security::Validity validity = long_validity(now);
+  validity.until = std::max(validity.until, authority_.validity().until + kUtcDay);
   DUNLIN_TRY(verify(me, authority_, std::nullopt));
   DUNLIN_TRY(unlock());
-  DUNLIN_TRY(unlocked_->renew(long_validity(now)));
+  DUNLIN_TRY(unlocked_->renew(validity));
   authority_ = unlocked_->certificate();
   DUNLIN_TRY(write_authority());
   const auto extend = [&](const Certificate& former) {
-    return unlocked_->issue(former.public_key(), *former.member(), long_validity(now),
-                            former.hosts());
+    return unlocked_->issue(former.public_key(), *former.member(), validity, former.hosts());
   };
   DUNLIN_ASSIGN(const Certificate of_broker, extend(broker));
   DUNLIN_TRY(write_broker_file("broker.crt", of_broker.to_pem()));
@@ -352,7 +356,8 @@ Result<Certificate> Fleet::issue(ByteView public_key, const Member& member, UtcM
   UtcMicros until = now + days * kUtcDay;
   // Nodes believe the certificate that expires last, so a changed one must outlast the former one.
   if (const Result<Certificate> former = this->member(node_id_of(public_key));
-      former.ok() && (former->member() != member || former->hosts() != hosts))
+      former.ok() &&
+      (former->member() != member || former->hosts() != hosts || former->is_outdated()))
     until = std::max(until, former->validity().until + kUtcDay);
   return unlocked_->issue(public_key, member, {from, until}, hosts);
 }

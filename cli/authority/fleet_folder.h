@@ -97,8 +97,8 @@ class Fleet {
   // authority's certificate by kYears with the same key. Members still trust the new certificate,
   // and get it with their next renewal. After a crash, call it again.
   Result<void> rotate(UtcMicros now);
-  // Renews the certificates of authority, broker and operator once one of them has less than half
-  // of kYears left. All keys stay. Does nothing otherwise.
+  // Renews the certificates of authority, broker and operator once one of them is outdated, or has
+  // less than half of kYears left. All keys stay. Does nothing otherwise.
   Result<void> refresh(UtcMicros now);
   // Makes this the folder of a server with a local broker. Devices reach it under `hosts`, which
   // must include 127.0.0.1, and new members get `addresses`.

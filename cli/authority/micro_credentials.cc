@@ -62,11 +62,6 @@ Result<BrokerUrl> broker_for_micros(const Fleet& fleet) {
     return {Errc::config, "a microcontroller cannot connect to the broker \"" +
                               fleet.addresses().broker + "\"; begin " + fleet.folder() +
                               "/authority.crt with the line `broker: mqtts://HOST:PORT`"};
-  DUNLIN_ASSIGN(const auto broker, read_certificate(fleet.folder() + "/broker/broker.crt"));
-  if (as_text(broker.der()).find(DUNLIN_MICRO_BROKER_NAME) == std::string_view::npos)
-    return {Errc::config,
-            "the broker's certificate lacks the name that microcontrollers verify; run `dunlin "
-            "fleet rotate` first"};
   return url;
 }
 

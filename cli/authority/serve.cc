@@ -21,7 +21,9 @@ namespace {
 class BrokerUpdates {
  public:
   BrokerUpdates(std::string folder, Fleet::Passphrase passphrase)
-      : folder_(std::move(folder)), passphrase_(std::move(passphrase)) {}
+      : folder_(std::move(folder)), passphrase_(std::move(passphrase)) {
+    refresh();
+  }
 
   // Waits up to 10 s for a broker that does not answer.
   void step(bool changed) {
@@ -79,7 +81,7 @@ class BrokerUpdates {
   const std::string folder_;
   const Fleet::Passphrase passphrase_;
   const std::string run_ = std::to_string(security::random_u64());  // reveals a restart
-  Instant refresh_at_ = steady_now();
+  Instant refresh_at_;
   std::filesystem::file_time_type started_{};
   std::optional<Instant> due_ = steady_now();
   std::mutex mutex_;

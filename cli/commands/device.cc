@@ -401,7 +401,7 @@ Result<security::Certificate> lasting(Fleet& fleet, const DeviceOptions& args,
   if (member.manages && member.role != "gateway")
     return {Errc::invalid_argument, "--manage is for gateways, but " + member.name + " is none"};
   const std::vector<std::string>& hosts = args.hosts.empty() ? latest.hosts() : args.hosts;
-  const bool same = member == *latest.member() && hosts == latest.hosts();
+  const bool same = member == *latest.member() && hosts == latest.hosts() && !latest.is_outdated();
   if (same && now < latest.validity().until - third) return latest;
   if (same && now < latest.validity().until) return fleet.renew(latest.node(), now, days);
   return fleet.admit(latest.public_key(), member, now, days, hosts);
@@ -446,7 +446,7 @@ Result<int> renew_device(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const security::Certificate latest, lasting(fleet, args, *shown));
   const bool renewed = latest.der() != shown->der();
   if (renewed) {
-    if (bundle.ok()) bundle->membership.certificate = latest;
+    if (bundle.ok()) bundle->membership = {latest, fleet.authority(), bundle->membership.addresses};
     DUNLIN_TRY(security::write_private_file(args.file,
                                             bundle.ok() ? write_bundle(*bundle) : latest.to_pem()));
   }

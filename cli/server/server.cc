@@ -342,7 +342,7 @@ class FleetServer {
     // A server that was switched off for years must still start, so this lasts like the broker's.
     constexpr int kDays = Fleet::kYears * 365;
     if (!certificate.ok() || *certificate->member() != member ||
-        certificate->hosts() != options_.hosts ||
+        certificate->hosts() != options_.hosts || certificate->is_outdated() ||
         certificate->validity().until < utc_now() + kDays / 2 * kUtcDay)
       certificate = fleet.admit(key->public_key(), member, utc_now(), kDays, options_.hosts);
     if (!certificate.ok() && certificate.error().code == Errc::exists)

@@ -2,4 +2,4 @@ dunlin_library(security
   SOURCES
     board.cc bundle.cc certificate.cc keys.cc openssl_keys.cc passphrase.cc private_file.cc token.cc
   DEPS dunlin::log
-  PRIVATE_DEPS dunlin_mbedx509 dunlin_mbedcrypto OpenSSL::Crypto)
+  PRIVATE_DEPS dunlin_mbedcrypto OpenSSL::Crypto)

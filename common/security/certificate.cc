@@ -1,57 +1,44 @@
 #include "common/security/certificate.h"
 
-#include <mbedtls/asn1.h>
-#include <mbedtls/asn1write.h>
-#include <mbedtls/base64.h>
-#include <mbedtls/ecp.h>
-#include <mbedtls/error.h>
-#include <mbedtls/oid.h>
-#include <mbedtls/pem.h>
-#include <mbedtls/x509_crt.h>
-#include <mbedtls/x509_csr.h>
+#include <arpa/inet.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/provider.h>
+#include <openssl/x509v3.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cstring>
 
 #include "common/base/check.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/security/mbedtls.h"
+#include "common/security/openssl_keys.h"
 #include "common/security/public_key.h"
+#include "common/security/reserved_names.h"
 
 namespace dunlin::security {
 
 namespace {
 
 constexpr std::size_t kDerBytesMax = 4096;
-constexpr unsigned char kUri = 6, kDns = 2, kAddress = 7;  // tags of X.509 GeneralName
+constexpr int kNamesBytesMax = 1050;  // a certificate must fit into a Hello
 
-using ParsedCertificate =
-    MbedObject<mbedtls_x509_crt, mbedtls_x509_crt_init, mbedtls_x509_crt_free>;
-using CertificateWriter =
-    MbedObject<mbedtls_x509write_cert, mbedtls_x509write_crt_init, mbedtls_x509write_crt_free>;
-using ParsedRequest = MbedObject<mbedtls_x509_csr, mbedtls_x509_csr_init, mbedtls_x509_csr_free>;
-using RequestWriter =
-    MbedObject<mbedtls_x509write_csr, mbedtls_x509write_csr_init, mbedtls_x509write_csr_free>;
+using OwnedCertificate = Owned<X509, X509_free>;
+using OwnedRequest = Owned<X509_REQ, X509_REQ_free>;
+using AlternativeNames = Owned<GENERAL_NAMES, GENERAL_NAMES_free>;
 
-Error failed(const std::string& what, int code) {
-  std::array<char, 128> text{};
-  mbedtls_strerror(code, text.data(), text.size());
-  return {Errc::io, what + ": " + text.data()};
+ByteView bytes_of(const ASN1_STRING* string) {
+  return {ASN1_STRING_get0_data(string), static_cast<std::size_t>(ASN1_STRING_length(string))};
 }
 
-Result<void> load_private(const NodeKey& key, KeyContext& out) {
-  DUNLIN_ASSIGN(const std::string pem, key.to_pem());
-  const int code = parse_private_key(out.get(), pem);
-  return code == 0 ? Result<void>{} : failed("cannot read a key", code);
-}
-
-Result<void> load_public(ByteView der, KeyContext& out) {
-  if (!is_public_key_form(der)) return {Errc::malformed, "not a P-256 public key"};
-  if (mbedtls_pk_parse_public_key(out.get(), der.data(), der.size()) != 0)
-    return {Errc::malformed, "not a point on P-256"};
-  return {};
+// Returns an object's DER, or nothing after an error.
+template <typename T>
+Bytes der_of(int (*encode)(const T*, unsigned char**), const T* object) {
+  Bytes der(static_cast<std::size_t>(std::max(encode(object, nullptr), 0)));
+  unsigned char* at = der.data();
+  if (!der.empty()) encode(object, &at);
+  return der;
 }
 
 // ---- names ----
@@ -92,9 +79,6 @@ std::optional<std::string> unescaped(std::string_view text) {
 constexpr std::string_view kScheme = "dunlin://";
 constexpr std::string_view kManages = "dunlin:manage";
 constexpr std::string_view kClassUri = "dunlin:class/";
-// Only the broker gets this DNS name. So a microcontroller checks the broker's role with the
-// ordinary name check of its TLS library, even if it connects to an IP address.
-constexpr std::string_view kBrokerDnsName = "broker.dunlin.invalid";
 
 std::string uri_of(const Member& member) {
   std::string uri(kScheme);
@@ -117,221 +101,209 @@ std::optional<Member> member_of(std::string_view uri) {
   return Member{parts[0], parts[1], parts[2], parts[3]};
 }
 
-// Returns the four bytes of an IPv4 address; nothing for a DNS name.
-std::optional<std::array<unsigned char, 4>> address_of(const std::string& host) {
-  std::array<unsigned, 4> n{};
-  char rest = 0;
-  if (std::sscanf(host.c_str(), "%3u.%3u.%3u.%3u%c", &n[0], &n[1], &n[2], &n[3], &rest) != 4)
-    return {};
-  std::array<unsigned char, 4> out{};
-  for (std::size_t i = 0; i < 4; ++i) {
-    if (n[i] > 255) return {};
-    out[i] = static_cast<unsigned char>(n[i]);
-  }
-  return out;
-}
-
 std::string text_of_address(ByteView bytes) {
   std::string out;
   for (const std::uint8_t byte : bytes) out += (out.empty() ? "" : ".") + std::to_string(byte);
   return out;
 }
 
-// ---- extensions: DER, written backwards ----
-
-class DerWriter {
- public:
-  void name(unsigned char kind, ByteView bytes) {
-    note(mbedtls_asn1_write_raw_buffer(&at_, buffer_.data(), bytes.data(), bytes.size()));
-    note(mbedtls_asn1_write_len(&at_, buffer_.data(), bytes.size()));
-    note(mbedtls_asn1_write_tag(&at_, buffer_.data(),
-                                static_cast<unsigned char>(MBEDTLS_ASN1_CONTEXT_SPECIFIC | kind)));
-  }
-  void object(const std::string& id) {
-    note(mbedtls_asn1_write_oid(&at_, buffer_.data(), id.data(), id.size()));
-  }
-  // Wraps everything written so far in an ASN.1 SEQUENCE and returns its DER bytes.
-  Result<Bytes> sequence() {
-    const std::size_t size = static_cast<std::size_t>(buffer_.data() + buffer_.size() - at_);
-    note(mbedtls_asn1_write_len(&at_, buffer_.data(), size));
-    note(mbedtls_asn1_write_tag(&at_, buffer_.data(),
-                                MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_SEQUENCE));
-    if (code_ < 0) return {Errc::too_large, "the names do not fit into a certificate"};
-    return Bytes(at_, buffer_.data() + buffer_.size());
-  }
-
- private:
-  void note(int code) { code_ = std::min(code_, code); }
-
-  std::array<unsigned char, 1024> buffer_{};
-  unsigned char* at_ = buffer_.data() + buffer_.size();
-  int code_ = 0;
-};
-
-Result<Bytes> subject_names(const Member& member, const std::vector<std::string>& hosts) {
-  DerWriter der;
-  if (member.role == "broker") der.name(kDns, as_bytes(kBrokerDnsName));
-  for (auto host = hosts.rbegin(); host != hosts.rend(); ++host) {
-    // A gateway chooses its hosts when it joins, and a wildcard would match, too.
-    if (lower(*host).find(".dunlin.invalid") != std::string::npos)
-      return {Errc::invalid_argument, "host names in dunlin.invalid are reserved"};
-    if (const auto address = address_of(*host)) {
-      der.name(kAddress, *address);
-    } else {
-      der.name(kDns, as_bytes(*host));
-    }
-  }
+Result<AlternativeNames> subject_names(const Member& member,
+                                       const std::vector<std::string>& hosts) {
+  AlternativeNames names(GENERAL_NAMES_new());
+  bool complete = names != nullptr;
+  const auto add = [&](int kind, const std::string& text) {
+    GENERAL_NAME* const name = a2i_GENERAL_NAME(nullptr, nullptr, nullptr, kind, text.c_str(), 0);
+    complete = complete && name != nullptr && sk_GENERAL_NAME_push(names.get(), name) > 0;
+    if (!complete) GENERAL_NAME_free(name);
+  };
+  add(GEN_URI, uri_of(member));
+  if (member.manages) add(GEN_URI, std::string(kManages));
   if (!member.device_class.empty())
-    der.name(kUri, as_bytes(std::string(kClassUri) + escaped(member.device_class)));
-  if (member.manages) der.name(kUri, as_bytes(kManages));
-  der.name(kUri, as_bytes(uri_of(member)));
-  return der.sequence();
+    add(GEN_URI, std::string(kClassUri) + escaped(member.device_class));
+  for (const std::string& host : hosts) {
+    // A gateway chooses its hosts when it joins, and a wildcard would match, too.
+    if (lower(host).find(kReservedDomain) != std::string::npos)
+      return {Errc::invalid_argument, "host names in dunlin.invalid are reserved"};
+    in_addr address{};
+    add(::inet_pton(AF_INET, host.c_str(), &address) == 1 ? GEN_IPADD : GEN_DNS, host);
+  }
+  if (member.role == "broker") add(GEN_DNS, kBrokerServerName);
+  if (member.role == "gateway" && !hosts.empty()) add(GEN_DNS, kGatewayServerName);
+  if (!complete || i2d_GENERAL_NAMES(names.get(), nullptr) > kNamesBytesMax)
+    return failed(Errc::too_large, "the names do not fit into a certificate");
+  return names;
 }
 
-Result<Bytes> key_purposes(bool serves) {
-  DerWriter der;
-  der.object(MBEDTLS_OID_CLIENT_AUTH);
-  if (serves) der.object(MBEDTLS_OID_SERVER_AUTH);
-  return der.sequence();
+bool set_common_name(X509_NAME* name, const std::string& text) {
+  return X509_NAME_add_entry_by_NID(name, NID_commonName, V_ASN1_UTF8STRING, as_bytes(text).data(),
+                                    static_cast<int>(text.size()), -1, 0) == 1;
+}
+
+std::string common_name_of(const X509_NAME* name) {
+  const int index = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
+  if (index < 0) return {};
+  return std::string(as_text(bytes_of(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index)))));
 }
 
 // ---- times ----
 
-// Returns YYYYMMDDhhmmss.
-std::string x509_time(UtcMicros time) {
+// Both functions avoid time_t, which ends in 2038 on 32-bit systems.
+
+bool set_time(ASN1_TIME* field, UtcMicros time) {
   std::string text = utc_second_text(time);
   std::erase_if(text, [](char c) { return c < '0' || c > '9'; });
+  return ASN1_TIME_set_string_X509(field, (text + "Z").c_str()) == 1;
+}
+
+Result<UtcMicros> utc_of(const ASN1_TIME* field) {
+  using namespace std::chrono;
+  std::tm time{};
+  if (ASN1_TIME_to_tm(field, &time) != 1)
+    return failed(Errc::malformed, "the certificate has an invalid date");
+  const sys_seconds at = sys_days(year(time.tm_year + 1900) / (time.tm_mon + 1) / time.tm_mday) +
+                         hours(time.tm_hour) + minutes(time.tm_min) + seconds(time.tm_sec);
+  return UtcMicros{at.time_since_epoch().count()} * 1'000'000;
+}
+
+// ---- PEM ----
+
+std::string pem_of(const char* kind, ByteView der) {
+  const Owned<BIO, BIO_free> out(BIO_new(BIO_s_mem()));
+  DUNLIN_CHECK(out && PEM_write_bio(out.get(), kind, "", der.data(), std::ssize(der)) > 0);
+  std::string text(BIO_ctrl_pending(out.get()), ' ');
+  BIO_read(out.get(), text.data(), static_cast<int>(text.size()));
   return text;
 }
 
-Result<UtcMicros> utc_of(const mbedtls_x509_time& time) {
-  using namespace std::chrono;
-  const year_month_day date{year(time.year), month(static_cast<unsigned>(time.mon)),
-                            day(static_cast<unsigned>(time.day))};
-  if (!date.ok()) return {Errc::malformed, "the certificate has an invalid date"};
-  const sys_seconds at = sys_days(date) + hours(time.hour) + minutes(time.min) + seconds(time.sec);
-  return UtcMicros{at.time_since_epoch().count()} * 1'000'000;
+// Returns the content of the only PEM block of that kind in the text.
+Result<Bytes> from_pem(const std::string& kind, std::string_view pem) {
+  const std::string begin = "-----BEGIN " + kind + "-----";
+  const std::string complaint = "expected exactly one " + kind + " in PEM form";
+  const std::size_t first = pem.find(begin);
+  if (first == pem.npos || first != pem.rfind(begin) || pem.size() > 3 * kDerBytesMax)
+    return {Errc::malformed, complaint};
+  pem.remove_prefix(first);
+  const Owned<BIO, BIO_free> in(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
+  const auto no_passphrase = [](char*, int, int, void*) { return -1; };
+  unsigned char* data = nullptr;
+  long size = 0;
+  if (!in || PEM_bytes_read_bio(&data, &size, nullptr, kind.c_str(), in.get(), no_passphrase,
+                                nullptr) != 1)
+    return failed(Errc::malformed, complaint);
+  Bytes der(data, data + size);
+  OPENSSL_free(data);
+  return der;
+}
+
+// ---- reading ----
+
+// Returns a library context without algorithms, in which the parser leaves the public key encoded.
+// OpenSSL 3.0 would spend most of its time on that key, and a gateway reads 10,000 certificates.
+OSSL_LIB_CTX* parser_context() {
+  static OSSL_LIB_CTX* const context = OSSL_LIB_CTX_new();
+  static OSSL_PROVIDER* const provider = context ? OSSL_PROVIDER_load(context, "null") : nullptr;
+  DUNLIN_CHECK(provider != nullptr);
+  return context;
+}
+
+Result<OwnedCertificate> parse(ByteView der) {
+  const unsigned char* at = der.data();
+  OwnedCertificate parsed(reinterpret_cast<X509*>(ASN1_item_d2i_ex(
+      nullptr, &at, std::ssize(der), ASN1_ITEM_rptr(X509), parser_context(), nullptr)));
+  // The comparison refuses trailing bytes, and other encodings than DER.
+  if (!parsed || !std::ranges::equal(der_of(i2d_X509, parsed.get()), der))
+    return failed(Errc::malformed, "not an X.509 certificate");
+  return parsed;
+}
+
+Result<Bytes> public_key_of(const X509_PUBKEY* key) {
+  Bytes der = der_of(i2d_X509_PUBKEY, key);
+  if (!is_public_key_form(der)) return failed(Errc::malformed, "not a P-256 public key");
+  return der;
+}
+
+// Returns the signed part (TBSCertificate) of a certificate that parse() has accepted.
+ByteView signed_part(ByteView der) {
+  const unsigned char* at = der.data();
+  long size = 0;
+  int tag = 0, tag_class = 0;
+  ASN1_get_object(&at, &size, &tag, &tag_class, std::ssize(der));
+  const unsigned char* const begin = at;
+  ASN1_get_object(&at, &size, &tag, &tag_class, size);
+  return {begin, at + size};
+}
+
+// Returns whether the authority signed a certificate, with ECDSA and SHA-256. Ignores its validity
+// period.
+bool is_signed_by(const Certificate& certificate, const Certificate& authority,
+                  Verifier* verifier = nullptr) {
+  const Result<OwnedCertificate> parsed = parse(certificate.der());
+  if (!parsed.ok()) return false;
+  const ASN1_BIT_STRING* bits = nullptr;
+  const X509_ALGOR* algorithm = nullptr;
+  X509_get0_signature(&bits, &algorithm, parsed->get());
+  const Result<Signature> signature = signature_from_der(bytes_of(bits));
+  const bool has_unused_bits = (bits->flags & 7) != 0;
+  if (!signature.ok() || has_unused_bits ||
+      X509_get_signature_nid(parsed->get()) != NID_ecdsa_with_SHA256 ||
+      X509_ALGOR_cmp(algorithm, X509_get0_tbs_sigalg(parsed->get())) != 0 ||
+      common_name_of(X509_get_issuer_name(parsed->get())) != authority.common_name())
+    return false;
+  const std::unique_ptr<Verifier> own = make_openssl_verifier();
+  if (verifier == nullptr) verifier = own.get();
+  return verifier->verify(authority.public_key(), signed_part(certificate.der()), *signature).ok();
 }
 
 // ---- writing ----
 
 struct Signing {
-  NodeKey& issuer;
-  std::string issuer_name;
+  const NodeKey& issuer_key;
+  const Certificate* issuer;  // null for a self-signed certificate
   ByteView public_key;
-  std::string subject_name;
+  std::string common_name;
   Validity validity;
+  std::vector<std::pair<int, const char*>> extensions;  // in the syntax of x509v3_config(5)
+  GENERAL_NAMES* alternative_names = nullptr;
 };
 
-// Signs a certificate. `extend` adds the X.509 extensions for this type of certificate.
-template <typename Extend>
-Result<Certificate> sign(const Signing& what, Extend extend) {
-  KeyContext issuer, subject;
-  DUNLIN_TRY(load_private(what.issuer, issuer));
-  DUNLIN_TRY(load_public(what.public_key, subject));
+Result<Certificate> sign(Signing what) {
+  DUNLIN_ASSIGN(const OpensslKey issuer_key, openssl_private_key(what.issuer_key));
+  const OpensslKey key = openssl_public_key(what.public_key);
+  if (!key) return failed(Errc::malformed, "not a P-256 public key");
   if (what.validity.from < 0 || what.validity.until <= what.validity.from ||
       what.validity.until >= kLatestUtc)
     return {Errc::invalid_argument, "the certificate would never be valid"};
-
-  CertificateWriter writer;
-  std::array<unsigned char, 16> serial{};
-  random_bytes(serial);
-  // Make the serial number positive, with no leading zero byte.
-  serial[0] = static_cast<unsigned char>(1 + serial[0] % 127);
-  int code = set_serial(writer.get(), serial);
-  const auto next = [&](int result) { code = code == 0 ? result : code; };
-  mbedtls_x509write_crt_set_version(writer.get(), MBEDTLS_X509_CRT_VERSION_3);
-  mbedtls_x509write_crt_set_md_alg(writer.get(), MBEDTLS_MD_SHA256);
-  mbedtls_x509write_crt_set_issuer_key(writer.get(), issuer.get());
-  mbedtls_x509write_crt_set_subject_key(writer.get(), subject.get());
-  next(mbedtls_x509write_crt_set_issuer_name(writer.get(), what.issuer_name.c_str()));
-  next(mbedtls_x509write_crt_set_subject_name(writer.get(), what.subject_name.c_str()));
-  next(mbedtls_x509write_crt_set_validity(writer.get(), x509_time(what.validity.from).c_str(),
-                                          x509_time(what.validity.until).c_str()));
-  next(mbedtls_x509write_crt_set_subject_key_identifier(writer.get()));
-  next(mbedtls_x509write_crt_set_authority_key_identifier(writer.get()));
-  next(extend(writer.get()));
-  if (code != 0) return failed("cannot make a certificate", code);
-  std::array<unsigned char, kDerBytesMax> der{};
-  const int size =
-      mbedtls_x509write_crt_der(writer.get(), der.data(), der.size(), fill_random, nullptr);
-  if (size <= 0) return failed("cannot sign a certificate", size);
-  return Certificate::from_der(ByteView(der).last(static_cast<std::size_t>(size)));
-}
-
-std::string pem_of(const char* kind, ByteView der) {
-  const std::string begin = std::string("-----BEGIN ") + kind + "-----\n";
-  const std::string end = std::string("-----END ") + kind + "-----\n";
-  std::string out(2 * kDerBytesMax, '\0');
-  std::size_t size = 0;
-  DUNLIN_CHECK(mbedtls_pem_write_buffer(begin.c_str(), end.c_str(), der.data(), der.size(),
-                                        reinterpret_cast<unsigned char*>(out.data()), out.size(),
-                                        &size) == 0);
-  out.resize(size - 1);  // drop the terminating NUL character
-  return out;
-}
-
-// Returns the content of the only PEM block of that kind in the text.
-Result<Bytes> from_pem(const char* kind, std::string_view pem) {
-  const std::string begin = std::string("-----BEGIN ") + kind + "-----";
-  const std::string end = std::string("-----END ") + kind + "-----";
-  const std::size_t first = pem.find(begin);
-  const std::size_t last = pem.find(end);
-  const Error malformed{Errc::malformed,
-                        std::string("expected exactly one ") + kind + " in PEM form"};
-  if (first == std::string_view::npos || last == std::string_view::npos || last < first ||
-      pem.find(begin, first + 1) != std::string_view::npos || pem.size() > 3 * kDerBytesMax)
-    return malformed;
-  Bytes der(kDerBytesMax);
-  std::size_t size = 0;
-  const std::string_view body = pem.substr(first + begin.size(), last - first - begin.size());
-  if (mbedtls_base64_decode(der.data(), der.size(), &size,
-                            reinterpret_cast<const unsigned char*>(body.data()), body.size()) != 0)
-    return malformed;
-  der.resize(size);
-  return der;
-}
-
-std::string common_name_of(const mbedtls_x509_name& subject) {
-  for (const mbedtls_x509_name* part = &subject; part != nullptr; part = part->next) {
-    if (MBEDTLS_OID_CMP(MBEDTLS_OID_AT_CN, &part->oid) == 0)
-      return {reinterpret_cast<const char*>(part->val.p), part->val.len};
+  OwnedCertificate authority;
+  what.extensions.emplace_back(NID_subject_key_identifier, "hash");
+  if (what.issuer != nullptr) {
+    DUNLIN_ASSIGN(authority, parse(what.issuer->der()));
+    what.extensions.emplace_back(NID_authority_key_identifier, "keyid:always");
   }
-  return {};
-}
-
-Result<Bytes> public_key_of(mbedtls_pk_context& key) {
-  std::array<unsigned char, 256> der{};
-  const int size = mbedtls_pk_write_pubkey_der(&key, der.data(), der.size());
-  if (size <= 0) return {Errc::malformed, "not a P-256 public key"};
-  const ByteView bytes = ByteView(der).last(static_cast<std::size_t>(size));
-  if (!is_public_key_form(bytes)) return {Errc::malformed, "not a P-256 public key"};
-  return Bytes(bytes.begin(), bytes.end());
-}
-
-Result<void> parse(ByteView der, ParsedCertificate& out) {
-  const int code = mbedtls_x509_crt_parse_der(out.get(), der.data(), der.size());
-  if (code != 0 || out->raw.len != der.size() || out->next != nullptr)
-    return {Errc::malformed, "not an X.509 certificate"};
-  return {};
-}
-
-// Returns whether the key signed `body`, the first part of a certificate or request. The algorithm
-// and the signature follow it. Accepts only ECDSA with SHA-256.
-bool is_signed(const mbedtls_x509_buf& whole, const mbedtls_x509_buf& body, ByteView public_key,
-               Verifier* verifier = nullptr) {
-  unsigned char* at = body.p + body.len;
-  const unsigned char* const end = whole.p + whole.len;
-  mbedtls_asn1_buf algorithm{}, parameters{};
-  if (mbedtls_asn1_get_alg(&at, end, &algorithm, &parameters) != 0 ||
-      MBEDTLS_OID_CMP(MBEDTLS_OID_ECDSA_SHA256, &algorithm) != 0)
-    return false;
-  std::size_t size = 0;
-  if (mbedtls_asn1_get_bitstring_null(&at, end, &size) != 0) return false;
-  const Result<Signature> signature = signature_from_der({at, size});
-  const std::unique_ptr<Verifier> reference = make_mbedtls_verifier();
-  if (verifier == nullptr) verifier = reference.get();
-  return signature.ok() && verifier->verify(public_key, {body.p, body.len}, *signature).ok();
+  const OwnedCertificate owned(X509_new());
+  X509* const made = owned.get();
+  X509* const issuer = authority ? authority.get() : made;
+  const Owned<BIGNUM, BN_free> serial(BN_new());
+  const auto extend = [&](const std::pair<int, const char*>& each) {
+    X509V3_CTX context{};
+    X509V3_set_ctx(&context, issuer, made, nullptr, nullptr, 0);
+    const Owned<X509_EXTENSION, X509_EXTENSION_free> extension(
+        X509V3_EXT_nconf_nid(nullptr, &context, each.first, each.second));
+    return extension && X509_add_ext(made, extension.get(), -1) == 1;
+  };
+  const bool done =
+      made && serial && X509_set_version(made, X509_VERSION_3) == 1 &&
+      BN_rand(serial.get(), 127, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1 &&
+      BN_to_ASN1_INTEGER(serial.get(), X509_get_serialNumber(made)) &&
+      set_common_name(X509_get_subject_name(made), what.common_name) &&
+      X509_set_issuer_name(made, X509_get_subject_name(issuer)) == 1 &&
+      set_time(X509_getm_notBefore(made), what.validity.from) &&
+      set_time(X509_getm_notAfter(made), what.validity.until) &&
+      X509_set_pubkey(made, key.get()) == 1 && std::ranges::all_of(what.extensions, extend) &&
+      (what.alternative_names == nullptr ||
+       X509_add1_ext_i2d(made, NID_subject_alt_name, what.alternative_names, 0, 0) == 1) &&
+      X509_sign(made, issuer_key.get(), EVP_sha256()) > 0;
+  if (!done) return failed(Errc::io, "OpenSSL cannot make a certificate");
+  return Certificate::from_der(der_of(i2d_X509, made));
 }
 
 bool is_name(std::string_view text) {
@@ -361,48 +333,51 @@ Result<Certificate> Certificate::from_pem(std::string_view pem) {
 
 Result<Certificate> Certificate::from_der(ByteView der) {
   if (der.size() > kDerBytesMax) return {Errc::too_large, "the certificate is too large"};
-  ParsedCertificate parsed;
-  DUNLIN_TRY(parse(der, parsed));
+  DUNLIN_ASSIGN(const OwnedCertificate owned, parse(der));
+  const X509* const parsed = owned.get();
   Certificate out;
   out.der_.assign(der.begin(), der.end());
-  DUNLIN_ASSIGN(out.public_key_, public_key_of(parsed->pk));
-  out.common_name_ = common_name_of(parsed->subject);
-  DUNLIN_ASSIGN(out.validity_.from, utc_of(parsed->valid_from));
-  DUNLIN_ASSIGN(out.validity_.until, utc_of(parsed->valid_to));
-  out.is_authority_ = security::is_authority(*parsed.get());
-  for (const mbedtls_x509_sequence* name = &parsed->subject_alt_names; name != nullptr;
-       name = name->next) {
-    const auto is = [&](int kind) {
-      return name->buf.tag == (MBEDTLS_ASN1_CONTEXT_SPECIFIC | kind);
-    };
-    const ByteView bytes(name->buf.p, name->buf.len);
+  DUNLIN_ASSIGN(out.public_key_, public_key_of(X509_get_X509_PUBKEY(parsed)));
+  out.common_name_ = common_name_of(X509_get_subject_name(parsed));
+  DUNLIN_ASSIGN(out.validity_.from, utc_of(X509_get0_notBefore(parsed)));
+  DUNLIN_ASSIGN(out.validity_.until, utc_of(X509_get0_notAfter(parsed)));
+  const auto extension = [&](int id) { return X509_get_ext_d2i(parsed, id, nullptr, nullptr); };
+  const Owned<BASIC_CONSTRAINTS, BASIC_CONSTRAINTS_free> constraints(
+      static_cast<BASIC_CONSTRAINTS*>(extension(NID_basic_constraints)));
+  const AlternativeNames names(static_cast<GENERAL_NAMES*>(extension(NID_subject_alt_name)));
+  ERR_clear_error();  // a malformed extension counts as absent
+  out.is_authority_ = constraints && constraints->ca != 0;
+  bool has_reserved_name = false;
+  for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    int kind = 0;
+    const void* const value = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names.get(), i), &kind);
+    if (kind != GEN_URI && kind != GEN_DNS && kind != GEN_IPADD) continue;
+    const ByteView bytes = bytes_of(static_cast<const ASN1_STRING*>(value));
     const std::string text(bytes.begin(), bytes.end());
-    if (is(kUri) && !out.member_) out.member_ = member_of(text);
-    if (is(kUri) && out.member_ && text == kManages) out.member_->manages = true;
-    if (is(kUri) && out.member_ && text.starts_with(kClassUri))
+    if (kind == GEN_IPADD) {
+      if (bytes.size() == 4) out.hosts_.push_back(text_of_address(bytes));
+    } else if (kind == GEN_DNS && text.ends_with(kReservedDomain)) {
+      has_reserved_name = true;
+    } else if (kind == GEN_DNS) {
+      out.hosts_.push_back(text);
+    } else if (!out.member_) {
+      out.member_ = member_of(text);
+    } else if (text == kManages) {
+      out.member_->manages = true;
+    } else if (text.starts_with(kClassUri)) {
       out.member_->device_class = unescaped(text.substr(kClassUri.size())).value_or("");
-    if (is(kDns) && text != kBrokerDnsName) out.hosts_.push_back(text);
-    if (is(kAddress) && bytes.size() == 4) out.hosts_.push_back(text_of_address(bytes));
+    }
   }
+  const bool serves_https = out.member_ && out.member_->role == "gateway" && !out.hosts_.empty();
+  const bool has_parameters = X509_get0_tbs_sigalg(parsed)->parameter != nullptr;
+  out.is_outdated_ = (has_parameters && (out.is_authority_ || !out.hosts_.empty())) ||
+                     (serves_https && !has_reserved_name);
   return out;
 }
 
 std::string Certificate::to_pem() const {
   return pem_of("CERTIFICATE", der_);
 }
-
-namespace {
-
-// Returns whether the authority signed a certificate. Ignores its validity period.
-bool is_signed_by(const Certificate& certificate, const Certificate& authority,
-                  Verifier* verifier = nullptr) {
-  ParsedCertificate parsed;
-  return parse(certificate.der(), parsed).ok() &&
-         common_name_of(parsed->issuer) == authority.common_name() &&
-         is_signed(parsed->raw, parsed->tbs, authority.public_key(), verifier);
-}
-
-}  // namespace
 
 bool is_signed_by_itself(const Certificate& certificate) {
   return is_signed_by(certificate, certificate);
@@ -481,12 +456,13 @@ namespace {
 // Makes a self-signed certificate for an authority.
 Result<Certificate> certificate_of(NodeKey& key, const std::string& fleet, Validity validity) {
   if (!is_name(fleet)) return {Errc::invalid_argument, "invalid name of a fleet"};
-  const std::string name = "CN=" + fleet;
-  return sign({key, name, key.public_key(), name, validity}, [](mbedtls_x509write_cert* writer) {
-    const int code = mbedtls_x509write_crt_set_basic_constraints(writer, 1, 0);
-    return code != 0 ? code
-                     : mbedtls_x509write_crt_set_key_usage(writer, MBEDTLS_X509_KU_KEY_CERT_SIGN);
-  });
+  return sign({key,
+               nullptr,
+               key.public_key(),
+               fleet,
+               validity,
+               {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
+                {NID_key_usage, "critical,keyCertSign"}}});
 }
 
 }  // namespace
@@ -512,53 +488,43 @@ Result<Certificate> Authority::issue(ByteView public_key, const Member& member, 
                                      const std::vector<std::string>& hosts) {
   if (member.fleet != fleet())
     return {Errc::invalid_argument, "the member belongs to another fleet"};
-  DUNLIN_ASSIGN(const Bytes names, subject_names(member, hosts));
-  DUNLIN_ASSIGN(const Bytes purposes, key_purposes(!hosts.empty()));
-  const std::string subject = "CN=" + node_id_of(public_key).to_string();
-  return sign(
-      {*key_, "CN=" + fleet(), public_key, subject, validity}, [&](mbedtls_x509write_cert* writer) {
-        int code = mbedtls_x509write_crt_set_basic_constraints(writer, 0, -1);
-        const auto add = [&](const std::string& id, const Bytes& value) {
-          if (code == 0)
-            code = mbedtls_x509write_crt_set_extension(writer, id.data(), id.size(), 0,
-                                                       value.data(), value.size());
-        };
-        add(MBEDTLS_OID_SUBJECT_ALT_NAME, names);
-        add(MBEDTLS_OID_EXTENDED_KEY_USAGE, purposes);
-        return code != 0
-                   ? code
-                   : mbedtls_x509write_crt_set_key_usage(writer, MBEDTLS_X509_KU_DIGITAL_SIGNATURE);
-      });
+  DUNLIN_ASSIGN(const AlternativeNames names, subject_names(member, hosts));
+  return sign({*key_,
+               &certificate_,
+               public_key,
+               node_id_of(public_key).to_string(),
+               validity,
+               {{NID_basic_constraints, "CA:FALSE"},
+                {NID_key_usage, "critical,digitalSignature"},
+                {NID_ext_key_usage, hosts.empty() ? "clientAuth" : "serverAuth,clientAuth"}},
+               names.get()});
 }
 
 Result<std::string> make_request(const NodeKey& key, const std::string& name) {
   if (!is_name(name)) return {Errc::invalid_argument, "invalid name of a device"};
-  KeyContext context;
-  DUNLIN_TRY(load_private(key, context));
-  RequestWriter writer;
-  mbedtls_x509write_csr_set_md_alg(writer.get(), MBEDTLS_MD_SHA256);
-  mbedtls_x509write_csr_set_key(writer.get(), context.get());
-  const std::string subject = "CN=" + name;
-  if (const int code = mbedtls_x509write_csr_set_subject_name(writer.get(), subject.c_str()))
-    return failed("cannot make a certificate request", code);
-  std::array<unsigned char, kDerBytesMax> der{};
-  const int size =
-      mbedtls_x509write_csr_der(writer.get(), der.data(), der.size(), fill_random, nullptr);
-  if (size <= 0) return failed("cannot sign a certificate request", size);
-  return pem_of("CERTIFICATE REQUEST", ByteView(der).last(static_cast<std::size_t>(size)));
+  DUNLIN_ASSIGN(const OpensslKey pair, openssl_private_key(key));
+  const OwnedRequest made(X509_REQ_new());
+  if (!made || !set_common_name(X509_REQ_get_subject_name(made.get()), name) ||
+      X509_REQ_set_pubkey(made.get(), pair.get()) != 1 ||
+      X509_REQ_sign(made.get(), pair.get(), EVP_sha256()) <= 0)
+    return failed(Errc::io, "OpenSSL cannot make a certificate request");
+  return pem_of("CERTIFICATE REQUEST", der_of(i2d_X509_REQ, made.get()));
 }
 
 Result<Request> read_request(std::string_view pem) {
   DUNLIN_ASSIGN(const Bytes der, security::from_pem("CERTIFICATE REQUEST", pem));
-  ParsedRequest parsed;
-  if (mbedtls_x509_csr_parse_der(parsed.get(), der.data(), der.size()) != 0 ||
-      parsed->raw.len != der.size())
-    return {Errc::malformed, "not a certificate signing request"};
+  const unsigned char* at = der.data();
+  const OwnedRequest parsed(reinterpret_cast<X509_REQ*>(ASN1_item_d2i_ex(
+      nullptr, &at, std::ssize(der), ASN1_ITEM_rptr(X509_REQ), parser_context(), nullptr)));
+  if (!parsed || !std::ranges::equal(der_of(i2d_X509_REQ, parsed.get()), der))
+    return failed(Errc::malformed, "not a certificate signing request");
   Request request;
-  DUNLIN_ASSIGN(request.public_key, public_key_of(parsed->pk));
-  request.name = common_name_of(parsed->subject);
-  if (!is_signed(parsed->raw, parsed->cri, request.public_key))
-    return {Errc::bad_signature, "the request was not signed with its key"};
+  DUNLIN_ASSIGN(request.public_key, public_key_of(X509_REQ_get_X509_PUBKEY(parsed.get())));
+  request.name = common_name_of(X509_REQ_get_subject_name(parsed.get()));
+  const OpensslKey key = openssl_public_key(request.public_key);
+  if (!key || X509_REQ_get_signature_nid(parsed.get()) != NID_ecdsa_with_SHA256 ||
+      X509_REQ_verify(parsed.get(), key.get()) != 1)
+    return failed(Errc::bad_signature, "the request was not signed with its key");
   return request;
 }
 

@@ -68,6 +68,10 @@ class Certificate {
   const std::string& common_name() const { return common_name_; }
   const Validity& validity() const { return validity_; }
   bool is_authority() const { return is_authority_; }
+  // Returns whether some TLS clients refuse this certificate of a server or an authority, so that
+  // the authority must reissue it. Dunlin 0.3.0 gave the signature algorithm a NULL parameter,
+  // against RFC 5758, and gave gateways no reserved name.
+  bool is_outdated() const { return is_outdated_; }
 
  private:
   Bytes der_;
@@ -76,13 +80,13 @@ class Certificate {
   std::vector<std::string> hosts_;
   std::string common_name_;
   Validity validity_;
-  bool is_authority_ = false;
+  bool is_authority_ = false, is_outdated_ = false;
 };
 
 // Checks that the authority signed a member's certificate, that the node id matches the key, and
 // that the certificate is valid now. Pass no time if it is unknown; the check then ignores the
 // validity period. Errors: `untrusted`, `expired` (also if not valid yet), `malformed`. Makes one
-// signature check, with `verifier` or else with Mbed TLS.
+// signature check, with `verifier` or else with OpenSSL.
 Result<void> verify(const Certificate& certificate, const Certificate& authority,
                     std::optional<UtcMicros> now, Verifier* verifier = nullptr);
 

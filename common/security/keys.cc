@@ -1,8 +1,8 @@
 #include "common/security/keys.h"
 
-#include <mbedtls/asn1.h>
 #include <mbedtls/ecdsa.h>
 #include <mbedtls/pk.h>
+#include <mbedtls/version.h>
 #include <sys/random.h>
 
 #include <algorithm>
@@ -12,7 +12,6 @@
 
 #include "common/base/check.h"
 #include "common/base/sha256.h"
-#include "common/security/mbedtls.h"
 #include "common/security/private_file.h"
 #include "common/security/public_key.h"
 
@@ -21,6 +20,35 @@ namespace dunlin::security {
 namespace {
 
 constexpr std::size_t kPemBytesMax = 4096;
+
+// Owns a C structure that needs init and free.
+template <typename T, void (*init)(T*), void (*free)(T*)>
+struct MbedObject {
+  T value;
+  MbedObject() { init(&value); }
+  ~MbedObject() { free(&value); }
+  MbedObject(const MbedObject&) = delete;
+  MbedObject& operator=(const MbedObject&) = delete;
+  T* operator->() { return &value; }
+  T* get() { return &value; }
+};
+using KeyContext = MbedObject<mbedtls_pk_context, mbedtls_pk_init, mbedtls_pk_free>;
+
+// Random source for Mbed TLS, which expects 0 as success.
+int fill_random(void*, unsigned char* out, std::size_t size) {
+  random_bytes({out, size});
+  return 0;
+}
+
+int parse_private_key(mbedtls_pk_context* key, const std::string& pem) {
+  // Mbed TLS expects the length of a PEM text to include the terminating NUL character.
+  const auto* text = reinterpret_cast<const unsigned char*>(pem.c_str());
+#if MBEDTLS_VERSION_MAJOR >= 3
+  return mbedtls_pk_parse_key(key, text, pem.size() + 1, nullptr, 0, fill_random, nullptr);
+#else
+  return mbedtls_pk_parse_key(key, text, pem.size() + 1, nullptr, 0);
+#endif
+}
 
 using Mpi = MbedObject<mbedtls_mpi, mbedtls_mpi_init, mbedtls_mpi_free>;
 using Point = MbedObject<mbedtls_ecp_point, mbedtls_ecp_point_init, mbedtls_ecp_point_free>;
@@ -159,23 +187,6 @@ Result<Signature> NodeKey::sign(ByteView message) {
     return {Errc::io, "signing failed"};
   }
   return low_signature(r, s, impl_->curve);
-}
-
-Result<Signature> signature_from_der(ByteView der) {
-  auto* at = const_cast<unsigned char*>(der.data());  // Mbed TLS only reads
-  const unsigned char* const end = at + der.size();
-  std::size_t size = 0;
-  const Curve curve;
-  Mpi r, s;
-  const auto read = [&](Mpi& number) {
-    return mbedtls_asn1_get_mpi(&at, end, number.get()) == 0 &&
-           mbedtls_mpi_cmp_mpi(number.get(), &curve.value.N) < 0;
-  };
-  if (mbedtls_asn1_get_tag(&at, end, &size, MBEDTLS_ASN1_CONSTRUCTED | MBEDTLS_ASN1_SEQUENCE) !=
-          0 ||
-      at + size != end || !read(r) || !read(s) || at != end)
-    return {Errc::malformed, "not a P-256 signature"};
-  return low_signature(r, s, curve);
 }
 
 namespace {

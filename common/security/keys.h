@@ -38,10 +38,6 @@ class NodeKey final : public Signer {
   Bytes public_key_;
 };
 
-// Converts an ECDSA signature of X.509 to the low-s form that a Verifier takes. Errors:
-// `malformed`.
-Result<Signature> signature_from_der(ByteView der);
-
 // Returns the reference verifier (Mbed TLS), which checks about 1,000 signatures a second per core.
 std::unique_ptr<Verifier> make_mbedtls_verifier();
 // Returns a verifier that uses libcrypto and is about 15 times faster.

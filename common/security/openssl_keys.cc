@@ -1,14 +1,14 @@
+#include "common/security/openssl_keys.h"
+
 #include <openssl/bn.h>
 #include <openssl/ec.h>
 #include <openssl/ecdsa.h>
-#include <openssl/evp.h>
+#include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 #include <algorithm>
 
-#include "common/base/owned.h"
 #include "common/base/sha256.h"
-#include "common/security/keys.h"
 #include "common/security/public_key.h"
 
 namespace dunlin::security {
@@ -16,15 +16,11 @@ namespace dunlin::security {
 namespace {
 
 using SigningContext = Owned<EVP_PKEY_CTX, EVP_PKEY_CTX_free>;
-using Group = Owned<EC_GROUP, EC_GROUP_free>;
 
 class OpensslSigner final : public Signer {
  public:
-  OpensslSigner(const NodeKey& key, SigningContext context, Group group)
-      : node_(key.node()),
-        public_key_(key.public_key()),
-        context_(std::move(context)),
-        group_(std::move(group)) {}
+  OpensslSigner(const NodeKey& key, SigningContext context)
+      : node_(key.node()), public_key_(key.public_key()), context_(std::move(context)) {}
 
   const NodeId& node() const override { return node_; }
   const Bytes& public_key() const override { return public_key_; }
@@ -35,29 +31,15 @@ class OpensslSigner final : public Signer {
     std::size_t size = sizeof der;
     if (EVP_PKEY_sign(context_.get(), der, &size, digest.data(), digest.size()) != 1)
       return {Errc::io, "signing failed"};
-    const unsigned char* at = der;
-    const Owned<ECDSA_SIG, ECDSA_SIG_free> pair(
-        d2i_ECDSA_SIG(nullptr, &at, static_cast<long>(size)));
-    // An ECDSA signature (r, s) is equally valid as (r, order - s). Our verifiers accept only the
-    // form with the smaller second number ("low-s"), so choose that one.
-    const Owned<BIGNUM, BN_free> other(BN_new());
-    const BIGNUM* const s = pair ? ECDSA_SIG_get0_s(pair.get()) : nullptr;
-    if (s == nullptr || !other || BN_sub(other.get(), EC_GROUP_get0_order(group_.get()), s) != 1)
-      return {Errc::io, "signing failed"};
-    Signature signature;
-    BN_bn2binpad(ECDSA_SIG_get0_r(pair.get()), signature.data(), 32);
-    BN_bn2binpad(BN_cmp(s, other.get()) < 0 ? s : other.get(), signature.data() + 32, 32);
-    return signature;
+    return signature_from_der({der, size});
   }
 
  private:
   const NodeId node_;
   const Bytes public_key_;
   SigningContext context_;
-  Group group_;
 };
 
-using Key = Owned<EVP_PKEY, EVP_PKEY_free>;
 using EcdsaSignature = Owned<ECDSA_SIG, ECDSA_SIG_free>;
 using Number = Owned<BIGNUM, BN_free>;
 
@@ -102,28 +84,52 @@ class OpensslVerifier final : public Verifier {
     if (key_)
       return EVP_PKEY_set1_encoded_public_key(key_.get(), der.last(kPointBytes).data(),
                                               kPointBytes) == 1;
-    const unsigned char* at = der.data();
-    key_.reset(d2i_PUBKEY(nullptr, &at, static_cast<long>(der.size())));
+    key_ = openssl_public_key(der);
     return key_ != nullptr;
   }
 
-  Key key_;
+  OpensslKey key_;
 };
 
 }  // namespace
 
-Result<std::unique_ptr<Signer>> make_openssl_signer(const NodeKey& key) {
+Result<OpensslKey> openssl_private_key(const NodeKey& key) {
   DUNLIN_ASSIGN(std::string pem, key.to_pem());
   const Owned<BIO, BIO_free_all> text(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
-  const Owned<EVP_PKEY, EVP_PKEY_free> secret(
-      PEM_read_bio_PrivateKey(text.get(), nullptr, nullptr, nullptr));
+  OpensslKey secret(PEM_read_bio_PrivateKey(text.get(), nullptr, nullptr, nullptr));
   OPENSSL_cleanse(pem.data(), pem.size());
-  SigningContext context(secret ? EVP_PKEY_CTX_new(secret.get(), nullptr) : nullptr);
-  Group group(EC_GROUP_new_by_curve_name(NID_X9_62_prime256v1));
-  if (!context || !group || EVP_PKEY_sign_init(context.get()) != 1)
+  if (!secret) return {Errc::io, "libcrypto cannot read the node's key"};
+  return secret;
+}
+
+OpensslKey openssl_public_key(ByteView der) {
+  const unsigned char* at = der.data();
+  return OpensslKey(is_public_key_form(der) ? d2i_PUBKEY(nullptr, &at, std::ssize(der)) : nullptr);
+}
+
+Result<Signature> signature_from_der(ByteView der) {
+  static const EC_GROUP* const curve = EC_GROUP_new_by_curve_name(NID_X9_62_prime256v1);
+  const unsigned char* at = der.data();
+  const EcdsaSignature pair(d2i_ECDSA_SIG(nullptr, &at, std::ssize(der)));
+  const BIGNUM* const s = pair ? ECDSA_SIG_get0_s(pair.get()) : nullptr;
+  // The signature (r, s) is equally valid as (r, order - s). Choose the smaller second number.
+  const Number other(BN_new());
+  Signature signature;
+  if (curve && pair && other && i2d_ECDSA_SIG(pair.get(), nullptr) == std::ssize(der) &&
+      BN_sub(other.get(), EC_GROUP_get0_order(curve), s) == 1 && !BN_is_negative(other.get()) &&
+      BN_bn2binpad(ECDSA_SIG_get0_r(pair.get()), signature.data(), 32) == 32 &&
+      BN_bn2binpad(BN_cmp(s, other.get()) < 0 ? s : other.get(), signature.data() + 32, 32) == 32)
+    return signature;
+  ERR_clear_error();
+  return {Errc::malformed, "not a P-256 signature"};
+}
+
+Result<std::unique_ptr<Signer>> make_openssl_signer(const NodeKey& key) {
+  DUNLIN_ASSIGN(const OpensslKey secret, openssl_private_key(key));
+  SigningContext context(EVP_PKEY_CTX_new(secret.get(), nullptr));
+  if (!context || EVP_PKEY_sign_init(context.get()) != 1)
     return {Errc::io, "libcrypto cannot use the node's key"};
-  return std::unique_ptr<Signer>(
-      std::make_unique<OpensslSigner>(key, std::move(context), std::move(group)));
+  return std::unique_ptr<Signer>(std::make_unique<OpensslSigner>(key, std::move(context)));
 }
 
 std::unique_ptr<Verifier> make_openssl_verifier() {

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/owned.h"
+#include "common/security/openssl_keys.h"
 #include "dunlin/bytes.h"
 
 namespace dunlin::security {
@@ -31,12 +32,6 @@ std::string text_of(const Bio& bio) {
   char* data = nullptr;
   const long size = BIO_get_mem_data(bio.get(), &data);
   return {data, static_cast<std::size_t>(size)};
-}
-
-// Clears libcrypto's error queue, which nobody else would read.
-Error failed(Errc code, const std::string& what) {
-  ERR_clear_error();
-  return {code, what};
 }
 
 int no_passphrase(char*, int, int, void*) {

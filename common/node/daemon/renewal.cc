@@ -28,12 +28,6 @@ Duration jittered(Duration pause) {
   return pause - pause / 1024 * static_cast<int>(security::random_u64() % 256);
 }
 
-UtcMicros renewable_until(const std::string& data_dir) {
-  const auto stored = security::load_membership(data_dir);
-  if (!stored.ok() || !*stored || (*stored)->addresses.gateway.empty()) return 0;
-  return (*stored)->certificate.validity().until;
-}
-
 }  // namespace
 
 bool is_renewal_due(UtcMicros until, UtcMicros now) {
@@ -53,12 +47,22 @@ Renewal::Renewal(const NodeConfig& config, node::NodeView& node)
       node_(node),
       waits_(std::ranges::count(node.problems().all(), "device_copied", &Problem::code) > 0 &&
              !config.member_files.key.empty()),
-      until_(renewable_until(data_dir_)),
       routine_at_(steady_now()),
       urgent_at_(routine_at_) {
+  load_certificate();
   // Most devices without a clock learn the time soon, and then need not ask.
   if (utc_now() <= kEarliestPlausibleUtc) routine_at_ += std::chrono::minutes(15);
   if (waits_) report_wait("");
+}
+
+bool Renewal::load_certificate() {
+  const auto stored = security::load_membership(data_dir_);
+  if (!stored.ok() || !*stored || (*stored)->addresses.gateway.empty()) return false;
+  const security::Certificate& certificate = (*stored)->certificate;
+  if (certificate.validity().until <= until_) return false;
+  until_ = certificate.validity().until;
+  outdated_ = certificate.is_outdated();
+  return true;
 }
 
 Duration Renewal::work() {
@@ -84,7 +88,8 @@ Duration Renewal::work() {
   if (broker.connected) refusals_ = refusals;
   // If the authority is content with a certificate that seems expired, our clock is ahead.
   const bool confirmed = urgent_pause_.count() > 0 && logged_.empty();
-  const bool urgent = waits_ || (until_ < utc_now() && !confirmed) || refusals > refusals_;
+  const bool urgent =
+      waits_ || outdated_ || (until_ < utc_now() && !confirmed) || refusals > refusals_;
   if (!urgent && !is_renewal_due(until_, utc_now())) return kRenewalIdle;
   const Duration left = (urgent ? urgent_at_ : routine_at_) - steady_now();
   if (left.count() > 0) return std::min(left, kRenewalIdle);
@@ -124,9 +129,8 @@ void Renewal::finish(const std::string& failure) {
   }
   const bool soon = !failure.empty() && !has_budget_;
   routine_at_ = steady_now() + jittered(soon ? std::chrono::hours(1) : kRenewalDay);
-  if (const UtcMicros until = renewable_until(data_dir_); until > until_) {
-    until_ = until;
-    log::info("certificate_renewed", {{"until", utc_text(until)}});
+  if (load_certificate()) {
+    log::info("certificate_renewed", {{"until", utc_text(until_)}});
     ::kill(::getpid(), SIGHUP);
   }
   if (std::exchange(logged_, failure) != failure && !failure.empty())

@@ -1,6 +1,7 @@
 #include "cli/authority/fleet_folder.h"
 
 #include <gtest/gtest.h>
+#include <mbedtls/x509_crt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -14,11 +15,11 @@
 #include "cli/authority/join_tokens.h"
 #include "cli/authority/micro_credentials.h"
 #include "cli/broker/broker.h"
+#include "common/base/owned.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/replication/envelope.h"
-#include "common/security/mbedtls.h"
 #include "common/security/passphrase.h"
 #include "tests/support/as_root.h"
 #include "tests/support/eventually.h"
@@ -83,8 +84,9 @@ TEST(MicroCredentialsFile, MatchesItsVectorAndRefusesDamage) {
 TEST_F(FleetTest, OnlyTheBrokerPassesTheNameCheckOfAMicrocontroller) {
   Fleet fleet = create();
   const auto passes = [&](const security::Certificate& server) {
-    security::MbedObject<mbedtls_x509_crt, mbedtls_x509_crt_init, mbedtls_x509_crt_free> shown,
-        root;
+    mbedtls_x509_crt parsed[2];
+    for (mbedtls_x509_crt& each : parsed) mbedtls_x509_crt_init(&each);
+    const Owned<mbedtls_x509_crt, mbedtls_x509_crt_free> shown(&parsed[0]), root(&parsed[1]);
     const Bytes& authority = fleet.authority().der();
     EXPECT_EQ(mbedtls_x509_crt_parse_der(root.get(), authority.data(), authority.size()), 0);
     EXPECT_EQ(mbedtls_x509_crt_parse_der(shown.get(), server.der().data(), server.der().size()), 0);
