@@ -12,6 +12,7 @@
 #include "common/base/wall_clock.h"
 #include "common/node/transport/mqtt/tcp_sockets.h"
 #include "common/security/bundle.h"
+#include "common/security/reserved_names.h"
 
 namespace dunlin::cli {
 
@@ -39,10 +40,10 @@ Result<Owned<SSL, SSL_free>> tls_session_for(const GatewayCall& call, const std:
   }
   Owned<SSL, SSL_free> session(SSL_new(context.get()));
   DUNLIN_CHECK(session != nullptr);
-  if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(session.get()), host.c_str()) != 1) {
-    if (SSL_set1_host(session.get(), host.c_str()) != 1) return {Errc::config, "invalid host name"};
-    SSL_set_tlsext_host_name(session.get(), host.c_str());
-  }
+  if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(session.get()), host.c_str()) != 1 &&
+      SSL_set1_host(session.get(), host.c_str()) != 1)
+    return {Errc::config, "invalid host name"};
+  SSL_set_tlsext_host_name(session.get(), security::kGatewayServerName);
   ERR_clear_error();
   return session;
 }

@@ -4,6 +4,7 @@
 #include <openssl/ssl.h>
 
 #include "common/base/check.h"
+#include "common/security/reserved_names.h"
 
 namespace dunlin::cli {
 
@@ -37,6 +38,11 @@ Result<Trust> Trust::make(const security::Certificate& authority, std::set<NodeI
 void Trust::give(httplib::Client& client) const {
   client.enable_server_certificate_verification(true);
   SSL_CTX_set_cert_verify_callback(client.ssl_context(), verify, const_cast<Trust*>(this));
+  // httplib has no setting for the server name. It still verifies the host of the URL.
+  SSL_CTX_set_info_callback(client.ssl_context(), [](const SSL* session, int event, int) {
+    if (event == SSL_CB_HANDSHAKE_START)
+      SSL_set_tlsext_host_name(const_cast<SSL*>(session), security::kGatewayServerName);
+  });
 }
 
 }  // namespace dunlin::cli

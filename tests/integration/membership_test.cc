@@ -601,9 +601,18 @@ TEST_F(Membership, GatewaysAnswerReadersOverHttps) {
   const int port = gateway.events("started").back()["https_port"];
   const std::string url = "https://localhost:" + std::to_string(port);
   const auto ask = [&](const std::string& who, const std::string& path) {
-    std::vector<std::string> args{
-        "-sS",          "-o",       folder_.file("answer"),       "-w",
-        "%{http_code}", "--cacert", fleet_ + "/broker/fleet.crt", url + path};
+    std::vector<std::string> args{"-sS",
+                                  "-o",
+                                  folder_.file("answer"),
+                                  "-w",
+                                  "%{http_code}",
+                                  "--cacert",
+                                  fleet_ + "/broker/fleet.crt",
+                                  "--noproxy",
+                                  "*",
+                                  "--connect-to",
+                                  "::localhost:" + std::to_string(port),
+                                  "https://gateway.dunlin.invalid" + path};
     // A bundle contains certificate and key in PEM form.
     if (!who.empty()) args.insert(args.end(), {"--cert", bundle(who), "--key", bundle(who)});
     const std::string code = folder_.file("code");

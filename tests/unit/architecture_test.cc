@@ -161,10 +161,11 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
 
 // Headers that only have constants or plain values. The programs may include them, too.
 const std::set<std::string> kOpenHeaders = {
-    "common/core/log/limits.h",       "common/core/log/stream_quota.h",
-    "common/core/log/tags.h",         "common/core/log/points.h",
-    "common/core/log/repeat_marks.h", "common/core/log/field_metadata.h",
-    "common/web/http/sensor_port.h",  "common/fleet/fleet_schema.h"};
+    "common/core/log/limits.h",        "common/core/log/stream_quota.h",
+    "common/core/log/tags.h",          "common/core/log/points.h",
+    "common/core/log/repeat_marks.h",  "common/core/log/field_metadata.h",
+    "common/web/http/sensor_port.h",   "common/fleet/fleet_schema.h",
+    "common/security/reserved_names.h"};
 
 TEST(Architecture, IncludesPointInOneDirection) {
   const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");

@@ -369,9 +369,9 @@ void read_stream_tracks(config::Table& root, DatabaseOptions& options) {
 
 void read_https(config::Table https, NodeConfig& out) {
   out.https_listen = https.text("listen");
-  out.browser_certificate = security::find_private_file(https.path("cert_file"));
-  out.browser_key = security::find_private_file(https.path("key_file"));
-  if (out.browser_certificate.empty() && out.browser_key.empty()) return;
+  out.own_certificate = security::find_private_file(https.path("cert_file"));
+  out.own_key = security::find_private_file(https.path("key_file"));
+  if (out.own_certificate.empty() && out.own_key.empty()) return;
   if (out.https_listen.empty()) https.add_error("cert_file", "has no effect without listen");
   for (const char* const key : {"cert_file", "key_file"}) {
     const Result<std::string> pem = read_small_file(security::find_private_file(https.path(key)));

@@ -29,10 +29,10 @@ struct NodeConfig {
   // Whether clients on this machine may read, and write readings, over plain HTTP without
   // credentials. Nothing means: until the node has an account or a token.
   std::optional<bool> http_allow_loopback = {};
-  bool http_anonymous_writes = false;  // they always may, and may change what an operator may
-  std::string https_listen;            // address for HTTPS; "" = none
-  std::string browser_certificate, browser_key;  // PEM files for HTTPS; "" = none
-  std::string issuer;  // the path of the authority's Unix socket; "" = none
+  bool http_anonymous_writes = false;    // they always may, and may change what an operator may
+  std::string https_listen;              // address for HTTPS; "" = none
+  std::string own_certificate, own_key;  // PEM files for HTTPS; "" = none
+  std::string issuer;                    // the path of the authority's Unix socket; "" = none
   // Maps stream names to the fields whose latest values are exported at /metrics.
   std::map<std::string, std::vector<std::string>> http_readings;
   log::Level log_level = log::Level::info;

@@ -10,6 +10,7 @@
 #include "common/base/problem.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/core/replication/micro_peer.h"
 #include "common/security/private_file.h"
 #include "common/tables/service/table_endpoints.h"
 #include "common/web/api/auth/access_endpoints.h"
@@ -117,6 +118,7 @@ class Serving final : public HttpApi {
     context_.on_status([this](feature::Status& status) {
       std::ranges::copy(guard_.problems(), std::back_inserter(status.problems));
       std::ranges::copy(passwords_.problems(), std::back_inserter(status.problems));
+      add_devices_that_cannot_renew(status.problems);
     });
     context_.admits_loopback = [this] { return guard_.admits_loopback(); };
     const DatabaseOptions& database = config_.database;
@@ -237,9 +239,31 @@ class Serving final : public HttpApi {
     session["https_fingerprints"] = tls_->fingerprints();
   }
 
+  // Nodes of 0.3.0 ask for the server's host name, but trust only the fleet's certificate.
+  void add_devices_that_cannot_renew(std::vector<Problem>& problems) {
+    if (!started_ || config_.own_certificate.empty() || config_.issuer.empty()) return;
+    std::vector<std::string> hosts = https_names(config_);
+    if (hosts.front() != "localhost") std::erase(hosts, "localhost");
+    std::erase_if(hosts, [&](const auto& host) { return !tls_->shows_own_certificate(host); });
+    if (hosts.empty()) return;
+    const node::NodeReport report = in_service(context_.node().report(), context_.log_path());
+    for (const replication::NodeStatus& each : report.nodes) {
+      if (each.revoked || each.speaks == nullptr || is_micro(each) ||
+          std::ranges::count(each.speaks->capabilities, "dunlin/0.3.0") == 0)
+        continue;
+      problems.push_back({.severity = Problem::Severity::warning,
+                          .code = "renewal_failed",
+                          .cause = "Version 0.3.0 cannot renew its certificate at " +
+                                   hosts.front() + ", because that name has your own certificate.",
+                          .advice = "Update Dunlin on this device before " +
+                                    utc_text(each.certified_until).substr(0, 10) + ".",
+                          .node = each.node});
+    }
+  }
+
   Result<http::TlsFiles> tls_files() const {
     const auto& [certificate, key, authority] = config_.member_files;
-    const std::string &own = config_.browser_certificate, &own_key = config_.browser_key;
+    const std::string &own = config_.own_certificate, &own_key = config_.own_key;
     if (!certificate.empty()) return http::TlsFiles{certificate, key, authority, own, own_key};
     if (!own.empty()) return http::TlsFiles{own, own_key, ""};
     return http::self_signed_files(folder_, https_names(config_), security::write_private_file);

@@ -11,6 +11,7 @@
 #include "common/base/owned.h"
 #include "common/base/sha256.h"
 #include "common/base/telemetry/log.h"
+#include "common/security/reserved_names.h"
 
 namespace dunlin::http {
 
@@ -21,19 +22,6 @@ Error failed(Errc code, const std::string& what) {
   ERR_error_string_n(ERR_get_error(), text.data(), text.size());
   ERR_clear_error();
   return {code, what + ": " + text.data()};
-}
-
-// Asks no browser for a certificate, because phones would show a dialog. Chrome and Safari offer a
-// GREASE cipher first (RFC 8701), and Firefox offers delegated credentials (RFC 9345). A client
-// that poses as a browser only remains anonymous.
-int spare_browsers(SSL* session, int*, void*) {
-  constexpr unsigned kDelegatedCredentials = 34;
-  const unsigned char* bytes = nullptr;
-  std::size_t size = SSL_client_hello_get0_ciphers(session, &bytes);
-  if ((size >= 2 && bytes[0] == bytes[1] && (bytes[0] & 0x0f) == 0x0a) ||
-      SSL_client_hello_get0_ext(session, kDelegatedCredentials, &bytes, &size) == 1)
-    SSL_set_verify(session, SSL_VERIFY_NONE, nullptr);
-  return SSL_CLIENT_HELLO_SUCCESS;
 }
 
 Result<std::shared_ptr<SSL_CTX>> make(const TlsFiles& files) {
@@ -51,12 +39,9 @@ Result<std::shared_ptr<SSL_CTX>> make(const TlsFiles& files) {
   if (SSL_CTX_check_private_key(context.get()) != 1)
     return failed(Errc::untrusted, files.key + " is not the key of " + files.certificate);
   if (files.authority.empty()) return context;
-  SSL_CTX_set_client_hello_cb(context.get(), spare_browsers, nullptr);
   if (SSL_CTX_load_verify_locations(context.get(), files.authority.c_str(), nullptr) != 1)
     return failed(Errc::io, files.authority);
   SSL_CTX_set_client_CA_list(context.get(), SSL_load_client_CA_file(files.authority.c_str()));
-  SSL_CTX_set_verify(context.get(), SSL_VERIFY_PEER, nullptr);
-  SSL_CTX_set_verify_depth(context.get(), 1);
   return context;
 }
 
@@ -157,7 +142,7 @@ std::string key_fingerprint(const X509* certificate) {
 std::vector<std::string> TlsContext::fingerprints() {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> all;
-  for (const SSL_CTX* const each : {current_.get(), for_browsers_.get()}) {
+  for (const SSL_CTX* const each : {default_.get(), own_.get()}) {
     if (each != nullptr) all.push_back(key_fingerprint(SSL_CTX_get0_certificate(each)));
   }
   return all;
@@ -178,34 +163,43 @@ TlsContext::Times TlsContext::changed() const {
   return {std::filesystem::last_write_time(files_.certificate, none),
           std::filesystem::last_write_time(files_.key, none),
           std::filesystem::last_write_time(files_.authority, none),
-          std::filesystem::last_write_time(files_.browser_certificate, none),
-          std::filesystem::last_write_time(files_.browser_key, none)};
+          std::filesystem::last_write_time(files_.own_certificate, none),
+          std::filesystem::last_write_time(files_.own_key, none)};
 }
 
 Result<void> TlsContext::read() {
   // Get the modification times before reading the files, so that we notice a change in between.
   const Times times = changed();
-  DUNLIN_ASSIGN(current_, make(files_));
-  if (!files_.browser_certificate.empty()) {
-    SSL_CTX_set_tlsext_servername_callback(current_.get(), choose_certificate);
-    SSL_CTX_set_tlsext_servername_arg(current_.get(), this);
-    DUNLIN_ASSIGN(for_browsers_,
-                  make({files_.browser_certificate, files_.browser_key, files_.authority}));
+  DUNLIN_ASSIGN(default_, make({files_.certificate, files_.key, ""}));
+  SSL_CTX_set_tlsext_servername_callback(default_.get(), choose_certificate);
+  SSL_CTX_set_tlsext_servername_arg(default_.get(), this);
+  if (!files_.authority.empty()) {
+    DUNLIN_ASSIGN(for_members_, make(files_));
+  }
+  if (!files_.own_certificate.empty()) {
+    DUNLIN_ASSIGN(own_, make({files_.own_certificate, files_.own_key, ""}));
   }
   read_ = times;
   return {};
 }
 
-// Chooses the server's certificate by the host name that the client asks for. If both the fleet's
-// certificate and the one for browsers have that name, only browsers get theirs: devices trust only
-// the fleet's.
+bool TlsContext::shows_own_certificate(const std::string& host) {
+  const std::lock_guard lock(mutex_);
+  return own_ && !is_ip_address(host) && has_name(*own_, host.c_str());
+}
+
 int TlsContext::choose_certificate(SSL* session, int*, void* context) {
   TlsContext& self = *static_cast<TlsContext*>(context);
   const char* const host = SSL_get_servername(session, TLSEXT_NAMETYPE_host_name);
+  if (host == nullptr) return SSL_TLSEXT_ERR_OK;
   const std::lock_guard lock(self.mutex_);
-  if (host != nullptr && has_name(*self.for_browsers_, host) &&
-      (SSL_get_verify_mode(session) == SSL_VERIFY_NONE || !has_name(*self.current_, host)))
-    SSL_set_SSL_CTX(session, self.for_browsers_.get());
+  if (self.for_members_ && std::string_view(host) == security::kGatewayServerName) {
+    SSL_set_SSL_CTX(session, self.for_members_.get());
+    SSL_set_verify(session, SSL_VERIFY_PEER, nullptr);
+    SSL_set_verify_depth(session, 1);
+  } else if (self.own_ && has_name(*self.own_, host)) {
+    SSL_set_SSL_CTX(session, self.own_.get());
+  }
   return SSL_TLSEXT_ERR_OK;
 }
 
@@ -222,7 +216,7 @@ TlsSession TlsContext::session(int fd) {
         if (done.ok()) log::info("certificate_read", {{"file", files_.certificate}});
       }
     }
-    context = current_;
+    context = default_;
   }
   // OpenSSL keeps the context alive as long as the session, even if we reload the certificates.
   TlsSession session(SSL_new(context.get()));

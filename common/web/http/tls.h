@@ -20,10 +20,8 @@ struct TlsFiles {
   std::string certificate;
   std::string key;
   std::string authority;
-  // An optional second certificate, which browsers trust. The server presents it to clients that
-  // ask for one of its host names, unless `certificate` has that name too and the client is no
-  // browser.
-  std::string browser_certificate = {}, browser_key = {};
+  // An optional second certificate, for all clients that ask for one of its host names.
+  std::string own_certificate = {}, own_key = {};
 };
 
 struct TlsFree {
@@ -31,9 +29,9 @@ struct TlsFree {
 };
 using TlsSession = std::unique_ptr<SSL, TlsFree>;
 
-// TLS 1.2 or newer with OpenSSL, which the MQTT library links anyway. A client may present a
-// certificate issued by the fleet's authority. A client without one is accepted but anonymous; a
-// client with a certificate from another issuer is refused. Thread-safe.
+// TLS 1.2 or newer with OpenSSL, which the MQTT library links anyway. The server asks for a client
+// certificate only under security::kGatewayServerName, because browsers would show a dialog. A
+// client without one is anonymous, and one from another issuer is refused. Thread-safe.
 class TlsContext {
  public:
   // Returns `io` when a file cannot be read, `untrusted` when key and certificate do not match.
@@ -43,6 +41,8 @@ class TlsContext {
   TlsSession session(int fd);
   // Returns key_fingerprint() of each certificate that the server presents.
   std::vector<std::string> fingerprints();
+  // Returns whether clients that ask for this host name get `own_certificate`.
+  bool shows_own_certificate(const std::string& host);
 
  private:
   using Times = std::array<std::filesystem::file_time_type, 5>;
@@ -54,8 +54,8 @@ class TlsContext {
 
   const TlsFiles files_;
   std::mutex mutex_;
-  std::shared_ptr<SSL_CTX> current_, for_browsers_;
-  Times read_;  // modification times of the loaded files
+  std::shared_ptr<SSL_CTX> default_, for_members_, own_;  // the last two may be null
+  Times read_;                                            // modification times of the loaded files
   std::chrono::steady_clock::time_point looked_{};
 };
 

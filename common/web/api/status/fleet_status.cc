@@ -96,11 +96,14 @@ std::vector<Problem> shared_names(const node::NodeReport& report) {
   return problems;
 }
 
-// Sorts the problems of the node's ProblemList by the node that has them.
-std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& report) {
+// Sorts the problems of the node's ProblemList and of its features by the node that has them.
+std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& report,
+                                                      const feature::Status& features) {
   std::map<NodeId, std::vector<Problem>> by_node;
-  for (const Problem& problem : report.problems)
-    by_node[problem.node.value_or(report.self)].push_back(problem);
+  for (const auto* const problems : {&features.problems, &report.problems}) {
+    for (const Problem& problem : *problems)
+      by_node[problem.node.value_or(report.self)].push_back(problem);
+  }
   return by_node;
 }
 
@@ -109,7 +112,7 @@ std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& re
 FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only,
                          const feature::Status& features)
     : time_(report.now.utc) {
-  std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report);
+  std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report, features);
   std::vector<NodeProblem> all;
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
@@ -126,7 +129,6 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
       add(own_problems(report));
       if (node.role == Role::gateway) add(incomplete_revocations(report));
       if (node.role == Role::gateway) add(shared_names(report));
-      add(features.problems);
     }
     if (!node.revoked) add(problems_of(node, offline, report));
     if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)

@@ -75,6 +75,10 @@ class TlsTest : public testing::Test {
   std::unique_ptr<httplib::SSLClient> client(const Files& files = {},
                                              const std::string& host = "localhost") {
     auto client = std::make_unique<httplib::SSLClient>(host, port_, files.certificate, files.key);
+    SSL_CTX_set_info_callback(client->ssl_context(), [](const SSL* session, int event, int) {
+      if (event == SSL_CB_HANDSHAKE_START)
+        SSL_set_tlsext_host_name(const_cast<SSL*>(session), "gateway.dunlin.invalid");
+    });
     client->set_ca_cert_path(fleet_.c_str());
     client->enable_server_certificate_verification(true);
     return client;
@@ -106,6 +110,15 @@ TEST_F(TlsTest, IdentifiesTheClient) {
   EXPECT_EQ(client(device)->Get("/who")->body, to_hex(device.der));
   EXPECT_EQ(client(device, "127.0.0.1")->Get("/who")->body, to_hex(device.der));
   EXPECT_EQ(client(device, "127.0.0.1")->Get("/where")->body, "7f000001");
+}
+
+TEST_F(TlsTest, AsksForNoCertificateUnderItsHostName) {
+  const Files device = make(authority_, "device", {});
+  for (const char* const host : {"localhost", "127.0.0.1"}) {
+    const auto browser = client(device, host);
+    SSL_CTX_set_info_callback(browser->ssl_context(), nullptr);
+    EXPECT_EQ(browser->Get("/who")->body, "") << host;
+  }
 }
 
 TEST_F(TlsTest, CarriesLargeBodiesBothWays) {
