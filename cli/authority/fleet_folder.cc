@@ -14,7 +14,6 @@
 #include <tuple>
 
 #include "cli/authority/enrolment.h"
-#include "cli/authority/owned_folder.h"
 #include "cli/broker/broker.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -70,12 +69,6 @@ std::string log_path(const std::string& folder) {
 }
 std::string operator_path(const std::string& folder, const std::string& kind) {
   return folder + "/operator." + kind;
-}
-std::string broker_path(const std::string& folder) {
-  return folder + "/broker/broker.crt";
-}
-std::string rights_path(const std::string& folder) {
-  return folder + "/broker/acl";
 }
 
 // The validity begins in 1970, because a device must trust its broker before it knows the time.
@@ -237,7 +230,7 @@ Result<void> Fleet::make_login(const std::string& role, security::Validity valid
 }
 
 Result<void> Fleet::write_broker_file(const std::string& name, std::string_view text) const {
-  return security::write_private_file(OwnedFolder(folder_ + "/broker").path() + "/" + name, text);
+  return security::write_private_file(broker_folder().path() + "/" + name, text);
 }
 
 std::string Fleet::broker_url() const {
@@ -247,12 +240,12 @@ std::string Fleet::broker_url() const {
 }
 
 Result<Certificate> Fleet::broker_certificate() const {
-  DUNLIN_ASSIGN(const Certificate broker, read_certificate(broker_path(folder_)));
+  DUNLIN_ASSIGN(const Certificate broker, read_certificate(broker_folder().path() + "/broker.crt"));
   // The broker's user can write this file, so its host names count only if we have signed them.
   if (!verify(broker, authority(), std::nullopt).ok() || broker.member()->role != "broker")
-    return {Errc::untrusted,
-            broker_path(folder_) +
-                " is not the broker's certificate of this fleet; restore it from a backup"};
+    return {Errc::untrusted, folder_ +
+                                 "/broker/broker.crt is not the broker's certificate of this "
+                                 "fleet; restore it from a backup"};
   return broker;
 }
 
@@ -292,7 +285,7 @@ Result<void> Fleet::refresh(UtcMicros now) {
   };
   DUNLIN_ASSIGN(const Certificate of_broker, extend(broker));
   DUNLIN_TRY(write_broker_file("broker.crt", of_broker.to_pem()));
-  DUNLIN_TRY(reload_broker(folder_ + "/broker/mosquitto.pid"));
+  DUNLIN_TRY(reload_broker(broker_folder().path() + "/mosquitto.pid"));
   DUNLIN_ASSIGN(const Certificate of_operator, extend(me));
   return security::write_private_file(operator_path(folder_, "crt"), of_operator.to_pem());
 }
@@ -402,7 +395,7 @@ Result<void> Fleet::record(std::span<const Certificate> certificates) {
   if (appends) {
     DUNLIN_ASSIGN(const auto fetchers, unrevoked(members_.gateways_and_mirrors()));
     const std::string lines = member_rights(name(), authority().node(), certificates, fetchers);
-    if (append_whole(rights_path(folder_), lines)) {
+    if (append_whole(broker_folder().path() + "/acl", lines)) {
       DUNLIN_ASSIGN(stamp, rights_stamp());
       DUNLIN_TRY(members_.put({}, stamp));
     }
@@ -515,7 +508,7 @@ Result<std::string> Fleet::rights_stamp() {
   DUNLIN_ASSIGN(const auto gone, revocations());
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
   struct stat file {};
-  std::ignore = ::lstat(rights_path(folder_).c_str(), &file);
+  std::ignore = ::lstat((broker_folder().path() + "/acl").c_str(), &file);
   return std::string(kRevision) + " " + me.node().to_string() + " " + std::to_string(gone.size()) +
          " " + std::to_string(file.st_size) + " " + std::to_string(file.st_ctim.tv_sec) + "." +
          std::to_string(file.st_ctim.tv_nsec);
@@ -526,7 +519,7 @@ std::string Fleet::broker_advice() const {
   std::error_code failed;
   const std::string path = folder_ + "/broker/mosquitto.conf";
   const Result<std::string> text = read_file(path);
-  if (fs::file_size(rights_path(folder_), failed) < kLargeBytes || !text.ok() ||
+  if (fs::file_size(broker_folder().path() + "/acl", failed) < kLargeBytes || !text.ok() ||
       text->find("\nmax_queued_messages ") != std::string::npos)
     return "";
   return "mosquitto drops messages in a fleet of this size. Add this line to " + path +
@@ -546,7 +539,7 @@ Result<void> Fleet::write_rights(bool reloads_anyway) {
     DUNLIN_ASSIGN(stamp, rights_stamp());
     DUNLIN_TRY(members_.put({}, stamp));
   }
-  const Result<void> reloaded = reload_broker(folder_ + "/broker/mosquitto.pid");
+  const Result<void> reloaded = reload_broker(broker_folder().path() + "/mosquitto.pid");
   if (!reloaded.ok()) log::warn("broker_not_reloaded", {{"reason", reloaded.error().message()}});
   return {};
 }

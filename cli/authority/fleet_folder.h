@@ -8,6 +8,7 @@
 
 #include "cli/authority/authority_log.h"
 #include "cli/authority/member_store.h"
+#include "cli/authority/owned_folder.h"
 #include "common/base/file_descriptor.h"
 #include "common/security/bundle.h"
 #include "dunlin/transport.h"
@@ -144,6 +145,7 @@ class Fleet {
   // Describes the file broker/acl and all else that it depends on, apart from the members.
   Result<std::string> rights_stamp();
   Result<AuthorityLog> log() const;
+  OwnedFolder broker_folder() const { return OwnedFolder(folder_ + "/broker"); }
   Result<void> append(UtcMicros now, Revoke revoke);
   Result<security::Certificate> issue(ByteView public_key, const security::Member& member,
                                       UtcMicros now, int days,

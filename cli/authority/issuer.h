@@ -52,6 +52,7 @@ class Issuer {
 // Runs an Issuer on a Unix socket until SIGINT or SIGTERM, and returns an exit code. Whoever may
 // enter the socket's folder may ask. Publishes the revocations at the start, after each new one,
 // and when a broker on this machine has restarted. Asks for the passphrase once, at the start.
+// Drops the capabilities of the process, which must have no other thread.
 int serve_authority(const std::string& folder, const std::string& socket, int days,
                     const Fleet::Passphrase& passphrase);
 

@@ -1,35 +1,19 @@
 #pragma once
 
-#include <fcntl.h>
-#include <sys/fsuid.h>
-#include <sys/stat.h>
-#include <unistd.h>
-
 #include <string>
 
 #include "common/base/file_descriptor.h"
+#include "dunlin/result.h"
 
 namespace dunlin::cli {
 
 // Lets root work in the folder of a less trusted user. While the object lives, this thread opens
-// files with that user's rights. So new files belong to the user, and the user's links lead to no
-// secret of root. Has no effect for other callers, and in root's own folders.
+// files and sends signals as that user. So new files belong to the user, and the user's links lead
+// to no secret of root. Has no effect for other callers, and in root's own folders.
 class OwnedFolder {
  public:
-  explicit OwnedFolder(const std::string& path)
-      : folder_(::open(path.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC)), path_(path) {
-    struct stat info {};
-    switched_ = ::geteuid() == 0 && ::fstat(folder_.get(), &info) == 0 && info.st_uid != 0;
-    if (!switched_) return;
-    path_ = "/proc/self/fd/" + std::to_string(folder_.get());
-    ::setfsgid(info.st_gid);
-    ::setfsuid(info.st_uid);
-  }
-  ~OwnedFolder() {
-    if (!switched_) return;
-    ::setfsuid(0);
-    ::setfsgid(::getegid());
-  }
+  explicit OwnedFolder(const std::string& path);
+  ~OwnedFolder();
 
   // Returns a path of the folder that works even if its owner may not enter the folders above it.
   const std::string& path() const { return path_; }
@@ -38,6 +22,11 @@ class OwnedFolder {
   const FileDescriptor folder_;
   std::string path_;
   bool switched_ = false;
+  int parent_death_signal_ = 0;  // the kernel clears it at each change of the user
 };
+
+// Drops all capabilities for good. An OwnedFolder then works only for the present owner of
+// `folder`. Call it while the process has one thread. Errors: `io`.
+Result<void> drop_capabilities(const std::string& folder);
 
 }  // namespace dunlin::cli

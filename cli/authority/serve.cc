@@ -30,7 +30,8 @@ class BrokerUpdates {
     if (steady_now() >= refresh_at_) refresh();
     // mosquitto writes this file at each start. Its process id may repeat in a container.
     std::error_code missing;
-    const auto start = std::filesystem::last_write_time(folder_ + "/broker/mosquitto.pid", missing);
+    const auto start = std::filesystem::last_write_time(
+        OwnedFolder(folder_ + "/broker").path() + "/mosquitto.pid", missing);
     if ((!missing && std::exchange(started_, start) != start) || changed) due_ = steady_now();
     if (!due_ || steady_now() < *due_) return;
     const Result<void> done = update();
@@ -123,6 +124,10 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
   sigaddset(&signals, SIGTERM);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   DUNLIN_ASSIGN(const auto listener, listen_for_gateway(std::filesystem::path(".") / socket));
+  DUNLIN_TRY(drop_capabilities(folder + "/broker"));
+  if (!Fleet::open(folder).ok())
+    return {Errc::io,
+            "the authority runs without capabilities; start it as the owner of " + folder};
   Issuer issuer(folder, days, once);
   BrokerUpdates broker(folder, once);
   // The report about a thief that has begun all its logs takes 5 MB.

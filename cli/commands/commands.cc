@@ -40,8 +40,10 @@ constexpr std::pair<const char*, const char*> kNouns[] = {
 // Catches all exceptions. The JSON library throws them for answers with an unexpected shape, and
 // for arguments that are not UTF-8.
 Result<int> run_chosen(const Command& chosen) try {
-  const std::jthread progress = show_progress();
-  DUNLIN_ASSIGN(const int code, chosen());
+  show_progress();
+  const Result<int> code = chosen();
+  end_progress();
+  DUNLIN_TRY(code);
   if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
   return {Errc::io, "cannot write to standard output: " + last_os_error()};
 } catch (const std::exception& error) {

@@ -128,7 +128,7 @@ Result<int> publish(const FleetOptions& args) {
 }
 
 Result<int> serve(const FleetOptions& args) {
-  pause_progress();
+  end_progress();
   return serve_authority(args.folder, args.socket, args.days,
                          passphrase_from(args.passphrase_file));
 }

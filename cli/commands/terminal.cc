@@ -23,6 +23,7 @@ namespace {
 
 std::mutex progress_mutex;
 std::optional<std::string> progress_text = "";  // empty while progress output is paused
+std::jthread progress_thread;
 
 void print_progress(std::stop_token stop) {
   std::condition_variable_any stopped;
@@ -106,15 +107,18 @@ bool output_ended(int wait_ms) {
   return std::fflush(stdout) != 0 || ::poll(&out, 1, wait_ms) > 0;
 }
 
-std::jthread show_progress() {
-  if (::isatty(STDERR_FILENO) == 0) return {};
+void show_progress() {
+  if (::isatty(STDERR_FILENO) == 0) return;
   // The new thread must not receive the signals that a command waits for.
   sigset_t all, before;
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, &before);
-  std::jthread thread(print_progress);
+  progress_thread = std::jthread(print_progress);
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  return thread;
+}
+
+void end_progress() {
+  progress_thread = {};
 }
 
 void report_progress(std::string text) {

@@ -21,8 +21,9 @@ std::string age_text(double seconds);
 bool output_ended(int wait_ms);
 
 // Shows progress if standard error is a terminal: after two seconds, and then every five, a line
-// says that the command still works. The lines end when the returned thread is destroyed.
-std::jthread show_progress();
+// says that the command still works. A thread prints the lines until end_progress().
+void show_progress();
+void end_progress();
 // Sets the text of the progress lines, such as "4000 readings", and resumes them after a pause.
 void report_progress(std::string text = {});
 // Pauses the progress lines while the command waits for the user, or runs until Ctrl-C.

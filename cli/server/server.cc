@@ -1,7 +1,10 @@
 #include "cli/server/server.h"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
