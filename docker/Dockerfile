@@ -73,6 +73,8 @@ COPY docker/gateway.toml /etc/dunlin/
 LABEL org.opencontainers.image.title="dunlin-server" \
       org.opencontainers.image.description="A fleet's authority, broker and gateway, or a gateway alone"
 ENV SQLITE_TMPDIR=/var/lib/dunlin/gateway
+# Makes `dunlin server --host localhost` listen where the published ports lead.
+ENV container=docker
 VOLUME /var/lib/dunlin
 EXPOSE 7443 8883
 HEALTHCHECK --interval=10s --timeout=10s --start-period=2m CMD ["dunlin-gateway", "healthcheck"]

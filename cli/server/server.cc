@@ -279,10 +279,16 @@ class FleetServer {
                           "; choose a --dir that all users can reach, such as /srv/dunlin"};
   }
 
+  // A server for this machine alone stays off the network. But the published ports of a container
+  // lead to its network interface. Our image sets the variable, as Podman and systemd-nspawn do.
+  std::string listen_address() const {
+    const bool in_container = std::getenv("container") != nullptr;
+    return is_local(options_.hosts[0]) && !in_container ? "127.0.0.1" : "0.0.0.0";
+  }
+
   Result<void> configure_gateway() {
     HostPort listen = HostPort::parse(settings_.https).value_or(HostPort());
-    if (listen.host.empty() || listen.is_loopback())
-      listen.host = is_local(options_.hosts[0]) ? "127.0.0.1" : "0.0.0.0";
+    if (listen.host.empty() || listen.is_loopback()) listen.host = listen_address();
     const std::string broker = addresses_at("127.0.0.1").broker;
     const std::string socket = paths_.systemd ? paths_.run / kSocketName : "run/authority.sock";
     DUNLIN_TRY(write_settings(
@@ -301,7 +307,7 @@ class FleetServer {
   // Without systemd, the broker starts within its folder, since its user cannot enter the fleet's.
   Result<void> configure_broker(const Fleet& fleet) const {
     std::string text = broker_configuration(
-        paths_.systemd ? broker_.string() : ".", options_.hosts, options_.broker_port, "root",
+        paths_.systemd ? broker_.string() : ".", {listen_address()}, options_.broker_port, "root",
         paths_.systemd ? broker_plugin() : Supervisor::kPassedFile);
     const Result<std::string> former =
         read_small_file(OwnedFolder(broker_).path() + "/mosquitto.conf");
