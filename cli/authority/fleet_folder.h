@@ -31,6 +31,7 @@ inline constexpr char kBackupCurrent[] = "backup.current", kBackupOutdated[] = "
 //   members.db                     the certificate of every member, and the join tokens
 //   broker/                        files for the broker, whose user may own them
 //   server                         an empty file, if `dunlin server` runs the broker
+//   first-start                    an empty file, until that command has printed a join token
 //   backup.current                 an empty file after `dunlin server backup`; a revocation
 //   backup.outdated                renames it
 //

@@ -256,6 +256,8 @@ class FleetServer {
     if (!paths_.systemd) ::unlink((broker_ / "mosquitto.pid").c_str());
     if (separates_) DUNLIN_TRY(separate_users());
     DUNLIN_TRY(configure_gateway());
+    if (!is_there(paths_.authority / "server"))
+      DUNLIN_TRY(security::write_private_file(first_start_, ""));
     DUNLIN_TRY(fleet.serve_here(options_.hosts, addresses_at(options_.hosts[0]), utc_now()));
     DUNLIN_TRY(fleet.refresh(utc_now()));
     DUNLIN_TRY(configure_broker(fleet));
@@ -377,11 +379,14 @@ class FleetServer {
                                   : "the authority does not answer"};
   }
 
-  Result<void> invite() const {
-    DUNLIN_ASSIGN(const auto gateway, open_node({.data_dir = paths_.gateway}));
-    DUNLIN_ASSIGN(const nlohmann::json session, gateway->ask("/v1/session"));
-    const std::string code = text_of(session, "setup_code");
-    DUNLIN_TRY(from_hex(code));
+  // Only the first start that succeeds makes a join token, so that a reboot opens the fleet to
+  // nobody.
+  Result<std::string> how_to_join() const {
+    if (::unlink(first_start_.c_str()) != 0)
+      return "To add a device, use the console, or `" +
+             (paths_.systemd ? "sudo dunlin fleet token"
+                             : "dunlin fleet token --dir " + paths_.config.string()) +
+             "`.";
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(paths_.authority));
     JoinToken plan;
     plan.member.cell = cell_;
@@ -389,15 +394,22 @@ class FleetServer {
     plan.until = utc_now() + kUtcDay;
     plan.by = "dunlin server";
     DUNLIN_ASSIGN(const security::Token token, make_join_token(fleet, plan, utc_now()));
+    return "Run this on each device within 24 hours:\n\n  sudo dunlin join " + write_token(token);
+  }
+
+  Result<void> invite() const {
+    DUNLIN_ASSIGN(const auto gateway, open_node({.data_dir = paths_.gateway}));
+    DUNLIN_ASSIGN(const nlohmann::json session, gateway->ask("/v1/session"));
+    const std::string code = text_of(session, "setup_code");
+    DUNLIN_TRY(from_hex(code));
+    DUNLIN_ASSIGN(const std::string joining, how_to_join());
     Texts hosts = options_.hosts;
     std::erase_if(hosts, is_local);
     if (hosts.empty()) hosts = {options_.hosts[0]};
-    std::printf(
-        "Devices reach this server at %s, on the ports %d and %d.\n"
-        "Run this on each device within 24 hours:\n\n  sudo dunlin join %s\n\n%s\n\n",
-        joined(hosts, " or ").c_str(), options_.https_port, options_.broker_port,
-        write_token(token).c_str(),
-        code.empty() ? "Sign in to the console:" : "Create the first user in a browser:");
+    std::printf("Devices reach this server at %s, on the ports %d and %d.\n%s\n\n%s\n\n",
+                joined(hosts, " or ").c_str(), options_.https_port, options_.broker_port,
+                joining.c_str(),
+                code.empty() ? "Sign in to the console:" : "Create the first user in a browser:");
     for (const std::string& host : hosts)
       std::printf("  %s/%s%s\n", addresses_at(host).gateway.c_str(),
                   code.empty() ? "" : "#setup=", code.c_str());
@@ -472,6 +484,7 @@ class FleetServer {
   const std::string config_ = paths_.config / "gateway.toml";
   const std::string drop_in_ = paths_.config / "gateway.d/00-server.toml";
   const fs::path broker_ = paths_.authority / "broker";
+  const fs::path first_start_ = paths_.authority / "first-start";
   const fs::path programs_ = fs::read_symlink("/proc/self/exe").parent_path();
   const bool separates_ = !paths_.systemd && ::geteuid() == 0;
   GatewaySettings settings_;

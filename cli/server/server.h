@@ -32,8 +32,9 @@ struct ServerOptions {
   std::string admitted_gateway;  // the id of a key that may become the gateway of an existing fleet
 };
 
-// Sets up whatever is missing, starts the three programs, and prints a join token. With systemd it
-// then returns; otherwise it supervises them until SIGTERM or SIGINT. Repeat it after any error.
+// Sets up whatever is missing, and starts the three programs. The first start prints a join token.
+// With systemd it then returns; otherwise it supervises them until SIGTERM or SIGINT. Repeat it
+// after any error.
 Result<void> run_server(const ServerPaths& paths, ServerOptions options);
 
 // Copies a server, which may be running, into a new or empty folder with the layout of `--dir`.

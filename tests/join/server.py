@@ -25,16 +25,22 @@ class Server(Client):
                                DUNLIN_HTTP__LISTEN="127.0.0.1:0")
 
     def start_with(self, *options, **environment):
-        """Starts the server with only these options. Sets `said`, `token` and `setup_code`."""
+        """Starts the server with only these options. Sets `said` and `setup_code`."""
         log = self.rig.folder / f"{self.name}.log"
         log.write_text("")
         self.rig.start(self.name, *self.command, *map(str, options), **environment)
         self.rig.callback(self.stop)
         self.rig.eventually(lambda: expect("The server is ready." in log.read_text(), "not ready"))
         self.said = log.read_text()
-        self.token = re.search(r"dunlin join (\S+@\S+)", self.said)[1]
+        self._token = (re.findall(r"dunlin join (\S+@\S+)", self.said) or [None])[0]
         self.setup_code = (re.findall(r"#setup=(\w+)", self.said) or [None])[-1]
         return self
+
+    @property
+    def token(self):
+        """The join token that this start has printed, or else a new one."""
+        self._token = self._token or self.rig.dunlin("fleet", "token", "--uses", 100, "--dir", self.dir)
+        return self._token
 
     def stop(self):
         if process := self.rig.running.pop(self.name, None):
