@@ -82,10 +82,12 @@ void Exchange::enter(Phase phase, milliseconds timeout) {
 }
 
 void Exchange::await_request() {
-  reader_ = {};
+  // An assignment would keep the capacity of the last body while the connection is idle.
+  (void)std::exchange(reader_, {});
   if (options_.lenient) reader_.be_lenient();
   begun_ = admitted_ = whole_ = head_sent_ = probed_ = false;
-  enter(Phase::request, options_.idle_timeout);
+  input_.shrink_to_fit();
+  enter(Phase::request, answered_ ? options_.idle_timeout : options_.handshake_timeout);
 }
 
 milliseconds Exchange::timeout_for_peer(milliseconds of_members) const {
@@ -355,6 +357,7 @@ std::optional<Exchange::Next> Exchange::write_answer() {
     if (resets_) connection_.reset_on_close(false);
     say_farewell();
   } else {
+    answered_ = true;
     await_request();
   }
   return std::nullopt;

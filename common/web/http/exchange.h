@@ -42,6 +42,8 @@ class Exchange {
   bool revoked() const { return admitted_ && request().budget && request().budget->revoked(); }
   const Request& request() const { return reader_.request(); }
 
+  // Returns whether the client has its answer, and has not begun another request.
+  bool is_idle() const { return answered_ && phase_ == Phase::request && !begun_; }
   bool has_stream() const { return more_ != nullptr; }
   // Returns whether a streaming response is waiting for its next part.
   bool streams() const { return phase_ == Phase::stream; }
@@ -103,6 +105,7 @@ class Exchange {
   Instant since_, deadline_;
   std::string input_;  // unparsed input
   RequestReader reader_;
+  bool answered_ = false;              // the connection has served a request
   bool begun_ = false;                 // the first byte of the request has arrived
   bool admitted_ = false;              // the request has passed the access check
   bool whole_ = false;                 // the request is complete

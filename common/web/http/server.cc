@@ -32,7 +32,8 @@ namespace dunlin::http {
 
 namespace {
 
-constexpr std::size_t kClientsMax = 128;
+// The servers for HTTP and HTTPS together must fit into the usual limit of 1,024 descriptors.
+constexpr std::size_t kClientsMax = 128, kIdleClientsMax = 256;
 // The server cannot close a connection that waits for a handler, so one client must not have all.
 constexpr std::size_t kQueuedShare = 80, kStreamShare = 32;
 // A flood of connections must not displace a new one before the server has read its request.
@@ -98,6 +99,8 @@ struct Server::Impl {
     Client(FileDescriptor fd, std::string address, const ServerOptions& options, int wake_fd)
         : exchange(std::move(fd), std::move(address), options,
                    [wake_fd] { ::eventfd_write(wake_fd, 1); }) {}
+    bool is_idle() const { return next == Exchange::Next::client && exchange.is_idle(); }
+
     Exchange exchange;
     Exchange::Next next = Exchange::Next::client;
     bool awake = false;  // the client's streaming response may have more data to send
@@ -195,7 +198,7 @@ struct Server::Impl {
           advance(each);
       }
       std::erase_if(clients, [](const Client& each) { return each.next == Exchange::Next::over; });
-      make_room();
+      limit_memory();
     }
   }
 
@@ -236,7 +239,7 @@ struct Server::Impl {
       if (fd.get() >= 0) {
         std::string address = address_of_peer(fd.get());
         clients.emplace_back(std::move(fd), std::move(address), options, wake.get());
-        make_room();
+        limit_connections();
         continue;
       }
       if (errno == EAGAIN) return;
@@ -248,12 +251,19 @@ struct Server::Impl {
     }
   }
 
-  // Closes connections above the limit. Picks the client that holds most and closes its
-  // longest-waiting one, so that one client cannot crowd out others.
-  void make_room() {
-    while (clients.size() > kClientsMax &&
-           close_one([](const Client&) { return std::size_t{1}; })) {
+  // Makes room for one new connection. Idle ones that all wake at once may exceed kClientsMax.
+  void limit_connections() {
+    const auto idle = static_cast<std::size_t>(std::ranges::count_if(clients, &Client::is_idle));
+    if (clients.size() - idle > kClientsMax) {
+      close_one([](const Client& each) { return each.is_idle() ? 0U : 1U; });
+    } else if (idle >= kIdleClientsMax) {
+      clients.erase(std::ranges::min_element(clients, {}, [](const Client& each) {
+        return each.is_idle() ? each.exchange.since() : Instant::max();
+      }));
     }
+  }
+
+  void limit_memory() {
     const auto held = [this] {
       std::size_t bytes = 0, holders = 0;
       for (const Client& each : clients) {
@@ -269,6 +279,8 @@ struct Server::Impl {
     }
   }
 
+  // Picks the client that holds most, and closes its longest-waiting connection. So one client
+  // cannot crowd out others.
   template <typename Weight>
   bool close_one(const Weight& weight) {
     std::map<std::string_view, std::size_t> of_client;

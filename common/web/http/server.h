@@ -20,12 +20,15 @@ struct ServerOptions {
   std::size_t threads = 4;  // number of threads that run handlers, 1 to 8
   std::size_t body_bytes_max = 1 << 20;
   // A TLS handshake takes up to two round trips, and one takes seconds on NB-IoT or a satellite.
+  // The same limit holds for the first request to begin.
   std::chrono::milliseconds handshake_timeout{20'000};
   // Time limit for the request line and the headers, counted from their first byte.
   std::chrono::milliseconds head_timeout{5'000};
   std::chrono::milliseconds body_timeout{10'000};   // time limit for the whole body
   std::chrono::milliseconds write_timeout{10'000};  // for sending a response, or one chunk
-  std::chrono::milliseconds idle_timeout{5'000};    // time limit for a request to begin
+  // Time limit for a further request to begin. A request that meets the close is lost, so this is
+  // longer than the usual intervals of scripts, and equals none of them.
+  std::chrono::milliseconds idle_timeout = std::chrono::minutes(17);
   // After this long without output, a streaming response may send a keep-alive (Response::more).
   std::chrono::milliseconds stream_idle_timeout{15'000};
   std::shared_ptr<TlsContext> tls = {};  // TLS settings for HTTPS; null: plain HTTP
@@ -56,7 +59,8 @@ struct ServerOptions {
 // are shared fairly among clients, and no named client gets all of them. Each phase of a
 // connection has a deadline, and handlers run within the budget of their request.
 //
-// Accepts 128 connections. Beyond that, the client with the most connections loses its oldest one.
+// Serves 128 connections. Beyond that, the client with the most connections loses its oldest one.
+// Also keeps 256 idle connections, and beyond that closes the one that has been idle longest.
 // Over TLS, a client without credentials may send 16 KiB and has 2 s each for head and body,
 // except in an upload that the guard has admitted. Every error is a problem+json. No ranges or
 // multipart.

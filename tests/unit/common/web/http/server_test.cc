@@ -422,7 +422,7 @@ TEST_F(HttpServer, AnUnexpectedBodyIsNotReadAsTheNextRequest) {
 
 TEST_F(HttpServer, SlowClientsDoNotHoldUpOthers) {
   test::ManualClock clock;
-  start({.threads = 2, .head_timeout = milliseconds(300), .idle_timeout = milliseconds(300)});
+  start({.threads = 2, .handshake_timeout = milliseconds(300), .head_timeout = milliseconds(300)});
   std::vector<std::unique_ptr<Client>> slow;
   for (int i = 0; i < 3; ++i) {
     slow.push_back(std::make_unique<Client>(port_));
@@ -468,13 +468,49 @@ TEST_F(HttpServer, AClientThatDoesNotReadBlocksNobody) {
 // close a slow connection to serve a new client.
 TEST_F(HttpServer, HundredsOfSlowClientsLeaveRoomForAnother) {
   const auto hour = std::chrono::hours(1);
-  start({.threads = 1, .head_timeout = hour, .body_timeout = hour, .idle_timeout = hour});
+  start({.threads = 1, .handshake_timeout = hour, .head_timeout = hour, .body_timeout = hour});
   const auto idle = clients(100, "");
   const auto slow_heads = clients(100, "GET /hello/x HTTP/1.1\r\nX: ");
   const auto slow_bodies = clients(100, post("Content-Length: 100000\r\n", "x"));
   const Trickle trickle(slow_bodies);
   for (int i = 0; i < 20; ++i) EXPECT_EQ(status_of(get("/hello/x")), 200);
   EXPECT_TRUE(idle.front()->is_closed()) << "made room";
+}
+
+bool is_served(const Client& client) {
+  return client.send("GET /hello/x HTTP/1.1\r\nHost: h\r\n\r\n") &&
+         client.answer().starts_with("HTTP/1.1 200");
+}
+
+TEST_F(HttpServer, KeepsAConnectionThroughTheUsualPausesOfAScript) {
+  test::ManualClock clock;
+  start();
+  const Client script(port_);
+  ASSERT_TRUE(is_served(script));
+  for (const int pause : {5, 60, 300, 900}) {
+    clock.advance(seconds(pause));
+    EXPECT_TRUE(is_served(script)) << pause;
+  }
+  EXPECT_EQ(status_of(get("/hello/x")), 200);  // the script's connection is idle by now
+  clock.advance(std::chrono::hours(1));
+  EXPECT_FALSE(is_served(script));
+}
+
+TEST_F(HttpServer, ClosesTheIdlestConnectionsWhenRoomIsShort) {
+  test::ManualClock clock;
+  start();
+  const Client uploading(port_), frequent(port_);
+  ASSERT_TRUE(uploading.send(post("Content-Length: 2\r\n", "x")));
+  std::vector<std::unique_ptr<Client>> scripts;
+  for (int i = 0; i < 300; ++i) {
+    clock.advance(milliseconds(1));
+    ASSERT_TRUE(is_served(*scripts.emplace_back(std::make_unique<Client>(port_))));
+    ASSERT_TRUE(is_served(frequent));
+  }
+  EXPECT_FALSE(is_served(*scripts.front()));
+  for (std::size_t i = 50; i < scripts.size(); ++i) EXPECT_TRUE(is_served(*scripts[i])) << i;
+  ASSERT_TRUE(uploading.send("y"));
+  EXPECT_EQ(status_of(uploading.answer()), 200);
 }
 
 TEST_F(HttpServer, ServesManyClientsAtOnce) {
