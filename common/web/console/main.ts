@@ -124,6 +124,9 @@ function checkSession() {
   });
 }
 
+// The answer renews the cookie of a screen that stays open for months.
+setInterval(checkSession, 6 * 3_600_000);
+
 listen("connected", connected => {
   showConnection(connected ? "Live" : "Reconnecting");
   // The session may have ended, or its role may have changed.

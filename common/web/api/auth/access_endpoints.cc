@@ -68,7 +68,7 @@ class AccessEndpoints {
     return {sign_in_source(request)};
   }
 
-  Answer describe_session(const http::Request&, const Rights& rights) {
+  Answer describe_session(const http::Request& request, const Rights& rights) {
     nlohmann::json session{{"signed_in", !rights.role.empty()},
                            {"name", rights.role.empty() ? "" : rights.user},
                            {"role", rights.role},
@@ -82,7 +82,11 @@ class AccessEndpoints {
       const Result<std::string> code = accounts_.setup_code(utc_now(), true);
       if (code.ok() && !code->empty()) session["setup_code"] = *code;
     }
-    return reply(session);
+    http::Response response = reply(session);
+    // The browser must keep the cookie for as long as the node extends the session.
+    if (rights.account && cookie_of(request, kSessionCookie) == rights.session)
+      set_session_cookie(request, rights.session, response);
+    return response;
   }
 
   Answer sign_in(const http::Request& request, const Rights&) {

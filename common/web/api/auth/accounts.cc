@@ -196,6 +196,14 @@ std::string Accounts::open_session(const std::string& name, UtcMicros now) {
   return secret;
 }
 
+void Accounts::extend_session(const Account& holder, const std::string& secret, UtcMicros now) {
+  if (holder.role != "viewer" || holder_of(secret, now + kSessionLifetime - kUtcDay)) return;
+  (void)change(holder.name, [&](Stored& stored) {
+    const auto found = stored.sessions.find(secret_hash(secret));
+    if (found != stored.sessions.end()) found->second = now + kSessionLifetime;
+  });
+}
+
 void Accounts::close_session(const std::string& secret) {
   if (const std::optional<Account> holder = holder_of(secret, 0))
     (void)change(holder->name, [&](Stored& stored) { stored.sessions.erase(secret_hash(secret)); });

@@ -53,6 +53,9 @@ class Accounts {
   Result<void> verify(const std::string& name, const std::string& password) const;
   // Returns the secret of a new session, also on a full disk.
   std::string open_session(const std::string& name, UtcMicros now);
+  // Restarts the lifetime of a viewer's valid session, so that a wall screen stays signed in.
+  // Writes to the disk at most once a day for each session.
+  void extend_session(const Account& holder, const std::string& secret, UtcMicros now);
   void close_session(const std::string& secret);
   std::optional<Account> holder_of(const std::string& session, UtcMicros now) const;
   // Returns the secret by which a browser shows that it has signed in with the present password

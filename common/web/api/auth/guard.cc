@@ -327,6 +327,7 @@ std::optional<http::Response> Guard::check(const http::Request& request, const R
                                            feature::Permission needed) {
   const bool appends = needed == feature::Permission::append;
   if (permits(rights, needed, request)) {
+    if (rights.account) accounts_.extend_session(*rights.account, rights.session, utc_now());
     if (appends) refused_writers_.forget(request);
     if (appends && rights.role.empty() && would_close_loopback())
       loopback_writers_.add(request, "", utc_now());
