@@ -9,7 +9,7 @@ library_packages=(
   librapidcheck-dev libbenchmark-dev libjs-dygraphs libpq-dev libsnappy-dev libcctz-dev
 )
 build_packages=(
-  g++ cmake ninja-build ccache pkg-config git ca-certificates esbuild "${library_packages[@]}"
+  g++ cmake ninja-build ccache pkg-config git ca-certificates esbuild john-data "${library_packages[@]}"
 )
 # Needed by the presets of ./quickstart and ./check in addition.
 quick_packages=(clang mold)

@@ -44,11 +44,28 @@ Result<int> list_accounts(const NodeArguments& args) {
   return kOk;
 }
 
+// Standard input gives the old password in its first line, and the new one in the second.
+Result<int> change_own_password(const NodeClient& node, const AccountOptions& options) {
+  if (!options.password_file.empty() && options.password_file != "-")
+    return {Errc::invalid_argument,
+            "changing your own password needs the old one; leave out --password-file, or give "
+            "the old and the new one as two lines to --password-file -"};
+  DUNLIN_ASSIGN(const std::string old, read_password(options.password_file, false));
+  DUNLIN_ASSIGN(const std::string fresh, read_password(options.password_file, true));
+  DUNLIN_TRY(node.ask("/v1/password", {{"old", old}, {"new", fresh}}));
+  std::puts("Changed your password.");
+  return kOk;
+}
+
 Result<int> set_account(const NodeArguments& args, const AccountOptions& options) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   nlohmann::json body = nlohmann::json::object();
   if (!options.role.empty()) body["role"] = options.role;
   if (options.role.empty() || !options.password_file.empty()) {
+    if (!args.node.session.empty() && options.role.empty()) {
+      DUNLIN_ASSIGN(const nlohmann::json session, node->ask("/v1/session"));
+      if (text_of(session, "name") == lower(args.key)) return change_own_password(*node, options);
+    }
     DUNLIN_ASSIGN(body["password"], read_password(options.password_file, true));
   }
   DUNLIN_TRY(node->ask("/v1/users/" + client::escaped(args.key), body));

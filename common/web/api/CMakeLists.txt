@@ -1,8 +1,8 @@
 dunlin_library(api COLD
   SOURCES
     console.cc endpoints.cc http_api.cc
-    auth/access_endpoints.cc auth/accounts.cc auth/guard.cc auth/password_queue.cc
-    auth/recent_writers.cc auth/tokens.cc
+    auth/access_endpoints.cc auth/accounts.cc auth/common_passwords.cc auth/guard.cc
+    auth/password_queue.cc auth/recent_writers.cc auth/tokens.cc
     fleet/device_list.cc fleet/link_endpoints.cc fleet/plan_endpoints.cc
     read/influx_buckets.cc read/influx_query.cc read/queries.cc
     read/query_pool.cc read/reading_endpoints.cc read/result_stream.cc read/series_endpoint.cc
@@ -18,3 +18,11 @@ dunlin_library(api COLD
 dunlin_hot_sources(write/posted_body.cc)
 # Compiled alone, so that a change of the console takes seconds to build.
 set_source_files_properties(console.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
+# Turns Openwall's list of common passwords, which is in the public domain, into a string literal.
+find_file(DUNLIN_PASSWORD_LIST password.lst PATHS /usr/share/john REQUIRED NO_CMAKE_FIND_ROOT_PATH)
+file(STRINGS ${DUNLIN_PASSWORD_LIST} passwords REGEX "^[A-Za-z0-9]+$" LIMIT_COUNT 5000)
+list(JOIN passwords "\\n" passwords)
+string(TOLOWER "${passwords}" passwords)
+file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/generated/common/web/api/auth/password.lst.inc
+  CONTENT "\"\\n${passwords}\"\n")

@@ -96,9 +96,8 @@ class AccessEndpoints {
     const bool bearer = body.get<bool>("bearer", false);
     DUNLIN_TRY(body.check());
     const Result<void> verified = accounts_.verify(name, password);
-    // The log does not get the name, because people type their password there by mistake.
     if (!verified.ok() && verified.error().code == Errc::untrusted)
-      return guard_.refuse(request, {401, "bad_password", verified.error().context});
+      return refuse_guess(request, {401, "bad_password", verified.error().context});
     DUNLIN_TRY(verified);
     return begin_session(request, name, bearer);
   }
@@ -139,7 +138,7 @@ class AccessEndpoints {
     DUNLIN_TRY(body.check());
     const Result<void> verified = accounts_.verify(rights.user, old);
     if (!verified.ok() && verified.error().code == Errc::untrusted)
-      return guard_.refuse(request, {403, "bad_password", "the old password is wrong"});
+      return refuse_guess(request, {403, "bad_password", "the old password is wrong"});
     DUNLIN_TRY(verified);
     return change(request, rights, rights.user, std::nullopt, password);
   }
@@ -175,6 +174,8 @@ class AccessEndpoints {
     body.require(role || password, "give a new role, a new password, or both");
     body.require(!role || *role == rights.role || !is_own(rights, name),
                  "only another administrator can change your own role");
+    body.require(!password || !is_own(rights, name),
+                 "changing your own password needs the old one; use POST /v1/password");
     DUNLIN_TRY(body.check());
     return change(request, rights, name, role, password);
   }
@@ -268,6 +269,13 @@ class AccessEndpoints {
   std::string rights_text(const AccessToken& token) const {
     if ((!token.read && !token.append) || !guard_.has_valid_maker(token)) return "revoked";
     return !token.append ? "read" : token.read ? "read,write" : "write";
+  }
+
+  // Logs each failure, so that fail2ban can count them; the PasswordQueue bounds their rate. The
+  // log does not get the name, because people type their password there by mistake.
+  http::Response refuse_guess(const http::Request& request, const Denial& why) const {
+    log::warn("sign_in_failed", {{"from", sign_in_source(request)}});
+    return guard_.refuse(request, why);
   }
 
   void record(const std::string& kind, const std::string& action, const std::string& name,

@@ -11,6 +11,7 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/security/private_file.h"
+#include "common/web/api/auth/common_passwords.h"
 #include "common/web/api/auth/tokens.h"
 
 namespace dunlin::api {
@@ -96,9 +97,13 @@ Result<void> Accounts::save(const ByName& all) {
   return {};
 }
 
-Result<Accounts::Password> Accounts::hashed(const std::string& password) const {
+Result<Accounts::Password> Accounts::hashed(const std::string& name,
+                                            const std::string& password) const {
   if (password.size() < 8 || password.size() > 256)
     return {Errc::invalid_argument, "the password needs at least 8 characters, and at most 256"};
+  if (is_common_password(password, name))
+    return {Errc::invalid_argument,
+            "this password is too easy to guess; use a few unrelated words"};
   Password made{cost_, random_secret()};
   DUNLIN_ASSIGN(made.hash, scrypt_of(password, made.salt, made.cost));
   return made;
@@ -113,7 +118,7 @@ Result<void> Accounts::add(Account account, const std::string& password) {
     return {Errc::invalid_argument,
             "this name stands for clients that have not signed in; choose another"};
   DUNLIN_TRY(check_role(account.role));
-  DUNLIN_ASSIGN(const Password hash, hashed(password));
+  DUNLIN_ASSIGN(const Password hash, hashed(name, password));
   account.generation = random_secret();
   const std::lock_guard lock(change_mutex_);
   DUNLIN_ASSIGN(ByName all, all_);
@@ -152,7 +157,7 @@ Result<void> Accounts::set(const std::string& name, const std::optional<std::str
   if (role) DUNLIN_TRY(check_role(*role));
   Password hash;
   if (password) {
-    DUNLIN_ASSIGN(hash, hashed(*password));
+    DUNLIN_ASSIGN(hash, hashed(name, *password));
   }
   const std::string kept = secret_hash(kept_session), generation = random_secret();
   return change(name, [&](Stored& stored) {

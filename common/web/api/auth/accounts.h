@@ -88,7 +88,7 @@ class Accounts {
 
   Result<ByName> load();
   Result<void> save(const ByName& all);
-  Result<Password> hashed(const std::string& password) const;
+  Result<Password> hashed(const std::string& name, const std::string& password) const;
   Result<void> change(const std::string& name, const std::function<void(Stored&)>& edit);
 
   const std::string file_, code_file_;
