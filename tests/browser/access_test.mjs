@@ -32,11 +32,11 @@ async function inAccount(page, action) {
 
 scenario('a link makes the first user, whose session outlives a restart', async (fleet, browser) => {
   const { gateway, url } = await secureGateway(fleet);
-  const guest = await browser.open(url);
+  const guest = await browser.open(url, { warns: true });
   await shows(guest, 'h1', ['There is no user yet']);
   assert.equal(await write(gateway, '', 'air t=1'), 204);
   const link = setupLink(gateway, url);
-  const owner = await browser.open(link, { phone: true });
+  const owner = await browser.open(link, { phone: true, warns: true });
   await signIn(owner, 'eve');
   await shows(owner, '.caution', /locks them out: \w/);
   await isAccessible(owner);
@@ -163,6 +163,7 @@ for (const [name, proxy] of Object.entries(PROXIES)) {
     const gateway = await fleet.gateway({ locked: true }), port = await freePort();
     fleet.run('openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=home.test',
       '-addext', 'subjectAltName=DNS:home.test', '-keyout', 'proxy.key', '-out', 'proxy.crt');
+    browser.trust('proxy.crt');
     const [command, config] = proxy(fleet.folder, port, `${HOST}:${gateway.port}`);
     fs.writeFileSync(`${fleet.folder}/proxy.conf`, config);
     fleet.launch('proxy', 'env', command);
@@ -189,21 +190,21 @@ for (const [name, proxy] of Object.entries(PROXIES)) {
   }, { alone: true });
 }
 
-scenario('browsers get their own certificate, and devices that of the fleet', async (fleet, browser) => {
+scenario('clients get the own certificate, and members that of the fleet', async (fleet, browser) => {
   fleet.run('openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=console',
     '-addext', 'subjectAltName=DNS:console.localhost,DNS:localhost',
     '-keyout', 'console.key', '-out', 'console.crt');
+  browser.trust('console.crt');
   const { gateway, port } =
     await secureGateway(fleet, 'cert_file = "console.crt"\nkey_file = "console.key"');
   const socket = tls.connect(
-    { host: HOST, port, servername: 'console.localhost', ca: fleet.read('console.crt') });
+    { host: HOST, port, servername: 'localhost', ca: fleet.read('console.crt') });
   await once(socket, 'secureConnect');
   assert(socket.authorized);
   socket.destroy();
   fleet.dunlin('sql', 'SELECT 1', '--url', `https://localhost:${port}`);
   const page = await browser.signedIn(gateway, { url: `https://console.localhost:${port}/` });
   await shows(page, 'h1', ['No devices yet']);
-  // The gateway knows a browser by its handshake, and then asks for no client certificate either.
   const shared = await (await page.context().newPage()).goto(`https://localhost:${port}/icon.svg`);
   assert.equal((await shared.securityDetails()).subjectName, 'console');
 }, { certificates: true });

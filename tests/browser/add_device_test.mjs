@@ -31,7 +31,8 @@ function join(fleet, line, folder, level) {
 
 scenario('an administrator adds, replaces and revokes a device', async (fleet, browser) => {
   const server = await fleet.server();
-  const page = await browser.open(/https:\S+#setup=\S+/.exec(fleet.read('server.log'))[0]);
+  const page = await browser.open(/https:\S+#setup=\S+/.exec(fleet.read('server.log'))[0],
+    { warns: true });
   const follow = (name) => page.getByRole('link', { name, exact: true }).click();
   async function arrives(folder, level) {
     await shows(page, '.arrival b', ['Waiting for pond']);

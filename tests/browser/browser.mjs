@@ -5,6 +5,8 @@ import axe from 'axe-core';
 import playwright from 'playwright-core';
 import { Fleet, PASSWORD, eventually } from './fleet.mjs';
 
+const FIREFOX = process.env.DUNLIN_BROWSER === 'firefox';
+
 function installed(program) {
   const found = process.env.PATH.split(':').map((folder) => `${folder}/${program}`)
     .find((path) => fs.existsSync(path));
@@ -12,40 +14,61 @@ function installed(program) {
   return found;
 }
 
-function launchChromium() {
+function launchChromium(env) {
   const args = ['--disable-gpu', '--disable-quic', '--no-proxy-server',
     '--host-resolver-rules=MAP *localhost 127.0.0.1, MAP *.test 127.0.0.1, ' +
       'MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
-  return playwright.chromium.launch({ executablePath: installed('chromium'), args });
+  return playwright.chromium.launch({ executablePath: installed('chromium'), args, env });
 }
 
 // Playwright drives an unpatched Firefox through WebDriver BiDi. The proxy is a closed port, so
 // Firefox reaches nothing beyond this machine.
-const launchFirefox = () => playwright._bidiFirefox.launch({
-  channel: 'moz-firefox', executablePath: installed('firefox-esr'),
+const launchFirefox = (env) => playwright._bidiFirefox.launch({
+  channel: 'moz-firefox', executablePath: installed('firefox-esr'), env,
   firefoxUserPrefs: { 'network.proxy.type': 1, 'network.proxy.socks': '127.0.0.1',
     'network.proxy.socks_port': 1, 'network.proxy.socks5_remote_dns': true },
 });
+
+async function passWarning(page, url) {
+  await assert.rejects(page.goto(url), /ERR_CERT_AUTHORITY_INVALID|SELF_SIGNED|UNKNOWN_ISSUER/);
+  await page.locator('#details-button, #advanced-button').click();
+  // Firefox disables its button for a moment.
+  await page.locator('#proceed-link, #exception-button:not([disabled])').click();
+  await page.locator('#connection').waitFor({ state: 'attached' });
+  await page.goto('about:blank');
+}
 
 // A browser that collects script errors, violations of the security policy, and requests to other
 // hosts in `faults`. It is Chromium, unless DUNLIN_BROWSER is `firefox`.
 export class Browser {
   faults = [];
 
-  static async start() {
-    const launch = process.env.DUNLIN_BROWSER === 'firefox' ? launchFirefox : launchChromium;
-    return Object.assign(new Browser(), { engine: await launch() });
+  // The browser has its home in the fleet's folder, and verifies certificates.
+  static async start(fleet) {
+    const env = { ...process.env, HOME: fleet.folder };
+    let store = `${fleet.folder}/.pki/nssdb`;
+    fs.mkdirSync(store, { recursive: true });
+    fleet.run('certutil', '-N', '--empty-password', '-d', store);
+    const engine = await (FIREFOX ? launchFirefox : launchChromium)(env);
+    if (FIREFOX) store = /--profile (\S+)/.exec(fleet.run('pgrep', '-aP', `${process.pid}`))[1];
+    return Object.assign(new Browser(), { engine, fleet, store });
   }
 
-  // Opens a page that shares no cookies with other pages.
-  async open(url, { phone = false, dark = false, timezoneId = 'UTC' } = {}) {
+  // Installs the certificate of an authority, as the browser's settings would.
+  trust(file) {
+    this.fleet.run('certutil', '-A', '-a', '-d', this.store, '-t', 'C,,', '-n', file, '-i', file);
+  }
+
+  // Opens a page that shares no cookies with other pages. With `warns`, the browser must warn of an
+  // unknown authority, and the user goes on.
+  async open(url, { phone = false, dark = false, timezoneId = 'UTC', warns = false } = {}) {
     const context = await this.engine.newContext({
       viewport: phone ? { width: 375, height: 760 } : { width: 1280, height: 800 },
       hasTouch: phone, colorScheme: dark ? 'dark' : 'light', timezoneId,
-      ignoreHTTPSErrors: true,
     });
     context.setDefaultTimeout(60_000);
     const page = await context.newPage();
+    if (warns) await passWarning(page, new URL(url).origin);
     page.on('pageerror', (error) => this.faults.push(error.stack));
     page.on('console', (message) => {
       if (/Content.Security.Policy/.test(message.text())) this.faults.push(message.text());
@@ -61,6 +84,7 @@ export class Browser {
   async signedIn(gateway, options = {}) {
     const { name = 'owner', role = 'administrator', url = gateway.url, path = '' } = options;
     gateway.addUser(name, role);
+    if (gateway.authority) this.trust(gateway.authority);
     const page = await this.open(url + path, options);
     await page.getByRole('button', { name: 'Sign in', exact: true }).waitFor();
     if (await page.locator('.sign-in').isHidden()) await click(page, 'Sign in');
@@ -82,7 +106,8 @@ export async function withFleet(work, options) {
   const fleet = await Fleet.start(options);
   let browser;
   try {
-    browser = await Browser.start();
+    browser = await Browser.start(fleet);
+    if (fleet.certificates) browser.trust('fleet/authority.crt');
     await work(fleet, browser);
     assert.deepEqual(browser.faults, []);
   } finally {

@@ -132,8 +132,6 @@ export class Fleet {
       ${nodeKeys}
       ${this.certificates ? `bundle = "${name}.bundle"`
         : this.alone ? '' : `[broker]\nurl = "mqtt://${HOST}:${(member.link ?? this).port}"`}
-      [storage]
-      max_bytes = 0
       [http]
       listen = "${HOST}:${member.port}"
       ${anonymous && !locked ? 'anonymous_writes = true' : ''}
@@ -159,11 +157,15 @@ export class Fleet {
     fs.mkdirSync(`${this.folder}/server/gateway.d`, { recursive: true });
     fs.writeFileSync(`${this.folder}/server/gateway.d/test.toml`,
       `[http]\nlisten = "${HOST}:${await freePort()}"`);
-    this.launch('server', `${BIN}/dunlin`, ['server', '--dir', 'server', '--host', host,
-      '--broker-port', `${this.port}`, '--https-port', `${member.port}`]);
-    await eventually(() => assert.match(this.read('server.log'), /The server is ready/));
+    member.start = () => {
+      member.process = this.launch('server', `${BIN}/dunlin`, ['server', '--dir', 'server',
+        '--host', host, '--broker-port', `${this.port}`, '--https-port', `${member.port}`]);
+      return eventually(() => assert.match(this.read('server.log'), /The server is ready/));
+    };
+    await member.start();
     return Object.assign(member,
-      { url: `https://${HOST}:${member.port}/`, config: 'server/gateway.toml' });
+      { url: `https://${HOST}:${member.port}/`, config: 'server/gateway.toml',
+        authority: 'server/authority/authority.crt' });
   }
 
   agent(name, { cell = 'default', toml = '', flush = 'flush_interval = "20ms"', ...options } = {}) {

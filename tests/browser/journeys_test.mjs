@@ -45,7 +45,7 @@ for (const phone of [false, true]) {
     // In this zone it is evening, so the counters have a day to show.
     const west = (new Date().getUTCHours() + 17) % 24 - 12;
     const page = await browser.open(home.link,
-      { phone, dark: phone, timezoneId: `Etc/GMT${west < 0 ? '' : '+'}${west}` });
+      { warns: true, phone, dark: phone, timezoneId: `Etc/GMT${west < 0 ? '' : '+'}${west}` });
     const { use, press, confirm, visit } = userOf(page, phone);
     async function isFine(step) {
       assert.doesNotMatch(await page.locator('body').innerText(),
