@@ -114,8 +114,9 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
                  data + " && dunlin snapshot restore copy --config gateway.toml"),
               Not(HasSubstr("exit ")));
   DUNLIN_ASSERT_OK(gateway_.start());
-  const std::string setup = "http=" + http() + " https=" + https() + R"sh( w=$(cat w) r=$(cat r)
-    status() { curl -sk -o /dev/null -w '%{http_code} ' "$@"; }
+  const std::string setup =
+      "ca=" + data + "/fleet.crt http=" + http() + " https=" + https() + R"sh( w=$(cat w) r=$(cat r)
+    status() { curl -s --cacert $ca -o /dev/null -w '%{http_code} ' "$@"; }
     seq 5000 | sed 's/.*/air t=& &/' >lines
     write() { status --data-binary @lines "$url/write?db=home&$1" "${@:2}"; }
   )sh";

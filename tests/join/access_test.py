@@ -13,7 +13,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 
-from rig import Client, Node, Rig, expect, same
+from rig import BIN, Client, Node, Rig, expect, same
 from server import Server
 
 PASSWORD = "correct horse"
@@ -209,6 +209,43 @@ def join_tokens_end_with_their_maker(rig):
     expect("@" in ended["requested_by"], ended)
 
 
+def only_the_first_start_makes_a_join_token(rig):
+    server = Server(rig).start()
+    [token] = server.ask("/v1/join-tokens")["tokens"]
+    server.ask(f"/v1/join-tokens/{token['id']}", None, "DELETE")
+    server.stop()
+    same("the join tokens", server.start().ask("/v1/join-tokens")["tokens"], [])
+    advised = re.search("`dunlin (fleet token.*)`", server.said)[1]
+    rig.dunlin("join", rig.dunlin(*advised.split()), "--name", "pond", "--data-dir", "pond")
+
+
+def passwords_resist_guessers_and_open_screens(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    ada = add(gate, "ada", "administrator")
+    for request in [("/v1/users", {"name": "bob", "role": "viewer", "password": "Password1!"}),
+                    ("/v1/password", {"old": PASSWORD, "new": "12345678"}),
+                    ("/v1/users/Ada", {"password": "battery staple"})]:
+        same(request, ada.status_of(*request), 400)
+    for _ in range(3):
+        Client(gate.port, {"X-Forwarded-For": "192.0.2.7"}).status_of("/v1/sign-in", {"name": "ada", "password": "x"})
+    same("lines", (rig.folder / "gate.log").read_text().count("event=sign_in_failed from=192.0.2.7\n"), 3)
+    rig.dunlin("login", f"http://127.0.0.1:{gate.port}", "--user", "ada", "--password-file", "password")
+    subprocess.run([BIN / "dunlin", "user", "set", "ada", "--password-file", "-"], check=True, text=True,
+                   input=f"{PASSWORD}\nbattery staple\n")
+    same("the new password", rights(sign_in(gate, "ada", "battery staple")), [200, 204, 200, 200])
+
+
+def a_wall_screen_stays_signed_in(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    wall, drawer, ada = add(gate, "wall", "viewer"), sign_in(gate, "wall"), add(gate, "ada", "administrator")
+    for day, wanted in (20, [200, 200]), (40, [200, 401]), (60, [200, 401]):
+        gate.kill()
+        gate.start(LD_PRELOAD="/usr/$LIB/faketime/libfaketimeMT.so.1", FAKETIME=f"+{day}d",
+                   DONT_FAKE_MONOTONIC="1", FAKETIME_FORCE_MONOTONIC_FIX="0")
+        same(f"day {day}", [each.status_of(*READ) for each in (wall, ada)], wanted)
+    same("an unused session", drawer.status_of(*READ), 401)
+
+
 def an_operator_hides_no_change(rig):
     gate = Node(rig, "gateway", "gate").start()
     ada, eve = add(gate, "ada", "administrator"), add(gate, "eve", "operator")
@@ -251,7 +288,9 @@ def an_operator_hides_no_change(rig):
 
 for test in (the_first_account_closes_loopback, rights_end_with_the_account,
              https_with_a_generated_and_an_own_certificate, proxies_with_their_defaults,
-             join_tokens_end_with_their_maker, an_operator_hides_no_change):
+             join_tokens_end_with_their_maker, only_the_first_start_makes_a_join_token,
+             passwords_resist_guessers_and_open_screens, a_wall_screen_stays_signed_in,
+             an_operator_hides_no_change):
     if test.__name__ in (sys.argv[1:] or [test.__name__]):
         print(test.__name__)
         with Rig() as made:

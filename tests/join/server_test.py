@@ -117,6 +117,19 @@ class Fleet:
         for file in "gateway/node.key", "run/authority.sock":
             refused("Permission denied", *as_user(users[1]), "stat", folder / file)
 
+    def the_authority_has_no_capabilities(self):
+        threads = Path(f"/proc/{pid_of(self.server, 'fleet serve')}/task").glob("*/status")
+        same("capabilities", {int(each.read_text().split("CapPrm:")[1].split()[0], 16) for each in threads}, {0})
+
+    def a_container_publishes_a_server_for_localhost(self):
+        self.server.stop()
+        for name, variables in ("laptop", {}), ("container", {"container": "docker"}):
+            server = Server(self.rig, name, self.office).start_with("--host", "localhost", **variables)
+            for port in 7443, 8883:
+                reached = attempt(*self.phone, "bash", "-c", f": </dev/tcp/192.0.2.1/{port}").returncode == 0
+                same(f"{name} is reached on {port}", reached, bool(variables))
+            server.stop()
+
     def failed_programs_are_reported_and_return(self):
         supervisor = self.rig.running["server"]
         for word, code in [("mosquitto", "broker_not_connected"),
@@ -218,7 +231,7 @@ if os.getpid() != 1:
     # The kernel ends all processes with this one.
     os.execvp("unshare", ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc",
                           sys.executable, "-Bu", __file__])
-for variable in [each for each in os.environ if each.lower().endswith("_proxy")]:
+for variable in [each for each in os.environ if each.lower().endswith("_proxy") or each == "container"]:
     del os.environ[variable]
 os.environ.update(LC_ALL="C", RES_OPTIONS="timeout:1 attempts:1")
 os.umask(0o022)
@@ -227,9 +240,11 @@ with Rig() as shared_rig:
     fleet = Fleet(shared_rig)
     for step in [fleet.two_commands_lead_to_a_reading, fleet.a_second_gateway_joins,
                  fleet.a_phone_acknowledges_an_alert, fleet.gateway_and_broker_cannot_read_the_key,
+                 fleet.the_authority_has_no_capabilities,
                  fleet.failed_programs_are_reported_and_return, fleet.sighup_reloads_the_settings,
                  fleet.the_authority_extends_the_certificate_of_the_running_broker,
                  fleet.one_backup_restores_everything, fleet.links_of_the_gateway_do_not_get_the_key,
-                 fleet.a_new_gateway_needs_consent, fleet.a_lone_gateway_becomes_a_server_without_root]:
+                 fleet.a_new_gateway_needs_consent, fleet.a_lone_gateway_becomes_a_server_without_root,
+                 fleet.a_container_publishes_a_server_for_localhost]:
         step()
         print("ok:", step.__name__.replace("_", " "))
