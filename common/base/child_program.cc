@@ -4,12 +4,15 @@
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <sys/ioctl.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include <cctype>
 #include <cerrno>
+#include <cstdlib>
 #include <map>
 #include <mutex>
 #include <string_view>
@@ -34,6 +37,7 @@ std::map<std::string, std::string>& hidden_variables() {
 
 struct Pipe {
   FileDescriptor out, in;
+  std::string terminal = {};  // the path of `in`, if that is a terminal
 
   static Result<Pipe> make() {
     int ends[2] = {-1, -1};
@@ -43,7 +47,35 @@ struct Pipe {
     fcntl(ends[0], F_SETFL, O_NONBLOCK);
     return pipe;
   }
+
+  // Falls back to a pipe, as in a chroot without /dev/pts.
+  static Result<Pipe> make_terminal() {
+    constexpr int kFlags = O_RDWR | O_NOCTTY | O_CLOEXEC;
+    FileDescriptor master(posix_openpt(kFlags | O_NONBLOCK));
+    char path[64];
+    if (unlockpt(master.get()) != 0 || ptsname_r(master.get(), path, sizeof path) != 0)
+      return make();
+    FileDescriptor slave(::open(path, kFlags));
+    termios mode{};
+    if (tcgetattr(slave.get(), &mode) != 0) return make();
+    cfmakeraw(&mode);
+    mode.c_cc[VMIN] = 0;  // a prompt for a password fails, and does not wait for ever
+    if (tcsetattr(slave.get(), TCSANOW, &mode) != 0) return make();
+    const winsize size{.ws_col = 4096};  // some programs cut their lines at this width
+    ioctl(slave.get(), TIOCSWINSZ, &size);
+    return Pipe{std::move(master), std::move(slave), path};
+  }
 };
+
+// Turns off colours and pagers. Python's variable also works within a pipeline.
+void ask_for_plain_lines(std::vector<std::string>& environment) {
+  for (const std::string_view setting :
+       {"TERM=dumb", "NO_COLOR=1", "PAGER=cat", "PYTHONUNBUFFERED=1"}) {
+    const std::string_view name = setting.substr(0, setting.find('=') + 1);
+    std::erase_if(environment, [name](const std::string& each) { return each.starts_with(name); });
+    environment.emplace_back(setting);
+  }
+}
 
 // Returns whether to hide an environment variable from child programs. DUNLIN_* settings may
 // contain secrets. With systemd's variables, a child could report status in the agent's name.
@@ -106,6 +138,9 @@ Result<pid_t> spawn(const Spawn& how) {
     if (fd >= 0) posix_spawn_file_actions_adddup2(&files, fd, stream);
     ++stream;
   }
+  // The first terminal that a new session opens becomes its controlling terminal.
+  if (!how.terminal.empty())
+    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, how.terminal.c_str(), O_RDWR, 0);
   // Close all other descriptors in the child: some libraries open sockets without close-on-exec.
   posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
 
@@ -114,9 +149,11 @@ Result<pid_t> spawn(const Spawn& how) {
   sigfillset(&all);
   posix_spawnattr_t attributes{};
   posix_spawnattr_init(&attributes);
-  constexpr short kSignals = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF;
-  constexpr short kWithGroup = kSignals | POSIX_SPAWN_SETPGROUP;
-  posix_spawnattr_setflags(&attributes, how.own_group ? kWithGroup : kSignals);
+  const int group = !how.terminal.empty() ? POSIX_SPAWN_SETSID
+                    : how.own_group       ? POSIX_SPAWN_SETPGROUP
+                                          : 0;
+  posix_spawnattr_setflags(
+      &attributes, static_cast<short>(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | group));
   posix_spawnattr_setsigmask(&attributes, &none);
   posix_spawnattr_setsigdefault(&attributes, &all);
 
@@ -146,11 +183,12 @@ ChildProgram::~ChildProgram() {
   (void)kill();
 }
 
-Result<ChildProgram> ChildProgram::start(const std::vector<std::string>& command) {
-  DUNLIN_ASSIGN(Pipe out, Pipe::make());
+Result<ChildProgram> ChildProgram::start(const std::vector<std::string>& command, Output output) {
+  DUNLIN_ASSIGN(Pipe out, output == Output::terminal ? Pipe::make_terminal() : Pipe::make());
   DUNLIN_ASSIGN(Pipe err, Pipe::make());
-  Spawn how{command, own_environment(), -1, out.in.get(), err.in.get(), true};
+  Spawn how{command, own_environment(), -1, out.in.get(), err.in.get(), true, out.terminal};
   std::erase_if(how.environment, is_ours);
+  if (output == Output::terminal) ask_for_plain_lines(how.environment);
   DUNLIN_ASSIGN(const pid_t pid, spawn(how));
   return ChildProgram(pid, std::move(out.out), std::move(err.out));
 }

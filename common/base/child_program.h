@@ -18,6 +18,8 @@ struct Spawn {
   std::vector<std::string> environment;  // NAME=value
   int in = -1, out = -1, err = -1;       // the standard streams; -1 stands for /dev/null
   bool own_group = false;                // the program gets a process group of its own
+  // The path of a terminal that replaces `out`. It controls a new session, and so a new group.
+  std::string terminal = {};
 };
 // Starts a program without a shell, and returns its process id. The program inherits no other file
 // descriptors, and no blocked signals. Does not use fork(), which is not safe with the MQTT
@@ -40,9 +42,16 @@ std::vector<char*> c_strings(const std::vector<std::string>& texts);
 // When the program ends, the remaining processes of its group are killed.
 class ChildProgram {
  public:
+  enum class Output {
+    pipe,
+    // A raw pseudo-terminal, on which programs flush each line; a pipe if the system has none. The
+    // program gets SIGHUP if this process dies. Reading out() ends with EIO, and not with 0.
+    terminal,
+  };
   // Starts a command: a program, searched in PATH if it has no slash, and its arguments. No shell
   // is involved.
-  static Result<ChildProgram> start(const std::vector<std::string>& command);
+  static Result<ChildProgram> start(const std::vector<std::string>& command,
+                                    Output output = Output::pipe);
 
   ChildProgram(ChildProgram&& other) noexcept;
   ChildProgram& operator=(ChildProgram&&) = delete;

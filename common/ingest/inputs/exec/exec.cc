@@ -2,6 +2,7 @@
 // process group. After three consecutive failures, the input restarts with back-off.
 // docs/reference/configuration.md describes the keys.
 #include <poll.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -26,13 +27,57 @@ constexpr std::size_t kErrorLineBytesMax = 1024;
 // Reads available output: one read, or everything in the pipe if the program has ended. Returns
 // whether more output may follow.
 Result<bool> take_output(bool ended, const std::function<Result<ReadState>()>& read) {
-  constexpr int kPipeReads = 16;
+  constexpr int kPipeReads = 64;
   for (int reads = ended ? kPipeReads : 1; reads > 0; --reads) {
     DUNLIN_ASSIGN(const ReadState state, read());
     if (state != ReadState::some) return state == ReadState::nothing;
   }
   return true;
 }
+
+// Turns a program's standard output into readings.
+class ProgramOutput {
+ public:
+  ProgramOutput(const InputFormat& format, const std::string& place, InputSink& sink)
+      : sink_(sink), lines_(format, place, streams_, sink) {}
+
+  Intake& lines() { return lines_; }
+
+  // Reads once. The last line needs no line feed, unless the program was `killed` while writing it.
+  Result<ReadState> read_some(int fd, bool killed) {
+    char buffer[4096];
+    const ssize_t n = read(fd, buffer, sizeof buffer);
+    if (n < 0 && (errno == EINTR || errno == EAGAIN)) return ReadState::nothing;
+    if (n > 0) {
+      DUNLIN_TRY(lines_.feed(without_colours({buffer, static_cast<std::size_t>(n)})));
+    } else if (!killed) {
+      DUNLIN_TRY(lines_.finish());
+    }
+    DUNLIN_TRY(streams_.flush(sink_));
+    return n > 0 ? ReadState::some : ReadState::end;
+  }
+
+ private:
+  // Removes sequences such as "ESC [ 1 ; 39 m". jq 1.6 prints them on any terminal.
+  std::string without_colours(std::string_view bytes) {
+    constexpr std::size_t kSequenceBytesMax = 64;
+    std::string plain;
+    for (const char c : bytes) {
+      (sequence_.empty() && c != '\x1b' ? plain : sequence_) += c;
+      if (sequence_.size() <= 1 || sequence_ == "\x1b[") continue;
+      const bool valid = sequence_[1] == '[' && sequence_.size() < kSequenceBytesMax;
+      if (valid && c >= '0' && c <= ';') continue;
+      if (!valid || (c != 'm' && c != 'K')) plain += sequence_;
+      sequence_.clear();
+    }
+    return plain;
+  }
+
+  InputSink& sink_;
+  SelfDefiningStreams streams_;
+  Intake lines_;
+  std::string sequence_;  // an escape sequence that has begun
+};
 
 class ExecInput final : public Input {
  public:
@@ -75,7 +120,10 @@ class ExecInput final : public Input {
       DUNLIN_TRY(running_->kill());
       running_.reset();
     }
-    DUNLIN_ASSIGN(ChildProgram started, ChildProgram::start(options_.command));
+    // A program holds back its output to a pipe until it exits, or until some KiB have gathered.
+    using enum ChildProgram::Output;
+    DUNLIN_ASSIGN(ChildProgram started,
+                  ChildProgram::start(options_.command, options_.interval ? pipe : terminal));
     running_.emplace(std::move(started));
     Result<void> done = listen(*running_, sink, stop);
     DUNLIN_TRY(running_->kill());
@@ -84,8 +132,8 @@ class ExecInput final : public Input {
   }
 
   Result<void> listen(ChildProgram& program, InputSink& sink, const std::stop_token& stop) {
-    SelfDefiningStreams streams;
-    Intake lines(options_.format, place(), streams, sink);
+    ProgramOutput output(options_.format, place(), sink);
+    Intake& lines = output.lines();
     LineSplitter errors(kErrorLineBytesMax);
     const LineSplitter::OnLine on_error = [&](std::uint64_t, Result<std::string_view> line) {
       sink.report(place() + " stderr",
@@ -112,8 +160,8 @@ class ExecInput final : public Input {
                       }));
       }
       if (waits[2].revents != 0 || end) {
-        DUNLIN_ASSIGN(more,
-                      take_output(end.has_value(), [&] { return lines.read_some(program.out()); }));
+        DUNLIN_ASSIGN(more, take_output(end.has_value(),
+                                        [&] { return output.read_some(program.out(), false); }));
         if (!options_.interval) heard = Clock::now();
       }
       if (end) return end->empty() ? Result<void>() : Error{Errc::io, place() + ": " + *end};
@@ -124,6 +172,8 @@ class ExecInput final : public Input {
                                : ": the program wrote nothing for too long and was killed")};
       }
     }
+    DUNLIN_TRY(program.kill());
+    DUNLIN_TRY(take_output(true, [&] { return output.read_some(program.out(), true); }));
     return {};
   }
 
