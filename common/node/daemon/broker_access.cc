@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <fstream>
+#include <thread>
 
 #include "common/node/transport/mqtt/diagnosis.h"
+#include "common/node/transport/mqtt/mqtt_transport.h"
 #include "common/node/transport/topic_filter.h"
 #include "common/security/private_file.h"
 
@@ -40,6 +42,20 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
       table.add_error(key, "has no effect with mqtt://; use mqtts://");
   }
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
+  if (!table.has("protocol")) options.protocol = MqttTransport::kAnyProtocol;
+}
+
+Result<void> publish_blocking(Transport& transport, const std::string& topic, ByteView payload,
+                              PublishOptions options, Duration timeout,
+                              const std::stop_token& stop) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  while (true) {
+    Result<void> sent = transport.publish(topic, payload, options);
+    if (sent.ok() || sent.error().code != Errc::backpressure) return sent;
+    if (stop.stop_requested() || std::chrono::steady_clock::now() >= deadline)
+      return {Errc::timeout, "the broker does not acknowledge messages"};
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
 }
 
 bool is_subscription(std::string_view filter) {

@@ -208,6 +208,8 @@ void read_broker(config::Table broker, NodeConfig& out) {
     }
   }
   read_broker_access(broker, options.transport);
+  // A node tries no second version, because each handshake may cost bytes of a paid link.
+  if (!broker.has("protocol")) options.transport.protocol = 5;
   options.transport.qos_max = static_cast<int>(broker.integer("qos", 1, 0, 1));
   const Duration keep_alive = broker.duration("keep_alive", Duration{});
   options.keep_alive = std::chrono::ceil<std::chrono::seconds>(keep_alive);

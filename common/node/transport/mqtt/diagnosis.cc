@@ -16,6 +16,7 @@
 #include "common/base/stop_event.h"
 #include "common/node/transport/mqtt/broker_role.h"
 #include "common/node/transport/mqtt/proxy.h"
+#include "common/node/transport/reasons.h"
 
 namespace dunlin {
 
@@ -120,14 +121,14 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
               "the broker refuses our certificate: it is revoked, or not yet in the access list"};
     if (!why.empty()) return {Errc::untrusted, "the broker refuses our certificate: " + why};
   }
-  return {Errc::not_connected, "TLS works, but the broker does not answer"};
+  return {Errc::not_connected, "TLS works, but the broker does not answer", kProtocolRefused};
 }
 
 }  // namespace
 
 Error explain_failure(const BrokerUrl& url, const TransportOptions& options, LinkMeter& meter) {
   const auto at_broker = [&](const Error& error) {
-    return Error{error.code, url.address() + ": " + error.context};
+    return Error{error.code, url.address() + ": " + error.context, error.reason};
   };
   const HostPort broker{url.host, url.port};
   DUNLIN_ASSIGN(const std::optional<Proxy> proxy, ProxySettings::current().choose(broker, url.tls));
@@ -138,10 +139,10 @@ Error explain_failure(const BrokerUrl& url, const TransportOptions& options, Lin
   if (!socket.ok()) return at_broker({Errc::not_connected, socket.error().context});
   meter.watch(socket->get());
   Error cause =
-      url.tls
-          ? explain_tls(url, options, socket->get())
-          : Error{Errc::not_connected,
-                  "the port accepts connections, but does not speak MQTT; it may need mqtts://"};
+      url.tls ? explain_tls(url, options, socket->get())
+              : Error{Errc::not_connected,
+                      "the port accepts connections, but does not speak MQTT; it may need mqtts://",
+                      kProtocolRefused};
   meter.release();
   if (proxy) cause.context += " (through the proxy " + proxy->address() + ")";
   return at_broker(cause);

@@ -135,9 +135,9 @@ class PollWakers {
 
 }  // namespace
 
-MqttSession::MqttSession(const TransportOptions& options, const BrokerUrl& url,
+MqttSession::MqttSession(const TransportOptions& options, int protocol, const BrokerUrl& url,
                          TransportEvents& events, LinkMeter& meter)
-    : options_(options), url_(url), events_(events), meter_(meter) {}
+    : options_(options), protocol_(protocol), url_(url), events_(events), meter_(meter) {}
 
 std::mutex& MqttSession::connecting() {
   static std::mutex mutex;
@@ -167,8 +167,9 @@ Result<void> MqttSession::connect(const std::vector<Transport::Subscription>& su
     if (client_ && !metered_ && answered)
       meter_.add(url_.tls ? kTlsConnectBytes : kPlainConnectBytes);
     if (!opened.ok() && proxy_)
-      return {opened.error().code,
-              opened.error().context + " (through the proxy " + proxy_->address() + ")"};
+      return Error{opened.error().code,
+                   opened.error().context + " (through the proxy " + proxy_->address() + ")",
+                   opened.error().reason};
     DUNLIN_TRY(opened);
     return subscribe(subscriptions);
   } catch (const std::exception& exception) {
@@ -208,11 +209,11 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
   std::optional<BrokerRoleCheck> role;
   if (url_.tls) role.emplace(peer_port());
   initialise_paho();
-  client_ = std::make_unique<mqtt::async_client>((url_.tls ? "ssl://" : "tcp://") + url_.address(),
-                                                 options_.client_id,
-                                                 mqtt::create_options(options_.protocol));
+  client_ =
+      std::make_unique<mqtt::async_client>((url_.tls ? "ssl://" : "tcp://") + url_.address(),
+                                           options_.client_id, mqtt::create_options(protocol_));
   client_->set_callback(*this);
-  if (options_.protocol == 5) {
+  if (protocol_ == 5) {
     // After the broker's DISCONNECT, Paho may close the socket without calling connection_lost().
     client_->set_disconnected_handler([this](const mqtt::properties&, mqtt::ReasonCode reason) {
       connection_lost(mqtt::exception::reason_code_str(reason));
@@ -301,7 +302,7 @@ Result<void> MqttSession::subscribe(const std::vector<Transport::Subscription>& 
 // Returns how many topic filters one SUBSCRIBE may carry. With MQTT 3.1.1, Paho expects a result
 // code for each filter, and reads past the end of a shorter answer. So we send only one filter.
 std::size_t MqttSession::filters_max() const {
-  return options_.protocol == 5 ? kFiltersMax : 1;
+  return protocol_ == 5 ? kFiltersMax : 1;
 }
 
 void MqttSession::send_subscribes(const std::vector<Transport::Subscription>& subscriptions) {
@@ -340,9 +341,9 @@ void MqttSession::listen(const std::vector<Transport::Subscription>& subscriptio
 mqtt::connect_options MqttSession::connect_options(const Will& will,
                                                    std::chrono::seconds keep_alive) const {
   mqtt::connect_options options;
-  options.set_mqtt_version(options_.protocol);
+  options.set_mqtt_version(protocol_);
   const bool clean = options_.session_expiry.count() == 0;
-  if (options_.protocol == 5) {
+  if (protocol_ == 5) {
     options.set_clean_start(clean);
     // Without this, mosquitto sends only 20 messages of QoS 1 at a time, and those of QoS 0
     // overtake the others.
@@ -522,7 +523,7 @@ Result<void> MqttSession::publish(const std::string& topic, ByteView payload,
   }
   try {
     mqtt::properties properties;
-    if (options.expiry.count() > 0 && options_.protocol == 5) {
+    if (options.expiry.count() > 0 && protocol_ == 5) {
       properties.add(mqtt::property(mqtt::property::MESSAGE_EXPIRY_INTERVAL,
                                     static_cast<std::int32_t>(options.expiry.count())));
     }
@@ -610,8 +611,13 @@ Error MqttSession::refused(const mqtt::token& token, const std::string& filter) 
     return {Errc::not_connected, "connection to " + url_.address() + " lost"};
   const bool for_now = code == 3 || code == mqtt::ReasonCode::SERVER_UNAVAILABLE ||
                        code == mqtt::ReasonCode::SERVER_BUSY;
+  // Only a broker without MQTT 5 answers it with the return codes of 3.1.1.
+  const bool older =
+      (code > 0 && code < kReasonRefused) || code == mqtt::ReasonCode::UNSUPPORTED_PROTOCOL_VERSION;
   return {for_now ? Errc::not_connected : Errc::untrusted, what + " refused: " + describe(token),
-          subscribes ? kSubscriptionRefused : ""};
+          subscribes ? kSubscriptionRefused
+          : older    ? kProtocolRefused
+                     : ""};
 }
 
 void MqttSession::InFlight::on_success(const mqtt::token& token) {

@@ -32,8 +32,8 @@ class MqttSession final : private mqtt::callback {
  public:
   // `options`, `events` and `meter` must outlive the session. The session uses only two callbacks
   // of `events`: on_message() on Paho's thread, and on_handshake() from within connect().
-  MqttSession(const TransportOptions& options, const BrokerUrl& url, TransportEvents& events,
-              LinkMeter& meter);
+  MqttSession(const TransportOptions& options, int protocol, const BrokerUrl& url,
+              TransportEvents& events, LinkMeter& meter);
   // Ends the connection, with a DISCONNECT unless abandon() or close() was called.
   ~MqttSession() override;
   // Lets only one connection to a broker begin at a time. A session finds its socket by looking for
@@ -119,6 +119,7 @@ class MqttSession final : private mqtt::callback {
   void answered(const mqtt::token& token, std::optional<Error> refusal);
 
   const TransportOptions& options_;
+  const int protocol_;  // 5 or 4; replaces that of `options_`
   const BrokerUrl url_;
   TransportEvents& events_;
   LinkMeter& meter_;

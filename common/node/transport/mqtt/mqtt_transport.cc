@@ -36,7 +36,7 @@ Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options)
     }
     brokers.push_back({url, options.keep_alive});
   }
-  if (options.protocol != 4 && options.protocol != 5) {
+  if (options.protocol != 4 && options.protocol != 5 && options.protocol != kAnyProtocol) {
     return {Errc::invalid_argument,
             "mqtt protocol " + std::to_string(options.protocol) + " is neither 5 nor 4 (3.1.1)"};
   }
@@ -179,16 +179,28 @@ MqttTransport::Ending MqttTransport::attempt(Broker& broker) {
     if (!on.ok()) return {.reason = {Errc::not_connected, on.error().context}};
     powered_ = true;
   }
+  if (options_.protocol != kAnyProtocol) return attempt(broker, options_.protocol);
+  // Many older brokers just close the connection. A broker that is starting looks the same, so
+  // MQTT 5 gets a second try.
+  Ending ending;
+  for (const int protocol : {5, 5, 4}) {
+    ending = attempt(broker, protocol);
+    if (ending.reason.reason != kProtocolRefused) break;
+  }
+  return ending;
+}
+
+MqttTransport::Ending MqttTransport::attempt(Broker& broker, int protocol) {
   const std::chrono::seconds keep_alive = broker.keep_alive;
-  Ending ending = hold_one_connection(broker);
-  if (broker.keep_alive != keep_alive) ending = hold_one_connection(broker);
+  Ending ending = hold_one_connection(broker, protocol);
+  if (broker.keep_alive != keep_alive) ending = hold_one_connection(broker, protocol);
   if (ending.reason.code == Errc::io && !ending.held && !stopping())
     ending.reason = explain(broker, ending.tcp);
   return ending;
 }
 
-MqttTransport::Ending MqttTransport::hold_one_connection(Broker& broker) {
-  MqttSession session(options_, broker.url, *events_, meter_);
+MqttTransport::Ending MqttTransport::hold_one_connection(Broker& broker, int protocol) {
+  MqttSession session(options_, protocol, broker.url, *events_, meter_);
   std::vector<Subscription> subscriptions;
   {
     const std::unique_lock lock(session_mutex_);

@@ -33,6 +33,9 @@ class MqttSession;
 // Use one client per process: with Paho, each additional client needs about 2 s to connect.
 class MqttTransport final : public Transport {
  public:
+  // A value of TransportOptions::protocol: MQTT 5, or 3.1.1 with a broker that refuses it.
+  static constexpr int kAnyProtocol = 0;
+
   static Result<std::unique_ptr<Transport>> make(TransportOptions options);
 
   ~MqttTransport() override;  // stops gracefully
@@ -77,7 +80,8 @@ class MqttTransport final : public Transport {
   void run();
   bool await_open_mode();
   Ending attempt(Broker& broker);
-  Ending hold_one_connection(Broker& broker);
+  Ending attempt(Broker& broker, int protocol);
+  Ending hold_one_connection(Broker& broker, int protocol);
   Error explain(Broker& broker, const std::optional<TcpState>& attempt);
   bool stopping();
   bool interrupted();
