@@ -18,6 +18,7 @@
 #include "common/base/host_port.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/update/transfer.h"
+#include "common/node/daemon/broker_access.h"
 #include "common/node/history_topic.h"
 #include "common/node/topics.h"
 
@@ -249,12 +250,12 @@ Result<void> publish(TransportOptions how, const std::string& fleet, const NodeI
   DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(std::move(how)));
   DUNLIN_TRY(transport->start(echo, subscriptions, {}));
   if (!echo.hears()) return echo.failure("cannot reach the broker " + broker);
-  // The broker takes only a few unacknowledged messages, so send them one by one.
   for (const auto& [cell, list] : messages) {
     for (const Bytes& message : list) {
       const bool last = &message == &list.back();
       echo.expect(topic_in(cell), message);
-      DUNLIN_TRY(transport->publish(topic_in(cell), message, {.qos = 1, .retain = last}));
+      DUNLIN_TRY(daemon::publish_blocking(*transport, topic_in(cell), message,
+                                          {.qos = 1, .retain = last}, std::chrono::seconds(10)));
       if (!echo.hears())
         return echo.failure(broker + " took the authority's log, but did not send it back");
       // A gateway drops what does not fit into its mailbox.

@@ -873,8 +873,8 @@ void Node::leave_backbone() {
   if (!options_.left_backbone) return;
   const std::string topic =
       topic_name(options_.fleet, kBackboneName, presence_topic(true), replica_.self());
-  const Result<void> sent = transport_->publish(topic, {}, {.qos = 1, .retain = true});
-  if (!sent.ok()) log::debug("publish_failed", {{"error", sent.error().message()}});
+  unsent_[topic] = {};
+  send_retained();
 }
 
 std::vector<Transport::Subscription> Node::all_subscriptions() const {

@@ -38,7 +38,8 @@ class MqttChannel final : public Channel, private TransportEvents {
     if (!changed_.wait_until(lock, stop, deadline, [this] { return !away_; })) return *away_;
     awaited_ = message.json;
     lock.unlock();
-    DUNLIN_TRY(transport_->publish(topic_, as_bytes(message.json), {.qos = 1}));
+    DUNLIN_TRY(daemon::publish_blocking(*transport_, topic_, as_bytes(message.json), {.qos = 1},
+                                        timeout_, stop));
     lock.lock();
     if (changed_.wait_until(lock, stop, deadline, [this] { return awaited_.empty(); })) return {};
     return {Errc::timeout,

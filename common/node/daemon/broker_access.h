@@ -1,6 +1,9 @@
 #pragma once
 
+#include <stop_token>
+
 #include "common/base/config/table.h"
+#include "common/base/time.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::daemon {
@@ -9,6 +12,12 @@ namespace dunlin::daemon {
 // ca_file, cert_file, key_file and protocol. Absent keys leave `options` unchanged. Reports missing
 // or unusable files as errors in `table`. Supports systemd credentials (security/private_file.h).
 void read_broker_access(config::Table& table, TransportOptions& options);
+
+// Like Transport::publish(), but waits while the window of unacknowledged messages is full. That of
+// mosquitto has only 20. Returns `timeout` if there is no room in time, or after `stop`.
+Result<void> publish_blocking(Transport& transport, const std::string& topic, ByteView payload,
+                              PublishOptions options, Duration timeout,
+                              const std::stop_token& stop = {});
 
 // Returns whether a text is a valid topic filter of MQTT.
 bool is_subscription(std::string_view filter);

@@ -402,7 +402,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     // Publish "online" and wait for its echo. The broker sends its retained states first, so we
     // then know what it has. Publish it again after another gateway has left, because that
     // gateway's last will sets the shared status to "offline".
-    if (must_announce()) DUNLIN_TRY(publish(status_topic_, "online"));
+    if (must_announce()) DUNLIN_TRY(announce());
     DUNLIN_TRY(await_echoes(0));
     for (auto& [topic, entity] : *options_.entities) {
       Entity& sent = configs_sent_[topic];
@@ -423,6 +423,24 @@ class HomeAssistant final : public Output, private TransportEvents {
     return {};
   }
 
+  // Repeats the message, because a broker drops the echo while retained messages fill its queue.
+  // It would drop an acknowledgement too, so the message has QoS 0.
+  Result<void> announce() {
+    constexpr std::chrono::seconds kRepeat{1};
+    std::unique_lock lock(mutex_);
+    unconfirmed_[status_topic_] = "online";
+    const auto done = [this] { return lost_ || !unconfirmed_.contains(status_topic_); };
+    for (Duration waited{}; waited < options_.timeout && !stop_.stop_requested();
+         waited += kRepeat) {
+      lock.unlock();
+      DUNLIN_TRY(daemon::publish_blocking(*transport_, status_topic_, as_bytes("online"),
+                                          {.retain = true}, options_.timeout, stop_));
+      lock.lock();
+      if (changed_.wait_for(lock, stop_, kRepeat, done)) return {};
+    }
+    return {Errc::timeout, no_echo_};
+  }
+
   bool must_announce() {
     const std::lock_guard lock(mutex_);
     return !std::exchange(online_, true);
@@ -439,7 +457,8 @@ class HomeAssistant final : public Output, private TransportEvents {
     std::unique_lock lock(mutex_);
     unconfirmed_[topic] = payload;
     lock.unlock();
-    return transport_->publish(topic, as_bytes(payload), {.qos = 1, .retain = true});
+    return daemon::publish_blocking(*transport_, topic, as_bytes(payload),
+                                    {.qos = 1, .retain = true}, options_.timeout, stop_);
   }
 
   Result<void> await_echoes(std::size_t left) {
@@ -533,7 +552,7 @@ OutputConfig read_home_assistant(config::Table& table, Duration timeout) {
                       timeout,
                       std::make_shared<SeriesLimit>(
                           SeriesLimit::Limits{.per_device = static_cast<std::size_t>(table.integer(
-                                                  "entities_per_device", 1000, 1, kEntitiesMax)),
+                                                  "entities_per_device", 5000, 1, kEntitiesMax)),
                                               .total = kEntitiesMax})};
   options.broker.plain = table.boolean("plain", false);
   options.broker.client_id = "dunlin-home";
