@@ -113,6 +113,8 @@ class LineScanner {
   }
   // Parses "name=", and adds a value of this name.
   Result<void> key(const char* what, std::string_view escaped) {
+    constexpr std::size_t kValuesMax = 10'000;  // each takes far more memory than its text
+    if (values_ == kValuesMax) return fail("the line has too many tags and fields");
     const std::string_view text = name(",= ", escaped);
     if (text.empty()) return bad_name(what);
     if (!take('=')) return fail("an equals sign should follow the name " + excerpt(text));
@@ -261,7 +263,7 @@ void LineProtocolReader::feed(std::string_view piece, bool last) {
   }
   std::string_view text = rest_.empty() ? piece : rest_.append(piece);
   while (const std::size_t size = text.empty() ? 0 : read(text, last)) text.remove_prefix(size);
-  rest_ = std::string(text);
+  if (text.data() != rest_.data()) rest_ = std::string(text);
 }
 
 Result<bool> LineProtocolReader::parse(std::string_view line) {
@@ -271,7 +273,7 @@ Result<bool> LineProtocolReader::parse(std::string_view line) {
 }
 
 std::size_t LineProtocolReader::read(std::string_view text, bool last) {
-  constexpr std::size_t kLineBytesMax = 64 * 1024;
+  constexpr std::size_t kLineBytesMax = 1 << 20;
   constexpr int kJoinsMax = 16;  // texts with line feeds in one reading; bounds the work
   const auto end_after = [text](std::size_t at) {
     return std::min(text.find('\n', at), text.size());
@@ -282,9 +284,8 @@ std::size_t LineProtocolReader::read(std::string_view text, bool last) {
   std::size_t end = end_after(0);
   if (may_grow(end)) return 0;
   skipping_ = end == text.size() && !last;
-  Result<bool> parsed = end > kLineBytesMax
-                            ? Error{Errc::too_large, "the line has more than 64 KiB"}
-                            : parse(text.substr(0, end));
+  Result<bool> parsed = end > kLineBytesMax ? Error{Errc::too_large, "the line has more than 1 MiB"}
+                                            : parse(text.substr(0, end));
   // Join the following lines while a text is open. If that fails, only the first line is bad.
   std::size_t joined = end;
   Result<bool> whole = parsed;

@@ -35,7 +35,7 @@ Result<bool> parse_line(std::string_view line, TimeUnit precision, Reading& out,
 inline constexpr const char* kOpenQuote = "open_quote";
 
 // Parses line protocol that arrives in pieces. Unlike parse_line(), it accepts line feeds in texts
-// and blanks before a line. Holds at most one line of 64 KiB between the calls. For one thread.
+// and blanks before a line. Holds at most one line of 1 MiB between the calls. For one thread.
 class LineProtocolReader {
  public:
   // Gets each reading, or the error of a bad line, with the number of its first line.

@@ -5,6 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/request_budget.h"
+#include "common/core/log/limits.h"
+#include "common/core/log/points.h"
 #include "common/ingest/formats/form.h"
 #include "common/ingest/formats/json_reader.h"
 #include "common/ingest/formats/text.h"
@@ -146,7 +148,30 @@ void PostedBody::take_line(std::uint64_t line, Result<Reading*> reading) {
     time = *scaled;
   }
   (void)streams_.make_room(*this);  // append() keeps the errors
+  if (!options_.json) leave_out_long_texts(**reading);
   add(line, **reading);
+}
+
+// InfluxDB takes such points, and its clients count a whole batch as failed after an error. So a
+// point loses its longest texts without one, as long as it keeps a field.
+void PostedBody::leave_out_long_texts(Reading& point) {
+  std::size_t bytes = 0;
+  for (const NamedValue& value : point.values) bytes += value.text.size();
+  const auto is_field = [](const NamedValue& value) {
+    return !value.is_tag() && value.field.name != kNanosField;
+  };
+  const auto length = [](const NamedValue& value) {
+    return value.is_tag() ? 0 : value.text.size();
+  };
+  while (bytes > inputs::SelfDefiningStreams::kTextBytesMax && point.values.size() <= kFieldsMax &&
+         std::ranges::count_if(point.values, is_field) > 1) {
+    const auto longest = std::ranges::max_element(point.values, {}, length);
+    if (length(*longest) == 0) return;
+    bytes -= length(*longest);
+    counts_.long_text = excerpt(longest->field.name) + " of " + excerpt(point.stream);
+    std::string().swap(longest->text);  // or the next value would inherit its memory
+    point.values.erase(longest);
+  }
 }
 
 void PostedBody::add(std::uint64_t line, Reading& reading) {

@@ -39,6 +39,8 @@ class PostedBody final : private inputs::InputSink {
     std::vector<Refusal> errors;  // the first of them
     std::uint64_t uncertain = 0;  // left out, because a rollup may count them
     bool includes_known = false;  // `stored` also counts the readings that were left out
+    std::string
+        long_text;  // the last field that a stored point has lost for the length of its text
   };
 
   // Returns `invalid_argument` for an unknown precision. `appender` must outlive the result.
@@ -57,6 +59,7 @@ class PostedBody final : private inputs::InputSink {
   PostedBody(feature::Appender& appender, Options options, TimeUnit unit, std::int64_t factor);
   void take(std::string_view text, bool last);
   void take_line(std::uint64_t line, Result<Reading*> reading);
+  void leave_out_long_texts(Reading& point);
   void add(std::uint64_t line, Reading& reading);
   Result<void> take_json();
   Result<void> take_columns(feature::PostedReadings posted, bool timed);

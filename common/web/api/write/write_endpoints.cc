@@ -195,6 +195,10 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
     last_refusal_ = text_of(counts.errors.front());
     refused_at_ = steady_now();
   }
+  if (!counts.long_text.empty()) {
+    long_text_ = counts.long_text;
+    long_text_at_ = steady_now();
+  }
   if (!committer_.joinable())
     committer_ = std::jthread([this](const std::stop_token& stop) { commit(stop); });
   waiting_.push_back({api, std::move(response), deferred});
@@ -239,6 +243,12 @@ void WriteEndpoints::add_problem(feature::Status& status) {
                                "Make room, or lower `min_free_bytes` in [storage]."});
   }
   const std::lock_guard lock(mutex_);
+  if (!long_text_.empty() && steady_now() - long_text_at_ < std::chrono::hours(24)) {
+    status.problems.push_back(
+        {Problem::Severity::notice, "text_left_out",
+         "A point had over 16 KiB of text, and is stored without the field " + long_text_ + ".",
+         "Shorten that text if you need it."});
+  }
   if (refused_ == 0 || steady_now() - refused_at_ > std::chrono::minutes(15)) return;
   status.problems.push_back(
       {Problem::Severity::warning, "lines_refused",

@@ -45,6 +45,8 @@ class WriteEndpoints {
   std::vector<Waiting> waiting_;
   std::size_t expected_ = 0;   // how many requests the next commit should have
   std::uint64_t refused_ = 0;  // lines since the start
+  std::string long_text_;      // as in PostedBody::Counts
+  Instant long_text_at_{};
   std::string last_refusal_;
   Instant refused_at_;
   std::jthread committer_;  // starts with the first request
