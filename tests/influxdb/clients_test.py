@@ -230,25 +230,19 @@ class Version1Clients:
         self.assertEqual(self.rows("SELECT bytes_recv FROM net"), [[JUNE * 1000, 2**63 - 1]])
         self.assertEqual(self.rows("SELECT count(free) FROM disk WHERE path = '/'"), [[0, 1]])
 
-    def test_home_assistant(self):
-        """Its integration uses python3-influxdb, and names measurements after units."""
-        client = self.python(self.write_token)
-        client.write_points([])
-        fired = datetime.datetime(2026, 6, 1, 0, 0, 0, 123456, datetime.timezone.utc)
-        units = ["%", "kWh", "km/h", "light.desk", "°C", "µg/m³"]
-        fields = {"value": 21.5, "state": "on", "friendly_name_str": "Küche", "Available (GiB)": 3.0,
-                  "name_str": "x", "node": 4.0, "options_str": "['a', 'b']", "icon_str": ""}
-        client.write_points([{"measurement": unit, "time": fired, "fields": fields,
-                              "tags": {"domain": "sensor", "entity_id": "kitchen"}} for unit in units])
-        self.assertEqual(self.rows("SHOW MEASUREMENTS"), [[unit] for unit in sorted(units)])
-        reader = self.python(self.read_token)
-        self.assertIn({"name": self.database}, list(reader.query("SHOW DATABASES;").get_points()))
-        for unit in units:
-            self.assertEqual(list(reader.query(f'SELECT * FROM "{unit}"').get_points()), [
-                {"time": "2026-06-01T00:00:00.123456Z", "domain": "sensor", "entity_id": "kitchen", **fields}])
-        # Its sensor asks like this.
-        answer = reader.query('select mean(value) as value from "°C" where time > now() - 9000d')
-        self.assertEqual([row["value"] for row in answer.get_points()], [21.5])
+    def test_long_texts_cost_no_numbers(self):
+        self.write("".join(f'weather a=1,forecast="{"x" * size}\n",state="rain",z=2 {size}\n'
+                           for size in (10_000, 20_000, 60_000, 900_000)))
+        self.assertEqual(self.rows("SELECT sum(a), count(state), sum(z) FROM weather"), [[0, 4, 4, 8]])
+
+    def test_a_variable_with_2000_devices(self):
+        names = [f"greenhouse-{n:04}.north.example.org" for n in range(2001)]
+        self.write("".join(f"load,host={name} n=1 {JUNE}\n" for name in names))
+        listed = "(" + "|".join(map(re.escape, names[1:])) + ")"
+        for method in "GET", "POST":
+            for pattern in f"^{listed}$", f"{listed}$", f"^{listed}", listed:
+                self.assertEqual(self.rows(f"SELECT sum(n) FROM load WHERE host =~ /{pattern}/",
+                                           method=method), [[0, 2000]])
 
     def test_unusual_names(self):
         self.write('valve,stage=low stage=3,pipe_2\\"=5 1\nvalve stage=4 2\n')

@@ -9,10 +9,8 @@ namespace dunlin::influxql {
 
 namespace {
 
-// Returns the alternatives of ^text$ or ^(text|text)$, or nothing for a pattern of another form.
+// Returns the alternatives of text or (text|text), or nothing for a pattern of another form.
 std::optional<std::vector<std::string>> literals_of(std::string_view text) {
-  if (text.size() < 2 || text.front() != '^' || text.back() != '$') return std::nullopt;
-  text = text.substr(1, text.size() - 2);
   const bool grouped = text.starts_with('(') && text.ends_with(')');
   if (grouped) text = text.substr(1, text.size() - 2);
   std::vector<std::string> literals(1);
@@ -37,7 +35,12 @@ std::optional<std::vector<std::string>> literals_of(std::string_view text) {
 
 Result<Pattern> Pattern::compile(std::string_view text) {
   Pattern pattern;
-  if (std::optional<std::vector<std::string>> literals = literals_of(text)) {
+  pattern.text_ = text;
+  pattern.at_start_ = text.starts_with('^');
+  pattern.at_end_ = text.ends_with('$');
+  std::string_view list = text.substr(pattern.at_start_ ? 1 : 0);
+  list.remove_suffix(pattern.at_end_ ? 1 : 0);
+  if (std::optional<std::vector<std::string>> literals = literals_of(list)) {
     pattern.literals_ = *std::move(literals);
     return pattern;
   }
@@ -46,16 +49,23 @@ Result<Pattern> Pattern::compile(std::string_view text) {
     return {Errc::invalid_argument,
             "the regular expression " + excerpt(text) + " " + regexp.error().context};
   }
-  pattern.text_ = text;
   pattern.regexp_ = *std::move(regexp);
   return pattern;
 }
 
 bool Pattern::matches(std::string_view text, const std::function<bool()>& expired) const {
   constexpr std::size_t kKnownMax = 256, kKnownBytesMax = 128;
-  if (!regexp_) return std::binary_search(literals_.begin(), literals_.end(), text);
+  if (literals() != nullptr) return std::binary_search(literals_.begin(), literals_.end(), text);
   if (const auto known = known_.find(text); known != known_.end()) return known->second;
-  const bool found = !expired() && regexp_->search(text, expired).value_or(false);
+  std::size_t tried = 0;
+  const auto occurs = [&](const std::string& literal) {
+    if (++tried % 256 == 0 && expired()) return true;
+    return at_start_ ? text.starts_with(literal)
+           : at_end_ ? text.ends_with(literal)
+                     : text.find(literal) != text.npos;
+  };
+  const bool found = !expired() && (regexp_ ? regexp_->search(text, expired).value_or(false)
+                                            : std::ranges::any_of(literals_, occurs));
   if (known_.size() < kKnownMax && text.size() <= kKnownBytesMax) known_.emplace(text, found);
   return found;
 }

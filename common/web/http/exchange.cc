@@ -101,7 +101,8 @@ std::size_t Exchange::body_bytes_max() const {
 }
 
 std::size_t Exchange::held() const {
-  return input_.size() + reader_.request().body.size() + output_.size();
+  return input_.size() + reader_.extra_head_bytes() + reader_.request().body.size() +
+         output_.size();
 }
 
 void Exchange::refuse(const std::string& thing) {

@@ -77,12 +77,17 @@ RequestReader::State RequestReader::read(std::string& input, std::size_t body_by
   if (part_ == Part::head) {
     const std::size_t end =
         lenient_ ? std::min(input.find("\n\r\n"), input.find("\n\n")) : input.find("\r\n\r\n");
-    if (std::min(end, input.size()) > kHeadBytesMax)
+    const bool is_query =
+        !lenient_ && (input.starts_with("GET /query?") || input.starts_with("POST /query?"));
+    const std::size_t extra = is_query ? std::min(input.find('\n'), kQueryLineBytesMax) : 0;
+    if (std::min(end, input.size()) > kHeadBytesMax + extra)
       return refuse(431, "the request line and headers are too long");
     if (end == std::string::npos) return State::head;
     const std::size_t empty_line = input.find('\n', end) + 1;
     const State state = read_head(std::string_view(input).substr(0, empty_line));
     input.erase(0, input.find('\n', empty_line) + 1);
+    extra_head_bytes_ = end - std::min(end, kHeadBytesMax);
+    if (extra_head_bytes_ > 0) input.shrink_to_fit();
     return state;
   }
   std::string& body = request_.body;

@@ -18,6 +18,8 @@ bool read_query(std::string_view text, Request& to);
 class RequestReader {
  public:
   static constexpr std::size_t kHeadBytesMax = 16 << 10;
+  // The request line of InfluxQL may add so much, because Grafana lists all values of a variable.
+  static constexpr std::size_t kQueryLineBytesMax = 256 << 10;
 
   enum class State {
     head,      // needs more bytes of the head
@@ -41,6 +43,8 @@ class RequestReader {
   Request& request() { return request_; }
   const Request& request() const { return request_; }
   const Response& refusal() const { return *refusal_; }
+  // Returns the bytes that the parsed head has beyond kHeadBytesMax.
+  std::size_t extra_head_bytes() const { return extra_head_bytes_; }
 
   bool is_head() const { return is_head_; }                  // HEAD: the answer has no body
   bool keeps_alive() const { return keeps_alive_; }          // the client may send another request
@@ -64,6 +68,7 @@ class RequestReader {
   Request request_;
   std::optional<Response> refusal_;
   std::size_t left_ = 0;  // remaining bytes of the body or the current chunk
+  std::size_t extra_head_bytes_ = 0;
   bool lenient_ = false;
   bool chunked_ = false;
   bool unclear_ = false;  // a header that must be unique appeared twice
