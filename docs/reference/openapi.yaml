@@ -420,8 +420,30 @@ paths:
     post:
       operationId: refuseFlux
       tags: [influxdb]
-      summary: Refuses Flux, and says what to use instead.
-      responses: {"400": {$ref: "#/components/responses/InfluxError"}}
+      summary: Refuses Flux, except for the two lists of keys with which ioBroker starts.
+      responses:
+        "200": {description: The keys of a bucket., content: {text/csv: {schema: {type: string}}}}
+        "400": {$ref: "#/components/responses/InfluxError"}
+  /api/v2/dbrps:
+    get:
+      operationId: listMappings
+      tags: [influxdb]
+      summary: Maps each bucket to the database of its name.
+      parameters:
+        - {name: db, in: query, schema: {type: string}}
+        - {name: bucketID, in: query, schema: {type: string}}
+      responses: {"200": {$ref: "#/components/responses/Object"}}
+    post:
+      operationId: confirmMapping
+      tags: [influxdb]
+      summary: Refuses a database with another name than its bucket.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, properties: {database: {type: string}, bucketID: {type: string}}}
+            example: {database: home, bucketID: "4ea140588150773c"}
+      responses: {"201": {$ref: "#/components/responses/Object"}}
   /ready:
     get:
       operationId: getInfluxReady

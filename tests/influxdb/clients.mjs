@@ -50,10 +50,10 @@ async function influxdbClient() {
   return {};
 }
 
-// Makes the calls with which openHAB and ioBroker start.
+// Makes the calls with which openHAB starts, and maps the bucket to a database.
 async function influxdbClientApis() {
   const { InfluxDB } = require("@influxdata/influxdb-client");
-  const { BucketsAPI, OrgsAPI, ReadyAPI } = require("@influxdata/influxdb-client-apis");
+  const { BucketsAPI, DbrpsAPI, OrgsAPI, ReadyAPI } = require("@influxdata/influxdb-client-apis");
   const server = new InfluxDB({ url: `http://127.0.0.1:${port}`, token: writeToken || "unused" });
   const api = new BucketsAPI(server);
   const [{ id: orgID, name: org }] = (await new OrgsAPI(server).getOrgs({ org: "house" })).orgs;
@@ -62,7 +62,11 @@ async function influxdbClientApis() {
   const { id: bucketID } = await api.postBuckets({ body: { orgID, name: database } });
   const keep = (everySeconds) => api.patchBucketsID({ bucketID, body: { retentionRules: [{ everySeconds }] } });
   await keep(0);
+  const mappings = new DbrpsAPI(server);
+  await mappings.postDBRP({ body: { bucketID, database } });
   return {
+    mapped: (await mappings.getDBRPs({ bucketID })).content.map((each) => each.database),
+    aliased: await mappings.postDBRP({ body: { bucketID, database: "other" } }).catch((error) => error.statusCode),
     ready: (await new ReadyAPI(server).getReady()).status,
     org,
     known: [before, await isKnown()],

@@ -277,14 +277,14 @@ class Version2Clients:
         self.assertEqual(self.rows("SELECT count(volts), sum(pulses), max(total) FROM meter"),
                          [[0, 1500, 1_124_250, 1499]])
 
-    def test_start_of_iobroker_and_openhab(self):
+    def test_start_of_openhab(self):
         self.database = "not_yet_created"
         said = self.node("influxdb-client-apis")
         self.assertIn("dunlin retention set", said.pop("shortened"))
-        self.assertEqual(said, {"ready": "ready", "org": "house", "known": [False, True], "seconds": 0})
+        self.assertEqual(said, {"ready": "ready", "org": "house", "known": [False, True], "seconds": 0,
+                                "mapped": [self.database], "aliased": 400})
 
-    def test_telegraf_and_home_assistant_with_version_2(self):
-        """Home Assistant tests its login with an empty write."""
+    def test_telegraf_with_version_2(self):
         for lines in b"", b"mem,host=pi used=5u %d000000000\n" % JUNE:
             answer = requests.post(
                 f"{self.url}/api/v2/write", gzip.compress(lines), params={"org": "", "bucket": self.database},

@@ -64,7 +64,9 @@ void grant_role(const std::string& role, const std::string& kind, const std::str
 // Writers of InfluxDB create or list databases when they start, with their own credentials. Returns
 // whether a request does only that, so that a token for writing may send it.
 bool only_prepares_writing(const http::Request& request) {
-  if (request.path == "/api/v2/orgs" || request.path.starts_with("/api/v2/buckets")) return true;
+  if (request.path == "/api/v2/orgs" || request.path == "/api/v2/dbrps" ||
+      request.path.starts_with("/api/v2/buckets"))
+    return true;
   if (request.path != "/query") return false;
   const std::vector<std::string> statements = parameter_values(request, "q");
   // A body of another form could hold a statement that we have not seen.

@@ -17,6 +17,26 @@ http::Response version2_reply(const nlohmann::json& body, int status = 200) {
           .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
 }
 
+// A query of Flux that InfluxQL can answer.
+struct KeysQuery {
+  const char* statement;
+  std::string bucket;
+};
+
+// Recognises the two queries with which ioBroker's adapter starts.
+std::optional<KeysQuery> keys_query(const http::Request& request) {
+  const std::string flux = text_of(nlohmann::json::parse(request.body, nullptr, false), "query");
+  for (const auto& [function, statement] :
+       {std::pair("tagKeys", "SHOW TAG KEYS"), std::pair("fieldKeys", "SHOW FIELD KEYS")}) {
+    const std::string start =
+        std::string("import \"influxdata/influxdb/schema\" schema.") + function + "(bucket: \"";
+    const std::size_t end = flux.find_first_of("\"\\", start.size());
+    if (flux.starts_with(start) && end != flux.npos && flux.substr(end) == "\")")
+      return KeysQuery{statement, flux.substr(start.size(), end - start.size())};
+  }
+  return std::nullopt;
+}
+
 // Shows the databases of InfluxQL as buckets.
 struct InfluxBuckets {
   const influxql::Request& influx;
@@ -40,20 +60,67 @@ struct InfluxBuckets {
             {"retentionRules", nlohmann::json::array({rule})}};
   }
 
-  Result<std::vector<std::string>> names() const {
-    DUNLIN_ASSIGN(const auto statements, influxql::parse("SHOW DATABASES"));
+  // Returns the different texts in the first column of a statement's answer.
+  Result<std::vector<std::string>> show(const char* statement, const std::string& database) const {
+    DUNLIN_ASSIGN(const auto statements, influxql::parse(statement));
+    influxql::Request request = influx;
+    request.database = database;
     influxql::Writer writer(influxql::Format{});
     DUNLIN_TRY(
         reader.scan(std::chrono::seconds(30), [&](query::Snapshot& snapshot) -> Result<void> {
-          influxql::run(statements, influx, snapshot, writer);
+          influxql::run(statements, request, snapshot, writer);
           return {};
         }));
     const nlohmann::json result = nlohmann::json::parse(writer.finish()).at("results").at(0);
     if (result.contains("error")) return {Errc::backpressure, text_of(result, "error")};
-    std::vector<std::string> all;
-    for (const nlohmann::json& row : result.at("series").at(0).at("values"))
-      all.push_back(row.at(0).get<std::string>());
-    return all;
+    std::set<std::string> all;
+    for (const nlohmann::json& series : result.value("series", nlohmann::json::array())) {
+      for (const nlohmann::json& row : series.at("values"))
+        all.insert(row.at(0).get<std::string>());
+    }
+    return std::vector(all.begin(), all.end());
+  }
+
+  Result<std::vector<std::string>> names() const { return show("SHOW DATABASES", ""); }
+
+  // Answers in Flux's annotated CSV.
+  Result<http::Response> keys(const KeysQuery& query) const {
+    DUNLIN_ASSIGN(const std::vector<std::string> all, show(query.statement, query.bucket));
+    std::string csv =
+        "#datatype,string,long,string\r\n#group,false,false,false\r\n#default,_result,,\r\n"
+        ",result,table,_value\r\n";
+    for (const std::string& key : all) csv += ",,0," + double_quoted(key) + "\r\n";
+    return http::Response{.content_type = "text/csv", .body = csv + "\r\n"};
+  }
+
+  // Each bucket is mapped to the database of its name, and to no other.
+  nlohmann::json mapping(const std::string& name) const {
+    const query::RetentionRules& rules = *influx.policies;
+    return {{"id", id_for(name)},
+            {"orgID", kOrganisationId},
+            {"bucketID", id_for(name)},
+            {"database", name},
+            {"retention_policy", rules.policy_of(rules.tag_of(name))},
+            {"default", true}};
+  }
+
+  Result<http::Response> list_mappings(const http::Request& request) const {
+    DUNLIN_ASSIGN(const std::vector<std::string> all, names());
+    nlohmann::json content = nlohmann::json::array();
+    for (const std::string& name : all) {
+      if (request.parameter("db").value_or(name) == name &&
+          request.parameter("bucketID").value_or(id_for(name)) == id_for(name))
+        content.push_back(mapping(name));
+    }
+    return version2_reply({{"content", content}});
+  }
+
+  Result<http::Response> confirm_mapping(const http::Request& request) const {
+    const nlohmann::json body = nlohmann::json::parse(request.body, nullptr, false);
+    const std::string name = text_of(body, "database");
+    if (text_of(body, "bucketID") != id_for(name))
+      return {Errc::invalid_argument, "database must be the name of the bucket with this bucketID"};
+    return version2_reply(mapping(name), 201);
   }
 
   Result<http::Response> list(const http::Request& request) const {
@@ -92,6 +159,9 @@ struct InfluxBuckets {
   }
 
   Result<http::Response> answer(const http::Request& request) const try {
+    if (request.path == "/api/v2/query") return keys(*keys_query(request));
+    if (request.path == "/api/v2/dbrps")
+      return request.method == "POST" ? confirm_mapping(request) : list_mappings(request);
     if (request.method == "POST") {
       const nlohmann::json body = nlohmann::json::parse(request.body);
       const std::string name = body.at("name").get<std::string>();
@@ -115,7 +185,7 @@ struct InfluxBuckets {
 
 void end_version2(http::Deferred& out, const Result<http::Response>& answer) {
   if (answer.ok()) {
-    out.begin({.status = answer->status});
+    out.begin({.status = answer->status, .content_type = answer->content_type});
     return out.end(answer->body);
   }
   const int status = http::problem(answer.error()).status;
@@ -147,9 +217,19 @@ std::vector<feature::Route> influx_bucket_routes(
           end_version2(out, InfluxBuckets{*influx, reader}.answer(request));
         });
   };
+  const auto flux = [buckets](const http::Request& request) {
+    if (keys_query(request)) return buckets(request);
+    constexpr const char* kWhy =
+        "Dunlin has no Flux; send InfluxQL to /query, or SQL to /v1/sql. In Grafana, choose the "
+        "query language InfluxQL";
+    return version2_reply({{"code", "invalid"}, {"message", kWhy}, {"error", kWhy}}, 400);
+  };
   using feature::Permission;
   return {{"GET", "/ready", Permission::anybody, ready},
           {"GET", "/api/v2/orgs", Permission::read, organisations},
+          {"POST", "/api/v2/query", Permission::read, flux},
+          {"GET", "/api/v2/dbrps", Permission::read, buckets},
+          {"POST", "/api/v2/dbrps", Permission::read, buckets},
           {"GET", "/api/v2/buckets", Permission::read, buckets},
           {"POST", "/api/v2/buckets", Permission::read, buckets},
           {"GET", "/api/v2/buckets/*", Permission::read, buckets},

@@ -352,14 +352,6 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
           answer_influx_query(*query, answering.begin_assessment(reader), reader, out, stop);
         });
   };
-  const auto refuse_flux = [](const http::Request&) {
-    constexpr const char* kWhy =
-        "Dunlin has no Flux; send InfluxQL to /query, or SQL to /v1/sql. In Grafana, choose the "
-        "query language InfluxQL";
-    http::Response response = influx_head(400);
-    response.body = nlohmann::json{{"code", "invalid"}, {"message", kWhy}, {"error", kWhy}}.dump();
-    return response;
-  };
   using feature::Permission;
   std::vector<feature::Route> routes = influx_bucket_routes(
       queries, [shared, &guard](const http::Request& asked) -> Result<influxql::Request> {
@@ -372,7 +364,6 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
       });
   routes.push_back({"GET", "/query", Permission::read, answer});
   routes.push_back({"POST", "/query", Permission::read, answer});
-  routes.push_back({"POST", "/api/v2/query", Permission::read, refuse_flux});
   return routes;
 }
 
