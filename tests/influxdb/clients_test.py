@@ -2,7 +2,7 @@
 """Runs InfluxDB's clients, unchanged, against a gateway without a broker.
 
 The same tests also run against InfluxDB, which shows that they expect the right answers. Debian has
-no Telegraf, Home Assistant or Grafana, so the tests send the requests that their sources describe.
+no Telegraf or Grafana, so the tests send the requests that their sources describe.
 DUNLIN_BIN names the folder with the programs.
 """
 import datetime
@@ -320,17 +320,39 @@ class GatewayWithoutTokens(Version1Clients, Version2Clients, Server):
     def test_provisioned_dashboard(self):
         """Fills in the variables in their order, as Grafana does, and then asks for each panel."""
         dashboard = json.loads((ROOT / "docker/grafana/dashboards/history.json").read_text())
-        self.write(f"air t=1 {JUNE}\nair t=3 {JUNE + 1}\n")
+        self.write(f'home,device=freezer t=-19 {JUNE}\nhome,device=freezer t=-18 {JUNE + 1}\n'
+                   f'home,device=kitchen,device_name=x t=22,u=true,v="idle" {JUNE}\n')
         values = {"timeFilter": f"time >= {JUNE}000ms and time <= {JUNE + 59}000ms", "__interval": "1m"}
-        filled = lambda statement: re.sub(r"\$(\w+)", lambda name: values[name[1]], statement)
+        filled = lambda text: re.sub(r"\$\{?(\w+)(:regex\})?", lambda name: values[name[1]], text)
         for variable in dashboard["templating"]["list"]:
             if variable["type"] == "query":
                 rows = self.grafana(filled(variable["query"]))[0]
                 column = rows["columns"].index("value") if "value" in rows["columns"] else 0
                 values[variable["name"]] = rows["values"][0][column]
-        charted = [self.rows(filled(target["query"])) for panel in dashboard["panels"]
-                   for target in panel.get("targets", [])]
-        self.assertEqual(charted, [[[JUNE * 1000, value]] for value in (2, 3, 1, 2)])
+        self.assertEqual(values["device"], "gateway")
+        for values["field"], wanted in [("t", [[[-18], [22]], [[-19, -18], [22, 22]], [[3]]]),
+                                        ("u", [[[True]], [[True, True]], [[1]]]),
+                                        ("v", [[["idle"]], [], [[1]]])]:
+            charted = [[row[1:] for row in self.rows(filled(target["query"]))]
+                       for panel in dashboard["panels"] for target in panel.get("targets", [])]
+            self.assertEqual(charted, wanted)
+
+    def test_no_text_is_lost_unsaid(self):
+        self.write(f'page n=1,html="{"x" * 20_000}"')
+        self.assertRegex(self.dunlin("status"), r'"html"\s+of\s+"page"')
+        alone = requests.post(f"{self.url}/write?db=a", f'page html="{"x" * 20_000}"')
+        self.assertEqual(alone.status_code, 400)
+
+    def test_a_long_url_is_bounded(self):
+        for path, size in ("query", 300_000), ("ping", 20_000):
+            self.assertEqual(requests.get(f"{self.url}/{path}?q={'x' * size}").status_code, 431)
+
+    def test_deleting_by_device(self):
+        self.write("drive,device=sda n=1 0")
+        for name, left in ("sda", [[0, 1]]), ("gateway", []):
+            run("curl", "-f", "--unix-socket", self.folder / "gateway/dunlin.sock", "http://localhost/query",
+                "-d", f"db={self.database}&q=DELETE FROM drive WHERE _device = '{name}'")
+            self.assertEqual(self.rows("SELECT n FROM drive"), left)
 
     @unittest.skipUnless(shutil.which("duckdb"), "duckdb is not installed; Debian 12 lacks it")
     def test_duckdb_example(self):

@@ -46,6 +46,8 @@ Result<std::string> device_tag_in_sql(const std::string& key, const Measurement&
 // Returns the text of a tag in SQL. As in InfluxQL, a missing tag is an empty text.
 Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement) {
   if (name.kind != Expr::Kind::name) return only_tags();
+  if (name.text == kDeviceTag && (name.cast == Cast::none || name.cast == Cast::tag))
+    return std::string("device");
   const auto& columns = measurement.stream().columns;
   const auto column = std::ranges::find(columns, name.text, &query::Catalog::Column::name);
   const bool known = column != columns.end() && name.text != kDatabaseTag;

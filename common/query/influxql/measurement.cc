@@ -124,6 +124,7 @@ Result<void> SeriesTags::read(const query::SeriesName& series, const Measurement
 }
 
 std::string_view SeriesTags::value(std::string_view key) const {
+  if (key == kDeviceTag) return pairs_.back().second;
   const auto found = std::ranges::find(pairs_, key, &Pair::first);
   return found == pairs_.end() ? std::string_view() : found->second;
 }
@@ -326,6 +327,11 @@ std::optional<std::size_t> Measurement::column_beside_tag(const std::string& fie
 // A field that points have with and without a tag of its name has two columns. The second one
 // becomes the fallback in Expr::args.
 void Measurement::bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const {
+  if (expr.text == kDeviceTag && (expr.cast == Cast::none || expr.cast == Cast::tag)) {
+    expr.kind = Expr::Kind::tag;
+    expr.slot = slot_for(slots.tags, expr.text);
+    return;
+  }
   const bool means_tag = only_tags || expr.cast == Cast::tag ||
                          (expr.cast == Cast::none && names_device(expr.text) && is_shared());
   if (means_tag || !column_beside_tag(expr.text))
@@ -387,14 +393,14 @@ void Measurement::narrow(const Expr& condition, const Slots& slots,
   const std::optional<std::size_t> slot = listed_values(condition, values);
   if (!slot || values.size() > kValuesMax || request.where.size() == kConditionsMax) return;
   const std::string& key = slots.tags[*slot];
-  if (const std::optional<std::size_t> column = column_named(key)) {
+  if (const std::optional<std::size_t> column = column_named(key); column && key != kDeviceTag) {
     const auto is_unlike_stored = [this](const std::string& value) {
       return is_device(value) || value.find('/') != value.npos;
     };
     if (names_device(key) && std::ranges::any_of(values, is_unlike_stored)) return;
     if (key != kDatabaseTag && !stream_->columns[*column].is_field)
       request.where.push_back({key, std::move(values)});
-  } else if (key == device_key_) {
+  } else if (key == device_key_ || key == kDeviceTag) {
     request.names = std::move(values);
   }
 }

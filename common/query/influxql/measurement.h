@@ -12,6 +12,9 @@
 
 namespace dunlin::influxql {
 
+// The tag that names the device of each series, whatever other tags it has. Wildcards leave it out.
+inline constexpr std::string_view kDeviceTag = "_device";
+
 // The fields and tags that some expressions read, in the order of their slots.
 struct Slots {
   query::ChosenFields fields;

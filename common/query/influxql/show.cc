@@ -197,8 +197,9 @@ Result<std::vector<std::string>> selected_keys(const Statement& statement, Sessi
     if (column.name == "device" && measurement.device_key() == "device") continue;
     if (column.is_tag && is_wanted(column.name)) keys.push_back(column.name);
   }
+  const bool by_name = statement.key_pattern == nullptr && !statement.other_keys;
+  if (by_name && is_wanted(kDeviceTag)) keys.emplace_back(kDeviceTag);
   if (is_wanted(measurement.device_key())) {
-    const bool by_name = statement.key_pattern == nullptr && !statement.other_keys;
     DUNLIN_ASSIGN(const bool with_device, by_name ? true : measurement.shows_device());
     if (with_device) keys.push_back(measurement.device_key());
   }

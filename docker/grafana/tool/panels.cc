@@ -54,8 +54,7 @@ std::optional<Step> step_of(const std::string& text) {
 }
 
 Series series_of(Table& table, bool of_gateway) {
-  if (of_gateway)
-    return {.name = table.required_text("name"), .influxql = table.required_text("influxql")};
+  if (of_gateway) return {.name = table.text("name"), .influxql = table.required_text("influxql")};
   Series series{.metric = table.required_text("metric")};
   series.form = one_of<Form>(
       table, "as",
