@@ -31,7 +31,7 @@ def start_broker(rig):
     """Starts a mosquitto that logs each packet, and returns its URL."""
     port = rig.free_port()
     (rig.folder / "broker.conf").write_text(
-        f"listener {port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\nlog_type all\n")
+        f"listener {port} 127.0.0.1\nallow_anonymous true\nlog_type all\n")
     rig.start_broker("broker.conf", port)
     return f"mqtt://127.0.0.1:{port}"
 
