@@ -103,6 +103,29 @@ TEST_F(FleetPresence, AHungLinkShowsWhenTheNextReadingIsOverdue) {
   }
 }
 
+TEST_F(FleetPresence, AllGatewaysGiveUpADeviceSoonAfterItsCableIsPulled) {
+  options_.cell_size = options_.gateways_per_cell = 1;
+  Cluster& cluster = start();
+  take_readings(60, 1s);
+  cluster.bus().partition(cluster.node(kDevice).client_id());
+  take_readings(80, 1s);
+  EXPECT_TRUE(api::is_away(seen_by(0)) && api::is_away(seen_by(1)));
+  cluster.bus().heal(cluster.node(kDevice).client_id());
+  take_readings(60, 1s);
+  EXPECT_FALSE(api::is_away(seen_by(0)) || api::is_away(seen_by(1)));
+}
+
+TEST_F(FleetPresence, ADeviceThatStopsTakingReadingsIsNeverAway) {
+  Cluster& cluster = start();
+  for (const Duration distance : {1s, 30s, 60s, 110s, 290s}) {
+    take_readings(20, distance);
+    for (Duration passed{}; passed < 20min; passed += 2s) {
+      cluster.run_for(2s);
+      ASSERT_FALSE(api::is_away(seen_by(0))) << distance / 1s << " s, after " << passed / 1s;
+    }
+  }
+}
+
 TEST_F(FleetPresence, ADeviceThatStopsTakingReadingsIsNeverOverdue) {
   Cluster& cluster = start();
   for (const Duration distance : {1s, 6s}) {

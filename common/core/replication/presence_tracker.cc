@@ -17,6 +17,13 @@ constexpr std::size_t kRosterBytes = 16 * 1024, kPresenceRecordsMax = 65'536;
 // Two gateways get the same message within this time, by their own clocks.
 constexpr UtcMicros kSameMessageWithin = 10'000'000;
 
+// Returns the silence after which a gateway gives up an agent without a schedule. If its sensors
+// stop, such an agent reports after 5/3 of the time that Cadence expects for a push.
+Duration agent_silence_max(const Cadence& cadence) {
+  return std::clamp<Duration>(cadence.patience() * 5 / 3, std::chrono::minutes(1),
+                              kIdleReport.max + std::chrono::seconds(30));
+}
+
 // Returns whether a Roster calls a node a microcontroller, although we know better. Believing that
 // would end the node's management.
 bool is_false_micro(Context& c, const Roster::Item& item, const Presence& ours) {
@@ -143,6 +150,9 @@ PresenceTracker::Verdict PresenceTracker::judge(const Moment& now, const NodeId&
   const Duration allowed = silence_max(presence.contact);
   const bool heard = peer != nullptr && (gateway ? peer->alive : peer->up);
   if (heard && now.mono <= peer->last_heard + (paced ? allowed : kStaleAfter)) {
+    if (gateway && !paced && peer->role == Role::agent &&
+        now.mono > peer->last_heard + agent_silence_max(peer->cadence))
+      return {PeerState::stale};
     // On a free link, an agent with a schedule sends each reading at once.
     const bool waits = paced && !(peer->report && peer->report->link && peer->report->link->free);
     const bool overdue = peer->role == Role::agent && !waits &&

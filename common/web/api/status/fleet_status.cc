@@ -36,8 +36,7 @@ json most_urgent(std::vector<NodeProblem> all) {
     const Problem& problem = each.second;
     const std::string_view code = problem.code;
     return std::tuple(problem.severity, code != "cloned",
-                      code == "offline" || code == "overdue" || code == "rule_firing",
-                      -problem.since);
+                      code == "offline" || code == "rule_firing", -problem.since);
   });
   json out = json::array();
   for (const auto& [node, problem] : all) {

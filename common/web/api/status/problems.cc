@@ -121,12 +121,6 @@ bool has_full_ring(const NodeStatus& node, const node::NodeReport& report) {
 }
 
 void check_running(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
-  const bool overdue = node.role == Role::agent && node.state == replication::PeerState::up &&
-                       !node.live && node.silence_max == Duration() && node.last_live != 0;
-  if (overdue && Duration(report.now.utc - node.last_live) > std::chrono::minutes(1))
-    out.push_back({warning, "overdue", "The node seems connected, but its next message is overdue.",
-                   "Its link may hang. It sends its stored readings when it connects again.",
-                   node.last_live});
   const bool behind = lag_of(node, report.now).age > kLagMax && !node.turned_away;
   if (behind && is_micro(node))
     out.push_back({warning, "behind",

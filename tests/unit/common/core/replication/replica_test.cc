@@ -223,9 +223,9 @@ TEST_F(PresenceTest, ASilentPeerIsStale) {
   greet(peer_, Role::agent);
   hear_live(peer_, {peer_.open()});
   serve();
-  pass(10min);
+  pass(1min);
   EXPECT_EQ(state(peer_), PeerState::up);
-  pass(2min);
+  pass(10s);
   EXPECT_EQ(state(peer_), PeerState::stale);
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   EXPECT_EQ(state(peer_), PeerState::up);

@@ -94,15 +94,11 @@ TEST_F(FleetStatusTest, JudgesAMicrocontrollerByItsOwnLimits) {
     EXPECT_THAT(status()["problems"].dump(), HasSubstr(text));
 }
 
-TEST_F(FleetStatusTest, CountsOtherCellsAndNamesAnOverdueDevice) {
+TEST_F(FleetStatusTest, CountsOtherCells) {
   add(PeerState::remote);
-  NodeStatus& slow = add();
-  slow.last_live = report_.now.utc - Duration(2min).count();
-  slow.live = true;
+  add();
   EXPECT_EQ(status()["reporting"], 2);
   EXPECT_THAT(codes(), ElementsAre());
-  slow.live = false;
-  EXPECT_THAT(codes(), ElementsAre("overdue"));
 }
 
 TEST_F(FleetStatusTest, NamesABrokerThatDeliversNothing) {
