@@ -107,6 +107,14 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
   std::set<std::string> known;
   for (const replication::NodeStatus& each : context.node().gaps_report().nodes) {
     if (each.role == Role::agent) known.insert(each.node.to_string());
+    if (each.revoked || !each.is_device()) continue;
+    for (const std::string& name : {each.name, each.node.to_string()}) {
+      if (wanted.contains(name) && wanted.at(name))
+        return {Errc::invalid_argument,
+                name +
+                    " is a device, so it cannot be a label; join several devices with commas, "
+                    "as in `dunlin label add a,b,c south`"};
+    }
   }
   DUNLIN_ASSIGN(const auto replacements, query::Replacements::beside(context.log_path()));
   DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
