@@ -28,10 +28,12 @@ namespace dunlin::agent {
 namespace {
 
 // The operator's agent takes settings, too, but knows nothing about the devices.
-Result<api::SettingsCheck::Warnings> check_for_any_device(
-    const std::vector<std::string>&, const fleet::PlanWriter::Changes& changes) {
-  if (const auto error = inputs::error_of_settings({}, changes))
+Result<api::SettingsCheck::Warnings> check_for_any_device(const std::vector<std::string>&,
+                                                          const fleet::PlanWriter::Changes& changes,
+                                                          api::SettingsCheck::Consent consent) {
+  if (const auto error = inputs::error_of_settings({}, changes); error && !consent.force)
     return {Errc::invalid_argument, *error};
+  if (!consent.confirm) DUNLIN_TRY(inputs::check_reachable({}, changes));
   return api::SettingsCheck::Warnings();
 }
 

@@ -6,6 +6,7 @@
 #include "common/base/wall_clock.h"
 #include "common/fleet/plan.h"
 #include "common/ingest/formats/format_table.h"
+#include "common/ingest/inputs/settings_check.h"
 
 namespace dunlin::cli {
 
@@ -14,7 +15,7 @@ namespace {
 struct SettingsArguments {
   ScopeArguments scope;
   std::vector<std::string> words;
-  bool all = false, force = false;
+  bool all = false, force = false, yes = false;
 };
 
 // Returns the settings as a JSON object. An empty value becomes null, which removes the setting.
@@ -39,6 +40,22 @@ void print_settings_warnings(const nlohmann::json& answer) {
     std::fprintf(stderr, "Warning: %s\n", query::printable(warning).c_str());
 }
 
+constexpr char kYesToUnreachable[] = "Do not ask before making devices unreachable for over a day";
+
+// Posts a change, and asks the user if the node wants a confirmation.
+Result<nlohmann::json> post_confirmed(const NodeArguments& args, const char* path,
+                                      nlohmann::json request, bool yes) {
+  Result<nlohmann::json> answer = call_gateway(args, "POST", path, request);
+  if (answer.ok() || answer.error().reason != inputs::kNeedsConfirmation) return answer;
+  std::fprintf(stderr, "Warning: %s.\n", query::printable(answer.error().context).c_str());
+  if (!yes) {
+    DUNLIN_ASSIGN(const bool agreed, confirms("Save it?"));
+    if (!agreed) return Error{Errc::closed, "nothing was changed"};
+  }
+  request["confirm"] = true;
+  return call_gateway(args, "POST", path, request);
+}
+
 Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
@@ -52,7 +69,8 @@ Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   }
   DUNLIN_ASSIGN(const nlohmann::json settings, settings_in(given.words));
   const nlohmann::json request{{"scopes", scopes}, {"settings", settings}, {"force", given.force}};
-  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/settings", request));
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                post_confirmed(args, "/v1/settings", request, given.yes));
   print_settings_warnings(answer);
   note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin setting diff` shows whether the devices have it.");
@@ -108,13 +126,14 @@ Result<int> print_configuration(const NodeArguments& args) {
   return {Errc::timeout, "the device has not answered yet; try again when it has connected"};
 }
 
-Result<int> change_labels(const NodeArguments& args, const std::vector<std::string>& labels,
+Result<int> change_labels(const NodeArguments& args, const SettingsArguments& given,
                           bool attached) {
   DUNLIN_ASSIGN(const auto devices, find_devices(args, args.key));
   nlohmann::json request;
   for (const NamedDevice& device : devices) request["nodes"].push_back(device.node);
-  for (const std::string& label : labels) request["labels"][label] = attached;
-  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/labels", request));
+  for (const std::string& label : given.words) request["labels"][label] = attached;
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                post_confirmed(args, "/v1/labels", request, given.yes));
   if (!attached && answer.value("changed", 0) == 0)
     return {Errc::not_found, "these devices have no such label; `dunlin label list` shows all"};
   print_settings_warnings(answer);
@@ -130,17 +149,18 @@ Result<int> print_labels(const NodeArguments& args) {
 
 void add_label_commands(CLI::App& app, Command& chosen) {
   CLI::App* const group = &noun(app, "label");
-  const auto labels = std::make_shared<std::vector<std::string>>();
+  const auto given = std::make_shared<SettingsArguments>();
   for (const bool attached : {true, false}) {
     NodeCommand change(
         *group, chosen, attached ? "add" : "remove",
         attached ? "Give labels to devices" : "Take labels from devices",
-        [labels, attached](const NodeArguments& args) {
-          return change_labels(args, *labels, attached);
+        [given, attached](const NodeArguments& args) {
+          return change_labels(args, *given, attached);
         },
         Needs::gateway);
     change.with("devices", &NodeArguments::key, "The names of the devices, separated by commas");
-    change.app->add_option("labels", *labels, "One or more labels")->required();
+    change.app->add_option("labels", given->words, "One or more labels")->required();
+    change.app->add_flag("--yes", given->yes, kYesToUnreachable);
   }
   NodeCommand(*group, chosen, "list", "List the devices of each label", print_labels,
               Needs::gateway)
@@ -162,6 +182,7 @@ void add_settings_commands(CLI::App& app, Command& chosen) {
       ->required();
   given->scope.add_to(*set.app);
   set.app->add_flag("--force", given->force, "Save the settings even if they seem to be wrong");
+  set.app->add_flag("--yes", given->yes, kYesToUnreachable);
 
   NodeCommand diff(
       noun(app, "setting"), chosen, "diff",

@@ -696,6 +696,7 @@ paths:
                 scopes: {$ref: "#/components/schemas/Texts"}
                 settings: {type: object, additionalProperties: {type: string, nullable: true}}
                 force: {type: boolean, description: Skips the check of keys and values.}
+                confirm: {type: boolean, description: Accepts that devices are unreachable for over a day.}
             example: {scopes: ["cell:north"], settings: {log.level: debug}}
       responses: *object
   /v1/configuration:
@@ -721,6 +722,7 @@ paths:
                 nodes: {$ref: "#/components/schemas/Texts"}
                 labels: {type: object, additionalProperties: {type: boolean}}
                 force: {type: boolean, description: Skips the check of the resulting settings.}
+                confirm: {type: boolean, description: Accepts that devices are unreachable for over a day.}
       responses: *object
   /v1/metadata:
     get: {operationId: listMetadata, tags: [readings], summary: Lists the metadata that people have set., responses: *rows}

@@ -60,16 +60,23 @@ http::Response answer_configuration(Controller& controller, const http::Request&
 // The names of the devices in one scope. Devices with equal configurations share an entry.
 using DeviceGroups = std::map<inputs::KnownDevice, std::vector<std::string>>;
 
+inputs::KnownDevice known_device(const FleetView& view, const fleet::Device& device,
+                                 UtcMicros now) {
+  const fleet::Report* const report = device.configuration();
+  // This undoes replication::silence_max().
+  const Duration interval = (device.silence_max - std::chrono::minutes(3)) / 5 * 4;
+  return {report == nullptr ? "" : report->data, device.inputs,
+          view.plan.desired_for(device, now).settings,
+          interval > inputs::kUnreachableMax ? interval : Duration()};
+}
+
 void group_devices(const FleetView& view, std::map<std::string, DeviceGroups>& by_scope) {
   const UtcMicros now = utc_now();
   for (const auto& [id, device] : view.devices) {
     if (!device.managed) continue;
-    const fleet::Report* const report = device.configuration();
     for (const std::string& scope : device.scopes()) {
       if (!by_scope.contains(scope)) continue;
-      const inputs::KnownDevice known{report == nullptr ? "" : report->data, device.inputs,
-                                      view.plan.desired_for(device, now).settings};
-      by_scope[scope][known].push_back(device.name);
+      by_scope[scope][known_device(view, device, now)].push_back(device.name);
     }
   }
 }
@@ -84,7 +91,8 @@ std::string refusal_text(const std::vector<std::string>& names, const std::strin
 // One device cannot veto the settings of a whole scope, because its reports may be false.
 Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
                                                     const std::vector<std::string>& scopes,
-                                                    const fleet::PlanWriter::Changes& changes) {
+                                                    const fleet::PlanWriter::Changes& changes,
+                                                    api::SettingsCheck::Consent consent) {
   std::map<std::string, DeviceGroups> by_scope;
   for (const std::string& scope : scopes) by_scope.try_emplace(scope);
   std::size_t micro = 0;
@@ -106,13 +114,18 @@ Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
     std::size_t refusing = 0;
     std::string reason;
     for (const auto& [known, names] : groups) {
-      const std::optional<std::string> error = inputs::error_of_settings(known, changes);
+      const std::optional<std::string> error =
+          consent.force ? std::nullopt : inputs::error_of_settings(known, changes);
+      if (!error && !consent.confirm) DUNLIN_TRY(inputs::check_reachable(known, changes));
       accepted = accepted || !error;
       if (!error) continue;
       refusing += names.size();
       reason = refusal_text(names, "this", *error);
     }
     if (!accepted) return {Errc::invalid_argument, "not saved, because " + reason};
+    // Unknown devices may join a wider scope later.
+    if (!consent.confirm && !scope.starts_with("device:"))
+      DUNLIN_TRY(inputs::check_reachable({}, changes));
     if (refusing > 0)
       warnings.push_back(count_of(refusing, "device") + " in " + scope +
                          " will take no new settings, because " + reason);
@@ -131,7 +144,8 @@ fleet::PlanWriter::Changes changes_between(const fleet::Settings& before,
 }
 
 Result<api::SettingsCheck::Warnings> check_labels(Controller& controller,
-                                                  const std::vector<fleet::Label>& changed) {
+                                                  const std::vector<fleet::Label>& changed,
+                                                  api::SettingsCheck::Consent consent) {
   const auto by_node = fleet::labels_by_node(changed, {});
   std::map<fleet::Settings, DeviceGroups> by_new_settings;
   const auto group = [&](const FleetView& view) {
@@ -141,9 +155,7 @@ Result<api::SettingsCheck::Warnings> check_labels(Controller& controller,
       if (own == by_node.end() || is_micro(device) || (device.up && !device.managed)) continue;
       fleet::Device labelled = device;
       for (const auto& [name, label] : own->second) labelled.labels[name] = label;
-      const fleet::Report* const report = device.configuration();
-      const inputs::KnownDevice known{report == nullptr ? "" : report->data, device.inputs,
-                                      view.plan.desired_for(device, now).settings};
+      const inputs::KnownDevice known = known_device(view, device, now);
       by_new_settings[view.plan.desired_for(labelled, now).settings][known].push_back(device.name);
     }
   };
@@ -152,8 +164,9 @@ Result<api::SettingsCheck::Warnings> check_labels(Controller& controller,
   std::string reason;
   for (const auto& [settings, groups] : by_new_settings) {
     for (const auto& [known, names] : groups) {
-      const auto error =
-          inputs::error_of_settings(known, changes_between(known.settings, settings));
+      const auto changes = changes_between(known.settings, settings);
+      const auto error = consent.force ? std::nullopt : inputs::error_of_settings(known, changes);
+      if (!error && !consent.confirm) DUNLIN_TRY(inputs::check_reachable(known, changes));
       if (!error) continue;
       refusing += names.size();
       reason = refusal_text(names, "the resulting settings", *error);

@@ -60,6 +60,20 @@ scenario('the table filters, sorts and changes many devices', async (fleet, brow
   await shows(page, '#notice', /undone/);
   assert.deepEqual(await plan(gateway), []);
 
+  // A week between two sends needs a confirmation, and one serves all writes.
+  await click(page, 'Change a setting');
+  await page.getByLabel('Key').fill('link.send_interval');
+  await page.getByLabel('Value').fill('7d');
+  await click(page, 'Set on 450 devices');
+  await page.getByText('unreachable for 7 days').waitFor();
+  await page.keyboard.press('Escape');
+  await shows(page, 'dialog .error', /not saved/);
+  assert.deepEqual(await plan(gateway), []);
+  await click(page, 'Set on 450 devices');
+  await click(page, 'Save anyway');
+  await shows(page, '#notice', /send_interval is set/);
+  assert.equal((await plan(gateway)).length, 450);
+
   await page.setViewportSize({ width: 375, height: 760 });
   await page.getByLabel('Find a device').fill('station-44');
   await shows(page, '.devices-actions', /450 selected439 outside the filter/);

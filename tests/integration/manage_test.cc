@@ -556,5 +556,50 @@ TEST(Manage, NothingWaitsForAMicrocontroller) {
   EXPECT_TRUE(desk.does({"setting", "diff"}));
 }
 
+TEST(ManageMistakes, ADevicesNameIsNoLabel) {
+  DUNLIN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  for (const char* name : {"a", "b"}) fleet.add_agent(name);
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(test::eventually([&] {
+    return desk.gateway.dunlin({"label", "add", "a,b", "north"}).code == 0;
+  }));
+  EXPECT_THAT(desk.gateway.dunlin({"label", "add", "a", "b", "south"}).text,
+              testing::HasSubstr("b is a device"));
+  EXPECT_EQ(desk.gateway.sql_integer("SELECT count(*) FROM fleet_labels"), 2);
+}
+
+TEST(ManageMistakes, ALongSleepNeedsAConfirmation) {
+  DUNLIN_FLEET(fleet);
+  const test::Desk desk(fleet);
+  fleet.add_agent("a");
+  fleet.add_agent("weekly", {.more = "[link]\nsend_interval = '7d'\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  const auto said = [&](std::vector<std::string> words) { return desk.gateway.dunlin(words).text; };
+  const auto rows = [&](const std::string& table) {
+    return desk.gateway.sql_integer("SELECT count(*) FROM " + table);
+  };
+  ASSERT_TRUE(test::eventually([&] {
+    return said({"label", "add", "a,weekly", "x"}) == "Saved.\n";
+  }));
+  const auto asks = testing::ContainsRegex("unreachable for 7 days.*--yes");
+  EXPECT_THAT(
+      said({"setting", "set", "a", "link.send_interval=1w", "link.disconnect=true", "--force"}),
+      asks);
+  EXPECT_THAT(said({"setting", "set", "--fleet", "link.send_interval=168h"}), asks);
+  EXPECT_THAT(said({"setting", "set", "weekly", "link.disconnect=true"}), asks);
+  EXPECT_EQ(rows("fleet_settings"), 0);
+
+  said({"setting", "set", "--label", "daily", "link.send_interval=1d", "link.disconnect=true"});
+  said({"setting", "set", "--label", "awake", "link.send_interval=7d", "link.disconnect=false"});
+  said({"setting", "set", "--label", "far", "link.send_interval=7d", "link.disconnect=true",
+        "--yes"});
+  EXPECT_EQ(rows("fleet_settings"), 6);
+  EXPECT_THAT(said({"label", "add", "a", "far"}), asks);
+  EXPECT_EQ(rows("fleet_labels"), 2);
+  said({"label", "add", "a", "far", "--yes"});
+  EXPECT_EQ(rows("fleet_labels"), 3);
+}
+
 }  // namespace
 }  // namespace dunlin

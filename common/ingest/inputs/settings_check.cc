@@ -113,15 +113,48 @@ std::string error_everywhere(const std::string& key, const KnownDevice& device,
   return best;
 }
 
+fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::Changes& changes) {
+  for (const auto& [key, value] : changes) {
+    if (value) settings[key] = *value;
+    if (!value) settings.erase(key);
+  }
+  return settings;
+}
+
+// Returns for how long a device is out of reach between two sends. With a budget it sends no
+// keep-alives, so a NAT cuts it off. `disconnects` is the guess for a device without an outline.
+Duration time_out_of_reach(const KnownDevice& device, const fleet::Settings& settings,
+                           bool disconnects) {
+  Result<config::Document> document = config::Document::from_outline(device.outline, settings);
+  if (!document.ok()) return {};
+  config::Table link = document->root().table("link");
+  const bool unknown = device.outline.empty();
+  if (!link.boolean("disconnect", unknown && disconnects) && !link.has("budget")) return {};
+  const bool is_own = unknown && !device.settings.contains("link.send_interval");
+  return link.duration("send_interval", is_own ? device.send_interval : Duration());
+}
+
 }  // namespace
+
+Result<void> check_reachable(const KnownDevice& device, const fleet::PlanWriter::Changes& changes) {
+  if (!changes.contains("link.send_interval") && !changes.contains("link.disconnect") &&
+      !changes.contains("link.budget"))
+    return {};
+  const Duration after = time_out_of_reach(device, with_changes(device.settings, changes), true);
+  if (after <= std::max(kUnreachableMax, time_out_of_reach(device, device.settings, false)))
+    return {};
+  const auto hours = std::chrono::ceil<std::chrono::hours>(after).count();
+  return Error{Errc::invalid_argument,
+               "this change can make devices unreachable for " +
+                   (hours % 24 == 0 ? std::to_string(hours / 24) + " days"
+                                    : std::to_string(hours) + " hours") +
+                   " at a time, and taking it back can take as long",
+               kNeedsConfirmation};
+}
 
 std::optional<std::string> error_of_settings(const KnownDevice& device,
                                              const fleet::PlanWriter::Changes& changes) {
-  fleet::Settings after = device.settings;
-  for (const auto& [key, value] : changes) {
-    if (value) after[key] = *value;
-    if (!value) after.erase(key);
-  }
+  const fleet::Settings after = with_changes(device.settings, changes);
   for (const auto& [key, value] : changes) {
     if (!value) continue;
     if (!device.outline.empty()) return added_errors(device, after);

@@ -1,5 +1,5 @@
 // Dialogs that ask before a change, and short notices after it.
-import { session } from "./api";
+import { Refusal, send, session } from "./api";
 import { Child, button, fill, h, muted, prose, update } from "./dom";
 
 export interface Question {
@@ -93,6 +93,27 @@ export function ask(question: Question) {
   };
   dialog.showModal();
   return { close: () => dialog.close(), form, confirm };
+}
+
+// Returns a function that posts the parts of one change. If the node wants a confirmation, that
+// function asks the user once, and rejects if the user declines.
+export function confirmingPost(path: string) {
+  let confirm = false;
+  return async (body: object) => {
+    const post = () => send<{ warnings?: string[] }>("POST", path, { ...body, confirm });
+    try {
+      return await post();
+    } catch (error) {
+      if (!(error instanceof Refusal) || error.reason !== "needs_confirmation") throw error;
+      const { form } = ask({
+        title: "Confirm the change", action: "Save anyway", danger: true, secret: true,
+        body: h("p", {}, prose(error.message)), submit: async () => (confirm = true),
+      });
+      await new Promise(closed => form.parentElement!.addEventListener("close", closed));
+      if (!confirm) throw new Error("The change is not saved.");
+      return post();
+    }
+  };
 }
 
 // Opens a modal dialog that only explains something.

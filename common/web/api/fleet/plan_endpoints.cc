@@ -63,12 +63,16 @@ Result<void> check_supported(const feature::Context& context,
   return {Errc::invalid_argument, fleet::micro_lacks(wanted)};
 }
 
+SettingsCheck::Consent consent_in(Body& body) {
+  return {body.get<bool>("force", false), body.get<bool>("confirm", false)};
+}
+
 Result<json> post_settings(const feature::Context& context, const PlanWriter& plan,
                            const http::Request& request) {
   Body body(request);
   const std::vector<std::string> scopes = body.scopes();
   const json settings = body.take("settings");
-  const bool force = body.get<bool>("force", false);
+  const SettingsCheck::Consent consent = consent_in(body);
   body.require(settings.is_object() && !settings.empty(),
                "name a setting, such as input.host.interval");
   DUNLIN_TRY(body.check());
@@ -84,8 +88,8 @@ Result<json> post_settings(const feature::Context& context, const PlanWriter& pl
   if (std::ranges::any_of(changes, [](const auto& each) { return each.second.has_value(); }))
     DUNLIN_TRY(check_supported(context, scopes, "settings"));
   SettingsCheck::Warnings warnings;
-  if (const SettingsCheck* const check = force ? nullptr : context.find<SettingsCheck>()) {
-    DUNLIN_ASSIGN(warnings, check->run(scopes, changes));
+  if (const SettingsCheck* const check = context.find<SettingsCheck>()) {
+    DUNLIN_ASSIGN(warnings, check->run(scopes, changes, consent));
   }
   DUNLIN_TRY(plan.set(scopes, changes));
   return warnings.empty() ? json::object() : json{{"warnings", warnings}};
@@ -97,7 +101,7 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
   Body body(request);
   const auto nodes = body.get<std::set<std::string>>("nodes");
   const auto wanted = body.get<std::map<std::string, bool>>("labels");
-  const bool force = body.get<bool>("force", false);
+  const SettingsCheck::Consent consent = consent_in(body);
   body.require(!nodes.empty(), "name a device");
   body.require(!wanted.empty() && wanted.size() <= kLabelsMax, "name 1 to 32 labels");
   for (const auto& [name, attached] : wanted)
@@ -129,8 +133,8 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
   }
   json answer{{"changed", changed.size()}};
   if (changed.empty()) return answer;
-  if (const SettingsCheck* const check = force ? nullptr : context.find<SettingsCheck>()) {
-    DUNLIN_ASSIGN(const SettingsCheck::Warnings warnings, check->run_for_labels(changed));
+  if (const SettingsCheck* const check = context.find<SettingsCheck>()) {
+    DUNLIN_ASSIGN(const SettingsCheck::Warnings warnings, check->run_for_labels(changed, consent));
     if (!warnings.empty()) answer["warnings"] = warnings;
   }
   DUNLIN_TRY(plan.put_labels(changed));

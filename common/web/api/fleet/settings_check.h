@@ -10,14 +10,18 @@ namespace dunlin::api {
 // because the HTTP API does not contain the parsers of the inputs.
 struct SettingsCheck {
   using Warnings = std::vector<std::string>;
+  struct Consent {
+    bool force = false;    // save settings that seem to be wrong
+    bool confirm = false;  // skip inputs::check_reachable()
+  };
   // Returns `invalid_argument` if no device of some scope would accept the changes, and a warning
   // if only some would refuse them. Any thread may call it.
   std::function<Result<Warnings>(const std::vector<std::string>& scopes,
-                                 const fleet::PlanWriter::Changes& changes)>
+                                 const fleet::PlanWriter::Changes& changes, Consent)>
       run;
   // Does the same for the settings that devices get by these changes of their labels. Removals
   // alone are never refused.
-  std::function<Result<Warnings>(const std::vector<fleet::Label>& changes)> run_for_labels;
+  std::function<Result<Warnings>(const std::vector<fleet::Label>& changes, Consent)> run_for_labels;
 };
 
 }  // namespace dunlin::api

@@ -1,6 +1,5 @@
 // Shows and changes the labels of devices.
-import { send } from "../api";
-import { ask, field, inform, notify } from "../dialog";
+import { ask, confirmingPost, field, inform, notify } from "../dialog";
 import { h } from "../dom";
 import { Device, labelsOf, loadDevices } from "./device_data";
 import { namesOf, writeInBatches } from "./device_scopes";
@@ -28,9 +27,9 @@ export async function changeLabels(ids: string[]) {
       const labels = Object.fromEntries([
         ...boxes.filter(box => box.checked).map(box => [box.value, false]),
         ...added.value.split(/[\s,]+/).filter(Boolean).map(label => [label, true])]);
-      const warnings: string[] = [];
+      const warnings: string[] = [], post = confirmingPost("v1/labels");
       await writeInBatches(ids, new Set(), async nodes => {
-        const answer = await send<{ warnings?: string[] }>("POST", "v1/labels", { nodes, labels });
+        const answer = await post({ nodes, labels });
         warnings.push(...answer.warnings ?? []);
       });
       if (!warnings.length) notify("The labels are saved.");

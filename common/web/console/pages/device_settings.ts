@@ -1,6 +1,6 @@
 // Shows a device's wanted and reported settings, and changes a setting for any scope.
-import { Rows, anySql, records, request, send, sql } from "../api";
-import { ask, field, notify, select } from "../dialog";
+import { Rows, anySql, records, request, sql } from "../api";
+import { ask, confirmingPost, field, notify, select } from "../dialog";
 import { button, h, muted, placeholder, prose, table, update } from "../dom";
 import { members } from "../fleet";
 import { SECOND, count } from "../format";
@@ -69,17 +69,19 @@ function effectOf(target: Target, present: Map<string, string>, removes: boolean
 }
 
 // Returns a warning about the devices that will refuse the settings, or "".
-export async function saveSettings(scopes: string[], settings: Record<string, string | null>) {
-  const { warnings = [] } =
-    await send<{ warnings?: string[] }>("POST", "v1/settings", { scopes, settings });
+export async function saveSettings(
+  scopes: string[], settings: Record<string, string | null>, post = confirmingPost("v1/settings"),
+) {
+  const { warnings = [] } = await post({ scopes, settings });
   return warnings.map(warning => ` But ${warning}`).join("");
 }
 
 // Writes the former values back. `before` has them by scope.
 async function restore(key: string, scopes: string[], before: Map<string, string>) {
+  const post = confirmingPost("v1/settings");
   for (const value of new Set(scopes.map(scope => before.get(scope)))) {
     await writeInBatches(scopes.filter(scope => before.get(scope) === value), new Set(),
-      batch => saveSettings(batch, { [key]: value ?? null }));
+      batch => saveSettings(batch, { [key]: value ?? null }, post));
   }
 }
 
@@ -133,7 +135,9 @@ export async function changeSetting(
     const scopes = target().scopes.filter(each => !remove.checked || before.has(each));
     const settings = { [name]: remove.checked ? null : value.value.trim() };
     let warning = "";
-    await writeInBatches(scopes, done, async batch => (warning += await saveSettings(batch, settings)));
+    const post = confirmingPost("v1/settings");
+    await writeInBatches(scopes, done,
+      async batch => (warning += await saveSettings(batch, settings, post)));
     notify(`${name} is ${remove.checked ? "removed" : "set"}.${warning}`,
       () => restore(name, scopes, before));
   }
