@@ -81,11 +81,17 @@ std::uint64_t bytes_written() {
   return 0;
 }
 
-bool has_only_entries_of(const Changes& changes, const NodeId& node) {
-  return changes.refused.empty() &&
-         std::ranges::all_of(changes.segments, [&](const SegmentRecord& segment) {
-           return segment.info.log.node == node;
-         });
+// Returns how much of min_free_bytes a write must leave free. No other node has our own entries, so
+// they may use a part. So may tables, which hold the deletions and rules that make room again.
+std::uint64_t reserve_for(const Changes& changes, const DiskOptions& options) {
+  std::uint64_t reserve = changes.refused.empty() ? 0 : options.free_min;
+  for (const SegmentRecord& segment : changes.segments) {
+    const bool own = segment.info.log.node == options.node;
+    const std::uint64_t of_readings = own ? options.free_min / 4 : options.free_min;
+    const std::uint64_t of_metadata = own ? 0 : options.free_min / 2;
+    reserve = std::max(reserve, is_kept_whole(segment.info.log.track) ? of_metadata : of_readings);
+  }
+  return reserve;
 }
 
 }  // namespace
@@ -267,10 +273,8 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
     DUNLIN_ASSIGN(const bool room, has_room());
     if (!room) {
       full_ = true;
-      // No other node has our own entries, so they may use three quarters of the reserve.
       DUNLIN_ASSIGN(const replication::StorageUsed used, measure());
-      if (!has_only_entries_of(changes, options_.node) ||
-          used.room(options_.free_min / 4) < kRoomLeast)
+      if (used.room(reserve_for(changes, options_)) < kRoomLeast)
         return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
     }
   }
@@ -359,6 +363,8 @@ Result<bool> Disk::has_room() {
   DUNLIN_ASSIGN(const std::uint64_t free, free_bytes(folder_));
   if (free - std::min(free, options_.free_min) >= file_.wal_bytes_max + kRoomLeast) return true;
   DUNLIN_ASSIGN(const replication::StorageUsed used, measure());
+  const std::lock_guard lock(mutex_);
+  state_.disk_free = used.disk_free;  // so that it explains a change of `writable`
   return used.room(options_.free_min) >= kRoomLeast;
 }
 
@@ -405,7 +411,8 @@ void Disk::write(std::vector<Write> batch) {
   const auto stores = [](const Write& item) { return !item.segments.empty(); };
   const auto storing = std::count_if(batch.begin(), batch.end(), stores);
   const auto may_fit = [&](const Write& item) {
-    return !stores(item) || has_only_entries_of(item, options_.node);
+    return !stores(item) ||
+           reserve_for(item, options_) < std::max<std::uint64_t>(options_.free_min, 1);
   };
   if (!outcomes.ok() && batch.size() > 1 &&
       (outcomes.error().code != Errc::storage_full || std::ranges::any_of(batch, may_fit))) {

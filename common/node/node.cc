@@ -306,8 +306,12 @@ LogId Node::tables_log() {
 
 Result<Seq> Node::change(const LogId& log, TableOp op, const std::stop_token& stop) {
   // Check for a full disk before appending the table change. Once the change is in the log, we can
-  // no longer withdraw it and report a failure.
-  if (!disk_->state().writable)
+  // no longer withdraw it and report a failure. On a gateway, it may use min_free_bytes.
+  constexpr std::uint64_t kMarginBytes = 1 << 20;
+  const DiskState disk = disk_->state();
+  const bool fits_reserve =
+      disk.disk_free > kMarginBytes && disk.disk_free < disk_->options().free_min + kMarginBytes;
+  if (!disk.writable && !fits_reserve)
     return {Errc::storage_full, "the disk has no room for changes of the tables"};
   auto result = std::make_shared<std::promise<Result<Seq>>>();
   std::future<Result<Seq>> done = result->get_future();

@@ -250,9 +250,12 @@ bool hears_nothing(const replication::Stats& stats) {
 Problems own_problems(const node::NodeReport& report) {
   Problems out;
   if (!report.disk.writable)
-    out.push_back({critical, "store_not_writable",
-                   "New readings are refused, because the disk is full, read-only or broken.",
-                   "Make room, lower `min_free_bytes` in [storage], or replace the disk."});
+    out.push_back(
+        {critical, "store_not_writable",
+         "New readings are refused, because the disk is full, read-only or broken.",
+         "Make room, lower `min_free_bytes` in [storage], or replace the disk. A gateway makes "
+         "room after `dunlin retention set`, or after `dunlin reading delete` and `dunlin "
+         "correction purge`."});
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back(
         {critical, "broker_not_connected", "The broker is unreachable: " + report.broker.reason,
