@@ -358,13 +358,6 @@ class ImportTarget {
     id_ = to_hex(sha256({as_bytes(node_id_), as_bytes(fingerprint_)})).substr(0, 15);
     return {};
   }
-  // Returns a text that changes with each correction, after which the node may lack any batch.
-  std::string state() const {
-    const Result<nlohmann::json> corrections = node_->ask("/v1/corrections");
-    const bool some = corrections.ok() && !corrections->at("rows").empty();
-    return some ? corrections->at("rows").dump() : "";
-  }
-  const std::string& node_id() const { return node_id_; }
   bool skips_known() const { return !force_; }
 
   // See Destination::begin.
@@ -414,11 +407,11 @@ class ImportTarget {
     return {};
   }
 
-  Result<nlohmann::json> post(const std::string& parameters, std::string body, const char* type) {
-    DUNLIN_ASSIGN(const client::Answer sent, node_->send({"POST",
-                                                          "/v1/readings?import=" + id_ + parameters,
-                                                          std::move(body),
-                                                          {{"Content-Type", type}}}));
+  Result<nlohmann::json> post(const std::string& parameters, std::string body,
+                              decltype(client::Request::headers) headers) {
+    DUNLIN_ASSIGN(const client::Answer sent,
+                  node_->send({"POST", "/v1/readings?import=" + id_ + parameters, std::move(body),
+                               std::move(headers)}));
     nlohmann::json answer = nlohmann::json::parse(sent.body);
     includes_known_ = includes_known_ || answer.contains("includes_known");
     marked_ = answer.contains("marked");
@@ -469,7 +462,8 @@ Result<std::size_t> post_new(ImportTarget& target, const StreamSchema& schema, c
     for (std::size_t i = 0; i < rows.fields(); ++i)
       values.push_back(posted_value(rows, rows.cell(row, i), schema.fields[i]));
   }
-  DUNLIN_ASSIGN(const nlohmann::json answer, target.post("", body.dump(), "application/json"));
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                target.post("", body.dump(), {{"Content-Type", "application/json"}}));
   return answer.at("stored").get<std::size_t>();
 }
 
@@ -515,17 +509,21 @@ Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOption
   return import_readings(std::move(options), store);
 }
 
-Result<LineCounts> post_lines(ImportTarget& target, const std::string& database,
-                              const std::string& body) {
+Result<LineCounts> post_lines(ImportTarget& target, const Destination::Batch& batch) {
+  const auto& [database, body, name, again] = batch;
   DUNLIN_TRY(target.refuse_own_export(device_times_of(database, body)));
   // Points replace themselves, but the node must look for plain readings that it has already.
   std::string parameters = "&precision=ns";
   if (!database.empty()) parameters += "&db=" + client::escaped(database);
   if (database.empty() && target.skips_known()) parameters += "&skip_known=true";
-  DUNLIN_ASSIGN(const nlohmann::json answer, target.post(parameters, body, "text/plain"));
+  decltype(client::Request::headers) headers{{"Content-Type", "text/plain"}};
+  if (!name.empty()) headers.insert(headers.end(), {"Idempotency-Key", name});
+  if (again) headers.insert(headers.end(), {"Cache-Control", "no-cache"});
+  DUNLIN_ASSIGN(const nlohmann::json answer, target.post(parameters, body, std::move(headers)));
   LineCounts counts{.stored = answer.at("stored").get<std::uint64_t>(),
                     .refused = answer.at("refused").get<std::uint64_t>(),
-                    .uncertain = answer.value("uncertain", 0U)};
+                    .uncertain = answer.value("uncertain", 0U),
+                    .repeated = answer.contains("repeated")};
   for (const nlohmann::json& each : answer.at("errors"))
     counts.name_error(each.at("line").get<std::uint64_t>(), each.at("error").get<std::string>());
   return counts;
@@ -534,19 +532,10 @@ Result<LineCounts> post_lines(ImportTarget& target, const std::string& database,
 Result<Destination> destination_of(const NodeArguments& args, ImportTarget& target, bool again) {
   DUNLIN_TRY(target.open(args, Needs::node));
   // Fail before the work if the node does not take readings. An empty body tells that.
-  DUNLIN_TRY(post_lines(target, "", "#\n"));
-  const std::string state = environment_variable("XDG_STATE_HOME");
-  const std::string home = environment_variable("HOME");
-  return Destination{
-      .post = [&target](const std::string& database,
-                        const std::string& body) { return post_lines(target, database, body); },
-      .node_id = target.node_id(),
-      .corrections = target.state(),
-      .journal = state.starts_with('/') ? state + "/dunlin/imported"
-                 : home.empty()         ? ""
-                                        : home + "/.local/state/dunlin/imported",
-      .again = again,
-      .begin = std::bind_front(&ImportTarget::begin, &target)};
+  DUNLIN_TRY(post_lines(target, {"", "#\n"}));
+  return Destination{.post = std::bind_front(post_lines, std::ref(target)),
+                     .again = again,
+                     .begin = std::bind_front(&ImportTarget::begin, &target)};
 }
 
 void print_report(const std::string& file, const LineReport& report, bool dry_run) {
@@ -574,10 +563,7 @@ void print_report(const std::string& file, const LineReport& report, bool dry_ru
                     " of _internal, the statistics of InfluxDB itself.");
   if (dry_run) return say(stdout, "Nothing was stored, because of --dry-run.");
   say(stdout, count_of(counts.stored, "reading was", "readings were") + " stored, and " +
-                  count_of(counts.known + counts.resumed, "was", "were") + " already there");
-  if (counts.resumed > 0)
-    say(stdout, "An earlier import has sent " + std::to_string(counts.resumed) +
-                    " of them. If the node has lost them since, add --again.");
+                  count_of(counts.known, "was", "were") + " already there");
 }
 
 // The options beside those of CSV.
@@ -589,9 +575,8 @@ struct LineArguments {
 Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFormat format,
                               const ImportOptions& options, const LineArguments& given,
                               ImportTarget& target) {
-  Destination destination{.post = [](const std::string&, const std::string&) {
-    return Result<LineCounts>(LineCounts());
-  }};
+  Destination destination{
+      .post = [](const Destination::Batch&) { return Result<LineCounts>(LineCounts()); }};
   if (!options.dry_run) {
     DUNLIN_ASSIGN(destination, destination_of(args, target, given.again || given.force));
   }
@@ -608,9 +593,6 @@ Result<void> import_line_file(const NodeArguments& args, InputFile& file, FileFo
     return done;
   target.print_advice();
   print_report(args.file, report, options.dry_run);
-  if (!options.dry_run && !report.resumable)
-    std::fputs("Cannot note the progress in ~/.local/state/dunlin, so a repeat sends all again.\n",
-               stderr);
   if (!done.ok() || report.counts.refused == 0) return done;
   return {Errc::malformed, count_of(report.counts.refused, "line was", "lines were") +
                                " refused, entirely or in part"};

@@ -83,7 +83,6 @@ class LineImport {
   Result<void> run() {
     const Result<void> done = send_all();
     const Result<void> answered = uploader_.await_answer();
-    report_.resumable = uploader_.has_journal();
     return done.ok() ? answered : done;
   }
 

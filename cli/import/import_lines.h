@@ -35,7 +35,6 @@ struct LineReport {
   std::uint64_t internal_lines = 0;        // left out, because they are InfluxDB's own statistics
   LineCounts counts;
   bool names_policies = false;  // the file itself names a policy other than `autogen`
-  bool resumable = false;       // the journal has all confirmed batches
 };
 
 // Sends a file to a node as line protocol. Joins the fields of points, and passes readings without

@@ -51,6 +51,7 @@ paths:
         - {name: ignore, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - {name: db, in: query, description: Makes lines points of this database., schema: {type: string}}
         - {name: import, in: query, description: Marks the readings with this id in hex., schema: {type: string}}
+        - {name: Idempotency-Key, in: header, description: Names a batch of an import., schema: {type: string}}
         - {name: skip_known, in: query, description: Leaves out lines that the log has., schema: {type: boolean}}
         - $ref: "#/components/parameters/precision"
       requestBody:

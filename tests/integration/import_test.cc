@@ -55,7 +55,8 @@ air,room=hall n=2i 1700000000000000000
                      " --compression " + compression + " | tee file | " + import + "-"),
                   ContainsRegex("14 readings were stored, and 0 were already there\n$"));
       EXPECT_THAT(sh(import + "file"), HasSubstr("and 14 were already there"));
-      EXPECT_THAT(sh("rm -rf .local; " + import + "file"), Not(HasSubstr("exit ")));
+      EXPECT_THAT(sh(import + (format == "csv" ? "file" : "file --again")),
+                  Not(HasSubstr("exit ")));
       EXPECT_EQ(rows(to, "name"), rows(from, "device"));
       // With a tag called `name`, an export takes another way through SQL.
       EXPECT_THAT(sh("dunlin reading export air -o line --config " + to.config()),
@@ -87,6 +88,24 @@ TEST(ImportCommand, RefusesToDoubleItsOwnExport) {
   const std::string missing = "echo plain,name=gateway t=2 1700000001000000000";
   EXPECT_THAT(import(missing), HasSubstr("1 reading was stored"));
   EXPECT_THAT(import(missing, "--again"), HasSubstr("1 was already there"));
+}
+
+TEST(ImportCommand, AsksTheGatewayWhatItHas) {
+  const test::TempDir folder;
+  test::Member gateway(folder, {.name = "gateway", .gateway = true});
+  DUNLIN_ASSERT_OK(gateway.start());
+  const auto sh = [&](const std::string& script) { return run_shell(folder, script); };
+  const auto count = [&] { return gateway.sql_integer("SELECT count(*) FROM air"); };
+  sh("seq 1700000001 1700050000 | sed 's/.*/air t=1 &/' >air.lp; dunlin snapshot save empty");
+  const std::string import = "dunlin reading import air.lp --precision s --database home";
+  EXPECT_THAT(sh(import), HasSubstr("50000 readings were stored"));
+  EXPECT_THAT(sh("HOME=$PWD/colleague " + import), HasSubstr("50000 were already there"));
+
+  gateway.stop();
+  sh("rm -r " + gateway.data_dir() + "/*; dunlin snapshot restore empty");
+  DUNLIN_ASSERT_OK(gateway.start());
+  EXPECT_THAT(sh(import), HasSubstr("50000 readings were stored"));
+  EXPECT_EQ(count(), 50000);
 }
 
 TEST(ImportCommand, HistoryCannotFallSilent) {

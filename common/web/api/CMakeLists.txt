@@ -9,8 +9,8 @@ dunlin_library(api COLD
     status/event_stream.cc status/fleet_status.cc status/metrics.cc status/node_state.cc
     status/problems.cc status/quota_watch.cc status/readings.cc status/replaced_nodes.cc
     tables/change_streams.cc tables/key_value_endpoints.cc
-    write/correction_endpoints.cc write/posted_body.cc write/posted_columns.cc
-    write/write_endpoints.cc
+    write/correction_endpoints.cc write/import_receipts.cc write/posted_body.cc
+    write/posted_columns.cc write/write_endpoints.cc
   DEPS dunlin::completeness dunlin::feature dunlin::http dunlin::input_streams dunlin::replication
   PRIVATE_DEPS dunlin::formats dunlin::fleet dunlin::security dunlin::query dunlin::table_reading
     dunlin::gunzip dunlin::influxql dunlin_console dunlin_mbedcrypto nlohmann_json::nlohmann_json

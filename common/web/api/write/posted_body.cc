@@ -211,6 +211,7 @@ Result<void> PostedBody::take_json() {
 Result<std::size_t> PostedBody::hand_to_log(feature::PostedReadings posted) {
   const RequestBudget::Scope of_the_node(nullptr);  // its queues and caches have their own bounds
   const std::size_t rows = posted.rows.size();
+  for (const UtcMicros time : posted.rows.times()) counts_.times.extend({time, time});
   const bool hides = posted.skip_known && !options_.may_read;
   DUNLIN_ASSIGN(const std::size_t stored, appender_.append(std::move(posted)));
   if (!hides) return stored;

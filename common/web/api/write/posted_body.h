@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/sha256.h"
+#include "common/base/time_span.h"
 #include "common/ingest/formats/gunzip.h"
 #include "common/ingest/formats/line_protocol.h"
 #include "common/ingest/inputs/streams.h"
@@ -39,8 +40,8 @@ class PostedBody final : private inputs::InputSink {
     std::vector<Refusal> errors;  // the first of them
     std::uint64_t uncertain = 0;  // left out, because a rollup may count them
     bool includes_known = false;  // `stored` also counts the readings that were left out
-    std::string
-        long_text;  // the last field that a stored point has lost for the length of its text
+    std::string long_text;        // the last field that was left out for its length
+    TimeSpan times = {};          // of all readings
   };
 
   // Returns `invalid_argument` for an unknown precision. `appender` must outlive the result.

@@ -41,6 +41,18 @@ std::string writing_token(const http::Request& request) {
   return request.client.starts_with(kToken) ? request.client.substr(kToken.size()) : "";
 }
 
+// Drops the body of a batch that the node has already.
+http::Response answer_repeat(const ImportReceipt& receipt) {
+  const nlohmann::json answer{{"stored", 0},
+                              {"repeated", true},
+                              {"marked", true},
+                              {"refused", receipt.refused},
+                              {"errors", nlohmann::json::array()}};
+  return {.upload = [text = answer.dump() + "\n"](std::string_view, bool last) {
+    return last ? std::optional(http::Response{.body = text}) : std::nullopt;
+  }};
+}
+
 }  // namespace
 
 // Returns the value of the tag `_db` for a request; "" if the request names no database.
@@ -132,6 +144,16 @@ http::Response WriteEndpoints::post(const http::Request& request) {
       number_from<std::int64_t>(request.parameter("import").value_or("0"), 16);
   if (!import || *import < 0)
     return http::problem({Errc::invalid_argument, "import has up to 15 hex digits"});
+  // Without a receipt the batch is only stored again, so errors need not stop the import.
+  std::string receipt;
+  if (const std::string batch = request.header("idempotency-key"); *import != 0 && !batch.empty()) {
+    if (const auto key = receipt_key(context_.log_path(), writing_token(request), batch); key.ok())
+      receipt = *key;
+  }
+  if (!receipt.empty() && request.header("cache-control") != "no-cache") {
+    if (const auto found = find_receipt(context_.log_path(), receipt); found.ok() && *found)
+      return answer_repeat(**found);
+  }
   return receive(Api::own, request,
                  {.lines = lines,
                   .json = true,
@@ -139,11 +161,12 @@ http::Response WriteEndpoints::post(const http::Request& request) {
                   .precision = request.parameter("precision").value_or(""),
                   .skip_known = request.parameter("skip_known") == "true",
                   .json_settings = request.query,
-                  .import = *import});
+                  .import = *import},
+                 receipt);
 }
 
 http::Response WriteEndpoints::receive(Api api, const http::Request& request,
-                                       PostedBody::Options options) {
+                                       PostedBody::Options options, const std::string& receipt) {
   const auto fail = [api](int status, const std::string& text) {
     return api == Api::own ? http::plain_problem(status, text) : influxdb_error(status, text);
   };
@@ -156,15 +179,16 @@ http::Response WriteEndpoints::receive(Api api, const http::Request& request,
     return fail(415, "send the body uncompressed, or with Content-Encoding: gzip");
   const auto body = PostedBody::open(*context_.appender, std::move(options));
   if (!body.ok()) return fail(400, body.error().context);
-  return {.upload = [this, api, body = *body](std::string_view piece,
-                                              bool last) -> std::optional<http::Response> {
+  return {.upload = [this, api, receipt, body = *body](std::string_view piece,
+                                                       bool last) -> std::optional<http::Response> {
     const Result<void> fed = body->feed(piece, last);
     if (fed.ok() && !last) return std::nullopt;
-    return finish(api, *body, fed);
+    return finish(api, *body, fed, receipt);
   }};
 }
 
-http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Result<void>& fed) {
+http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Result<void>& fed,
+                                      const std::string& receipt) {
   if (!fed.ok()) return api == Api::own ? http::problem(fed.error()) : influxdb_error(fed.error());
   const PostedBody::Counts& counts = body.counts();
   http::Response response;
@@ -201,7 +225,11 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
   }
   if (!committer_.joinable())
     committer_ = std::jthread([this](const std::stop_token& stop) { commit(stop); });
-  waiting_.push_back({api, std::move(response), deferred});
+  const bool complete = counts.uncertain == 0 && !counts.times.empty();
+  waiting_.push_back({api,
+                      std::move(response),
+                      deferred,
+                      {complete ? receipt : "", counts.times, counts.refused}});
   if (waiting_.size() == 1 || waiting_.size() == expected_) wake_.notify_one();
   return {.deferred = deferred};
 }
@@ -218,7 +246,8 @@ void WriteEndpoints::commit(const std::stop_token& stop) {
     lock.lock();
     expected_ = (taken.size() + waiting_.size()) * 3 / 4;
     lock.unlock();
-    for (auto& [api, response, deferred] : taken) {
+    for (auto& [api, response, deferred, receipt] : taken) {
+      if (flushed.ok() && !receipt.key.empty()) (void)save_receipt(context_.log_path(), receipt);
       if (!flushed.ok())
         response =
             api == Api::own ? http::problem(flushed.error()) : influxdb_error(flushed.error());

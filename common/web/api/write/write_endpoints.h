@@ -6,6 +6,7 @@
 
 #include "common/node/feature/context.h"
 #include "common/series/retention.h"
+#include "common/web/api/write/import_receipts.h"
 #include "common/web/api/write/posted_body.h"
 
 namespace dunlin::api {
@@ -27,14 +28,17 @@ class WriteEndpoints {
     Api api;
     http::Response response;
     std::shared_ptr<http::Deferred> deferred;
+    ImportReceipt receipt;  // with an empty key if none is due
   };
 
   Result<std::string> database_of(const http::Request& request);
   http::Response begin_import(const http::Request& request);
   http::Response write(const http::Request& request);
   http::Response post(const http::Request& request);
-  http::Response receive(Api api, const http::Request& request, PostedBody::Options options);
-  http::Response finish(Api api, const PostedBody& body, const Result<void>& fed);
+  http::Response receive(Api api, const http::Request& request, PostedBody::Options options,
+                         const std::string& receipt = {});
+  http::Response finish(Api api, const PostedBody& body, const Result<void>& fed,
+                        const std::string& receipt);
   void commit(const std::stop_token& stop);
   void add_problem(feature::Status& status);
 

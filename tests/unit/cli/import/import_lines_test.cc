@@ -18,9 +18,11 @@ class ImportLines : public testing::Test {
   // Returns what the node has got, with the name of a database before its lines, and any error.
   std::string sent(const std::string& text, LineOptions options = {}) {
     std::string got;
-    destination_.post = [&](const std::string& database,
-                            const std::string& body) -> Result<LineCounts> {
+    destination_.post = [&](const Destination::Batch& batch) -> Result<LineCounts> {
+      const auto& [database, body, name, again] = batch;
+      if (receipts_ && receipts_->contains(name) && !again) return LineCounts{.repeated = true};
       if (batches_left_-- == 0) return {Errc::closed, "interrupted"};
+      if (receipts_) receipts_->insert(name);
       got += "[" + database + "]" + body.substr(1);
       LineCounts counts = refusals_;
       counts.stored = static_cast<std::uint64_t>(std::ranges::count(body, '\n')) - 1;
@@ -48,6 +50,7 @@ class ImportLines : public testing::Test {
 
   test::TempDir folder_;
   Destination destination_;
+  std::optional<std::set<std::string>> receipts_;
   LineReport report_;
   LineCounts refusals_;
   int batches_left_ = -1;
@@ -115,10 +118,11 @@ TEST_F(ImportLines, NeverMergesTwoRetentionPolicies) {
 }
 
 TEST_F(ImportLines, NeverMergesAPolicyWithThatOfAnEarlierImport) {
-  destination_.journal = folder_.file("state/imported");
+  receipts_.emplace();
+  std::string node;
   bool forced = false;
   destination_.begin = [&](const std::string& database, const std::string& policy) {
-    const std::string log = folder_.file(destination_.node_id + "log.db");
+    const std::string log = folder_.file(node + "log.db");
     auto db = storage::Connection::open(log, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE).value();
     EXPECT_TRUE(db.execute("CREATE TABLE IF NOT EXISTS meta(key PRIMARY KEY, value)").ok());
     return query::RetentionWatch(log).begin_import(database, policy, forced);
@@ -133,7 +137,7 @@ TEST_F(ImportLines, NeverMergesAPolicyWithThatOfAnEarlierImport) {
   EXPECT_EQ(import("raw"), "");
   EXPECT_EQ(import("sums", true), "[d]\nm v=\"sums\" 5\n");
 
-  destination_.node_id = "another";
+  node = "another";
   EXPECT_THAT(sent("m v=1 5\n", {.database = "d", .default_policy = "raw"}),
               testing::StartsWith("the file names no"));
   EXPECT_EQ(sent("m v=1 5\n", {.database = "d", .precision = "ns"}), "[d]\nm v=1 5\n");
@@ -219,19 +223,19 @@ TEST_F(ImportLines, NamesThePipeForOtherCompressions) {
 TEST_F(ImportLines, ResumesAfterTheLastConfirmedBatch) {
   const std::string text = many_lines(5000);
   const LineOptions options{.database = "d", .precision = "ns"};
-  destination_.journal = folder_.file("state/imported");
-  const auto counts = [&] { return std::pair(report_.counts.stored, report_.counts.resumed); };
+  receipts_.emplace();
+  const auto counts = [&] { return std::pair(report_.counts.stored, report_.counts.known); };
   batches_left_ = 1;
   EXPECT_TRUE(sent(text, options).ends_with("interrupted"));
   const std::uint64_t first = report_.counts.stored;
-  EXPECT_TRUE(first > 0 && report_.resumable);
+  EXPECT_GT(first, 0U);
   sent(text, options);
   EXPECT_THAT(counts(), Pair(5000 - first, first));
   sent(text, options);
   EXPECT_THAT(counts(), Pair(0, 5000));
   sent("a v=1 1\n" + text, options);
   EXPECT_THAT(counts(), Pair(5001, 0)) << "another file";
-  destination_.node_id = "another";
+  receipts_->clear();
   sent(text, options);
   EXPECT_THAT(counts(), Pair(5000, 0));
   destination_.again = true;
