@@ -9,6 +9,7 @@
 #include <map>
 
 #include "cli/commands/node_command.h"
+#include "cli/server/server.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
@@ -33,6 +34,7 @@ namespace fs = std::filesystem;
 // ---- snapshots ----
 
 Result<int> save_snapshot(const NodeArguments& args) {
+  DUNLIN_TRY(check_room_for_backup(args.node.config, args.node.data_dir, args.file));
   DUNLIN_ASSIGN(const storage::KnownLosses lost,
                 storage::save_snapshot(args.node.data_dir, args.file,
                                        query::snapshot_note(args.node.data_dir)));

@@ -14,9 +14,11 @@
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/restore_times.h"
+#include "common/node/daemon/node_config.h"
 #include "common/security/private_file.h"
 #include "common/series/snapshot_note.h"
 #include "common/storage/backup.h"
+#include "common/storage/history.h"
 #include "common/storage/page_checksums.h"
 
 namespace dunlin::cli {
@@ -147,6 +149,7 @@ Result<void> copy_back(const ServerPaths& paths, const std::string& folder) {
 
 Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
   DUNLIN_TRY(need_empty(folder));
+  DUNLIN_TRY(check_room_for_backup(paths.config / "gateway.toml", paths.gateway, folder));
   std::error_code ignored;
   fs::create_directories(folder, ignored);
   if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
@@ -178,6 +181,22 @@ Result<void> print_archive(const ServerPaths& paths, const std::string& stage) {
 }
 
 }  // namespace
+
+Result<void> check_room_for_backup(const std::string& config, const std::string& data_dir,
+                                   const std::string& folder) {
+  auto db = storage::Connection::open(fs::path(data_dir) / kLogFile, SQLITE_OPEN_READONLY);
+  const Result<bool> of_gateway = db.ok() ? storage::has_history(*db) : db.error();
+  if (!of_gateway.ok()) return {};  // saving the snapshot explains that
+  auto document = config::Document::load({config, config::process_environment()});
+  if (!document.ok()) document = config::Document::parse("", "defaults", {});
+  const daemon::NodeConfig node =
+      daemon::read_node_config(document->root(), *of_gateway ? Role::gateway : Role::agent);
+  const std::uint64_t lacking =
+      storage::room_lacking(data_dir, folder, node.database.disk_free_min / 8 * 9);
+  if (lacking == 0) return {};
+  return {Errc::storage_full, folder + " needs " + std::to_string((lacking >> 20) + 1) +
+                                  " MiB more for a backup; make room, or choose another disk"};
+}
 
 Result<void> back_up_server(const ServerPaths& paths, const std::string& folder) {
   DUNLIN_TRY(Fleet::open(paths.authority));

@@ -24,6 +24,11 @@ struct ServerPaths {
   std::filesystem::path run;        // the folder with the authority's socket
 };
 
+// Returns `storage_full` if a snapshot in `folder` would stop the node's recording. Assumes the
+// defaults if it cannot read the configuration file `config`.
+Result<void> check_room_for_backup(const std::string& config, const std::string& data_dir,
+                                   const std::string& folder);
+
 // An empty or zero value keeps what the server has, or else takes the default.
 struct ServerOptions {
   std::vector<std::string> hosts;

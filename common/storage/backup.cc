@@ -223,6 +223,25 @@ Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& fold
   return lost;
 }
 
+std::uint64_t room_lacking(const fs::path& data_dir, fs::path folder, std::uint64_t reserve,
+                           unsigned count) {
+  std::error_code error;
+  struct stat source {
+  }, target{};
+  for (folder = fs::absolute(folder, error);
+       ::stat(folder.c_str(), &target) != 0 && folder.has_relative_path();)
+    folder = folder.parent_path();
+  std::uint64_t size = 0;
+  for (fs::directory_iterator each(data_dir, error), end; each != end; each.increment(error)) {
+    if (each->path().extension() == ".db" && ::stat(each->path().c_str(), &source) == 0)
+      size += static_cast<std::uint64_t>(source.st_size);
+  }
+  const bool shared = ::stat(data_dir.c_str(), &source) == 0 && source.st_dev == target.st_dev;
+  // A gateway refuses its busiest writer when only a fifteenth of its size is left.
+  const std::uint64_t needed = count * (size + size / 4) + (shared ? reserve + size / 12 : 0);
+  return needed - std::min<std::uint64_t>(needed, fs::space(folder, error).available);
+}
+
 Result<bool> restore_snapshot(const fs::path& folder, const fs::path& data_dir) {
   bool sound = true;
   const auto copy_log = [&](const fs::path& from, const fs::path& to,

@@ -20,8 +20,12 @@ struct KnownLosses {
 Result<KnownLosses> save_snapshot(const std::filesystem::path& data_dir,
                                   const std::filesystem::path& folder, const std::string& note,
                                   std::stop_token stop = {});
-// Does the reverse. Returns false if the snapshot's log.db is damaged; it is then copied as it is,
-// and the node repairs it when it starts.
+// Returns how many bytes the disk of `folder` lacks for `count` further snapshots. If that is the
+// disk of `data_dir`, `reserve` bytes must stay free, too. `folder` need not exist.
+std::uint64_t room_lacking(const std::filesystem::path& data_dir, std::filesystem::path folder,
+                           std::uint64_t reserve, unsigned count = 1);
+// Does the reverse of save_snapshot(). Returns false if the snapshot's log.db is damaged; it is
+// then copied as it is, and the node repairs it when it starts.
 Result<bool> restore_snapshot(const std::filesystem::path& folder,
                               const std::filesystem::path& data_dir);
 // Returns the lines that a user must read after restoring a gateway's snapshot; "" for an agent's.

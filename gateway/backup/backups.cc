@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
+#include "common/base/telemetry/log.h"
 #include "common/series/snapshot_note.h"
 #include "common/storage/backup.h"
 
@@ -15,6 +16,8 @@ namespace fs = std::filesystem;
 namespace {
 
 constexpr std::string_view kLosses = "-losses-";
+// Snapshots leave this much above min_free_bytes, so that they never cause the warning `disk_low`.
+constexpr std::uint64_t kRecordingBytes = 160 << 20;
 
 // Returns in how many places a snapshot lacks readings, which the end of its name says.
 unsigned long losses_of(const fs::path& snapshot) {
@@ -23,7 +26,65 @@ unsigned long losses_of(const fs::path& snapshot) {
   return at == std::string::npos ? 0 : std::strtoul(&name[at + kLosses.size()], nullptr, 10);
 }
 
+// Returns the snapshots other than the newest, and the newest with fewer losses and with none.
+// Both lists have the newest first.
+std::vector<fs::path> dispensable(const std::vector<fs::path>& all) {
+  const auto good = std::ranges::find(all, 0UL, losses_of);
+  const auto better = std::ranges::find_if(
+      all, [&](const fs::path& each) { return losses_of(each) < losses_of(all.front()); });
+  std::vector<fs::path> found;
+  for (auto each = all.begin(); each != all.end(); ++each) {
+    if (each != all.begin() && each != good && each != better) found.push_back(*each);
+  }
+  return found;
+}
+
+Result<void> delete_snapshot(const Backups& backups, const fs::path& snapshot) {
+  const fs::path unfinished = backups.folder / (backups.prefix + "unfinished");
+  std::error_code error;
+  fs::remove_all(unfinished, error);
+  fs::rename(snapshot, unfinished, error);  // so that a crash leaves no part of a snapshot
+  if (!error) fs::remove_all(unfinished, error);
+  if (error) return {Errc::io, "cannot delete " + snapshot.string() + ": " + error.message()};
+  return {};
+}
+
+std::uint64_t size_of_snapshots(std::span<const fs::path> snapshots) {
+  std::uint64_t sum = 0;
+  std::error_code error, no_file;
+  for (const fs::path& snapshot : snapshots) {
+    for (fs::directory_iterator each(snapshot, error), end; each != end; each.increment(error)) {
+      if (const std::uintmax_t size = each->file_size(no_file); !no_file) sum += size;
+    }
+  }
+  return sum;
+}
+
+// Deletes snapshots from the end of the list until `bytes` are freed.
+Result<void> free_room(const Backups& backups, std::vector<fs::path> snapshots,
+                       std::uint64_t bytes) {
+  for (; bytes > 0 && !snapshots.empty(); snapshots.pop_back()) {
+    bytes -= std::min(bytes, size_of_snapshots({&snapshots.back(), 1}));
+    log::warn("backup_deleted_early", {{"path", snapshots.back().string()}});
+    DUNLIN_TRY(delete_snapshot(backups, snapshots.back()));
+  }
+  return {};
+}
+
 }  // namespace
+
+Result<void> Backups::give_way() const {
+  const auto lacking = [this](std::uint64_t margin) {
+    return storage::room_lacking(data_dir, folder, free_min + margin, 0);
+  };
+  // If another program has taken even more, the snapshots would go in vain.
+  if (lacking(kRecordingBytes) == 0 || list().empty() || lacking(0) > size_of_snapshots(list()))
+    return {};
+  DUNLIN_TRY(free_room(*this, dispensable(list()), lacking(kRecordingBytes)));
+  DUNLIN_TRY(free_room(*this, list(), lacking(kRecordingBytes / 4)));
+  if (!list().empty()) return {};
+  return {Errc::storage_full, "new readings needed the room of the last backup"};
+}
 
 std::vector<fs::path> Backups::list() const {
   const std::string dated = prefix + R"(????-??-??)", with_losses = dated + "-losses-*[0-9]";
@@ -51,12 +112,11 @@ Result<void> Backups::save(const std::string& date, const std::stop_token& stop)
   fs::create_directory(folder, error);
   if (error) return {Errc::io, "cannot make " + folder.string() + ": " + error.message()};
   fs::remove_all(unfinished, error);
-  // The folder may be on the gateway's own disk, which must not fill up.
-  const std::uintmax_t room = fs::space(folder, error).available;
-  if (error) return {Errc::io, "cannot use " + folder.string() + ": " + error.message()};
-  if (const std::uintmax_t size = fs::file_size(data_dir / kLogFile, error);
-      !error && room < size + size / 4)
+  const std::uint64_t lacking = storage::room_lacking(data_dir, folder, free_min + kRecordingBytes);
+  if (lacking > size_of_snapshots(dispensable(all)))
     return {Errc::storage_full, folder.string() + " has no room for another backup"};
+  DUNLIN_TRY(free_room(*this, dispensable(all), lacking));
+  all = list();
   const Result<storage::KnownLosses> lost =
       storage::save_snapshot(data_dir, unfinished, query::snapshot_note(data_dir), stop);
   if (!lost.ok()) {
@@ -66,17 +126,12 @@ Result<void> Backups::save(const std::string& date, const std::stop_token& stop)
   if (lost->places > 0) name += std::string(kLosses) + std::to_string(lost->places);
   DUNLIN_TRY(storage::put_in_place(unfinished, folder / name));
   all.insert(all.begin(), folder / name);  // it is the newest, even if the clock has gone back
-  const auto good = std::ranges::find(all, 0UL, losses_of);
-  const auto better = std::ranges::find_if(
-      all, [&](const fs::path& each) { return losses_of(each) < lost->places; });
+  const std::vector<fs::path> spare = dispensable(all);
   // Nobody knows which clock was wrong, so backups with later dates have places of their own.
   std::size_t earlier = 0, later = 0;
-  for (auto each = all.begin(); each != all.end(); ++each) {
-    if ((*each > all.front() ? later : earlier)++ < keep || each == good || each == better)
-      continue;
-    fs::rename(*each, unfinished, error);  // so that a crash leaves no part of a snapshot
-    if (!error) fs::remove_all(unfinished, error);
-    if (error) return {Errc::io, "cannot delete " + each->string() + ": " + error.message()};
+  for (const fs::path& each : all) {
+    if ((each > all.front() ? later : earlier)++ >= keep && std::ranges::count(spare, each) > 0)
+      DUNLIN_TRY(delete_snapshot(*this, each));
   }
   return {};
 }

@@ -44,7 +44,7 @@ class NightlyBackup {
   void find_newest() {
     const std::vector<std::filesystem::path> all = backups_.list();
     struct stat file {};
-    if (!all.empty() && ::stat((all[0] / kLogFile).c_str(), &file) == 0) saved_ = file.st_mtime;
+    saved_ = !all.empty() && ::stat((all[0] / kLogFile).c_str(), &file) == 0 ? file.st_mtime : 0;
   }
 
   void report(const Error& error) {
@@ -65,21 +65,25 @@ class NightlyBackup {
     std::mutex mutex;
     std::condition_variable_any wake;
     find_newest();
+    Instant retry_at{};
     for (std::string done; !stop.stop_requested();) {
       const std::string date = backup_date();
-      if (date != done) {
-        const Result<void> saved = backups_.save(date, stop);
+      Result<void> outcome = backups_.give_way();
+      const bool lost_last = !outcome.ok() && outcome.error().code == Errc::storage_full;
+      if (lost_last || ((date != done || !outcome.ok()) && steady_now() >= retry_at)) {
+        if (outcome.ok()) outcome = backups_.save(date, stop);
         if (stop.stop_requested()) return;
         find_newest();
-        if (saved.ok()) {
-          done = date;
+        done = outcome.ok() ? date : "";
+        if (outcome.ok()) {
           context_.problems().clear("backup");
         } else {
-          report(saved.error());
+          report(outcome.error());
+          retry_at = steady_now() + std::chrono::hours(1);
         }
       }
       std::unique_lock lock(mutex);
-      wake.wait_for(lock, stop, std::chrono::minutes(date == done ? 1 : 60), [] { return false; });
+      wake.wait_for(lock, stop, std::chrono::seconds(5), [] { return false; });
     }
   }
 
@@ -101,7 +105,8 @@ Feature backup_feature(config::Table& root) {
     if (folder.empty()) return {};
     if (auto* const authority = context.find<AuthorityLink>()) authority->expect_backup();
     const Backups backups{std::filesystem::path(context.log_path()).parent_path(), folder,
-                          "dunlin-" + context.database().node_id().substr(0, 8) + "-", keep};
+                          "dunlin-" + context.database().node_id().substr(0, 8) + "-", keep,
+                          context.config().database.disk_free_min};
     NightlyBackup& nightly = context.keep(std::make_unique<NightlyBackup>(context, backups));
     context.on_metrics(std::bind_front(&NightlyBackup::add_metrics, &nightly));
     return {};

@@ -6,6 +6,7 @@
 #include <fstream>
 
 #include "common/storage/sqlite.h"
+#include "tests/integration/shell.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 #include "tests/support/small_disk.h"
@@ -136,6 +137,97 @@ TEST(GatewayDiskFull, KeepsItsHistoryAndRefusesNewReadings) {
   disk.empty();
   ASSERT_TRUE(say(1)) << gateway.log();
   EXPECT_TRUE(test::eventually([&] { return gateway.readings() == said; })) << gateway.readings();
+}
+
+// A gateway with the default min_free_bytes and 4 MB of readings.
+class CrowdedGateway : public testing::Test {
+ protected:
+  static constexpr std::uint64_t kReserve = 256 << 20;
+
+  void start(test::Fleet& fleet) {
+    data_ = fleet.folder().file("small/data");
+    gateway_ = &fleet.add_gateway({.manages = true, .data_dir = data_});
+    DUNLIN_ASSERT_OK(fleet.start());
+    run_shell(fleet.folder(), R"(head -c 4000000 /dev/urandom | base64 -w 1000 |
+                                 awk '{ print "old v=\"" $0 "\" " NR }' >old.lp)");
+    new_file_ = fleet.folder().write("new.lp", "new v=1 1700000000000000000\n");
+    gateway_->dunlin({"reading", "import", fleet.folder().file("old.lp"), "--precision", "s"});
+    ASSERT_TRUE(test::after_replication([&] {
+      return gateway_->sql_integer("SELECT sum(bytes) FROM history_index") > 3'900'000 &&
+             gateway_->metric("dunlin_compaction_pending") == 0;
+    }));
+  }
+  bool records() const {
+    return gateway_->dunlin({"reading", "import", new_file_, "--force"}).code == 0;
+  }
+  bool shows(const std::string& text) const {
+    return gateway_->get("/v1/status").body.find(text) != std::string::npos;
+  }
+  void fill(const test::SmallDisk& disk) const {
+    disk.fill_up_to(kReserve - (1 << 20));
+    ASSERT_TRUE(test::eventually([&] { return !records() && shows("store_not_writable"); }));
+  }
+  bool recovers() const {
+    return test::after_replication([&] { return !shows("store_not_writable") && records(); });
+  }
+
+  Member* gateway_ = nullptr;
+  std::string data_, new_file_;
+};
+
+TEST_F(CrowdedGateway, DeletingMakesRoom) {
+  DUNLIN_FLEET(fleet);
+  DUNLIN_SMALL_DISK(disk, fleet.folder().file("small"), 300 << 20);
+  ASSERT_NO_FATAL_FAILURE(start(fleet));
+  fill(disk);
+  const Member::Printed deleted = gateway_->dunlin({"reading", "delete", "old", "--yes"});
+  ASSERT_EQ(deleted.code, 0) << deleted.text;
+  gateway_->dunlin(
+      {"correction", "purge", gateway_->get_json("/v1/corrections")["rows"][0][0], "--yes"});
+  EXPECT_TRUE(recovers()) << gateway_->log();
+}
+
+// The rule comes from another gateway, after the full one has restarted.
+TEST_F(CrowdedGateway, RetentionMakesRoom) {
+  DUNLIN_FLEET(fleet);
+  DUNLIN_SMALL_DISK(disk, fleet.folder().file("small"), 300 << 20);
+  Member& other = fleet.add_gateway({.name = "other", .manages = true});
+  ASSERT_NO_FATAL_FAILURE(start(fleet));
+  fill(disk);
+  gateway_->kill();
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_FALSE(records());
+  other.dunlin({"retention", "set", "old", "--raw", "1s", "--yes"});
+  EXPECT_TRUE(recovers()) << gateway_->log() << gateway_->get("/v1/status").body;
+}
+
+TEST_F(CrowdedGateway, BackupsLeaveRoomForRecording) {
+  namespace fs = std::filesystem;
+  DUNLIN_FLEET(fleet);
+  DUNLIN_SMALL_DISK(disk, fleet.folder().file("small"), 450 << 20);
+  ASSERT_NO_FATAL_FAILURE(start(fleet));
+  const std::string folder = data_ + "/backups";
+  const std::string prefix = folder + "/dunlin-" + gateway_->node().substr(0, 8);
+  const auto backups = [&] { return std::set<fs::path>(fs::directory_iterator(folder), {}); };
+  gateway_->configure([&](auto& options) { options.more = "[backup]\nfolder = '" + folder + "'"; });
+  fs::create_directory(folder);
+  for (int night = 1; night <= 7; ++night) {
+    gateway_->stop();
+    if (night > 1) fs::rename(*backups().rbegin(), prefix + "-2020-01-0" + std::to_string(night));
+    DUNLIN_ASSERT_OK(gateway_->start());
+    ASSERT_TRUE(test::eventually([&] {
+      const auto all = backups();
+      return !all.empty() && *all.rbegin() > prefix + "-2021" && *all.rbegin() < prefix + "-u";
+    })) << gateway_->log();
+  }
+  EXPECT_THAT(backups().size(), testing::AllOf(testing::Gt(1U), testing::Lt(7U)));
+  EXPECT_FALSE(shows("backup_failed") || shows("disk_low"));
+
+  disk.fill_up_to(kReserve - (1 << 20));
+  EXPECT_TRUE(test::eventually([&] { return shows("the room of the last backup"); }));
+  EXPECT_TRUE(recovers());
+  EXPECT_THAT(gateway_->dunlin({"snapshot", "save", data_ + "/by-hand"}).text,
+              testing::HasSubstr("choose another disk"));
 }
 
 // Another program fills the disk while the agent is online. The agent makes room by deleting
