@@ -501,6 +501,9 @@ Result<void> Fleet::publish() && {
   how.cert_file = operator_path(folder_, "crt");
   how.key_file = operator_path(folder_, "key");
   lock_.reset();
+  // Publishers take turns, because the broker ends a connection when another has the same key.
+  const FileDescriptor turn(::open(how.key_file.c_str(), O_RDONLY | O_CLOEXEC));
+  (void)::flock(turn.get(), LOCK_EX);
   return cli::publish(std::move(how), name(), authority().node(), messages);
 }
 

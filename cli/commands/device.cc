@@ -642,7 +642,7 @@ Result<int> readmit(const DeviceOptions& args) {
       return {Errc::invalid_argument, "several members are named " + args.name + "; give the id"};
     if (expired.size() == 1) {
       DUNLIN_ASSIGN(const security::Certificate verified, fleet.member(expired[0].node()));
-      DUNLIN_TRY(fleet.readmit(verified, utc_now(), args.days));
+      DUNLIN_TRY(fleet.readmit(verified, utc_now(), args.valid_days()));
       std::puts(kReadmitted);
       return kOk;
     }

@@ -96,8 +96,8 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
                         "The device gets no settings, rules and commands of the class " +
                             foreign_text(device.device_class) +
                             ", because its certificate lacks it.",
-                        "If the class is right, run `dunlin device renew BUNDLE --class NAME`, and "
-                        "install the bundle on the device."});
+                        "If the class is right, run `dunlin device renew FILE --class NAME` on the "
+                        "device's bundle or node.crt, and restart the device with that file."});
   }
   const Device::Heard* const received = device.heard("received");
   if (received != nullptr && received->report.state == "revoked")

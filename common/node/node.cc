@@ -351,7 +351,10 @@ bool Node::delivered(Track track) {
 void Node::order_link(LinkOrder order) {
   (void)ask([&](const Moment& now) {
     count_link();  // earlier bytes must not become free
+    const LinkTrouble before = link_trouble_;
     step(now, std::move(order));
+    // The order's own report may leave before the problems change, and the next one hours later.
+    if (link_trouble_ != before) send_now();
     return true;
   });
   (void)flush(kStopFlush);

@@ -192,7 +192,7 @@ void Sinks::add_status(feature::Status& status) const {
            "`dunlin sink check` names the devices, and `dunlin fleet gaps` the cause. If that is "
            "size, "
            "raise `max_bytes` in [storage]. If the readings are back, run `dunlin sink replay "
-           "--again`."});
+           "--from TIME --again`."});
   }
   status.members["sinks"] = rows.dump();
 }

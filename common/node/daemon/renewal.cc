@@ -65,6 +65,14 @@ bool Renewal::load_certificate() {
   return true;
 }
 
+bool Renewal::reload_if_renewed() {
+  if (!load_certificate()) return false;
+  log::info("certificate_renewed", {{"until", utc_text(until_)}});
+  node_.problems().clear("renewal");
+  ::kill(::getpid(), SIGHUP);
+  return true;
+}
+
 Duration Renewal::work() {
   if (waits_ && !child_ && !security::read_board(data_dir_).waits) {
     waits_ = false;
@@ -91,6 +99,7 @@ Duration Renewal::work() {
   const bool urgent =
       waits_ || outdated_ || (until_ < utc_now() && !confirmed) || refusals > refusals_;
   if (!urgent && !is_renewal_due(until_, utc_now())) return kRenewalIdle;
+  if (!waits_ && reload_if_renewed()) return kRenewalIdle;  // a person has renewed it
   const Duration left = (urgent ? urgent_at_ : routine_at_) - steady_now();
   if (left.count() > 0) return std::min(left, kRenewalIdle);
   if (broker.resting && !waits_) return kRenewalPoll;  // the modem may be off
@@ -129,10 +138,7 @@ void Renewal::finish(const std::string& failure) {
   }
   const bool soon = !failure.empty() && !has_budget_;
   routine_at_ = steady_now() + jittered(soon ? std::chrono::hours(1) : kRenewalDay);
-  if (load_certificate()) {
-    log::info("certificate_renewed", {{"until", utc_text(until_)}});
-    ::kill(::getpid(), SIGHUP);
-  }
+  reload_if_renewed();
   if (std::exchange(logged_, failure) != failure && !failure.empty())
     log::warn("renewal_failed", {{"error", failure}});
   if (failure.empty() || until_ - kReportFailureBefore > utc_now())

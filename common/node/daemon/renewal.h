@@ -33,6 +33,7 @@ class Renewal {
  private:
   // Returns whether the data directory has a newer certificate that we can renew.
   bool load_certificate();
+  bool reload_if_renewed();
   void finish(const std::string& failure);
   void report_wait(const std::string& reason);
 

@@ -87,9 +87,9 @@ std::vector<Problem> shared_names(const node::NodeReport& report) {
          "The devices " + holder->second->node.to_string() + " and " + node.node.to_string() +
              " are both called " + foreign_text(node.name, 64) +
              ", so queries by name mix their readings.",
-         node.certified_class
-             ? "Give one of them another name with `dunlin device add NAME --key node.key`."
-             : "Give one of them another `name` in [node], and restart it."});
+         node.certified_class ? "Give one of them another name with `dunlin device add NAME --cell "
+                                "CELL --key node.key`, and restart it with the new bundle."
+                              : "Give one of them another `name` in [node], and restart it."});
     holder->second = nullptr;
   }
   return problems;

@@ -45,11 +45,12 @@ std::string where_to_look(const NodeStatus& node, const node::NodeReport& report
 
 void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   if (node.cloned)
-    out.push_back(
-        {critical, "cloned", "Two machines use this node's key.",
-         is_micro(node)
-             ? "Give each board its own credentials with `dunlin device add NAME --micro`."
-             : "Stop one of them, delete its data directory, and add it as a new device."});
+    out.push_back({critical, "cloned", "Two machines use this node's key.",
+                   is_micro(node) ? "Give each board its own credentials with `dunlin device add "
+                                    "NAME --micro`. Then run `dunlin device revoke " +
+                                        node.node.to_string() + "`."
+                                  : "Stop one of them, delete its data directory, and add it as a "
+                                    "new device. This problem shows until the gateway restarts."});
   if (node.turned_away)
     out.push_back({critical, "turned_away",
                    "New logs of this node are refused, because it has too many logs.",
@@ -58,11 +59,12 @@ void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   if (node.certified_until == 0 || node.certified_until > now + kRenewAhead.count()) return;
   const std::string day = utc_text(node.certified_until).substr(0, 10);
   if (node.certified_until < now) {
-    out.push_back(
-        {critical, "certificate_expired", "The certificate expired on " + day + ".",
-         is_micro(node)
-             ? kRenewMicro
-             : "Run `dunlin device renew` on its bundle, and copy the bundle to the node."});
+    out.push_back({critical, "certificate_expired", "The certificate expired on " + day + ".",
+                   is_micro(node) ? kRenewMicro
+                                  : "If the node is still yours, run `dunlin device readmit " +
+                                        node.node.to_string() +
+                                        "` on the server. Without a server, run `dunlin device "
+                                        "renew BUNDLE`, and restart the node with that bundle."});
   } else {
     out.push_back({warning, "certificate_expiring", "The certificate expires on " + day + ".",
                    is_micro(node) ? kRenewMicro : "Run `dunlin node renew` on the node."});

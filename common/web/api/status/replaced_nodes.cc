@@ -1,5 +1,7 @@
 #include "common/web/api/status/replaced_nodes.h"
 
+#include <set>
+
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/wall_clock.h"
@@ -22,8 +24,15 @@ node::NodeReport in_service(node::NodeReport report, const std::string& database
   std::erase_if(report.nodes, [&](const replication::NodeStatus& node) {
     return !is_in_touch(node) && replaced.successors.contains(node.node.to_string());
   });
-  for (replication::NodeStatus& node : report.nodes)
+  std::set<std::string> successors;
+  for (const auto& [board, successor] : replaced.successors) successors.insert(successor);
+  for (replication::NodeStatus& node : report.nodes) {
     node.name = replaced.name_of(node.node.to_string(), node.name);
+    // A copy does not know that it has taken its original's place.
+    if (successors.contains(node.node.to_string()))
+      std::erase_if(node.inputs.problems,
+                    [](const auto& each) { return each.code == "device_copied"; });
+  }
   return report;
 }
 
