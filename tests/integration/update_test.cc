@@ -163,6 +163,25 @@ TEST_F(SideBySide, ADownloadBeyondTheBudgetWaitsForConsent) {
   EXPECT_TRUE(reports(rollout, "kept*"));
 }
 
+TEST_F(SideBySide, TheAdvisedCommandsEndTheProblemsOfRollouts) {
+  desk_ = gateway_;
+  const auto shows = [&](const std::string& text, bool wanted) {
+    return test::after_replication([&] {
+      return (gateway_->get("/v1/status").body.find(text) != std::string::npos) == wanted;
+    });
+  };
+  roll_out(pack("bad", "kill -SEGV $$"));
+  ASSERT_TRUE(shows("update_failed", true) && shows("rollout_stopped", true));
+  process_.kill(SIGSTOP);
+  const std::string rollout = roll_out(pack("good"));
+  gateway_->dunlin({"rollout", "pause", rollout});
+  ASSERT_TRUE(shows("`dunlin rollout resume " + rollout + "`", true));
+  process_.kill(SIGCONT);
+  gateway_->dunlin({"rollout", "resume", rollout});
+  EXPECT_TRUE(reports(rollout, "kept*"));
+  EXPECT_TRUE(shows("update_failed", false) && shows("\"rollout_", false));
+}
+
 TEST_F(SideBySide, RefusesTheReleaseOfAnotherFleet) {
   authority_ = folder_.file("other");
   ASSERT_EQ(desk_->run("dunlin", {"fleet", "init", "default", "--dir", authority_}).code, 0);

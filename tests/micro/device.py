@@ -104,14 +104,17 @@ class Device:
         self.file = self.rig.folder / f"{name}.credentials"
         self.rig.dunlin("device", "add", name, "--micro", "--dir", server.dir / "authority", *options)
         self.flash = ctypes.create_string_buffer(b"\xff" * flash_bytes, flash_bytes)
-        self.port = Port(None, flash_bytes, SECTOR_BYTES, 1,
-                         *(kind(getattr(self, f"_{each}")) for each, kind in CALLBACKS.items()))
+        self.wire()
         self.client = None
         self.drops = None  # the link loses the next message with this text in its topic
         self.published = collections.Counter()  # messages by each word of their topic
         self.boot()
 
     # ---- the port ----
+
+    def wire(self):
+        self.port = Port(None, len(self.flash), SECTOR_BYTES, 1,
+                         *(kind(getattr(self, f"_{each}")) for each, kind in CALLBACKS.items()))
 
     def _read(self, _, address, out, size):
         return bool(ctypes.memmove(out, byref(self.flash, address), size))

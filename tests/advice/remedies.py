@@ -1,0 +1,481 @@
+"""Causes problems in real fleets, does what the status advises, and checks that they end."""
+import copy
+import json
+import os
+import random
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+from server import Server
+
+from rig import BIN, Client, Node, expect, same
+
+TESTS, SLOW = {}, set()
+# Commands that change nothing, and what they must show in inquiries_show_the_cause().
+INQUIRIES = {"doctor": "certificate", "fleet gaps": "missing", "retention list": "soil",
+             "rule list": "warm", "setting diff": "refused", "sink check": "pond",
+             "sink list": "archive", "stream list": "air", "table schema": "notes"}
+
+
+def test(function):
+    TESTS[function.__name__] = function
+    return function
+
+
+def slow(function):
+    SLOW.add(function.__name__)
+    return test(function)
+
+
+def problem(node, code, about=""):
+    def find():
+        problems = node.ask("/v1/status")["problems"]
+        found = [each for each in problems if each["code"] == code and about in str(each)]
+        expect(found, f"no {code} among {problems}")
+        return found[0]
+    return node.rig.eventually(find)
+
+
+def advised(node, code, command, about="", **placeholders):
+    """Waits for a problem, and returns the words of a command as its advice has them."""
+    advice = problem(node, code, about)["advice"]
+    found = re.search(f"`dunlin ({command}[^`]*)`", advice)
+    expect(found, f"no {command} in: {advice}")
+    return [placeholders.get(word, word) for word in shlex.split(found[1])]
+
+
+def ends(node, *codes):
+    for code in codes:
+        node.rig.eventually(lambda: same(code, node.problems(code), []))
+
+
+def shows(node, query, rows):
+    node.rig.eventually(lambda: same(query, node.sql(query), rows))
+
+
+def delivers(device, gate):
+    n = time.time_ns() // 1000
+    device.rig.eventually(device.write, f"air n={n}i")
+    shows(gate, f"SELECT DISTINCT n FROM air WHERE n = {n}", [[n]])
+    return device
+
+
+def at_authority(server, *words):
+    return server.rig.dunlin(*words, "--dir", server.dir / "authority")
+
+
+def member(rig, folder, settings="", role="agent"):
+    node = Node(rig, role, folder)
+    node.config.write_text(f'node.data_dir = "{node.data}"\n'
+                           f'http.listen = "127.0.0.1:{node.port}"\n{settings}')
+    return node
+
+
+def joined(server, name, settings=""):
+    server.rig.dunlin("join", server.token, "--data-dir", name, "--name", name)
+    return delivers(member(server.rig, name, settings).start(DUNLIN_BOARD_SERIAL="first"), server)
+
+
+def bundled(server, name, *options, settings="", role="agent"):
+    at_authority(server, "device", "add", name, *options)
+    return member(server.rig, name, f'node.bundle = "{name}.bundle"\n{settings}', role)
+
+
+def reconfigured(server, settings):
+    server.stop()
+    with server.config.open("a") as config:
+        config.write(settings)
+    return server.start()
+
+
+def open_broker(rig):
+    port = rig.free_port()
+    (rig.folder / "open.conf").write_text(f"listener {port} 127.0.0.1\nallow_anonymous true\n")
+    rig.start_broker("open.conf", port)
+    return f'broker.url = "mqtt://127.0.0.1:{port}"\n'
+
+
+def noise(count):
+    """Returns readings of the recent past that take about 9 bytes each."""
+    now = time.time_ns() // 1000
+    return "".join(f"noise n={random.getrandbits(62)}i {now - 1000 * n}\n" for n in range(count, 0, -1))
+
+
+def wide_streams(prefix, count):
+    return "".join(f"{prefix}{n} " + ",".join(f"f{n}_{k:0100}=1" for k in range(200)) + "\n"
+                   for n in range(count))
+
+
+# ---- members ----
+
+def expired(server):
+    """Returns a device whose certificate has expired after it had delivered."""
+    subprocess.run(["faketime", "-f", f"-{86400 - 30}", BIN / "dunlin", "device", "add", "late",
+                    "--days", "1", "--dir", server.dir / "authority"],
+                   cwd=server.rig.folder, check=True, capture_output=True)
+    device = without_renewals(member(server.rig, "late", 'node.bundle = "late.bundle"'))
+    delivers(device, server).kill()
+    problem(server, "certificate_expired")
+    return device
+
+
+def without_renewals(device):
+    """Starts a device on which the agent cannot find the program `dunlin`."""
+    rig = device.rig
+    (rig.folder / "bin").mkdir()
+    (rig.folder / "lib").symlink_to(BIN.parent / "lib")
+    rig.start(device.name, shutil.copy(BIN / "dunlin-agent", rig.folder / "bin"), "run", "--config",
+              device.config, PATH="/nowhere")
+    problem(device, "renewal_failed")
+    return device
+
+
+@test
+def an_expired_device_is_readmitted(rig):
+    server = Server(rig).start()
+    device = expired(server).start()
+    problem(server, "device_refused")
+    at_authority(server, *advised(server, "certificate_expired", "device readmit"))
+    delivers(device, server)
+    ends(server, "certificate_expired", "certificate_expiring", "device_refused")
+
+
+@slow
+def an_expired_bundle_is_renewed(rig):
+    server = Server(rig).start()
+    device = expired(server)
+    at_authority(server, *advised(server, "certificate_expired", "device renew", BUNDLE="late.bundle"))
+    delivers(device.start(), server)
+    ends(server, "certificate_expired", "certificate_expiring")
+
+
+@test
+def a_running_node_is_renewed_by_hand(rig):
+    server = Server(rig).start()
+    device = delivers(without_renewals(bundled(server, "pond", "--days", 5)), server)
+    rig.dunlin(*advised(server, "certificate_expiring", "node renew"), "--data-dir", device.data)
+    ends(server, "certificate_expiring")
+    ends(device, "certificate_expiring", "renewal_failed")
+
+
+@test
+def a_class_gets_certified(rig):
+    server = Server(rig).start()
+    pond = joined(server, "pond", 'manage.class = "buoy"')
+    server.dunlin("setting", "set", "--class", "buoy", "log.level=warn")
+    at_authority(server, *advised(server, "class_not_certified", "device renew",
+                                  FILE=pond.data / "node.crt", NAME="buoy"))
+    pond.kill()
+    pond.start(DUNLIN_BOARD_SERIAL="first")
+    ends(server, "class_not_certified")
+    rig.eventually(lambda: expect("applied" in server.dunlin("setting", "diff", "pond"), "not applied"))
+
+
+@test
+def a_namesake_gets_another_name(rig):
+    server = Server(rig).start()
+    gate = bundled(server, "gate", "--gateway", "--cell", "default,south", role="gateway").start()
+    delivers(joined(server, "pond"), gate)
+    at_authority(server, "device", "add", "pond", "--cell", "south")
+    twin = delivers(member(rig, "twin", 'node.bundle = "pond.bundle"').start(), gate)
+    words = advised(gate, "name_shared", "device add", NAME="lake", CELL="south",
+                    **{"node.key": twin.data / "node.key"})
+    at_authority(server, *words)
+    twin.kill()
+    (rig.folder / "lake.bundle").rename(rig.folder / "pond.bundle")
+    delivers(twin.start(), gate)
+    ends(gate, "name_shared")
+    same("name and cell", [gate.knows(twin)[key] for key in ("name", "cell")], ["lake", "south"])
+
+
+@test
+def a_copy_gets_approved(rig):
+    server = Server(rig).start()
+    pond = joined(server, "pond")
+    pond.kill()
+    problem(pond.start(DUNLIN_BOARD_SERIAL="second"), "device_copied")
+    rig.run("dunlin", "node", "renew", "--data-dir", pond.data)
+    server.dunlin(*advised(server, "device_copied", "device approve"), "--replacement")
+    delivers(pond, server)
+    ends(server, "device_copied", "offline")
+    ends(pond, "device_copied")
+
+
+@test
+def a_copy_replaces_its_original(rig):
+    broker = open_broker(rig)
+    gate = Node(rig, "gateway", "gate", broker).start()
+    pond = delivers(Node(rig, "agent", "pond", broker).start(DUNLIN_BOARD_SERIAL="first"), gate)
+    pond.kill()
+    delivers(pond.start(DUNLIN_BOARD_SERIAL="second"), gate)
+    gate.dunlin(*advised(gate, "device_copied", "device replace", ORIGINAL="pond"))
+    shows(gate, "SELECT device, count(*) FROM air GROUP BY 1", [["pond", 2]])
+    ends(gate, "device_copied", "offline")
+
+
+@test
+def stranded_readings_are_carried_over(rig):
+    server = Server(rig).start()
+    pond = joined(server, "pond")
+    pond.kill()
+    pond.start(DUNLIN_BOARD_SERIAL="desk").write("soil n=7i")
+    pond.kill()
+    pond.start(DUNLIN_BOARD_SERIAL="first")
+    lines = pond.dunlin(*advised(pond, "former_key", "reading export"), "soil", "-o", "line")
+    (rig.folder / "soil.lp").write_text(lines + "\n")
+    server.dunlin(*advised(server, "former_key", "reading import"), "soil.lp")
+    shows(server, "SELECT n FROM soil", [[7]])
+
+
+@slow
+def cloned_boards_get_their_own_credentials(rig):
+    from device import INTEGER, Device
+    server = Server(rig).start()
+    board = Device(server, "board", {"air": [("n", INTEGER)]})
+    board.append("air", 0)
+    board.deliver()
+    board.disconnect()
+    twin = copy.copy(board)
+    twin.flash = type(board.flash).from_buffer_copy(board.flash)
+    twin.wire()
+    twin.boot()
+
+    def take_turns():
+        for each in board, twin:
+            each.connect()
+            each.work(0.3)
+            each.disconnect()
+        expect(server.problems("cloned"), "no clone")
+    rig.eventually(take_turns)
+    add, revoke = (advised(server, "cloned", f"device {verb}") for verb in ("add", "revoke"))
+    for name, each in ("left", board), ("right", twin):
+        at_authority(server, *(name if word == "NAME" else word for word in add))
+        each.file = rig.folder / f"{name}.credentials"
+        each.boot()
+        each.append("air", 1)
+        each.deliver()
+    at_authority(server, *revoke)
+    shows(server, "SELECT device FROM air ORDER BY 1", [["board"], ["left"], ["right"]])
+    ends(server, "cloned")
+
+
+@slow
+def a_new_gateway_gets_all_revocations(rig):
+    server = Server(rig).start()
+    names = [f"gone-{n}" for n in range(300)]  # more than the broker's retained message holds
+    (rig.folder / "list").write_text("\n".join(names))
+    at_authority(server, "device", "add", "--list", "list")
+    for each in json.loads(at_authority(server, "fleet", "show", "--json"))["members"]:
+        if each["name"] in names:
+            server.ask("/v1/members/revoke", {"node": each["node"], "invalidate_all": True})
+    at_authority(server, "fleet", "publish")
+    gate = bundled(server, "gate", "--gateway", role="gateway")
+    pid = rig.running["server"].pid
+    for child in map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
+        if Path(f"/proc/{child}/exe").resolve().name == "dunlin-gateway":
+            os.kill(child, signal.SIGSTOP)
+            rig.callback(os.kill, child, signal.SIGCONT)
+    at_authority(server, *advised(gate.start(), "revocation_incomplete", "fleet publish"))
+    ends(gate, "revocation_incomplete")
+
+
+@test
+def a_restored_server_catches_up(rig):
+    def change():
+        server.dunlin("setting", "set", "pond", "log.level=warn")
+        server.dunlin("label", "add", "pond", "south")
+        server.dunlin("rule", "add", "cold", "air.n < 0")
+
+    server = Server(rig).start()
+    joined(server, "pond")
+    token = server.token
+    reconfigured(server, '[backup]\nfolder = "nightly"\n').token = token
+    server.dunlin("setting", "set", "--label", "south", "log.format=json")
+    rig.dunlin(*advised(server, "backup_incomplete", "server backup", FOLDER="saved"), "--dir", server.dir)
+    ends(server, "backup_incomplete")
+
+    kept, stolen = joined(server, "kept"), joined(server, "stolen")
+    change()
+    for text in "log.level", "log.format", "air.n < 0":
+        rig.eventually(lambda: expect(text in str(server.sql(
+            """SELECT * FROM "stream_@reports" WHERE device = 'pond'""")), text))
+    server.stop()
+    shutil.rmtree(server.dir)
+    rig.dunlin("server", "restore", "saved", "--dir", server.dir)
+    server.start()
+    problem(server, "changes_lost", "log.format")
+    change()
+    at_authority(server, *advised(server, "device_refused", "device readmit", kept.id))
+    at_authority(server, *advised(server, "device_refused", "device revoke", stolen.id))
+    delivers(kept, server)
+    ends(server, "changes_lost")
+    rig.eventually(lambda: same("refusals", [each["severity"] for each in
+                                             server.problems("device_refused")], ["notice"]))
+
+
+@slow
+def a_pulled_cable_is_plugged_in(rig):
+    def verdicts():
+        with server.open("/metrics") as page:
+            counted = re.findall(r'^dunlin_(?:peers|agents)\{.*state="(\w+)"\} 1', page.read().decode(), re.M)
+        return server.ask("/v1/status")["reporting"], Node.knows(server, pond)["state"], sorted(counted)
+
+    server = Server(rig).start()
+    pond = joined(server, "pond", 'input = [{type = "host", interval = "1s"}]')
+    shows(server, "SELECT count(*) > 10 FROM host", [[1]])
+    rig.running["pond"].send_signal(signal.SIGSTOP)
+    problem(server, "offline")
+    same("verdicts", verdicts(), (0, "stale", ["away", "stale"]))
+    rig.running["pond"].send_signal(signal.SIGCONT)
+    ends(server, "offline")
+    same("verdicts", verdicts(), (1, "up", ["reporting", "up"]))
+
+
+@test
+def a_budget_is_raised(rig):
+    server = Server(rig).start()
+    pump = joined(server, "pump", f"""
+        link = {{budget = "500kB/month", billing_day = {min(time.gmtime().tm_mday, 28)}}}
+        track = [{{name = "alarms", urgent = true}}]
+        stream = [{{name = "air", track = "alarms"}}, {{name = "noise", track = "alarms"}}]""")
+    pump.write(noise(36_000))
+    problem(pump, "budget_low")
+    server.dunlin("command", "run", "pump", "flush")  # spares the wait for its next report
+    server.dunlin(*advised(server, "budget_low", "command run", DEVICE="pump", SIZE="2MB"))
+    ends(server, "budget_low")
+
+
+# ---- readings ----
+
+@test
+def a_refused_writer_gets_a_token(rig):
+    gate = Node(rig, "gateway", "gate", "http.allow_loopback = false").start()
+    same("a write", Client(gate.port).status_of("/write?db=home", "air n=1"), 401)
+    token = gate.dunlin(*advised(gate, "writes_refused", "token add", NAME="logger"))
+    Client(gate.port).ask(f"/write?db=home&u=logger&p={token}", "air n=2")
+    shows(gate, "SELECT n FROM air", [[2]])
+    ends(gate, "writes_refused")
+
+
+@slow
+def a_flood_of_streams_is_deleted(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    gate.write("air n=1")
+    token = gate.dunlin("token", "add", "junk", "--write")
+    Client(gate.port).status_of(f"/write?db=home&u=junk&p={token}", wide_streams("junk", 170))
+    words = advised(gate, "share_exceeded", "reading delete")
+    gate.dunlin("token", "revoke", "junk")
+    gate.dunlin(*words, "junk", "--yes")
+    shows(gate, "SELECT DISTINCT stream FROM samples", [["air"]])
+    ends(gate, "share_exceeded")
+
+
+@slow
+def a_device_with_too_many_streams_is_revoked(rig):
+    server = Server(rig).start()
+    pond = joined(server, "pond")
+    for prefix in "abcd":  # each new database has a quota of its own
+        pond.kill()
+        for file in pond.data.glob("log.db*"):
+            file.unlink()
+        pond.start(DUNLIN_BOARD_SERIAL="first").write(wide_streams(prefix, 85))
+        if prefix != "d":
+            shows(server, f"SELECT count(*) FROM {prefix}84", [[1]])
+    at_authority(server, *advised(server, "stream_quota", "device revoke", NAME="pond"))
+    ends(server, "stream_quota")
+
+
+@test
+def broken_corrections_are_undone(rig):
+    def undo():
+        name = problem(gate, "correction_broken")["cause"].split('"')[1]
+        gate.dunlin(*advised(gate, "correction_broken", "correction undo"), name)
+        ends(gate, "correction_broken")
+        shows(gate, "SELECT count(*) FROM notes", [[2]])
+
+    broker = open_broker(rig)
+    gate = Node(rig, "gateway", "gate", broker).start()
+    pond = Node(rig, "agent", "pond", broker)
+    pond.start(DUNLIN_BROKER__URL="mqtt://127.0.0.1:1").write('notes text="{"')
+    pond.kill()
+    gate.write('notes text="{}"')
+    gate.dunlin("reading", "delete", "notes", "--where", "json_extract(text, '$.a') IS NULL", "--yes")
+    pond.start()
+    shows(gate, "SELECT text FROM notes", [["{"]])
+    undo()
+    gate.sql("INSERT INTO fleet_corrections(id, action) VALUES ('newer', 'blur')")
+    undo()
+
+
+@test
+def the_rule_of_a_renamed_stream_is_confirmed(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    gate.write("energy v=1\nvolts v=2")
+    rule = "volt*", "--raw", "90d", "--yes"
+    gate.dunlin("retention", "set", *rule)
+    gate.dunlin("stream", "rename", "energy", "volt_hours", "--yes")
+    gate.dunlin(*advised(gate, "retention_renamed", "retention set"), *rule)
+    ends(gate, "retention_renamed")
+
+
+@slow
+def retention_keeps_a_gateway_below_its_bound(rig):
+    gate = Node(rig, "gateway", "gate", 'storage.max_bytes = "4MiB"').start()
+    gate.write(noise(380_000))
+    gate.dunlin(*advised(gate, "max_bytes_near", "retention set"), "noise", "--raw", "1s", "--yes")
+    shows(gate, "SELECT count(*) FROM noise", [[0]])
+    ends(gate, "max_bytes_near", "max_bytes_reached")
+
+
+@slow
+def a_sink_gets_readings_that_are_back(rig):
+    broker = open_broker(rig)
+    sink = 'sink = [{name = "archive", type = "files", compression = "none", folder = "out"}]\n'
+    (rig.folder / "out").write_text("no folder")
+    gate = Node(rig, "gateway", "gate", broker + sink + 'storage.max_bytes = "4MiB"').start()
+    peer = Node(rig, "gateway", "peer", broker).start()
+    Node(rig, "agent", "pond", broker).start().write(noise(150_000))
+    for each in gate, peer:
+        shows(each, "SELECT count(*) FROM noise", [[150_000]])
+    shows(gate, "SELECT total(readings) < 75000 FROM segments", [[1]])
+    [[part]] = gate.sql("SELECT hex(substr(c.record, 9000, 16)) FROM history_chunks c JOIN history_index"
+                        " USING (id) WHERE bytes > 10000 ORDER BY time_max LIMIT 1")
+    for name in "gate", "peer", "pond":
+        process = rig.running.pop(name)
+        process.terminate()
+        process.wait()
+    file = gate.data / "log.db"
+    file.write_bytes(file.read_bytes().replace(bytes.fromhex(part), bytes(16)))
+    (rig.folder / "out").unlink()
+    words = advised(gate.start(), "sink_lost", "sink replay", TIME="1d")
+    peer.start()
+    shows(gate, "SELECT count(n) FROM noise", [[150_000]])
+    rig.eventually(gate.dunlin, *words, "--yes")
+    ends(gate, "sink_lost")
+    rig.eventually(lambda: same("lines", len({
+        line for file in rig.folder.glob("out/stream_noise/**/*.*")
+        for line in file.read_text().splitlines() if "pond" in line}), 150_000))
+
+
+@test
+def inquiries_show_the_cause(rig):
+    def prints(words, text):
+        done = rig.run("dunlin", *words, "--config", gate.config)
+        expect(text in done.stdout, done)
+
+    broker = open_broker(rig)
+    gate = Node(rig, "gateway", "gate", broker + 'sink = [{name = "archive", type = "files"}]').start()
+    broken = 'input = [{type = "exec", command = ["/no/sensor"], stream = "wind"}]'
+    delivers(Node(rig, "agent", "pond", broker + broken).start(), gate)
+    rig.eventually(prints, advised(gate, "input_failing", "command run"), "/no/sensor")
+    gate.sql("CREATE TABLE notes(id INTEGER PRIMARY KEY)")
+    gate.dunlin("retention", "set", "soil", "--raw", "90d", "--yes")
+    gate.dunlin("rule", "add", "warm", "air.n > 0")
+    gate.dunlin("setting", "set", "pond", "log.level=loud", "--force")
+    for command, text in INQUIRIES.items():
+        rig.eventually(prints, command.split(), text)
