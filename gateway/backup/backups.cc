@@ -73,7 +73,7 @@ Result<void> free_room(const Backups& backups, std::vector<fs::path> snapshots,
 
 }  // namespace
 
-Result<void> Backups::give_way() const {
+Result<void> Backups::prune() const {
   const auto lacking = [this](std::uint64_t margin) {
     return storage::room_lacking(data_dir, folder, free_min + margin, 0);
   };
@@ -81,6 +81,8 @@ Result<void> Backups::give_way() const {
   if (lacking(kRecordingBytes) == 0 || list().empty() || lacking(0) > size_of_snapshots(list()))
     return {};
   DUNLIN_TRY(free_room(*this, dispensable(list()), lacking(kRecordingBytes)));
+  // A small last backup is worth more than its room.
+  if (size_of_snapshots(list()) < kRecordingBytes / 4) return {};
   DUNLIN_TRY(free_room(*this, list(), lacking(kRecordingBytes / 4)));
   if (!list().empty()) return {};
   return {Errc::storage_full, "new readings needed the room of the last backup"};

@@ -21,8 +21,8 @@ struct Backups {
   // short, first deletes older snapshots, but neither that one nor the newest.
   Result<void> save(const std::string& date, const std::stop_token& stop = {}) const;
   // Deletes snapshots on the gateway's own disk, oldest first, while recording needs their room.
-  // Returns `storage_full` if the newest had to go.
-  Result<void> give_way() const;
+  // Returns `storage_full` if the newest had to go, which happens only if it has 40 MiB or more.
+  Result<void> prune() const;
   // Returns the complete snapshots, newest first.
   std::vector<std::filesystem::path> list() const;
 };

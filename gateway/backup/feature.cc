@@ -68,7 +68,7 @@ class NightlyBackup {
     Instant retry_at{};
     for (std::string done; !stop.stop_requested();) {
       const std::string date = backup_date();
-      Result<void> outcome = backups_.give_way();
+      Result<void> outcome = backups_.prune();
       const bool lost_last = !outcome.ok() && outcome.error().code == Errc::storage_full;
       if (lost_last || ((date != done || !outcome.ok()) && steady_now() >= retry_at)) {
         if (outcome.ok()) outcome = backups_.save(date, stop);

@@ -224,6 +224,10 @@ TEST_F(CrowdedGateway, BackupsLeaveRoomForRecording) {
   EXPECT_FALSE(shows("backup_failed") || shows("disk_low"));
 
   disk.fill_up_to(kReserve - (1 << 20));
+  ASSERT_TRUE(test::eventually([&] { return backups().size() == 1; }));
+  EXPECT_TRUE(recovers());
+  ASSERT_EQ(backups().size(), 1U) << "a small last backup stays";
+  std::ofstream(*backups().begin() / "more") << std::string(50 << 20, 'x');
   EXPECT_TRUE(test::eventually([&] { return shows("the room of the last backup"); }));
   EXPECT_TRUE(recovers());
   EXPECT_THAT(gateway_->dunlin({"snapshot", "save", data_ + "/by-hand"}).text,
