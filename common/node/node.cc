@@ -308,6 +308,9 @@ Result<Seq> Node::change(const LogId& log, TableOp op, const std::stop_token& st
   // Check for a full disk before appending the table change. Once the change is in the log, we can
   // no longer withdraw it and report a failure. On a gateway, it may use min_free_bytes.
   constexpr std::uint64_t kMarginBytes = 1 << 20;
+  // The last measurement may be ten seconds old, and an empty task repeats it.
+  if (!disk_->state().writable)
+    (void)disk_->use_store([](storage::LogStore&) { return Result<void>(); }, /*grows=*/true);
   const DiskState disk = disk_->state();
   const bool fits_reserve =
       disk.disk_free > kMarginBytes && disk.disk_free < disk_->options().free_min + kMarginBytes;

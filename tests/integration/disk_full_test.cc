@@ -187,6 +187,23 @@ TEST_F(CrowdedGateway, DeletingMakesRoom) {
   EXPECT_TRUE(recovers()) << gateway_->log();
 }
 
+TEST_F(CrowdedGateway, DeletesAfterAnotherProgramHasTakenTheLastByte) {
+  DUNLIN_FLEET(fleet);
+  DUNLIN_SMALL_DISK(disk, fleet.folder().file("small"), 560 << 20);
+  ASSERT_NO_FATAL_FAILURE(start(fleet));
+  disk.fill();
+  ASSERT_TRUE(test::eventually([&] { return shows("store_not_writable"); }));
+  const Member::Printed set = gateway_->dunlin({"retention", "set", "new", "--raw", "1d", "--yes"});
+  EXPECT_EQ(set.code, 0) << set.text;
+  const Member::Printed deleted = gateway_->dunlin({"reading", "delete", "old", "--yes"});
+  ASSERT_EQ(deleted.code, 0) << deleted.text;
+  gateway_->dunlin(
+      {"correction", "purge", gateway_->get_json("/v1/corrections")["rows"][0][0], "--yes"});
+  EXPECT_TRUE(test::after_replication([&] {
+    return gateway_->sql_integer("SELECT total(bytes) < 100000 FROM history_index") == 1;
+  })) << gateway_->log();
+}
+
 // The rule comes from another gateway, after the full one has restarted.
 TEST_F(CrowdedGateway, RetentionMakesRoom) {
   DUNLIN_FLEET(fleet);

@@ -1,6 +1,6 @@
 dunlin_library(api COLD
   SOURCES
-    console.cc endpoints.cc http_api.cc
+    ballast.cc console.cc endpoints.cc http_api.cc
     auth/access_endpoints.cc auth/accounts.cc auth/common_passwords.cc auth/guard.cc
     auth/password_queue.cc auth/recent_writers.cc auth/tokens.cc
     fleet/device_list.cc fleet/link_endpoints.cc fleet/plan_endpoints.cc

@@ -14,6 +14,7 @@
 #include "common/security/private_file.h"
 #include "common/tables/service/table_endpoints.h"
 #include "common/web/api/auth/access_endpoints.h"
+#include "common/web/api/ballast.h"
 #include "common/web/api/endpoints.h"
 #include "common/web/api/read/influx_query.h"
 #include "common/web/api/read/queries.h"
@@ -179,8 +180,19 @@ class Serving final : public HttpApi {
     return options;
   }
 
+  void use_ballast(feature::Route& route) {
+    route.handler = [this, inner = std::move(route.handler)](const http::Request& request) {
+      ballast_.release_if_full();
+      return inner(request);
+    };
+  }
+
   void serve(http::Server& server, std::vector<feature::Route> routes) {
-    for (feature::Route& route : routes) refuse_unknown_parameters(route);
+    for (feature::Route& route : routes) {
+      refuse_unknown_parameters(route);
+      if (route.method != "GET" && route.permission >= feature::Permission::write)
+        use_ballast(route);
+    }
     guard_.serve(server, routes);
   }
 
@@ -288,6 +300,8 @@ class Serving final : public HttpApi {
   const daemon::NodeConfig& config_ = context_.config();
   const std::string folder_ = std::filesystem::path(context_.log_path()).parent_path().string();
   Guard guard_{context_.node(), config_, folder_, [this] { wake_streams(); }};
+  Ballast ballast_{folder_,
+                   config_.database.role == Role::gateway ? config_.database.disk_free_min : 0};
   PasswordQueue passwords_;
   std::shared_ptr<http::TlsContext> tls_;
   std::mutex urls_mutex_;
