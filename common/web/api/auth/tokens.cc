@@ -126,6 +126,7 @@ Result<void> AccessTokens::replace_all(ByHash tokens) {
   const std::lock_guard lock(mutex_);
   tokens_ = std::move(tokens);
   used_ = true;
+  unsaved_.clear();
   return {};
 }
 
@@ -251,7 +252,13 @@ Result<std::vector<AccessToken>> AccessTokens::list() const {
   return all;
 }
 
-std::vector<Problem> AccessTokens::problems() const {
+void AccessTokens::save_revocations() {
+  const std::lock_guard lock(change_mutex_);
+  if (!unsaved_.empty()) (void)replace_all(*tokens_);
+}
+
+std::vector<Problem> AccessTokens::problems() {
+  save_revocations();
   const std::lock_guard lock(mutex_);
   if (tokens_.ok()) {
     if (unsaved_.empty()) {
@@ -263,7 +270,7 @@ std::vector<Problem> AccessTokens::problems() const {
     }
     return {{Problem::Severity::warning, "tokens_damaged",
              "The node could not save that the token " + unsaved_ + " is revoked.",
-             "Make room on the disk, and revoke the token again before the node restarts."}};
+             "Make room on the disk before the node restarts."}};
   }
   return {{Problem::Severity::warning, "tokens_damaged",
            "The node accepts no access token: " + tokens_.error().context + ".",

@@ -43,6 +43,7 @@ class AccessTokens {
   // Loads the file, which may be missing. If it is damaged, no token is valid, changes fail, and
   // problems() says so.
   explicit AccessTokens(std::string file);
+  ~AccessTokens() { save_revocations(); }
 
   // Stores a token durably, and returns its secret. Errors: `invalid_argument` for a bad name or no
   // rights, `exists`, `too_large` at kTokensMax, `corrupt` and `io`.
@@ -50,7 +51,7 @@ class AccessTokens {
   // password or addresses, so that a revocation always locks the sensor out.
   Result<std::string> add(AccessToken token, const std::optional<std::string>& password = {});
   // Deletes a token durably. Errors: `not_found`, `corrupt` and `io`. If the disk fails, the token
-  // loses its rights until the next start, and problems() says so.
+  // loses its rights in memory, and problems() says so.
   Result<void> revoke(const std::string& name);
   std::optional<AccessToken> find(std::string_view secret) const;
   std::optional<AccessToken> named(const std::string& name) const;
@@ -61,11 +62,13 @@ class AccessTokens {
   bool were_used() const { return used_; }
   // Returns all tokens, sorted by name.
   Result<std::vector<AccessToken>> list() const;
-  std::vector<Problem> problems() const;
+  // Also tries again to save a revocation that the disk has refused.
+  std::vector<Problem> problems();
 
  private:
   using ByHash = std::map<std::string, AccessToken>;  // the keys are hex texts
   static Result<ByHash> load(const std::string& file);
+  void save_revocations();
   Result<void> replace_all(ByHash tokens);
   std::optional<AccessToken> try_password(const http::Request& request,
                                           const std::string& password) const;

@@ -69,5 +69,18 @@ TEST(AccessTokens, ClientsMaySendTheirSecretInManyForms) {
               ElementsAre("s", "t!"));
 }
 
+TEST(TokenRevocation, IsSavedOnceTheDiskWorksAgain) {
+  const test::TempDir folder;
+  const std::string file = folder.file("tokens.json");
+  AccessTokens tokens(file);
+  const std::string secret = tokens.add({"door", true}).value();
+  std::filesystem::create_directory(file + ".new");  // makes each save fail
+  EXPECT_FALSE(tokens.revoke("door").ok());
+  EXPECT_EQ(tokens.problems().size(), 1U);
+  std::filesystem::remove(file + ".new");
+  EXPECT_TRUE(tokens.problems().empty());
+  EXPECT_FALSE(AccessTokens(file).find(secret));
+}
+
 }  // namespace
 }  // namespace dunlin::api
