@@ -33,7 +33,7 @@ namespace dunlin::http {
 namespace {
 
 // The servers for HTTP and HTTPS together must fit into the usual limit of 1,024 descriptors.
-constexpr std::size_t kClientsMax = 128, kIdleClientsMax = 256;
+constexpr std::size_t kClientsMax = 128, kIdleClientsMax = 256, kIdleShare = 32;
 // The server cannot close a connection that waits for a handler, so one client must not have all.
 constexpr std::size_t kQueuedShare = 80, kStreamShare = 32;
 // A flood of connections must not displace a new one before the server has read its request.
@@ -257,10 +257,19 @@ struct Server::Impl {
     if (clients.size() - idle > kClientsMax) {
       close_one([](const Client& each) { return each.is_idle() ? 0U : 1U; });
     } else if (idle >= kIdleClientsMax) {
-      clients.erase(std::ranges::min_element(clients, {}, [](const Client& each) {
-        return each.is_idle() ? each.exchange.since() : Instant::max();
-      }));
+      close_idlest();
     }
+  }
+
+  // Clients with many idle connections lose theirs first, so that a flood spares the others.
+  void close_idlest() {
+    std::map<std::string_view, std::size_t> of_client;
+    for (const Client& each : clients)
+      of_client[each.exchange.client()] += each.is_idle() ? 1U : 0U;
+    clients.erase(std::ranges::min_element(clients, {}, [&](const Client& each) {
+      if (!each.is_idle()) return std::pair(true, Instant::max());
+      return std::pair(of_client[each.exchange.client()] <= kIdleShare, each.exchange.since());
+    }));
   }
 
   void limit_memory() {

@@ -513,6 +513,17 @@ TEST_F(HttpServer, ClosesTheIdlestConnectionsWhenRoomIsShort) {
   EXPECT_EQ(status_of(uploading.answer()), 200);
 }
 
+TEST_F(HttpServer, AFloodOfIdleConnectionsSparesOtherClients) {
+  start({.identify = [](Request& request) { request.client = request.header("user-agent"); }});
+  const Client script(port_);
+  ASSERT_TRUE(script.send("GET /hello/x HTTP/1.1\r\nHost: h\r\nUser-Agent: script\r\n\r\n"));
+  ASSERT_EQ(status_of(script.answer()), 200);
+  std::vector<std::unique_ptr<Client>> flood;
+  for (int i = 0; i < 300; ++i)
+    ASSERT_TRUE(is_served(*flood.emplace_back(std::make_unique<Client>(port_))));
+  EXPECT_TRUE(is_served(script));
+}
+
 TEST_F(HttpServer, ServesManyClientsAtOnce) {
   start();
   std::atomic<int> good{0};
