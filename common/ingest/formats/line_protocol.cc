@@ -135,6 +135,8 @@ class LineScanner {
     if (text.empty()) return bad_name("the value of the tag " + quoted_key());
     if (!database_.empty() && value_->field.name == kDatabaseTag && text != database_)
       return fail("the tag _db names another database than the request");
+    if (!database_.empty() && value_->field.name == "_device")
+      return fail("the tag _device is reserved for the name of the Dunlin device");
     set_tag(*value_, text);
     return {};
   }
