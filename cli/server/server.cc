@@ -282,9 +282,9 @@ class FleetServer {
   }
 
   // A server for this machine alone stays off the network. But the published ports of a container
-  // lead to its network interface. Our image sets the variable, as Podman and systemd-nspawn do.
+  // lead to its network interface. Our image sets the variable.
   std::string listen_address() const {
-    const bool in_container = std::getenv("container") != nullptr;
+    const bool in_container = environment_variable("container") == "docker";
     return is_local(options_.hosts[0]) && !in_container ? "127.0.0.1" : "0.0.0.0";
   }
 
@@ -382,7 +382,7 @@ class FleetServer {
   // Only the first start that succeeds makes a join token, so that a reboot opens the fleet to
   // nobody.
   Result<std::string> how_to_join() const {
-    if (::unlink(first_start_.c_str()) != 0)
+    if (!is_there(first_start_))
       return "To add a device, use the console, or `" +
              (paths_.systemd ? "sudo dunlin fleet token"
                              : "dunlin fleet token --dir " + paths_.config.string()) +
@@ -394,6 +394,7 @@ class FleetServer {
     plan.until = utc_now() + kUtcDay;
     plan.by = "dunlin server";
     DUNLIN_ASSIGN(const security::Token token, make_join_token(fleet, plan, utc_now()));
+    if (::unlink(first_start_.c_str()) != 0) return os_error(first_start_);
     return "Run this on each device within 24 hours:\n\n  sudo dunlin join " + write_token(token);
   }
 

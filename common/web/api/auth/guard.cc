@@ -12,6 +12,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/security/certificate.h"
+#include "common/security/reserved_names.h"
 #include "common/web/api/console.h"
 #include "common/web/http/host.h"
 
@@ -115,7 +116,11 @@ Denial denial_of(const Rights& rights, feature::Permission needed, const http::R
   if (!secrets_of(request).empty())
     return {401, "bad_token", "the password or token is unknown, or was revoked"};
   return {401, "no_token",
-          "to " + verb + ", sign in or send a token from `dunlin token add NAME --" + verb + "`"};
+          "to " + verb + ", sign in or send a token from `dunlin token add NAME --" + verb + "`" +
+              (request.tls && needed == feature::Permission::read
+                   ? std::string("; a client certificate needs the server name ") +
+                         security::kGatewayServerName
+                   : "")};
 }
 
 }  // namespace

@@ -133,7 +133,8 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
   }
   json answer{{"changed", changed.size()}};
   if (changed.empty()) return answer;
-  if (const SettingsCheck* const check = context.find<SettingsCheck>()) {
+  if (const SettingsCheck* const check = context.find<SettingsCheck>();
+      check && check->run_for_labels) {
     DUNLIN_ASSIGN(const SettingsCheck::Warnings warnings, check->run_for_labels(changed, consent));
     if (!warnings.empty()) answer["warnings"] = warnings;
   }
