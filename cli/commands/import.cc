@@ -700,7 +700,7 @@ void add_import_command(CLI::App& app, Command& chosen) {
       ->add_option("--precision", lines->precision,
                    "Read the times of line protocol as s, ms, us or ns (default: ns)")
       ->check(CLI::IsMember({"s", "ms", "us", "ns"}));
-  command.app->add_flag("--again", lines->again, "Also send what an earlier import has sent");
+  command.app->add_flag("--again", lines->again, "Store again what an earlier import has stored");
   command.app->add_flag("--force", lines->force,
                         "Also store readings that the node has, after a gateway has deleted them");
   command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing");

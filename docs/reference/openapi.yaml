@@ -419,7 +419,7 @@ paths:
       responses: *results
   /api/v2/query:
     post:
-      operationId: refuseFlux
+      operationId: queryFlux
       tags: [influxdb]
       summary: Refuses Flux, except for the two lists of keys with which ioBroker starts.
       responses:

@@ -121,10 +121,10 @@ fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::
   return settings;
 }
 
-// Returns for how long a device is out of reach between two sends. With a budget it sends no
+// Returns for how long a device is unreachable between two sends. With a budget it sends no
 // keep-alives, so a NAT cuts it off. `disconnects` is the guess for a device without an outline.
-Duration time_out_of_reach(const KnownDevice& device, const fleet::Settings& settings,
-                           bool disconnects) {
+Duration unreachable_time(const KnownDevice& device, const fleet::Settings& settings,
+                          bool disconnects) {
   Result<config::Document> document = config::Document::from_outline(device.outline, settings);
   if (!document.ok()) return {};
   config::Table link = document->root().table("link");
@@ -140,8 +140,8 @@ Result<void> check_reachable(const KnownDevice& device, const fleet::PlanWriter:
   if (!changes.contains("link.send_interval") && !changes.contains("link.disconnect") &&
       !changes.contains("link.budget"))
     return {};
-  const Duration after = time_out_of_reach(device, with_changes(device.settings, changes), true);
-  if (after <= std::max(kUnreachableMax, time_out_of_reach(device, device.settings, false)))
+  const Duration after = unreachable_time(device, with_changes(device.settings, changes), true);
+  if (after <= std::max(kUnreachableMax, unreachable_time(device, device.settings, false)))
     return {};
   const auto hours = std::chrono::ceil<std::chrono::hours>(after).count();
   return Error{Errc::invalid_argument,
