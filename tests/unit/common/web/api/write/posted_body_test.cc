@@ -55,6 +55,7 @@ TEST(PostedBody, PiecesAndGzipChangeNothing) {
 }
 
 TEST(PostedBody, PointsKeepTheirNanosecondsAndTheNameOfTheirMeasurement) {
+  EXPECT_EQ(outcome("a,_device=x v=1 1000"), "!1");
   EXPECT_EQ(outcome("% v=1 1001\n% v=2 -1\nW\\ h,_db=d v=3 1000\n% _ns=1i 5\n%,_db=e v=1\n% v=NaN"),
             "%@1 _db=d _ns=1 v=1\n%@-1 _db=d _ns=999 v=2\nW h@1 _db=d v=3\n!4!5!6");
   EXPECT_EQ(outcome("% v=1 1001", {.precision = "ns"}), "_@1 v=1\n");
