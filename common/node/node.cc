@@ -129,7 +129,12 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
   DUNLIN_TRY(node->replica_.start(now(), replica_start(std::move(contents))));
   if (node->options_.replica.link.paced()) node->link_.rest();
   node->steer_link();  // an agent without a budget left must not even connect
-  node->post([n = node.get()](const Moment& moment) { n->carry_out(moment); });
+  node->post([n = node.get()](const Moment& moment) {
+    // Report soon even without problems, because gateways still show those of the last run.
+    if (n->options_.replica.role == Role::agent)
+      n->replica_.set_problems(moment, n->reported_problems_);
+    n->carry_out(moment);
+  });
   node->thread_ = std::thread([n = node.get()] { n->run(); });
   if (node->transport_ != nullptr) {
     const ReplicaOptions& replica = node->options_.replica;

@@ -336,6 +336,24 @@ def a_pulled_cable_is_plugged_in(rig):
     same("verdicts", verdicts(), (1, "up", ["reporting", "up"]))
 
 
+@slow
+def an_input_is_repaired_while_the_device_is_away(rig):
+    server = Server(rig).start()
+    pond = joined(server, "pond", """
+        input = [{type = "host", interval = "2s"}, {type = "exec", command = ["tail", "-f", "level"]}]""")
+    problem(server, "input_failing")
+    pond.kill()
+    (rig.folder / "level").touch()
+    problem(server, "offline")
+    broker = int((server.dir / "authority/broker/mosquitto.pid").read_text())
+    os.kill(broker, signal.SIGSTOP)
+    [[before]] = pond.start().sql("SELECT count(*) FROM host")
+    shows(pond, f"SELECT count(*) > {before + 18} FROM host", [[1]])  # its first report was due by now
+    os.kill(broker, signal.SIGCONT)
+    ends(server, "offline")
+    ends(server, "input_failing")
+
+
 @test
 def a_budget_is_raised(rig):
     server = Server(rig).start()
