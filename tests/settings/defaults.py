@@ -65,6 +65,12 @@ def a_program_needs_no_flush(rig):
 
 
 @test
+def the_status_says_why_a_script_crashes(rig):
+    node = start_programs(rig, a=["/usr/bin/python3", "-c", "import adafruit_dht"])
+    rig.eventually(lambda: expect("No module named" in str(node.ask("/v1/status")), node.ask("/v1/status")))
+
+
+@test
 def a_stop_keeps_the_whole_lines_of_a_program_and_a_crash_ends_it(rig):
     script = "trap 'printf \"2\\n3\"; exit' TERM; echo $$ >pid; echo 1; sleep 999 & wait"
     node = start_programs(rig, a=["sh", "-c", script])

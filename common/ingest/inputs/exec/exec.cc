@@ -10,6 +10,7 @@
 
 #include "common/base/child_program.h"
 #include "common/base/files.h"
+#include "common/base/problem.h"
 #include "common/ingest/formats/text.h"
 #include "common/ingest/inputs/input.h"
 #include "common/ingest/inputs/intake.h"
@@ -135,7 +136,9 @@ class ExecInput final : public Input {
     ProgramOutput output(options_.format, place(), sink);
     Intake& lines = output.lines();
     LineSplitter errors(kErrorLineBytesMax);
+    std::string last_error;  // Python names the cause at the end of its traceback
     const LineSplitter::OnLine on_error = [&](std::uint64_t, Result<std::string_view> line) {
+      if (line.ok() && !line->empty()) last_error = ": " + foreign_text(std::string(*line), 120);
       sink.report(place() + " stderr",
                   line.ok() ? Error{Errc::io, excerpt(line.value())} : line.error());
     };
@@ -164,7 +167,8 @@ class ExecInput final : public Input {
                                         [&] { return output.read_some(program.out(), false); }));
         if (!options_.interval) heard = Clock::now();
       }
-      if (end) return end->empty() ? Result<void>() : Error{Errc::io, place() + ": " + *end};
+      if (end)
+        return end->empty() ? Result<void>() : Error{Errc::io, place() + ": " + *end + last_error};
       if (options_.timeout && Clock::now() - heard > *options_.timeout) {
         return {Errc::timeout,
                 place() + (options_.interval
