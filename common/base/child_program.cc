@@ -75,6 +75,10 @@ void ask_for_plain_lines(std::vector<std::string>& environment) {
     std::erase_if(environment, [name](const std::string& each) { return each.starts_with(name); });
     environment.emplace_back(setting);
   }
+  // Do what `stdbuf -oL` does, so that grep, sed and programs in C flush within a pipeline, too.
+  const std::string library = "/usr/libexec/coreutils/libstdbuf.so";
+  if (std::getenv("LD_PRELOAD") == nullptr && ::access(library.c_str(), R_OK) == 0)
+    environment.insert(environment.end(), {"LD_PRELOAD=" + library, "_STDBUF_O=L"});
 }
 
 // Returns whether to hide an environment variable from child programs. DUNLIN_* settings may

@@ -57,6 +57,7 @@ def a_program_needs_no_flush(rig):
                 "perl": ["perl", "-le", "print 7; sleep"],
                 "ruby": ["ruby", "-e", "puts 7; sleep"],
                 "colours": ["sh", "-c", f"/usr/bin/python3 -c '{python}' | jq -C '{{value: .}}'"],
+                "pipeline": ["sh", "-c", "./sensor | grep 7 | cut -c 1 | sed s/x//"],
                 "prompt": ["sh", "-c", "read -r password </dev/tty; printf '7\\r\\n'; sleep 999"]}
     node = start_programs(rig, **commands)
     for name in commands:
