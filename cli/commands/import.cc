@@ -562,8 +562,12 @@ void print_report(const std::string& file, const LineReport& report, bool dry_ru
     say(stdout, "Left out " + count_of(report.internal_lines, "line") +
                     " of _internal, the statistics of InfluxDB itself.");
   if (dry_run) return say(stdout, "Nothing was stored, because of --dry-run.");
-  say(stdout, count_of(counts.stored, "reading was", "readings were") + " stored, and " +
-                  count_of(counts.known, "was", "were") + " already there");
+  // The node does not count the points that a write replaces.
+  const bool has_points = counts.stored > 0 && report.databases.size() > report.databases.count("");
+  std::string outcome = count_of(counts.stored, "reading was", "readings were") + " stored";
+  if (counts.known > 0 || !has_points)
+    outcome += ", and " + count_of(counts.known, "was", "were") + " already there";
+  say(stdout, outcome + (has_points ? "; points replace their earlier copies" : ""));
 }
 
 // The options beside those of CSV.

@@ -181,7 +181,7 @@ TEST(Corrections, UndoExactlyAResumedImportOfAnAgent) {
     });
   };
   ASSERT_TRUE(has(kRows)) << cut << resumed;
-  EXPECT_THAT(resumed, Not(HasSubstr(" 0 were already there")));
+  EXPECT_THAT(resumed, testing::ContainsRegex(" [1-9][0-9]* were already there"));
 
   EXPECT_THAT(gateway.dunlin({"reading", "delete", "--import", id, "--yes"}).text,
               HasSubstr("affects 4000 readings"));

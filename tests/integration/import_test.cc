@@ -51,9 +51,10 @@ air,room=hall n=2i 1700000000000000000
       DUNLIN_ASSERT_OK(to.start());
       const std::string import = "dunlin reading import --config " + to.config() +
                                  (format == "csv" ? " --stream air --tag room --yes " : " ");
-      EXPECT_THAT(sh("dunlin reading export air --config from.toml -o " + format +
-                     " --compression " + compression + " | tee file | " + import + "-"),
-                  ContainsRegex("14 readings were stored, and 0 were already there\n$"));
+      EXPECT_THAT(
+          sh("dunlin reading export air --config from.toml -o " + format + " --compression " +
+             compression + " | tee file | " + import + "-"),
+          ContainsRegex("14 readings were stored(, and 0 were already there|; points [a-z ]*)\n$"));
       EXPECT_THAT(sh(import + "file"), HasSubstr("and 14 were already there"));
       EXPECT_THAT(sh(import + (format == "csv" ? "file" : "file --again")),
                   Not(HasSubstr("exit ")));
