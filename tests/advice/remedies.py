@@ -337,21 +337,27 @@ def a_pulled_cable_is_plugged_in(rig):
 
 
 @slow
-def an_input_is_repaired_while_the_device_is_away(rig):
+def a_configuration_is_repaired_while_the_device_is_away(rig):
+    def reload(text):
+        pond.config.write_text(text)
+        rig.running["pond"].send_signal(signal.SIGHUP)
+
     server = Server(rig).start()
-    pond = joined(server, "pond", """
-        input = [{type = "host", interval = "2s"}, {type = "exec", command = ["tail", "-f", "level"]}]""")
-    problem(server, "input_failing")
-    pond.kill()
-    (rig.folder / "level").touch()
-    problem(server, "offline")
-    broker = int((server.dir / "authority/broker/mosquitto.pid").read_text())
-    os.kill(broker, signal.SIGSTOP)
-    [[before]] = pond.start().sql("SELECT count(*) FROM host")
-    shows(pond, f"SELECT count(*) > {before + 18} FROM host", [[1]])  # its first report was due by now
-    os.kill(broker, signal.SIGCONT)
-    ends(server, "offline")
-    ends(server, "input_failing")
+    pond = joined(server, "pond", 'input = [{type = "host", interval = "2s"}]')
+    good = pond.config.read_text()
+    reload(good.replace("interval", "intervall"))
+    problem(server, "reported", "configuration")
+    supervisor = rig.running["server"]
+    supervisor.send_signal(signal.SIGSTOP)
+    rig.callback(supervisor.send_signal, signal.SIGCONT)
+    os.kill(int((server.dir / "authority/broker/mosquitto.pid").read_text()), signal.SIGKILL)
+    [[before]] = pond.sql("SELECT count(*) FROM host")
+    reload(good)
+    query = f"SELECT count(*) > {before + 18} FROM host"  # its first report is due before that
+    shows(pond, query, [[1]])
+    supervisor.send_signal(signal.SIGCONT)
+    shows(server, query, [[1]])
+    ends(server, "reported")
 
 
 @test
