@@ -293,8 +293,7 @@ def a_restored_server_catches_up(rig):
 
     server = Server(rig).start()
     joined(server, "pond")
-    token = server.token
-    reconfigured(server, '[backup]\nfolder = "nightly"\n').token = token
+    reconfigured(server, '[backup]\nfolder = "nightly"\n')
     server.dunlin("setting", "set", "--label", "south", "log.format=json")
     rig.dunlin(*advised(server, "backup_incomplete", "server backup", FOLDER="saved"), "--dir", server.dir)
     ends(server, "backup_incomplete")
