@@ -140,7 +140,7 @@ TEST_F(PipeTest, ABrokerThatForgetsEverythingLosesNothing) {
   PipeSourceOptions source;
   source.mode = Mode::trickle;
   source.readings = 1000;
-  source.trickle_period = std::chrono::milliseconds(1);
+  source.trickle_period = std::chrono::milliseconds(5);  // the run must outlast the kill
   auto run_end = std::async(std::launch::async, [&] { run(broker->port(), source); });
   EXPECT_TRUE(test::eventually([&] { return watched->last_id().value() >= 100; }));
   broker->kill();
