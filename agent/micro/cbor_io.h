@@ -43,7 +43,6 @@ class Writer {
   Writer& hex(const Bytes& value);
   Writer& head(Major major, uint64_t value);
   Writer& number(uint64_t value);
-  Writer& small(uint8_t below_24) { return byte(below_24); }  // a number, in less code
   Writer& integer(uint64_t twos_complement);
   Writer& array(size_t items);
   Writer& boolean(bool value) { return byte(value ? kTrue : kFalse); }

@@ -42,7 +42,7 @@ bool Catalog::next(ControlEntry& entry) const {
   return entry.parse({start, static_cast<size_t>(data_ + size_ - start)});
 }
 
-[[gnu::noinline]] bool Catalog::find(uint64_t seq, ControlEntry& entry) const {
+bool Catalog::find(uint64_t seq, ControlEntry& entry) const {
   for (entry.stored = {}; next(entry);) {
     if (entry.seq == seq) return true;
   }

@@ -80,14 +80,7 @@ const char* read_string(Reader& in, size_t size_max) {
 
 using namespace dunlin::micro;
 
-// Lets GCC build the library as one unit with -fwhole-program, which makes it smaller.
-#if __has_cpp_attribute(gnu::externally_visible)
-#define DUNLIN_MICRO_API [[gnu::externally_visible]]
-#else
-#define DUNLIN_MICRO_API
-#endif
-
-DUNLIN_MICRO_API const char* dunlin_micro_explain(dunlin_micro_result result) {
+const char* dunlin_micro_explain(dunlin_micro_result result) {
   static const char* const kSentences[] = {"ok",
                                            "the configuration or the port is invalid",
                                            "the credentials are absent or damaged",
@@ -103,8 +96,8 @@ DUNLIN_MICRO_API const char* dunlin_micro_explain(dunlin_micro_result result) {
                                                                 : "unknown result";
 }
 
-DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
-                                                                   dunlin_micro_credentials* out) {
+dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
+                                                  dunlin_micro_credentials* out) {
   static constexpr Fixed<7> kKeyPrefix{{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20}};
   if (out == nullptr) return DUNLIN_MICRO_BAD_CONFIG;
   const Bytes all{static_cast<const uint8_t*>(file), file == nullptr ? 0 : size};
@@ -135,8 +128,7 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_read_credentials(const void* f
   return DUNLIN_MICRO_OK;
 }
 
-DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_open(dunlin_micro* memory,
-                                                       const dunlin_micro_config* config) {
+dunlin_micro_result dunlin_micro_open(dunlin_micro* memory, const dunlin_micro_config* config) {
   if (memory == nullptr) return DUNLIN_MICRO_BAD_CONFIG;
   memory->opaque[0] = 0;
   if (config == nullptr || !is_complete(*config)) return DUNLIN_MICRO_BAD_CONFIG;
@@ -150,29 +142,28 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_open(dunlin_micro* memory,
   return mount(new (memory) Agent(*config, nonce));
 }
 
-DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_number(double number) {
+dunlin_micro_value dunlin_micro_number(double number) {
   return {DUNLIN_MICRO_REAL, {number}};
 }
 
-DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_integer(int64_t integer) {
+dunlin_micro_value dunlin_micro_integer(int64_t integer) {
   dunlin_micro_value value{DUNLIN_MICRO_INTEGER, {}};
   value.as.integer = integer;
   return value;
 }
 
-DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_bool(bool truth) {
+dunlin_micro_value dunlin_micro_bool(bool truth) {
   return {DUNLIN_MICRO_BOOL, dunlin_micro_integer(truth).as};
 }
 
-DUNLIN_MICRO_API dunlin_micro_value dunlin_micro_text(const char* text) {
+dunlin_micro_value dunlin_micro_text(const char* text) {
   dunlin_micro_value value{DUNLIN_MICRO_TEXT, {}};
   value.as.text = text;
   return value;
 }
 
-DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, size_t stream,
-                                                         const dunlin_micro_value* values,
-                                                         size_t count) {
+dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, size_t stream,
+                                        const dunlin_micro_value* values, size_t count) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr) return DUNLIN_MICRO_NOT_OPEN;
   Result result = mount(agent);
@@ -181,7 +172,7 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_append(dunlin_micro* memory, s
   return result;
 }
 
-DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory, uint64_t utc_ms) {
+dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory, uint64_t utc_ms) {
   Agent* const agent = agent_in(memory);
   DUNLIN_MICRO_TRY(mount(agent));
   if (!is_plausible_utc(utc_ms)) return DUNLIN_MICRO_BAD_VALUE;
@@ -190,13 +181,13 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_set_time(dunlin_micro* memory,
   return DUNLIN_MICRO_OK;
 }
 
-DUNLIN_MICRO_API const char* dunlin_micro_subscription(dunlin_micro* memory) {
+const char* dunlin_micro_subscription(dunlin_micro* memory) {
   Agent* const agent = agent_in(memory);
   return agent == nullptr ? "" : agent->outbox.inbox(nullptr);
 }
 
-DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
-                                                       dunlin_micro_bytes* payload) {
+dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
+                                      dunlin_micro_bytes* payload) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr) return DUNLIN_MICRO_NOT_OPEN;
   DUNLIN_MICRO_TRY(agent->outbox.hello(false));
@@ -206,16 +197,15 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, con
   return DUNLIN_MICRO_OK;
 }
 
-DUNLIN_MICRO_API void dunlin_micro_set_connected(dunlin_micro* memory, bool connected) {
+void dunlin_micro_set_connected(dunlin_micro* memory, bool connected) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr) return;
   agent->connected = connected;
   agent->session.restart();
 }
 
-DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, const char* topic,
-                                                          size_t topic_size, const void* payload,
-                                                          size_t size) {
+dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, const char* topic, size_t topic_size,
+                                         const void* payload, size_t size) {
   Agent* const agent = agent_in(memory);
   DUNLIN_MICRO_TRY(mount(agent));
   for (Reader keys(agent->config.credentials->gateways);
@@ -229,7 +219,7 @@ DUNLIN_MICRO_API dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, 
   return DUNLIN_MICRO_OK;
 }
 
-DUNLIN_MICRO_API uint32_t dunlin_micro_poll(dunlin_micro* memory) {
+uint32_t dunlin_micro_poll(dunlin_micro* memory) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr || !agent->connected) return kIdleMs;
   const auto wait_ms = [&] {
@@ -241,11 +231,11 @@ DUNLIN_MICRO_API uint32_t dunlin_micro_poll(dunlin_micro* memory) {
   return agent->outbox.empty() || agent->outbox.publish() ? wait_ms() : kBusyMs;
 }
 
-DUNLIN_MICRO_API void dunlin_micro_flush(dunlin_micro* memory) {
+void dunlin_micro_flush(dunlin_micro* memory) {
   if (Agent* const agent = agent_in(memory)) agent->session.flush();
 }
 
-DUNLIN_MICRO_API dunlin_micro_status dunlin_micro_get_status(dunlin_micro* memory) {
+dunlin_micro_status dunlin_micro_get_status(dunlin_micro* memory) {
   const Agent* const agent = agent_in(memory);
   if (agent == nullptr) return {0, 0, 0, false, false, DUNLIN_MICRO_NOT_OPEN};
   const Store& store = agent->store;

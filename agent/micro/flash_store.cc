@@ -54,7 +54,7 @@ void apply_catalog(State& state, uint64_t position) {
 // Rebuilds the state, record by record.
 class Store::Replay {
  public:
-  [[gnu::noinline]] explicit Replay(FlashRing& ring) : ring_(ring) {}
+  explicit Replay(FlashRing& ring) : ring_(ring) {}
 
   void move_to(uint32_t page) {
     position_ = uint64_t{page} * kPage;
@@ -210,7 +210,7 @@ Result Store::begin_epoch() {
   memset(stream_ids_, 0, sizeof stream_ids_);
   Writer open = batch_.scratch();
   open.array(3)
-      .small(ControlEntry::kOpen)
+      .number(ControlEntry::kOpen)
       .bytes(public_key_of(config_.credentials->key))
       .text(config_.credentials->name);
   catalog_.clear();
@@ -319,7 +319,7 @@ Result Store::define(size_t stream) {
   if (stream_ids_[stream] != 0) return DUNLIN_MICRO_OK;
   const uint64_t id = state_.control.head + 1;
   Writer operation = batch_.scratch();
-  write_schema(operation.array(5).small(ControlEntry::kDefine).number(id).number(id),
+  write_schema(operation.array(5).number(ControlEntry::kDefine).number(id).number(id),
                config_.streams[stream]);
   DUNLIN_MICRO_TRY(add_control(operation));
   stream_ids_[stream] = id;
@@ -357,7 +357,7 @@ Result Store::set_utc_offset(uint64_t offset, uint64_t uncertainty_ms) {
   state_.utc_offset = offset != 0 ? offset : 1;  // 0 would mean "unknown"
   if (state_.unanchored == 0) return commit();
   Writer anchor = batch_.scratch();
-  anchor.array(6).small(ControlEntry::kTimeAnchor).number(state_.boot).text("").number(now * 1000);
+  anchor.array(6).number(ControlEntry::kTimeAnchor).number(state_.boot).text("").number(now * 1000);
   return add_control(anchor.number((offset + now) * 1000).number(uncertainty_ms * 1000));
 }
 
@@ -381,7 +381,7 @@ Result Store::declare_lost(uint8_t track, const Interval& entries) {
   const uint64_t readings = track == kControlTrack ? 0 : entries.last - entries.first + 1;
   const Hash unknown{};
   Writer lost = batch_.scratch();
-  lost.array(4).small(ControlEntry::kLost).number(state_.epoch).small(track).array(1);
+  lost.array(4).number(ControlEntry::kLost).number(state_.epoch).number(track).array(1);
   lost.array(5).number(entries.first).number(entries.last).bytes(unknown).bytes(unknown);
   return add_control(lost.number(readings), readings);
 }

@@ -23,7 +23,7 @@ class SendQueue {
  private:
   static constexpr size_t kCapacity = 8;
   Interval intervals_[kCapacity];
-  size_t count_;  // without an initialiser, so that one memset clears a Connection
+  size_t count_ = 0;
 };
 
 // Delivers the logs during one connection (docs/internals/micro.md). The agent reports, a gateway

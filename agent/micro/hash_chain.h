@@ -11,7 +11,7 @@ constexpr size_t kPublicKeyBytes = 91;
 constexpr uint8_t kControlTrack = 0, kReadingsTrack = 1;
 
 template <size_t N>
-struct alignas(N % 4 == 0 ? 4 : 1) Fixed {  // whole words take less code to copy
+struct Fixed {
   uint8_t data[N];
   operator Bytes() const { return {data, N}; }
 };

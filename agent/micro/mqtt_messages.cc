@@ -65,8 +65,8 @@ Writer Outbox::begin(Type type, size_t items) {
   clear();
   type_ = type;
   Writer out(message_, sizeof message_);
-  start_ = out.array(5).small(kProtocol).small(0).number(nonce_).number(++counter_).size();
-  return out.array(items).small(static_cast<uint8_t>(type));
+  start_ = out.array(5).number(kProtocol).number(0).number(nonce_).number(++counter_).size();
+  return out.array(items).number(static_cast<uint8_t>(type));
 }
 
 Result Outbox::add_signature(Writer& out, const Hash& statement) {
@@ -89,10 +89,10 @@ Result Outbox::hello(bool up) {
   const size_t logs = !up ? 0 : heads[kReadingsTrack] == 0 ? 1 : 2;
   Writer out = begin(Type::hello, 14);
   out.bytes(store_.node()).bytes(public_key_of(credentials.key)).text(credentials.name);
-  out.small(0).small(up).array(logs);  // the role "agent"
+  out.number(0).number(up).array(logs);  // the role "agent"
   for (size_t track = 0; track < logs; ++track)
     out.array(3).number(state.epoch).number(track).number(heads[track]);
-  out.small(0).array(3).text("micro");  // the minor version, and the capabilities
+  out.number(0).array(3).text("micro");  // the minor version, and the capabilities
   write_capability(out, "max_message/", config_.receive_max);
   write_capability(out, config_.sleeps ? "sleeps/" : "paced/", contact_seconds(config_));
   out.number(nonce_).number(counter_).number(state.chain.stamp);
@@ -118,11 +118,11 @@ void Outbox::report(const Health& health) {
   out.array(state.chain.head == 0 ? 1 : 2);
   add_log(kControlTrack, state.control.head, state.control.hash);
   if (state.chain.head > 0) add_log(kReadingsTrack, state.chain.head, state.chain.hash);
-  out.boolean(false).array(3).number(store_.ring().size()).number(store_.free_bytes()).small(0);
+  out.boolean(false).array(3).number(store_.ring().size()).number(store_.free_bytes()).number(0);
   out.array(2).number(health.refused).array(0).byte(kNull);  // no silent streams or failing inputs
   write_problems(out, health);
-  out.array(9).small(0).small(0).small(0).small(0);  // the link has no budget
-  out.number(contact_seconds(config_)).small(0).boolean(config_.sleeps).boolean(false);
+  out.array(9).number(0).number(0).number(0).number(0);  // the link has no budget
+  out.number(contact_seconds(config_)).number(0).boolean(config_.sleeps).boolean(false);
   finish(out.boolean(true));  // wants an Ack
 }
 
@@ -146,9 +146,9 @@ Writer Outbox::begin_segment(uint8_t track, const Interval& entries, const Hash&
                              uint64_t needs) {
   const bool backlog = track == kReadingsTrack && entries.last != store_.state().sent;
   Writer out = begin(Type::segments, 6);
-  start_ = out.small(backlog).small(0).boolean(false).array(1).size();
+  start_ = out.number(backlog).number(0).boolean(false).array(1).size();
   out.array(12)
-      .small(kSegmentFormat)
+      .number(kSegmentFormat)
       .bytes(store_.node())
       .number(store_.state().epoch)
       .number(track);
@@ -156,7 +156,7 @@ Writer Outbox::begin_segment(uint8_t track, const Interval& entries, const Hash&
       .number(entries.last)
       .bytes(before)
       .number(needs)
-      .small(kColumnsCodec);
+      .number(kColumnsCodec);
 }
 
 // `columns` is the offset at which the payload begins.

@@ -28,7 +28,7 @@ class IntegerColumn {
  public:
   enum Mode : uint8_t { kDelta = 2, kDelta2 = 3 };
   // The column holds the values times `scale`. GCC 14 would inline this, which costs flash.
-  [[gnu::noinline]] explicit IntegerColumn(Writer& out, Mode mode = kDelta, uint32_t scale = 1)
+  explicit IntegerColumn(Writer& out, Mode mode = kDelta, uint32_t scale = 1)
       : out_(out), start_(out.size()), scale_(scale), mode_(mode) {}
 
   void add(uint64_t value) {
@@ -110,7 +110,7 @@ struct Dictionary {
 
   // Returns N if there is no room.
   template <typename Same>
-  [[gnu::noinline]] size_t index_of(const T& value, Same same) {
+  size_t index_of(const T& value, Same same) {
     size_t index = 0;
     while (index < size && !same(values[index], value)) ++index;
     if (index == size && size < N) values[size++] = value;
@@ -135,9 +135,7 @@ void write_texts(Writer& out, const Cursor& start, size_t field) {
     indices.add(texts.index_of(cell.content, equal));
 }
 
-// Inlined, it shares its stack with the other columns.
-[[gnu::always_inline]] inline void write_shape(Writer& out, const Batch& batch,
-                                               const Reading& shape) {
+void write_shape(Writer& out, const Batch& batch, const Reading& shape) {
   const Cursor rows(batch, &shape);
   if (shape.boot != 0)
     write_column(IntegerColumn(out), rows, [](const Cursor& row) { return row.reading.boot; });
@@ -183,10 +181,10 @@ void Chain::append(const Reading& reading) {
   append_without_hash(reading);
   uint8_t buffer[56];
   Writer entry(buffer, sizeof buffer);
-  entry.array(3).number(head).number(stamp).array(1).array(4).small(kSamples).number(
+  entry.array(3).number(head).number(stamp).array(1).array(4).number(kSamples).number(
       reading.stream);
   if (reading.boot != 0) entry.array(2).number(reading.boot);
-  entry.integer(time_ms * 1000).array(1).array(1 + reading.cell_count()).small(0);
+  entry.integer(time_ms * 1000).array(1).array(1 + reading.cell_count()).number(0);
   hash = hash_of(hash, hash_of(entry.written(), reading.cells));
 }
 

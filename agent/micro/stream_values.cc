@@ -110,7 +110,7 @@ void write_schema(Writer& out, const dunlin_micro_stream& stream) {
         .text(field.name)
         .number(field.type)
         .text(field.unit)
-        .small(field.decimals);
+        .number(field.decimals);
     if (has_kind) out.number(field.kind).text("").array(0);
   }
 }

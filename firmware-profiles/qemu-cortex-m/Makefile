@@ -28,7 +28,7 @@ $(out)/%.o: %.c Makefile
 # As one unit, the library is smaller.
 $(out)/library.o: $(wildcard $(agent)/*.cc $(agent)/*.h) Makefile
 	printf '#include "%s"\n' $(notdir $(wildcard $(agent)/*.cc)) >$(@:.o=.cc)
-	$(compile) $(warnings) -std=c++17 -fno-exceptions -fno-rtti -fwhole-program -fconserve-stack \
+	$(compile) $(warnings) -std=c++17 -fno-exceptions -fno-rtti -fconserve-stack \
 	  -fno-inline-functions-called-once -fcallgraph-info=su -c $(@:.o=.cc) -o $@
 $(out)/sources/%.o: $(out)/sources/%.c Makefile
 	$(compile) -c $< -o $@

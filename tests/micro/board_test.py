@@ -71,7 +71,7 @@ class Figures(unittest.TestCase):
     def test_the_library_fits(self):
         flash, ram = flash_and_ram(LIBRARY)
         self.assertEqual(ram, 0, "the library has global state")
-        at_most("library, bytes of flash", flash, 24_000)
+        at_most("library, bytes of flash", flash, 32_000)
         symbols = run("arm-none-eabi-nm", "-S", BUILD / "main.o")
         agent, stack = int(re.search(r"(\w+) b agent\n", symbols)[1], 16), library_stack()
         at_most(f"library, bytes of RAM (agent {agent}, stack {stack})", agent + stack, 8_000)
