@@ -1,4 +1,8 @@
+# Only tests use the library for microcontrollers in this build.
+set(DUNLIN_MICRO_LIBRARIES dunlin_options dunlin_mbedcrypto)
 add_subdirectory(micro)
+target_compile_options(dunlin_micro PRIVATE -O2)
+
 add_subdirectory(updater)
 dunlin_library(agent COLD
   SOURCES

@@ -34,7 +34,7 @@ image_packages=(
   qemu-system-arm qemu-system-x86 u-boot-qemu ovmf device-tree-compiler
 )
 # Needed to build the example for a Cortex-M from Debian's source packages, and to boot it.
-micro_packages=(gcc-arm-none-eabi libnewlib-arm-none-eabi make dpkg-dev qemu-system-arm)
+micro_packages=(gcc-arm-none-eabi libnewlib-arm-none-eabi cmake ninja-build dpkg-dev qemu-system-arm)
 # Content of a sysroot.
 sysroot_packages=(libc6-dev libstdc++-12-dev "${library_packages[@]}")
 

@@ -1,5 +1,6 @@
 #include "dunlin_micro.h"
 
+#include "client_access.h"
 #include "gateway_session.h"
 #include "stream_values.h"
 
@@ -51,8 +52,8 @@ Result mount(Agent* agent) {
 // An unconfirmed session only greets and reports, and writes nothing. So it can tell of a failed
 // flash.
 void work(Agent& agent) {
-  const bool only_reports = agent.store.write_failed() && !agent.session.confirmed() &&
-                            agent.store.state().control.head > 0;
+  const bool only_reports = agent.store.write_failed() && !agent.store.hash_failed() &&
+                            !agent.session.confirmed() && agent.store.state().control.head > 0;
   agent.error = only_reports ? DUNLIN_MICRO_OK : agent.store.mount();
   if (agent.error == DUNLIN_MICRO_OK) agent.error = agent.session.step();
   if (agent.error == DUNLIN_MICRO_OK) return;
@@ -63,8 +64,8 @@ void work(Agent& agent) {
 
 bool is_complete(const dunlin_micro_config& config) {
   const dunlin_micro_port* const port = config.port;
-  return port && port->read && port->program && port->erase && port->clock_ms && port->random &&
-         port->publish && FlashRing::supports(*port) && config.send_interval_s <= 31 * 86400 &&
+  return port && port->read && port->program && port->erase && port->clock_ms &&
+         FlashRing::supports(*port) && config.send_interval_s <= 31 * 86400 &&
          (config.receive_max == 0 || config.receive_max >= DUNLIN_MICRO_RECEIVE_MIN);
 }
 
@@ -75,6 +76,33 @@ const char* read_string(Reader& in, size_t size_max) {
 }
 
 }  // namespace
+
+const dunlin_micro_config* config_of(dunlin_micro* memory) {
+  const Agent* const agent = agent_in(memory);
+  return agent == nullptr ? nullptr : &agent->config;
+}
+
+uint32_t poll_agent(dunlin_micro* memory, Publish publish, void* context) {
+  Agent* const agent = agent_in(memory);
+  if (agent == nullptr || !agent->connected) return kIdleMs;
+  if (publish == nullptr) {
+    agent->error = DUNLIN_MICRO_BAD_CONFIG;
+    return kIdleMs;
+  }
+  const auto wait_ms = [&] {
+    const uint64_t now = agent->store.clock_ms();
+    const uint64_t due = greater(agent->session.deadline(), agent->resume_at);
+    return static_cast<uint32_t>(lesser(greater(due, now) - now, kIdleMs));
+  };
+  Outbox& outbox = agent->outbox;
+  if (outbox.empty() && wait_ms() == 0) work(*agent);
+  if (outbox.empty()) return wait_ms();
+  const Bytes payload = outbox.payload();
+  const bool retain = outbox.type() == Type::hello;
+  if (!publish(context, outbox.topic(), payload.data, payload.size, retain)) return kBusyMs;
+  outbox.clear();
+  return wait_ms();
+}
 
 }  // namespace dunlin::micro
 
@@ -100,6 +128,8 @@ dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
                                                   dunlin_micro_credentials* out) {
   static constexpr Fixed<7> kKeyPrefix{{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20}};
   if (out == nullptr) return DUNLIN_MICRO_BAD_CONFIG;
+  *out = {};
+  if (psa_crypto_init() != PSA_SUCCESS) return DUNLIN_MICRO_CRYPTO_FAILED;
   const Bytes all{static_cast<const uint8_t*>(file), file == nullptr ? 0 : size};
   Reader in(all);
   in.require(in.array() == 11 && equal(in.item().content, bytes_of("dunlin micro")) &&
@@ -118,14 +148,15 @@ dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
              out->certificate.size <= DUNLIN_MICRO_CERTIFICATE_MAX && out->gateways.size > 0 &&
              out->gateways.size % kPublicKeyBytes == 0 &&
              out->gateways.size / kPublicKeyBytes <= DUNLIN_MICRO_GATEWAYS_MAX);
+  const HashMonitor hashes;
   const Hash checksum = hash_of(in.ok() ? in.since(all) : Bytes{});
-  if (!equal(in.raw(4), {checksum.data, 4})) {
-    *out = {};
-    return DUNLIN_MICRO_BAD_CREDENTIALS;
+  if (equal(in.raw(4), {checksum.data, 4})) {
+    Writer(reinterpret_cast<uint8_t*>(out->node), sizeof out->node)
+        .hex(node_id_of(public_key_of(out->key)));
+    if (!hashes.failed()) return DUNLIN_MICRO_OK;
   }
-  Writer(reinterpret_cast<uint8_t*>(out->node), sizeof out->node)
-      .hex(node_id_of(public_key_of(out->key)));
-  return DUNLIN_MICRO_OK;
+  *out = {};
+  return hashes.failed() ? DUNLIN_MICRO_CRYPTO_FAILED : DUNLIN_MICRO_BAD_CREDENTIALS;
 }
 
 dunlin_micro_result dunlin_micro_open(dunlin_micro* memory, const dunlin_micro_config* config) {
@@ -135,11 +166,13 @@ dunlin_micro_result dunlin_micro_open(dunlin_micro* memory, const dunlin_micro_c
   if (config->credentials == nullptr || config->credentials->key.size == 0)
     return DUNLIN_MICRO_BAD_CREDENTIALS;
   if (!streams_are_valid(config->streams, config->stream_count)) return DUNLIN_MICRO_BAD_STREAM;
+  if (psa_crypto_init() != PSA_SUCCESS) return DUNLIN_MICRO_CRYPTO_FAILED;
   uint64_t nonce = 0;
-  if (!config->port->random(config->port->context, &nonce, sizeof nonce))
-    return DUNLIN_MICRO_CRYPTO_FAILED;
+  DUNLIN_MICRO_TRY(draw_random(*config->port, nonce));
+  Agent* const agent = new (memory) Agent(*config, nonce);
+  if (agent->store.hash_failed()) return DUNLIN_MICRO_CRYPTO_FAILED;  // its node id is wrong
   memory->opaque[0] = kOpenMark;
-  return mount(new (memory) Agent(*config, nonce));
+  return mount(agent);
 }
 
 dunlin_micro_value dunlin_micro_number(double number) {
@@ -190,6 +223,7 @@ dunlin_micro_result dunlin_micro_will(dunlin_micro* memory, const char** topic,
                                       dunlin_micro_bytes* payload) {
   Agent* const agent = agent_in(memory);
   if (agent == nullptr) return DUNLIN_MICRO_NOT_OPEN;
+  if (agent->store.hash_failed()) DUNLIN_MICRO_TRY(mount(agent));
   DUNLIN_MICRO_TRY(agent->outbox.hello(false));
   *topic = agent->outbox.topic();
   *payload = agent->outbox.payload();
@@ -220,15 +254,9 @@ dunlin_micro_result dunlin_micro_receive(dunlin_micro* memory, const char* topic
 }
 
 uint32_t dunlin_micro_poll(dunlin_micro* memory) {
-  Agent* const agent = agent_in(memory);
-  if (agent == nullptr || !agent->connected) return kIdleMs;
-  const auto wait_ms = [&] {
-    const uint64_t now = agent->store.clock_ms();
-    const uint64_t due = greater(agent->session.deadline(), agent->resume_at);
-    return static_cast<uint32_t>(lesser(greater(due, now) - now, kIdleMs));
-  };
-  if (agent->outbox.empty() && wait_ms() == 0) work(*agent);
-  return agent->outbox.empty() || agent->outbox.publish() ? wait_ms() : kBusyMs;
+  const dunlin_micro_config* const config = config_of(memory);
+  return config == nullptr ? kIdleMs
+                           : poll_agent(memory, config->port->publish, config->port->context);
 }
 
 void dunlin_micro_flush(dunlin_micro* memory) {

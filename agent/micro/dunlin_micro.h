@@ -1,11 +1,11 @@
 #pragma once
 // Dunlin's agent for microcontrollers. It keeps readings in a ring in NOR flash, and delivers them
-// to gateways through the application's MQTT client. docs/guides/microcontrollers.md shows how to
-// use it.
+// to gateways through dunlin_micro_client.h or the application's own MQTT client.
+// docs/guides/microcontrollers.md shows how to use it.
 //
-// The library has no heap, threads or global state, but Mbed TLS allocates while it signs and
-// verifies. Call the functions of one agent from one task at a time, and never from a callback of
-// its port. Any call may write to the flash, and the power may fail at any moment.
+// The agent has no heap or threads, but Mbed TLS allocates while it hashes, signs and verifies. The
+// agent calls psa_crypto_init() itself. Call the library from one task at a time, and never from a
+// callback of its port. Any call may write to the flash, and the power may fail at any moment.
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,7 +37,7 @@ typedef enum {
   DUNLIN_MICRO_OTHER_LAYOUT,     // the flash has a log of another size or version; it is untouched
   DUNLIN_MICRO_CATALOG_FULL,     // too many changes of streams await a gateway
   DUNLIN_MICRO_FLASH_FAILED,     // the next call tries again
-  DUNLIN_MICRO_CRYPTO_FAILED,    // Mbed TLS lacks memory, or the port has no random bytes
+  DUNLIN_MICRO_CRYPTO_FAILED,    // Mbed TLS lacks memory or random bytes; try again
   DUNLIN_MICRO_NOT_OPEN
 } dunlin_micro_result;
 
@@ -90,9 +90,10 @@ typedef struct {
   // Returns the milliseconds since any moment, such as power-up or 1970. Nobody may set it forward.
   // A step backwards counts as a cold start, so widen a clock that wraps.
   uint64_t (*clock_ms)(void* context);
-  // Gives bytes from a cryptographic generator.
+  // Gives bytes from a cryptographic generator. NULL means psa_generate_random().
   bool (*random)(void* context, void* out, size_t size);
   // Sends or copies a message, with QoS 0. After false, the agent offers it again in 100 ms.
+  // Leave it NULL if you use dunlin_micro_client.h.
   bool (*publish)(void* context, const char* topic, const void* payload, size_t size, bool retain);
 } dunlin_micro_port;
 
@@ -150,7 +151,7 @@ typedef struct {
 
 // All memory of an agent. Make it static, and do not move it. Deep sleep need not preserve it.
 typedef struct {
-  uint64_t opaque[670 + 20 * sizeof(void*)];
+  uint64_t opaque[672 + 20 * sizeof(void*)];
 } dunlin_micro;
 
 // Recovers the log from the flash, or begins one and overwrites other data. Nothing needs closing.
@@ -186,7 +187,7 @@ dunlin_micro_result dunlin_micro_append(dunlin_micro* agent, size_t stream,
 // Returns DUNLIN_MICRO_BAD_VALUE for a time outside the years 2024 to 2199.
 dunlin_micro_result dunlin_micro_set_time(dunlin_micro* agent, uint64_t utc_ms);
 
-// ---- the connection ----
+// ---- for an MQTT client of your own ----
 
 // The results of these two functions are valid until the next call for this agent.
 // Returns the topic filter to subscribe to, or "" if the agent is not open.
@@ -207,6 +208,8 @@ dunlin_micro_result dunlin_micro_receive(dunlin_micro* agent, const char* topic,
 // Publishes at most one message, and returns the milliseconds until the agent has more to do. Call
 // it again then, and after any other call. Its errors appear in the status.
 uint32_t dunlin_micro_poll(dunlin_micro* agent);
+
+// ---- delivery ----
 
 // Makes the next polls send all readings and ask for their acknowledgement, as after connecting.
 void dunlin_micro_flush(dunlin_micro* agent);

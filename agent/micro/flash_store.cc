@@ -134,8 +134,14 @@ uint64_t Store::utc_ms() const {
 
 // ---- recovery ----
 
+// After either failure, intact records may seem damaged.
+Result Store::read_error() const {
+  if (ring_.read_failed()) return DUNLIN_MICRO_FLASH_FAILED;
+  return hash_failed() ? DUNLIN_MICRO_CRYPTO_FAILED : DUNLIN_MICRO_OK;
+}
+
 Result Store::mount() {
-  if (mounted_ && !ring_.read_failed()) return DUNLIN_MICRO_OK;
+  if (mounted_ && read_error() == DUNLIN_MICRO_OK) return DUNLIN_MICRO_OK;
   const Result result = recover();
   mounted_ = result == DUNLIN_MICRO_OK;
   return result;
@@ -143,9 +149,10 @@ Result Store::mount() {
 
 Result Store::recover() {
   DUNLIN_MICRO_TRY(ring_.mount());
+  hashes_ = {};
   memset(stream_ids_, 0, sizeof stream_ids_);
   replay_newest();
-  if (ring_.read_failed()) return DUNLIN_MICRO_FLASH_FAILED;
+  DUNLIN_MICRO_TRY(read_error());
   clock_restarted_ = clock_restarted_ || clock_ms() < state_.clock_ms;
   after_cut_ = clock_restarted_ || ring_.ends_torn() || !uses_clock(state_);
   // A device that only restarts again and again must not write, because that would drop readings.
@@ -193,16 +200,16 @@ uint64_t Store::load_catalog(uint64_t position) {
 Result Store::restore_catalog() {
   const uint64_t older = load_catalog(state_.catalog[0]), newer = load_catalog(state_.catalog[1]);
   const bool found = newer != 0 || load_catalog(state_.catalog[0]) != 0;
-  if (ring_.read_failed()) return DUNLIN_MICRO_FLASH_FAILED;
+  DUNLIN_MICRO_TRY(read_error());
   if (!found) return begin_epoch();
   if (newer == 0) DUNLIN_MICRO_TRY(copy_catalog());
   return older == newer ? DUNLIN_MICRO_OK : copy_catalog();
 }
 
 Result Store::begin_epoch() {
+  DUNLIN_MICRO_TRY(read_error());
   uint64_t random = 0;
-  if (!config_.port->random(config_.port->context, &random, sizeof random))
-    return DUNLIN_MICRO_CRYPTO_FAILED;
+  DUNLIN_MICRO_TRY(draw_random(*config_.port, random));
   const uint64_t lost = state_.chain.head - lesser(state_.acked[kReadingsTrack], state_.chain.head);
   state_.epoch += random | 1;  // differs even if the generator repeats itself
   state_.chain = {lost, 0, 0, lost == 0 ? chain_start(log(kReadingsTrack)) : Hash{}};
@@ -234,6 +241,7 @@ bool Store::append_checkpoint() {
 
 // Writes a checkpoint if one is due, and then the record. Each page begins with a checkpoint.
 Result Store::write(Kind kind, const Bytes& body) {
+  if (hash_failed()) return DUNLIN_MICRO_CRYPTO_FAILED;
   // Each new page may erase readings, and the flash may be beyond help.
   const uint32_t new_pages_max = 3 + ring_.blocks() / 32;
   write_failed_ = false;
@@ -429,7 +437,7 @@ Result Store::read(uint64_t first, uint64_t last, uint64_t& unreadable) {
     }
   }
   if (batch_.count() > 0) unreadable = batch_.last() + 1;
-  return ring_.read_failed() ? DUNLIN_MICRO_FLASH_FAILED : DUNLIN_MICRO_OK;
+  return read_error();
 }
 
 Result Store::read_control(uint64_t seq, ControlEntry& entry, uint64_t& unreadable) {
@@ -456,7 +464,7 @@ Result Store::read_control(uint64_t seq, ControlEntry& entry, uint64_t& unreadab
     }
   }
   if (!found) unreadable = previous + 1;
-  return ring_.read_failed() ? DUNLIN_MICRO_FLASH_FAILED : DUNLIN_MICRO_OK;
+  return read_error();
 }
 
 uint64_t Store::free_bytes() {

@@ -31,8 +31,8 @@ struct State {
   } control;  // the end of track 0
 };
 
-// The agent's two logs in the flash. After a failure of the flash, mount() recovers them as after a
-// power cut. So call mount() before any other function.
+// The agent's two logs in the flash. After a failure of the flash or of a hash, mount() recovers
+// them as after a power cut. So call mount() before any other function.
 class Store {
  public:
   explicit Store(const dunlin_micro_config& config);
@@ -61,7 +61,8 @@ class Store {
   // Returns how many more bytes fit before the ring drops an unacknowledged reading.
   uint64_t free_bytes();
 
-  bool write_failed() const { return write_failed_; }  // until a write succeeds
+  bool write_failed() const { return write_failed_; }    // until a write succeeds
+  bool hash_failed() const { return hashes_.failed(); }  // nothing is written until mount()
   const State& state() const { return state_; }
   const Catalog& catalog() const { return catalog_; }
   const FlashRing& ring() const { return ring_; }
@@ -73,6 +74,7 @@ class Store {
  private:
   class Replay;
 
+  Result read_error() const;
   Result recover();
   void replay_newest();
   Result restore_catalog();
@@ -89,6 +91,7 @@ class Store {
   Result write(FlashRing::Kind kind, const Bytes& body);
 
   const dunlin_micro_config& config_;
+  HashMonitor hashes_;
   NodeId node_;
 
   bool mounted_ = false;

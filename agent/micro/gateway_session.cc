@@ -416,8 +416,7 @@ void Session::note_progress(const Held (&held)[2]) {
 // ---- the time ----
 
 Result Session::ask_for_time() {
-  if (!config_.port->random(config_.port->context, &link_.time_request, sizeof link_.time_request))
-    return DUNLIN_MICRO_CRYPTO_FAILED;
+  DUNLIN_MICRO_TRY(draw_random(*config_.port, link_.time_request));
   outbox_.time_query(link_.gateway, link_.time_request);
   link_.asked_at = store_.clock_ms();
   link_.time_at = link_.asked_at + (link_.first_retry_ms << link_.time_queries);

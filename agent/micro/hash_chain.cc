@@ -1,16 +1,10 @@
 #include "hash_chain.h"
 
-#include <mbedtls/version.h>
-
-#if MBEDTLS_VERSION_MAJOR < 3
-#define DUNLIN_MICRO_SHA256(step) mbedtls_sha256_##step##_ret
-#else
-#define DUNLIN_MICRO_SHA256(step) mbedtls_sha256_##step
-#endif
-
 namespace dunlin::micro {
 
 namespace {
+
+uint32_t hash_failures = 0;  // global, as PSA's own state is
 
 Writer& write_log_id(Writer& out, const LogId& log) {
   return out.raw(log.node).big_endian(log.epoch, 8).big_endian(log.track, 8);
@@ -18,24 +12,28 @@ Writer& write_log_id(Writer& out, const LogId& log) {
 
 }  // namespace
 
-// SHA-256 in software cannot fail.
-Sha256::Sha256() {
-  mbedtls_sha256_init(&context_);
-  (void)DUNLIN_MICRO_SHA256(starts)(&context_, 0);
+HashMonitor::HashMonitor() : failures_before_(hash_failures) {}
+
+bool HashMonitor::failed() const {
+  return hash_failures != failures_before_;
 }
 
+Sha256::Sha256() : ok_(psa_hash_setup(&operation_, PSA_ALG_SHA_256) == PSA_SUCCESS) {}
+
 Sha256::~Sha256() {
-  mbedtls_sha256_free(&context_);
+  psa_hash_abort(&operation_);
 }
 
 Sha256& Sha256::add(const Bytes& bytes) {
-  (void)DUNLIN_MICRO_SHA256(update)(&context_, bytes.data, bytes.size);
+  ok_ = ok_ && psa_hash_update(&operation_, bytes.data, bytes.size) == PSA_SUCCESS;
   return *this;
 }
 
 Hash Sha256::finish() {
-  Hash hash;
-  (void)DUNLIN_MICRO_SHA256(finish)(&context_, hash.data);
+  Hash hash{};
+  size_t size = 0;
+  ok_ = ok_ && psa_hash_finish(&operation_, hash.data, sizeof hash, &size) == PSA_SUCCESS;
+  if (!ok_) hash_failures += 1;
   return hash;
 }
 
@@ -69,6 +67,13 @@ Hash head_statement(const LogId& log, uint64_t last, const Hash& hash) {
   Writer out(buffer, sizeof buffer);
   write_log_id(out, log).big_endian(last, 8).raw(hash);
   return hash_of(bytes_of("dunlin/1 head"), out.written());
+}
+
+Result draw_random(const dunlin_micro_port& port, uint64_t& out) {
+  auto* const bytes = reinterpret_cast<uint8_t*>(&out);
+  const bool drawn = port.random != nullptr ? port.random(port.context, bytes, sizeof out)
+                                            : psa_generate_random(bytes, sizeof out) == PSA_SUCCESS;
+  return drawn ? DUNLIN_MICRO_OK : DUNLIN_MICRO_CRYPTO_FAILED;
 }
 
 }  // namespace dunlin::micro

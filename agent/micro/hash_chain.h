@@ -1,7 +1,7 @@
 #pragma once
 // Ids, hashes and signatures, as docs/reference/wire_format.md defines them.
 
-#include <mbedtls/sha256.h>
+#include <psa/crypto.h>
 
 #include "cbor_io.h"
 
@@ -24,6 +24,17 @@ inline bool same_hash(const Hash& a, const Hash& b) {
   return memcmp(&a, &b, sizeof a) == 0;
 }
 
+// Tells whether any hash has failed since its construction. Mbed TLS 3.6 and hardware drivers
+// allocate while they hash. So ask this before you store, sign or trust a hash.
+class HashMonitor {
+ public:
+  HashMonitor();
+  bool failed() const;
+
+ private:
+  uint32_t failures_before_;
+};
+
 class Sha256 {
  public:
   Sha256();
@@ -34,7 +45,8 @@ class Sha256 {
   Hash finish();
 
  private:
-  mbedtls_sha256_context context_;
+  psa_hash_operation_t operation_ = psa_hash_operation_init();
+  bool ok_;
 };
 
 // Returns the SHA-256 of `first` and `second`, joined.
@@ -60,8 +72,11 @@ inline uint64_t next_stamp(uint64_t last, uint64_t utc_ms) {
   return greater(last + 1, utc_ms << 16);
 }
 
-// These two are in signature.cc. The port's random bytes only blind the computation.
-Result sign(const dunlin_micro_port& port, const Bytes& key, const Hash& hash, Signature& out);
+// Fills `out` from the port's generator, or from PSA's if the port has none.
+Result draw_random(const dunlin_micro_port& port, uint64_t& out);
+
+// These two are in signature.cc.
+Result sign(const Bytes& key, const Hash& hash, Signature& out);
 // Returns DUNLIN_MICRO_BAD_MESSAGE for a wrong signature.
 Result verify(const Bytes& public_key, const Hash& hash, const Signature& signature);
 

@@ -53,12 +53,6 @@ const char* Outbox::topic() {
   return format_topic(kind, nullptr, &store_.node());
 }
 
-bool Outbox::publish() {
-  if (config_.port->publish(config_.port->context, topic(), message_, size_, type_ == Type::hello))
-    clear();
-  return empty();
-}
-
 // ---- writing ----
 
 Writer Outbox::begin(Type type, size_t items) {
@@ -70,8 +64,9 @@ Writer Outbox::begin(Type type, size_t items) {
 }
 
 Result Outbox::add_signature(Writer& out, const Hash& statement) {
+  if (store_.hash_failed()) return DUNLIN_MICRO_CRYPTO_FAILED;
   Signature signature;
-  DUNLIN_MICRO_TRY(sign(*config_.port, config_.credentials->key, statement, signature));
+  DUNLIN_MICRO_TRY(sign(config_.credentials->key, statement, signature));
   out.bytes(signature);
   return DUNLIN_MICRO_OK;
 }
@@ -226,6 +221,7 @@ Result Envelope::verify_from(const Bytes& public_key) const {
   Signature signature;
   in.bytes_into(signature.data, sizeof signature);
   if (!in.ok()) return DUNLIN_MICRO_BAD_MESSAGE;
+  const HashMonitor hashes;
   uint8_t buffer[17];
   const Bytes sender = Writer(buffer, sizeof buffer).bytes(node_id_of(public_key)).written();
   const bool ack = type == Type::ack;
@@ -238,7 +234,7 @@ Result Envelope::verify_from(const Bytes& public_key) const {
                              .add(known)
                              .add(in.rest())
                              .finish();
-  return verify(public_key, statement, signature);
+  return hashes.failed() ? DUNLIN_MICRO_CRYPTO_FAILED : verify(public_key, statement, signature);
 }
 
 bool Held::parse(Reader list, const LogId& log) {

@@ -47,7 +47,6 @@ class Outbox {
 
   bool empty() const { return size_ == 0; }
   void clear() { size_ = 0; }
-  bool publish();
   Type type() const { return type_; }
   Bytes payload() const { return {message_, size_}; }
   uint64_t nonce() const { return nonce_; }

@@ -1,65 +1,71 @@
-// ECDSA on P-256. Replace this file to use an accelerator or a secure element.
-#include <mbedtls/ecdsa.h>
-
+// ECDSA on P-256. Replace this file to keep the key in a secure element.
 #include "hash_chain.h"
 
-#ifndef MBEDTLS_ECDSA_DETERMINISTIC
-#error "Enable MBEDTLS_ECDSA_DETERMINISTIC, so that weak random bytes cannot reveal the key."
+#if defined(MBEDTLS_PSA_CRYPTO_C) && !defined(PSA_WANT_ALG_DETERMINISTIC_ECDSA)
+#error "Enable deterministic ECDSA in Mbed TLS, so that weak random bytes cannot reveal the key."
 #endif
 
 namespace dunlin::micro {
 
 namespace {
 
-struct Number : mbedtls_mpi {
-  Number() { mbedtls_mpi_init(this); }
-  ~Number() { mbedtls_mpi_free(this); }
-};
-struct Point : mbedtls_ecp_point {
-  Point() { mbedtls_ecp_point_init(this); }
-  ~Point() { mbedtls_ecp_point_free(this); }
-};
-struct Curve : mbedtls_ecp_group {
-  Curve() { mbedtls_ecp_group_init(this); }
-  ~Curve() { mbedtls_ecp_group_free(this); }
+constexpr size_t kScalarBytes = 32, kScalarOffset = 7, kPointBytes = 65;
+constexpr psa_algorithm_t kEcdsa = PSA_ALG_DETERMINISTIC_ECDSA(PSA_ALG_SHA_256);
+
+// Takes one of PSA's key slots while it lives. After a failed import, each use of `id` fails.
+struct ImportedKey {
+  ImportedKey(psa_key_type_t type, psa_key_usage_t usage, const Bytes& bytes) {
+    psa_key_attributes_t attributes = psa_key_attributes_init();
+    psa_set_key_type(&attributes, type);
+    psa_set_key_usage_flags(&attributes, usage);
+    psa_set_key_algorithm(&attributes, kEcdsa);
+    psa_import_key(&attributes, bytes.data, bytes.size, &id);
+  }
+  ImportedKey(const ImportedKey&) = delete;
+  ~ImportedKey() { psa_destroy_key(id); }
+
+  psa_key_id_t id = 0;
 };
 
-int draw_random(void* context, unsigned char* out, size_t size) {
-  const auto& port = *static_cast<const dunlin_micro_port*>(context);
-  return port.random(port.context, out, size) ? 0 : MBEDTLS_ERR_ECP_RANDOM_FAILED;
+// ECDSA accepts both (r, s) and (r, order - s). The wire format allows only the lower one.
+Signature with_low_s(const Signature& signature) {
+  static constexpr uint8_t kOrder[kScalarBytes] = {0xff, 0xff, 0xff, 0xff, 0x00, 0x00, 0x00, 0x00,
+                                                   0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
+                                                   0xbc, 0xe6, 0xfa, 0xad, 0xa7, 0x17, 0x9e, 0x84,
+                                                   0xf3, 0xb9, 0xca, 0xc2, 0xfc, 0x63, 0x25, 0x51};
+  Signature negated = signature;
+  uint8_t* const s = negated.data + kScalarBytes;
+  int borrow = 0;
+  for (size_t i = kScalarBytes; i-- > 0;) {
+    const int difference = kOrder[i] - s[i] - borrow;
+    s[i] = static_cast<uint8_t>(difference);
+    borrow = difference < 0;
+  }
+  return memcmp(negated.data, signature.data, sizeof signature) < 0 ? negated : signature;
 }
 
 }  // namespace
 
-Result sign(const dunlin_micro_port& port, const Bytes& key, const Hash& hash, Signature& out) {
-  constexpr size_t kScalarOffset = 7;
-  Curve curve;
-  Number d, r, s, negated;
-  const bool failed =
-      mbedtls_ecp_group_load(&curve, MBEDTLS_ECP_DP_SECP256R1) ||
-      mbedtls_mpi_read_binary(&d, key.data + kScalarOffset, 32) ||
-      mbedtls_ecdsa_sign_det_ext(&curve, &r, &s, &d, hash.data, sizeof hash, MBEDTLS_MD_SHA256,
-                                 draw_random, const_cast<dunlin_micro_port*>(&port)) ||
-      mbedtls_mpi_sub_mpi(&negated, &curve.N, &s) || mbedtls_mpi_write_binary(&r, out.data, 32) ||
-      mbedtls_mpi_write_binary(mbedtls_mpi_cmp_mpi(&s, &negated) > 0 ? &negated : &s, out.data + 32,
-                               32);
-  return failed ? DUNLIN_MICRO_CRYPTO_FAILED : DUNLIN_MICRO_OK;
+Result sign(const Bytes& key, const Hash& hash, Signature& out) {
+  const ImportedKey secret(PSA_KEY_TYPE_ECC_KEY_PAIR(PSA_ECC_FAMILY_SECP_R1),
+                           PSA_KEY_USAGE_SIGN_HASH, {key.data + kScalarOffset, kScalarBytes});
+  size_t size = 0;
+  if (psa_sign_hash(secret.id, kEcdsa, hash.data, sizeof hash, out.data, sizeof out, &size) !=
+      PSA_SUCCESS)
+    return DUNLIN_MICRO_CRYPTO_FAILED;
+  out = with_low_s(out);
+  return DUNLIN_MICRO_OK;
 }
 
 Result verify(const Bytes& public_key, const Hash& hash, const Signature& signature) {
-  Curve curve;
-  Point point;
-  Number r, s, negated;
-  if (mbedtls_ecp_group_load(&curve, MBEDTLS_ECP_DP_SECP256R1) ||
-      mbedtls_ecp_point_read_binary(&curve, &point, public_key.data + kPublicKeyBytes - 65, 65) ||
-      mbedtls_mpi_read_binary(&r, signature.data, 32) ||
-      mbedtls_mpi_read_binary(&s, signature.data + 32, 32) ||
-      mbedtls_mpi_sub_mpi(&negated, &curve.N, &s))
-    return DUNLIN_MICRO_CRYPTO_FAILED;
-  if (mbedtls_mpi_cmp_mpi(&s, &negated) > 0) return DUNLIN_MICRO_BAD_MESSAGE;
-  const int error = mbedtls_ecdsa_verify(&curve, hash.data, sizeof hash, &point, &r, &s);
-  if (error == MBEDTLS_ERR_ECP_VERIFY_FAILED) return DUNLIN_MICRO_BAD_MESSAGE;
-  return error == 0 ? DUNLIN_MICRO_OK : DUNLIN_MICRO_CRYPTO_FAILED;
+  if (!equal(signature, with_low_s(signature))) return DUNLIN_MICRO_BAD_MESSAGE;
+  const ImportedKey point(PSA_KEY_TYPE_ECC_PUBLIC_KEY(PSA_ECC_FAMILY_SECP_R1),
+                          PSA_KEY_USAGE_VERIFY_HASH,
+                          {public_key.data + kPublicKeyBytes - kPointBytes, kPointBytes});
+  const psa_status_t status =
+      psa_verify_hash(point.id, kEcdsa, hash.data, sizeof hash, signature.data, sizeof signature);
+  if (status == PSA_ERROR_INVALID_SIGNATURE) return DUNLIN_MICRO_BAD_MESSAGE;
+  return status == PSA_SUCCESS ? DUNLIN_MICRO_OK : DUNLIN_MICRO_CRYPTO_FAILED;
 }
 
 }  // namespace dunlin::micro

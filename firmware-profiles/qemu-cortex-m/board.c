@@ -1,6 +1,7 @@
 #include "board.h"
 
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #define REGISTER(address) (*(volatile uint32_t*)(address))
@@ -66,7 +67,8 @@ static void print_number(unsigned number, unsigned base) {
   print_character("0123456789abcdef"[number % base]);
 }
 
-void board_log(const char* format, ...) {
+// Prints on the serial port. Knows only %s, %u and %x, but needs no heap, unlike newlib's.
+int printf(const char* format, ...) {
   va_list values;
   va_start(values, format);
   for (; *format; ++format) {
@@ -79,13 +81,13 @@ void board_log(const char* format, ...) {
     }
   }
   va_end(values);
-  print_character('\n');
+  return 0;
 }
 
 void board_log_stack(void) {
   const uint8_t* deepest = stack_begin;
   while (*deepest == BOARD_UNUSED_BYTE) ++deepest;
-  board_log("memory: stack %u of %u", stack_end - deepest, stack_end - stack_begin);
+  printf("memory: stack %u of %u\n", stack_end - deepest, stack_end - stack_begin);
 }
 
 // Calls QEMU through Arm's semihosting.
@@ -97,7 +99,7 @@ static int call_host(int operation, const uintptr_t* arguments) {
 }
 
 void board_halt(const char* reason) {
-  board_log("halted: %s", reason);
+  printf("halted: %s\n", reason);
   for (;;) call_host(HOST_EXIT, NULL);
 }
 
@@ -108,4 +110,10 @@ bool board_entropy(void* out, size_t size) {
   const int missing = call_host(HOST_READ, (uintptr_t[]){file, (uintptr_t)out, size});
   call_host(HOST_CLOSE, (uintptr_t[]){file});
   return missing == 0;
+}
+
+uint32_t board_random_number(void) {
+  uint32_t number;
+  if (!board_entropy(&number, sizeof number)) board_halt("no entropy");
+  return number;
 }

@@ -8,12 +8,6 @@
 // Fills unused memory, so that its high watermark can be found.
 enum { BOARD_UNUSED_BYTE = 0xa5 };
 
-// The partition with the file of `dunlin device add --micro`.
-extern const uint8_t board_credentials[4096];
-
-// Prints a line on the serial port. Knows only %s, %u and %x.
-__attribute__((format(printf, 1, 2))) void board_log(const char* format, ...);
-
 // Prints the reason and ends QEMU. A real board would restart.
 __attribute__((noreturn)) void board_halt(const char* reason);
 
@@ -26,6 +20,9 @@ void board_idle(void);
 // Reads the host's /dev/urandom, because this board has no source of entropy. THIS WORKS ONLY IN
 // QEMU. A real board needs a hardware generator: predictable bytes break TLS.
 bool board_entropy(void* out, size_t size);
+
+// Returns 32 random bits, or halts the board.
+uint32_t board_random_number(void);
 
 // Prints the high watermark of the stack.
 void board_log_stack(void);

@@ -5,7 +5,7 @@ MEMORY {
 }
 
 /* The script `boot` puts files of the host at these addresses. */
-board_credentials = 0x00040000;
+credentials_file = 0x00040000;
 board_log_flash = 0x21000000;
 
 ENTRY(board_reset)

@@ -6,6 +6,7 @@
 #include <lwip/stats.h>
 #include <lwip/timeouts.h>
 #include <netif/ethernet.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "board.h"
@@ -82,7 +83,7 @@ void ethernet_start(void) {
   netif_set_default(&interface);
   netif_set_up(&interface);
   if (dhcp_start(&interface) != ERR_OK) board_halt("DHCP lacks memory");
-  board_log("asking DHCP for an address");
+  printf("asking DHCP for an address\n");
 }
 
 bool ethernet_poll(void) {
@@ -97,9 +98,9 @@ bool ethernet_has_address(void) {
 }
 
 void ethernet_log_pools(void) {
-  board_log("memory: outgoing bytes %u of %u", lwip_stats.mem.max, MEM_SIZE);
-  board_log("memory: incoming packets %u of %u", lwip_stats.memp[MEMP_PBUF_POOL]->max,
-            PBUF_POOL_SIZE);
+  printf("memory: outgoing bytes %u of %u\n", lwip_stats.mem.max, MEM_SIZE);
+  printf("memory: incoming packets %u of %u\n", lwip_stats.memp[MEMP_PBUF_POOL]->max,
+         PBUF_POOL_SIZE);
 }
 
 // lwIP reads the time here.

@@ -1,11 +1,13 @@
 #include "port.h"
 
-#include <mbedtls/hmac_drbg.h>
 #include <mbedtls/memory_buffer_alloc.h>
+#include <psa/crypto.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "board.h"
-#include "mqtt.h"
+#include "ethernet.h"
+#include "tcp.h"
 
 #define UNUSED __attribute__((unused))
 
@@ -33,16 +35,7 @@ static uint64_t clock_ms(UNUSED void* context) {
   return board_clock_ms();
 }
 
-static bool random_bytes(UNUSED void* context, void* out, size_t size) {
-  return port_random(NULL, out, size) == 0;
-}
-
-static bool publish(UNUSED void* context, const char* topic, const void* payload, size_t size,
-                    bool retain) {
-  return mqtt_publish(topic, payload, size, retain);
-}
-
-static const dunlin_micro_port port = {
+const dunlin_micro_port port = {
     .flash_size = FLASH_SIZE,
     .erase_size = SECTOR_SIZE,
     .program_size = 1,
@@ -50,38 +43,41 @@ static const dunlin_micro_port port = {
     .program = flash_program,
     .erase = flash_erase,
     .clock_ms = clock_ms,
-    .random = random_bytes,
-    .publish = publish,
 };
 
 static _Alignas(8) uint8_t pool[22 * 1024];
-static mbedtls_hmac_drbg_context generator;
 
-static int entropy(UNUSED void* context, unsigned char* out, size_t size) {
-  return board_entropy(out, size) ? 0 : -1;
+// PSA Crypto takes its random bytes from here.
+psa_status_t mbedtls_psa_external_get_random(UNUSED mbedtls_psa_external_random_context_t* context,
+                                             uint8_t* out, size_t size, size_t* given) {
+  *given = size;
+  return board_entropy(out, size) ? PSA_SUCCESS : PSA_ERROR_INSUFFICIENT_ENTROPY;
 }
 
-const dunlin_micro_port* port_start(void) {
+const dunlin_micro_transport* port_start(void) {
   mbedtls_memory_buffer_alloc_init(pool, sizeof pool);
   memset(pool + 64, BOARD_UNUSED_BYTE, sizeof pool - 64);  // spares the allocator's first header
-  mbedtls_hmac_drbg_init(&generator);
-  const mbedtls_md_info_t* sha256 = mbedtls_md_info_from_type(MBEDTLS_MD_SHA256);
-  if (mbedtls_hmac_drbg_seed(&generator, sha256, entropy, NULL, NULL, 0)) board_halt("no entropy");
-  return &port;
+  ethernet_start();
+  return &tcp_transport;
 }
 
-int port_random(UNUSED void* unused, unsigned char* out, size_t size) {
-  return mbedtls_hmac_drbg_random(&generator, out, size);
-}
-
-uint32_t port_random_number(void) {
-  uint32_t number;
-  if (!random_bytes(NULL, &number, sizeof number)) board_halt("no entropy");
-  return number;
-}
-
-void port_log_pool(void) {
+// Prints high watermarks. That of the pool includes its fragmentation.
+static void log_memory(void) {
   size_t used = sizeof pool;
   while (pool[used - 1] == BOARD_UNUSED_BYTE) --used;
-  board_log("memory: pool of Mbed TLS %u of %u", used, sizeof pool);
+  printf("memory: pool of Mbed TLS %u of %u\n", used, sizeof pool);
+  board_log_stack();
+  ethernet_log_pools();
+}
+
+// Returns early when a frame arrives.
+int usleep(useconds_t microseconds) {
+  static uint64_t log_at = 10000;
+  const uint64_t now = board_clock_ms();
+  if (now >= log_at) {
+    log_at = now + 10000;
+    log_memory();
+  }
+  while (!ethernet_poll() && board_clock_ms() < now + microseconds / 1000) board_idle();
+  return 0;
 }

@@ -1,16 +1,14 @@
-// Gives the agent its flash, clock, random bytes and MQTT client.
+// Gives examples/micro/thermometer.c its flash, clock and byte stream.
 #pragma once
 
-#include "dunlin_micro.h"
+#include <unistd.h>  // port.c defines usleep(), which also runs the network
 
-// Prepares the pool of Mbed TLS and the random generator. Call it once, before anything else.
-const dunlin_micro_port* port_start(void);
+#include "dunlin_micro_client.h"
 
-// Gives random bytes in the way that Mbed TLS expects, and returns 0 on success.
-int port_random(void* unused, unsigned char* out, size_t size);
+// The partition with the file of `dunlin device add --micro`.
+extern const uint8_t credentials_file[4096];
 
-// Returns 32 random bits, or halts the board.
-uint32_t port_random_number(void);
+extern const dunlin_micro_port port;
 
-// Prints the high watermark of the pool of Mbed TLS, including its fragmentation.
-void port_log_pool(void);
+// Starts the pool of Mbed TLS and the network. Call it once, before anything else.
+const dunlin_micro_transport* port_start(void);

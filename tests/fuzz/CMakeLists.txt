@@ -38,6 +38,7 @@ dunlin_fuzz(json DEPS dunlin::inputs dunlin::replication)
 dunlin_fuzz(line_protocol DEPS dunlin::inputs dunlin::replication)
 dunlin_fuzz(log_state DEPS dunlin::codec)
 dunlin_fuzz(micro SOURCES ${PROJECT_SOURCE_DIR}/tests/micro/fast_signature.cc DEPS dunlin_micro dunlin::base)
+dunlin_fuzz(micro_client SOURCES ${PROJECT_SOURCE_DIR}/tests/micro/fast_signature.cc DEPS dunlin_micro_client dunlin::base)
 dunlin_fuzz(posted DEPS dunlin::api)
 dunlin_fuzz(release DEPS dunlin::update)
 dunlin_fuzz(replica SOURCES ${light_keys} ${light_store}

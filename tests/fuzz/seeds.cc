@@ -74,7 +74,7 @@ void write_operations() {
   for (int i = 0; i < 32; ++i) {
     Bytes bytes(64 + random.below(512));
     for (std::uint8_t& byte : bytes) byte = static_cast<std::uint8_t>(random.next());
-    for (const char* target : {"micro", "replica"})
+    for (const char* target : {"micro", "micro_client", "replica"})
       write(target, "random" + std::to_string(i), bytes);
   }
 }

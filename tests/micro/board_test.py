@@ -1,39 +1,57 @@
-"""Measures the example of firmware-profiles/qemu-cortex-m, and runs it in QEMU with a real server.
+"""Runs examples/micro with a real server: on the Cortex-M in QEMU, and on Linux with each Mbed TLS.
 
-DUNLIN_BIN names the programs. RELEASE=trixie takes lwIP and Mbed TLS from that release of Debian.
+DUNLIN_BIN names the programs. RELEASE=trixie gives the board the lwIP and Mbed TLS of that release.
 """
 
+import base64
+import collections
 import contextlib
-import json
 import os
 import platform
 import re
+import shutil
 import signal
 import socket
 import ssl
+import struct
 import subprocess
-import tempfile
-import time
+import sys
+import threading
 import unittest
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-PROFILE = ROOT / "firmware-profiles/qemu-cortex-m"
-RELEASE = os.environ.get("RELEASE") or platform.freedesktop_os_release()["VERSION_CODENAME"]
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "join"))
+from server import Server  # noqa: E402
+
+from rig import BIN, ROOT, TIMEOUT_SECONDS, Rig, expect, same  # noqa: E402
+
+PROFILE, EXAMPLE = ROOT / "firmware-profiles/qemu-cortex-m", ROOT / "examples/micro"
+HOST_RELEASE = platform.freedesktop_os_release()["VERSION_CODENAME"]
+RELEASE = os.environ.get("RELEASE") or HOST_RELEASE
 BUILD = ROOT / "build/cortex-m" / RELEASE
-DUNLIN = Path(os.environ.setdefault("DUNLIN_BIN", str(ROOT / "build/check/bin"))) / "dunlin"
-TIMEOUT = int(os.environ.get("DUNLIN_TIMEOUT", 150))
-LIBRARY = BUILD / "library.o"
+FIRMWARE = BUILD / "thermometer.elf"
+LIBRARY, CLIENT = BUILD / "dunlin/libdunlin_micro.a", BUILD / "dunlin/libdunlin_micro_client.a"
 
 
-def run(*command):
-    done = subprocess.run(command, capture_output=True, text=True)
-    assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-    return done.stdout
+def run(*command, **options):
+    done = subprocess.run(command, capture_output=True, **options)
+    assert done.returncode == 0, f"{command}\n{(done.stdout + done.stderr).decode()}"
+    return done.stdout.decode()
+
+
+def build(project, folder, *options):
+    run("cmake", "-S", project, "-B", folder, "-G", "Ninja", *options)
+    run("ninja", "-C", folder, f"-j{os.cpu_count()}")
+
+
+def sources_of(release):
+    folder = ROOT / "build/cortex-m" / release / "sources"
+    run(PROFILE / "sources", folder, release)
+    return folder
 
 
 def setUpModule():
-    run("make", "-s", "-C", PROFILE, f"-j{os.cpu_count()}", f"RELEASE={RELEASE}")
+    build(PROFILE, BUILD, f"-DSOURCES={sources_of(RELEASE)}")
 
 
 def at_most(what, size, limit):
@@ -48,7 +66,7 @@ def flash_and_ram(*files):
 
 def library_stack():
     """Returns the bytes of the deepest path in GCC's call graph, without Mbed TLS and the port."""
-    graph = LIBRARY.with_suffix(".ci").read_text()
+    graph = "".join(file.read_text() for file in BUILD.glob("dunlin/*/dunlin_micro.dir/*.ci"))
     graph = re.sub(r"([CD])1E", r"\g<1>2E", graph)  # constructors and destructors have two names
     assert "(dynamic)" not in graph, "a stack frame has no bound"
     frames = dict(re.findall(r'title: "(.*?)".*\\n(\d+) bytes', graph))
@@ -70,204 +88,254 @@ def library_stack():
 class Figures(unittest.TestCase):
     def test_the_library_fits(self):
         flash, ram = flash_and_ram(LIBRARY)
-        self.assertEqual(ram, 0, "the library has global state")
         at_most("library, bytes of flash", flash, 32_000)
-        symbols = run("arm-none-eabi-nm", "-S", BUILD / "main.o")
+        symbols = run("arm-none-eabi-nm", "-S", FIRMWARE)
         agent, stack = int(re.search(r"(\w+) b agent\n", symbols)[1], 16), library_stack()
-        at_most(f"library, bytes of RAM (agent {agent}, stack {stack})", agent + stack, 8_000)
+        at_most(f"library, bytes of RAM (agent {agent}, stack {stack})", ram + agent + stack, 8_000)
+        at_most("client, bytes of flash", flash_and_ram(CLIENT)[0], 6_000)
 
-    def test_the_library_needs_no_heap_exceptions_or_libstdcxx(self):
+    def test_the_library_needs_only_psa_crypto_and_string_functions(self):
         used, defined = (set(run("arm-none-eabi-nm", "-j", option, LIBRARY).split())
                          for option in ("--undefined-only", "--defined-only"))
-        allowed = (r"mbedtls_(?!calloc)\w+|mem(chr|cmp|cpy|move|set)|str(chr|n?cmp|n?len)"
+        allowed = (r"psa_\w+|mem(chr|cmp|cpy|move|set)|str(chr|n?cmp|n?len)"
                    r"|__aeabi_(?!unwind|atexit)\w+")
         self.assertIn("memcpy", used)
         self.assertEqual([name for name in used - defined if not re.fullmatch(allowed, name)], [])
 
     def test_the_example_fits(self):
-        flash, ram = flash_and_ram(BUILD / "main.elf")
+        flash, ram = flash_and_ram(FIRMWARE)
         at_most("example, bytes of flash", flash, 160_000)
         at_most("example, bytes of RAM with stack and pools", ram, 64_000)
 
 
-def until(what, condition):
-    deadline = time.monotonic() + TIMEOUT
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"waited in vain for: {what}"
-        time.sleep(0.3)
-    return result
+class WithServer(unittest.TestCase):
+    """`command` starts the device in the rig's folder."""
+    host = "localhost"
 
-
-class Process(subprocess.Popen):
-    def __init__(self, log, *command):
-        self.log = log
-        with log.open("a") as file:
-            self.read = file.tell()
-            super().__init__(command, stdout=file, stderr=file,
-                             env=os.environ | {"DUNLIN_HTTP__LISTEN": "127.0.0.1:0"})
-
-    def says(self, text):
-        """Waits for the text to appear after the previous one."""
-        def found():
-            ended = self.poll() is not None
-            at = self.log.read_bytes().find(text.encode(), self.read)
-            assert at >= 0 or not ended, f"ended before saying {text}:\n{self.log.read_text()}"
-            return at >= 0 and at + len(text)
-        self.read = until(f"'{text}' in {self.log}", found)
-
-    def stop(self, how=signal.SIGTERM):
-        self.send_signal(how)
-        self.wait(TIMEOUT)
-
-
-class Board(unittest.TestCase):
     def setUp(self):
-        self.work = Path(self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")))
-        self.work.chmod(0o711)  # root's gateway runs as another user
-        self.authority, self.gateway = self.work / "server/authority", self.work / "server/gateway"
-        self.credentials = self.work / "board.credentials"
-        self.serial = BUILD / f"{self._testMethodName}.log"
-        self.serial.write_text("")
-        any_port = ("127.0.0.1", 0)
-        with socket.create_server(any_port) as one, socket.create_server(any_port) as two:
-            self.port, self.https_port = one.getsockname()[1], two.getsockname()[1]
+        self.rig = self.enterContext(Rig())
+        self.server = Server(self.rig)
         self.start_server()
-        run(DUNLIN, "device", "add", "board", "--micro", "--days", "30", "--dir", self.authority,
-            "--out", self.credentials)
+        self.authority, self.serial = self.server.dir / "authority", self.rig.folder / "board.log"
+        self.rig.dunlin("device", "add", "board", "--micro", "--dir", self.authority)
+        self.power_cuts = 0
 
     def start_server(self):
-        self.server = Process(self.work / "server.log", DUNLIN, "server", "--host", "127.0.0.1",
-                              "--dir", self.work / "server", "--broker-port", str(self.port),
-                              "--https-port", str(self.https_port))
-        self.addCleanup(self.server.stop)
-        self.server.says("The server is ready")
+        self.server.start_with("--host", self.host, "--broker-port", self.server.broker_port,
+                               "--https-port", self.server.https_port,
+                               DUNLIN_HTTP__LISTEN="127.0.0.1:0")
 
-    def boot(self, firmware="main.elf"):
-        board = Process(self.serial, PROFILE / "boot", BUILD / firmware, self.credentials,
-                        self.work / "flash")
-        self.addCleanup(board.stop, signal.SIGKILL)
-        return board
+    def boot(self):
+        self.rig.start("board", *self.command)
 
-    def sql(self, query):
-        """Returns rows of CSV, and none while the gateway does not know the stream."""
-        command = [DUNLIN, "sql", "--data-dir", self.gateway, "--format", "csv", query]
-        return subprocess.run(command, capture_output=True, text=True).stdout.split()[1:]
+    def cut_power(self):
+        self.rig.kill("board")
+        self.power_cuts += 1
+
+    def until(self, check):
+        try:
+            self.rig.eventually(check)
+        except Exception as error:
+            self.fail(f"{error}; the board has said:\n{self.serial.read_text()[-3000:]}")
+
+    def says(self, text, times=1):
+        wanted = self.serial.read_text().count(text) + times
+        self.until(lambda: expect(self.serial.read_text().count(text) >= wanted, f"no '{text}'"))
 
     def state(self):
-        answer = run("curl", "-fs", "--noproxy", "*", "--unix-socket", self.gateway / "dunlin.sock",
-                     "http://localhost/v1/nodes")
-        return next(n["state"] for n in json.loads(answer)["nodes"] if n["name"] == "board")
+        return next(n["state"] for n in self.server.ask("/v1/nodes")["nodes"] if n["name"] == "board")
 
     def stored(self):
-        found = re.findall(r"stored reading (\d+) of boot (\d+)\n", self.serial.read_text())
-        return {",".join(reading) for reading in found}
+        return collections.Counter(map(int, re.findall(r"reading (\d+): ok", self.serial.read_text())))
 
-    def store_more(self):
-        before = len(self.stored())
-        until("more readings", lambda: len(self.stored()) >= before + 3)
+    def arrived(self):
+        return collections.Counter(row[0] for row in self.server.sql("SELECT number FROM stream_air"))
 
     def expect_each_reading_once(self):
-        self.store_more()
-        stored, query = self.stored(), "SELECT number, boot FROM stream_air"
-        until(f"the readings of {self.serial}", lambda: stored <= set(self.sql(query)))
-        arrived = self.sql(query)
-        self.assertCountEqual(arrived, set(arrived))
+        self.says("ok; online")
+        stored = self.stored()
+        self.until(lambda: same("missing readings", stored - self.arrived(), {}))
+        # A cut may come between storing a reading and printing its line.
+        self.assertLessEqual((self.arrived() - self.stored()).total(), self.power_cuts)
+        self.assertNotRegex(self.serial.read_text(), r"reading \d+: (?!ok)[^:]*;")
 
-    def expect_spare_memory(self, board):
-        board.read = self.serial.stat().st_size
-        board.says("memory: incoming")
-        board.says("\n")
-        marks = re.findall(r"memory: (.*) (\d+) of (\d+)\n", self.serial.read_text())
-        for name, size in sorted({(name, int(size)) for name, _, size in marks}):
-            highest = max(int(used) for other, used, _ in marks if other == name)
-            at_most(f"high watermark, {name}", highest, size * 9 // 10)
-
-    def test_readings_arrive_once_through_outages_and_power_cuts(self):
-        self.boot("first_reading.elf").says("main has finished")
-        board = self.boot()
-        self.expect_each_reading_once()
-        self.assertEqual(self.sql("SELECT bed, moisture FROM stream_soil"), ["roses,31.5"])
-
-        # Without the will, the gateway would need more than five minutes to notice.
-        self.assertEqual(self.state(), "up")
-        board.stop(signal.SIGKILL)
-        until("the will", lambda: self.state() == "down")
-
-        before = self.credentials.read_bytes()
-        run(DUNLIN, "device", "renew", self.credentials, "--dir", self.authority)
-        self.assertNotEqual(self.credentials.read_bytes(), before)
-        board = self.boot()
-        self.expect_each_reading_once()
-
-        self.server.stop()
-        for _ in range(2):  # the second of these boots never learns the time
-            board.says("offline")
-            self.store_more()
-            board.stop(signal.SIGKILL)
-            board = self.boot()
-        board.says("the broker is unreachable")
-        self.start_server()
-        self.expect_each_reading_once()
-        self.expect_spare_memory(board)
-        self.assertNotRegex(self.serial.read_text(), "cannot|refused|skipped|lost")
+    def expect_spare_memory(self):
+        """Only the board has fixed pools."""
 
     @contextlib.contextmanager
     def pose_as_broker(self, identity):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(f"{identity}.crt", f"{identity}.key")
-        with socket.create_server(("127.0.0.1", self.port)) as listener:
-            listener.settimeout(TIMEOUT)
-            board = self.boot()
+        with socket.create_server(("127.0.0.1", self.server.broker_port)) as listener:
+            listener.settimeout(TIMEOUT_SECONDS)
+            self.boot()
             plain = listener.accept()[0]
-        plain.settimeout(TIMEOUT)
-        with context.wrap_socket(plain, server_side=True, do_handshake_on_connect=False) as peer:
-            yield board, peer
+            plain.settimeout(TIMEOUT_SECONDS)
+            with context.wrap_socket(plain, server_side=True, do_handshake_on_connect=False) as peer:
+                yield peer
 
-    def test_wrong_brokers_are_refused(self):
+    def flood(self, peer, data):
+        def send():
+            with contextlib.suppress(OSError):
+                while True:
+                    peer.sendall(data * 10000)
+        threading.Thread(target=send, daemon=True).start()
+
+
+class Anywhere:
+    def test_readings_arrive_once_through_outages_and_power_cuts(self):
+        self.boot()
+        self.expect_each_reading_once()
+        self.assertEqual(self.server.sql("SELECT room, temperature FROM stream_air WHERE number = 1"),
+                         [["cellar", 12.1]])
+
+        broker = run("pgrep", "-P", str(self.rig.running["server"].pid), "mosquitto")
+        os.kill(int(broker), signal.SIGKILL)  # the server starts it again
+        self.until(lambda: expect(not Path(f"/proc/{int(broker)}").exists(), "the broker lives"))
+        self.says("ok;")
+        self.expect_each_reading_once()
+
+        # Without the will, the gateway would need more than five minutes to notice.
+        self.until(lambda: same("state", self.state(), "up"))
+        self.cut_power()
+        self.until(lambda: same("state", self.state(), "down"))
+
+        self.rig.dunlin("device", "renew", "board.credentials", "--dir", self.authority)
         self.server.stop()
-        run(DUNLIN, "fleet", "init", "default", "--broker", "127.0.0.1", "--dir", self.work / "twin")
+        self.boot()  # this boot never learns the time
+        self.says("ok; the broker is unreachable")
+        self.cut_power()
+        self.boot()
+        self.says("ok; the broker is unreachable")
+        self.start_server()
+        self.expect_each_reading_once()
+        self.expect_spare_memory()
+
+    def test_a_revoked_device_says_why_it_is_offline(self):
+        self.boot()
+        self.expect_each_reading_once()
+        self.rig.dunlin("device", "revoke", "board", "--dir", self.authority)
+        self.says("our certificate may be expired or revoked")
+
+    def test_recording_goes_on_with_wrong_and_hostile_brokers(self):
+        self.server.stop()
+        self.rig.dunlin("fleet", "init", "default", "--broker", self.host, "--dir", "twin")
         # The first has the right authority and address, and the second has the right names.
-        for identity in self.gateway / "node", self.work / "twin/broker/broker":
-            with self.pose_as_broker(identity) as (board, peer):
+        for identity in self.server.dir / "gateway/node", self.rig.folder / "twin/broker/broker":
+            with self.pose_as_broker(identity) as peer:
                 self.assertRaises(OSError, peer.do_handshake)
-                board.says("the server is not the broker of this fleet")
-                board.stop()
+                self.says("ok; the server is not the broker of this fleet")
+                self.cut_power()
 
-    def test_the_board_survives_a_broker_that_misbehaves(self):
-        self.server.stop()
-        with self.pose_as_broker(self.authority / "broker/broker") as (board, peer):
+        genuine = self.authority / "broker/broker"
+        with self.pose_as_broker(genuine) as peer:
+            self.says("ok;", 2)  # while the handshake gets no answer
+            with socket.fromfd(peer.fileno(), socket.AF_INET, socket.SOCK_STREAM) as plain:
+                plain.settimeout(TIMEOUT_SECONDS)
+                self.flood(plain, b"\x15\x03\x03\x00\x02\x01\x5a")  # a warning that TLS skips
+                self.says("ok;", 3)
+                self.cut_power()
+
+        with self.pose_as_broker(genuine) as peer:
             peer.recv(4096)
-            os.write(peer.fileno(), b"\x17\x03\x03\x40\x00" + bytes(0x4000))
-            board.says("a TLS record is too large")
-            board.says("connecting")
-            board.stop()
+            os.write(peer.fileno(), b"\x17\x03\x03\xff\xff" + bytes(100))
+            self.says("ok; a TLS record is too large")
+            self.cut_power()
 
-        with self.pose_as_broker(self.authority / "broker/broker") as (board, peer):
+        with self.pose_as_broker(genuine) as peer:
             for answer in b"\x20\x02\x00\x00", b"\x90\x03\x00\x01\x00":  # CONNACK, SUBACK
                 peer.recv(4096)
                 peer.sendall(answer)
-            peer.sendall(b"\x30\x80\x80\x10" + bytes(262144))
-            board.says("skipped a packet of 262144 bytes")
-            until("a ping", lambda: peer.recv(4096) == b"\xc0\x00")
-            peer.sendall(b"\xd0\x00")
-            until("a second ping", lambda: peer.recv(4096) == b"\xc0\x00")
-            board.says("the broker does not answer")
+            peer.sendall(b"\x30\x80\x80\x01" + bytes(16384))
+            self.flood(peer, b"\x30\x7f\x00\x01" + bytes(125))
+            self.says("ok; online", 3)
+            peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            peer.shutdown(socket.SHUT_RDWR)
         self.start_server()
         self.expect_each_reading_once()
-        self.expect_spare_memory(board)
 
 
-class Guide(unittest.TestCase):
+class CortexM(Anywhere, WithServer):
+    command = PROFILE / "boot", FIRMWARE, "board.credentials", "board.flash"
+    host = "127.0.0.1"
+
+    def expect_spare_memory(self):
+        self.says("memory: incoming")
+        marks = re.findall(r"memory: (.*) (\d+) of (\d+)\n", self.serial.read_text())
+        for name, size in sorted({(name, int(size)) for name, _, size in marks}):
+            highest = max(int(used) for other, used, _ in marks if other == name)
+            at_most(f"high watermark, {name}", highest, size * 9 // 10)
+
+
+class OnLinux(Anywhere):
+    @classmethod
+    def setUpClass(cls):
+        cls.programs = ROOT / "build/micro" / cls.__name__
+        cls.command = [cls.programs / "thermometer"]
+        build(ROOT / "tests/micro/linux", cls.programs, *cls.find_mbedtls())
+
+    @classmethod
+    def find_mbedtls(cls):
+        installed = cls.release == HOST_RELEASE
+        return [] if installed else [f"-DMBEDTLS_SOURCES={sources_of(cls.release)}/mbedtls"]
+
+    def test_signatures_are_those_of_the_vectors(self):
+        vectors = (ROOT / "tests/vectors/keys.txt").read_text().replace("\n  ", "")
+        key = base64.b64decode(vectors.split("-----")[2])
+        version, *signatures = run(self.programs / "sign", "sample", "test", "", input=key).split()
+        self.assertTrue(version.startswith(self.version), version)
+        self.assertEqual(signatures, re.findall(r"\[signature_.*\n.*\nhex = (\w+)", vectors))
+
+    def test_recording_goes_on_while_dns_hangs(self):
+        (self.rig.folder / "dns-hangs").touch()
+        self.boot()
+        self.says("ok; connecting", 3)
+        (self.rig.folder / "dns-hangs").unlink()
+        self.expect_each_reading_once()
+
+    def test_a_sleeping_device_delivers_and_is_not_down(self):
+        run(self.programs / "sleeper", cwd=self.rig.folder, timeout=TIMEOUT_SECONDS)
+        self.assertEqual(self.arrived(), {1: 1, 2: 1, 3: 1})
+        self.assertNotEqual(self.state(), "down")
+
+
+class MbedTls2(OnLinux, WithServer):
+    version, release = "2.28.", "bookworm"
+
+
+class MbedTls3(OnLinux, WithServer):
+    version, release = "3.6.", "trixie"
+
+
+@unittest.skipUnless(shutil.which("micromamba"), "Debian lacks Mbed TLS 4, and conda-forge has it")
+class MbedTls4(OnLinux, WithServer):
+    version = "4."
+
+    @classmethod
+    def find_mbedtls(cls):
+        prefix = ROOT / "build/mbedtls4"
+        if not (prefix / "include/psa").exists():
+            run("micromamba", "create", "-q", "-y", "-p", prefix, "-c", "conda-forge", "mbedtls=4")
+        return [f"-DCMAKE_PREFIX_PATH={prefix}"]
+
+
+class Guide(WithServer):
+    command = "stdbuf", "-oL", "build/thermometer"
+
     def test_one_command_shows_readings(self):
-        output = run("timeout", str(TIMEOUT), PROFILE / "run", "3")
+        output = run("env", f"DUNLIN_BIN={BIN}", "timeout", str(TIMEOUT_SECONDS), PROFILE / "run", "3")
         self.assertEqual(len(re.findall(r"gateway: .*cellar", output)), 3, output)
 
-    def test_its_code_is_that_of_the_example(self):
+    def test_its_program_is_whole_and_needs_only_the_folder_of_the_library(self):
         page = (ROOT / "docs/guides/microcontrollers.md").read_text()
-        blocks = re.findall(r"```c copy=(\S+)\n(.*?)```", page, re.S)
-        self.assertTrue(blocks)
-        for path, code in blocks:
-            self.assertIn(code, (ROOT / path).read_text())
+        blocks = dict(re.findall(r"```\w+ copy=examples/micro/(\S+)\n(.*?)```", page, re.S))
+        self.assertEqual(blocks, {file.name: file.read_text() for file in EXAMPLE.iterdir()})
+        at_most("example, lines", blocks["thermometer.c"].count("\n"), 80)
+        for folder in "agent/micro", "examples/micro":
+            shutil.copytree(ROOT / folder, self.rig.folder / folder)
+        build(self.rig.folder / "examples/micro", self.rig.folder / "build")
+        self.boot()
+        self.expect_each_reading_once()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,5 @@
 #include "tests/micro/fast_signature.h"
 
-#include <mbedtls/ecdsa.h>
-
 #include "agent/micro/hash_chain.h"
 
 // The linker prefers this file to the library's signature.cc, which stays usable by other names.
@@ -13,8 +11,8 @@
 
 namespace dunlin::micro {
 
-Result sign(const dunlin_micro_port& port, const Bytes& key, const Hash& hash, Signature& out) {
-  if (test::micro_uses_ecdsa) return ecdsa_sign(port, key, hash, out);
+Result sign(const Bytes& key, const Hash& hash, Signature& out) {
+  if (test::micro_uses_ecdsa) return ecdsa_sign(key, hash, out);
   memcpy(out.data, test::fast_signature({key.data, key.size}, hash.data).data(), sizeof out);
   return DUNLIN_MICRO_OK;
 }

@@ -34,7 +34,7 @@ class MicroGolden : public testing::Test, public MicroRig {
   std::string signature_of(const micro::Hash& hash) {
     micro_uses_ecdsa = true;
     micro::Signature signature{};
-    EXPECT_EQ(micro::sign(port, credentials.key, hash, signature), DUNLIN_MICRO_OK);
+    EXPECT_EQ(micro::sign(credentials.key, hash, signature), DUNLIN_MICRO_OK);
     return hex(signature);
   }
 

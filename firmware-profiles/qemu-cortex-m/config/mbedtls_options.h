@@ -7,17 +7,19 @@
 #define MBEDTLS_ASN1_PARSE_C
 #define MBEDTLS_ASN1_WRITE_C
 #define MBEDTLS_BIGNUM_C
+#define MBEDTLS_CIPHER_C
 #define MBEDTLS_ECDSA_C
 #define MBEDTLS_ECDSA_DETERMINISTIC
 #define MBEDTLS_ECP_C
 #define MBEDTLS_ECP_DP_SECP256R1_ENABLED
 #define MBEDTLS_HMAC_DRBG_C
 #define MBEDTLS_MD_C
+#define MBEDTLS_PSA_CRYPTO_C
+#define MBEDTLS_PSA_CRYPTO_EXTERNAL_RNG  // port.c has it
 #define MBEDTLS_SHA256_C
 
 // A client for TLS 1.2 with one cipher suite. It has no calendar, and so ignores expiry dates.
 #define MBEDTLS_AES_C
-#define MBEDTLS_CIPHER_C
 #define MBEDTLS_ECDH_C
 #define MBEDTLS_GCM_C
 #define MBEDTLS_KEY_EXCHANGE_ECDHE_ECDSA_ENABLED
@@ -47,9 +49,10 @@
 #define MBEDTLS_ECP_WINDOW_SIZE 3
 #define MBEDTLS_HAVE_ASM
 #define MBEDTLS_MPI_MAX_SIZE 32
+#define MBEDTLS_PSA_KEY_SLOT_COUNT 4
 
 // All allocations come from the static pool in port.c.
-#include "firmware-profiles/qemu-cortex-m/board.h"
+#include "board.h"
 #define MBEDTLS_MEMORY_ALIGN_MULTIPLE 8
 #define MBEDTLS_MEMORY_BUFFER_ALLOC_C
 #define MBEDTLS_PLATFORM_C

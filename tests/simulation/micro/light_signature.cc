@@ -15,7 +15,7 @@ Signature light_signature(const Bytes& public_key, const Hash& statement) {
 
 }  // namespace
 
-Result sign(const dunlin_micro_port&, const Bytes& key, const Hash& hash, Signature& out) {
+Result sign(const Bytes& key, const Hash& hash, Signature& out) {
   out = light_signature(public_key_of(key), hash);
   return DUNLIN_MICRO_OK;
 }

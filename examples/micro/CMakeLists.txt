@@ -1,0 +1,5 @@
+cmake_minimum_required(VERSION 3.16)
+project(thermometer C)
+add_subdirectory(../../agent/micro dunlin)
+add_executable(thermometer thermometer.c)
+target_link_libraries(thermometer dunlin::micro_sockets)
