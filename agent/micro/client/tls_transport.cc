@@ -37,12 +37,6 @@ int parse_certificate(mbedtls_x509_crt& certificate, const Bytes& der) {
   return mbedtls_x509_crt_parse_der_nocopy(&certificate, der.data, der.size);
 }
 
-// A device's calendar may show 1970, because it learns the time only through this connection.
-int ignore_start_date(void*, mbedtls_x509_crt*, int, uint32_t* faults) {
-  *faults &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE};
-  return 0;
-}
-
 }  // namespace
 
 struct TlsTransport::Contexts {
@@ -77,7 +71,6 @@ int TlsTransport::set_up() {
                                           MBEDTLS_SSL_TRANSPORT_STREAM, MBEDTLS_SSL_PRESET_DEFAULT);
   mbedtls_ssl_conf_authmode(&config, MBEDTLS_SSL_VERIFY_REQUIRED);
   mbedtls_ssl_conf_ca_chain(&config, &authority, nullptr);
-  mbedtls_ssl_conf_verify(&config, ignore_start_date, nullptr);
 #if MBEDTLS_VERSION_MAJOR < 4
   mbedtls_ssl_conf_rng(&config, psa_random, nullptr);
 #endif
