@@ -152,11 +152,12 @@ void see(void* context, CborReader::Type type, std::uint64_t value) {
   seen.type = type;
   seen.value = value;
 }
-void see_string(void* context, CborReader::Type type, const std::uint8_t* data, std::size_t size) {
+void see_string(void* context, CborReader::Type type, const std::uint8_t* data,
+                std::uint64_t size) {
   auto& seen = *static_cast<Seen*>(context);
   seen.type = type;
   seen.data = data;
-  seen.size = size;
+  seen.size = static_cast<std::size_t>(size);  // see is_beyond_size_t()
 }
 
 // Sets callbacks for the supported CBOR types only. The reader therefore rejects maps, tags, half
@@ -172,9 +173,10 @@ cbor_callbacks make_callbacks() {
   c.negint16 = [](void* x, std::uint16_t v) { see(x, Type::negative, v); };
   c.negint32 = [](void* x, std::uint32_t v) { see(x, Type::negative, v); };
   c.negint64 = [](void* x, std::uint64_t v) { see(x, Type::negative, v); };
-  c.byte_string = [](void* x, cbor_data d, std::size_t n) { see_string(x, Type::bytes, d, n); };
-  c.string = [](void* x, cbor_data d, std::size_t n) { see_string(x, Type::text, d, n); };
-  c.array_start = [](void* x, std::size_t v) { see(x, Type::array, v); };
+  // Lengths are size_t in libcbor 0.8, and uint64_t later.
+  c.byte_string = [](void* x, cbor_data d, auto n) { see_string(x, Type::bytes, d, n); };
+  c.string = [](void* x, cbor_data d, auto n) { see_string(x, Type::text, d, n); };
+  c.array_start = [](void* x, auto v) { see(x, Type::array, v); };
   c.boolean = [](void* x, bool v) { see(x, Type::boolean, v ? 1 : 0); };
   c.null = [](void* x) { see(x, Type::null, 0); };
   c.float8 = [](void* x, double v) { see(x, Type::real, std::bit_cast<std::uint64_t>(v)); };
