@@ -10,7 +10,6 @@ set(DUNLIN_SANITIZE "" CACHE STRING "Value for -fsanitize=, e.g. address,undefin
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 include(DunlinTargets)
 include(DunlinDependencies)
-include(DunlinPackages)
 
 add_subdirectory(common)
 add_subdirectory(packaging)
@@ -20,7 +19,7 @@ add_subdirectory(cli)
 add_subdirectory(firmware-profiles/base)
 # Builds all that `cmake --install` needs, and no tests.
 add_custom_target(shipped)
-add_dependencies(shipped dunlin-agent dunlin-gateway dunlin dunlin-manual libdunlin)
+add_dependencies(shipped dunlin-agent dunlin-gateway dunlin dunlin-manual dunlin-supervisor dunlin-updater libdunlin)
 if(DUNLIN_TESTS)
   enable_testing()
   add_subdirectory(docker/grafana/tool)

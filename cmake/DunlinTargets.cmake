@@ -7,6 +7,7 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 include(GNUInstallDirs)
+set(DUNLIN_DATADIR ${CMAKE_INSTALL_DATADIR}/dunlin)
 
 # Compiles all sources of a library as one. Most of the time goes into headers and their templates,
 # so a clean build takes a quarter of the time. The preset `edit` compiles smaller groups, which is
@@ -148,4 +149,14 @@ function(dunlin_program name)
   add_executable(${name} ${arg_SOURCES})
   target_link_libraries(${name} PRIVATE dunlin_options ${arg_DEPS})
   dunlin_use_precompiled(features ${name})
+endfunction()
+
+# dunlin_units(COMPONENT UNIT...) fills in the systemd units UNIT.in, and installs them.
+function(dunlin_units component)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/packaging/sandbox.conf)
+  file(READ ${PROJECT_SOURCE_DIR}/packaging/sandbox.conf sandbox)
+  foreach(unit ${ARGN})
+    configure_file(${unit}.in ${unit} @ONLY)
+    install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${unit} DESTINATION lib/systemd/system COMPONENT ${component})
+  endforeach()
 endfunction()

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2034
 # Lists all Debian packages that the project needs. ./quickstart and ./check source this file.
 
-# Libraries of the programs and their tests. A firmware sysroot has them for its architecture.
+# Libraries of the programs and their tests. A sysroot has them for its architecture.
 library_packages=(
   libpaho-mqttpp-dev libpaho-mqtt-dev libssl-dev libsqlite3-dev libmbedtls-dev libcbor-dev
   libzstd-dev prometheus-cpp-dev libcurl4-openssl-dev zlib1g-dev nlohmann-json3-dev
@@ -9,12 +9,11 @@ library_packages=(
   librapidcheck-dev libbenchmark-dev libjs-dygraphs libpq-dev libsnappy-dev libcctz-dev
 )
 build_packages=(
-  g++ cmake ninja-build ccache pkg-config git ca-certificates esbuild john-data "${library_packages[@]}"
+  g++ cmake ninja-build ccache pkg-config dpkg-dev git ca-certificates esbuild john-data
+  "${library_packages[@]}"
 )
 # Needed by the presets of ./quickstart and ./check in addition.
 quick_packages=(clang mold)
-# Needed by ./package in addition.
-deb_packages=(dpkg-dev file)
 # Needed to run a fleet on this machine.
 fleet_packages=(mosquitto mosquitto-clients curl jq xz-utils)
 # Programs that tests run. promtool is part of Debian's prometheus.
@@ -26,17 +25,50 @@ engine_packages=(
 )
 # Needed by ./check docker in addition.
 docker_packages=(runc iptables slirp4netns mmdebstrap arch-test iproute2 util-linux curl jq)
-# Needed to build firmware for other processors, and to run its tests in an emulator.
-firmware_packages=(g++-aarch64-linux-gnu g++-arm-linux-gnueabihf mmdebstrap qemu-user-static)
-# Needed to make disk images and to boot them.
+# Needed to build for another processor, beside its compiler, and to run the programs in an emulator.
+cross_packages=(mmdebstrap qemu-user-static)
+# Needed to make disk images.
 image_packages=(
   mmdebstrap squashfs-tools e2fsprogs mtools fdisk kmod binutils u-boot-tools xz-utils zstd
-  qemu-system-arm qemu-system-x86 u-boot-qemu ovmf device-tree-compiler
+  debian-archive-keyring device-tree-compiler
 )
 # Needed to build the example for a Cortex-M from Debian's source packages, and to boot it.
 micro_packages=(gcc-arm-none-eabi libnewlib-arm-none-eabi cmake ninja-build dpkg-dev qemu-system-arm)
-# Content of a sysroot.
-sysroot_packages=(libc6-dev libstdc++-12-dev "${library_packages[@]}")
+
+# os_release KEY prints a value of /etc/os-release, or nothing.
+os_release() { sed -n "s/^$1=//p" /etc/os-release 2>/dev/null | tr -d '"' || true; }
+
+# is_debian_12_or_later also succeeds on its relatives, such as Raspberry Pi OS and Ubuntu 24.04.
+# They number their releases in their own ways, so the version of libc stands for the age.
+is_debian_12_or_later() {
+  command -v apt-get >/dev/null && command -v dpkg >/dev/null &&
+    dpkg --compare-versions "$(getconf GNU_LIBC_VERSION | cut -d ' ' -f 2)" ge 2.36
+}
+
+# available_megabytes prints the memory that programs can take without swapping, within the limit of a container.
+available_megabytes() {
+  cat /proc/meminfo /sys/fs/cgroup/memory.max 2>/dev/null |
+    awk '/^MemAvailable:/ { mb = $2 / 1024 } /^[0-9]+$/ && $1 / 1048576 < mb { mb = $1 / 1048576 } END { print int(mb) }' || true
+}
+
+# compile_jobs MEGABYTES prints how many compilers of that size fit the memory and the processors, at least 1.
+compile_jobs() {
+  local jobs=$(($(available_megabytes) / $1)) processors
+  processors=$(nproc)
+  echo $((jobs < 1 ? 1 : jobs < processors ? jobs : processors))
+}
+
+# The largest compiler process of the preset `quick`, and of the optimised presets.
+quick_megabytes=1200 release_megabytes=2000
+
+# build_programs PRESET builds the three programs that ./quickstart runs.
+build_programs() {
+  local megabytes=$quick_megabytes
+  [[ $1 == quick ]] || megabytes=$release_megabytes
+  cmake --preset "$1" >/dev/null &&
+    NINJA_STATUS='[%f/%t, %e s] ' cmake --build --preset "$1" -j "$(compile_jobs "$megabytes")" \
+      --target dunlin dunlin-agent dunlin-gateway
+}
 
 # missing_packages PACKAGE... prints the packages that are not installed.
 missing_packages() {

@@ -21,65 +21,41 @@ jobs:
     needs: version
     uses: ./.github/workflows/ci.yml
 
-  packages:
+  # Builds once for each architecture. Programs for armhf run only on the release that has built them.
+  build:
     needs: version
     strategy:
       matrix:
-        debian: [bookworm, trixie]
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
-    runs-on: ${{ matrix.runner }}
-    container: debian:${{ matrix.debian }}
-    steps:
-      - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$PWD"
-      - run: ./package
-      - name: Add the release of Debian to the file names
-        run: for file in build/packages/*.deb; do mv "$file" "${file%.deb}_${{ matrix.debian }}.deb"; done
-      - uses: actions/upload-artifact@v4
-        with:
-          name: release-packages-${{ matrix.debian }}-${{ matrix.runner }}
-          path: build/packages/*.deb
-          if-no-files-found: error
-
-  cross:
-    needs: version
-    strategy:
-      matrix:
-        arguments:
-          - armhf
-          - portable amd64
-          - portable arm64
-          - portable armhf
-          - image raspberrypi-arm64 generic-arm64
-          - image generic-armhf
-          - image x86_64-pc
+        include:
+          - {architecture: amd64, debian: bookworm, boards: x86_64-pc}
+          - {architecture: arm64, debian: bookworm, boards: raspberrypi-arm64 raspberrypi5-arm64 generic-arm64}
+          - {architecture: armhf, debian: trixie, boards: generic-armhf}
     runs-on: ubuntu-24.04
     container:
-      image: debian:bookworm
+      image: debian:${{ matrix.debian }}
       options: --privileged  # for mmdebstrap, which makes the sysroot
     steps:
       - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
-      - run: ./package ${{ matrix.arguments }}
-      - name: Collect the files
-        shell: bash
+      - run: ./package ${{ matrix.architecture }} && ./package image ${{ matrix.boards }}
+      - name: Collect the files, and pack the tree to keep its modes
         run: |
-          shopt -s nullglob
           mkdir build/files
-          for file in build/packages/armhf/*.deb build/portable/*.tar.xz build/images/*.img.xz; do
-            name=${file##*/}
-            mv "$file" "build/files/${name/%.deb/_bookworm.deb}"
-          done
+          find build/packages build/images -type f -name '*dunlin*' -exec mv -t build/files {} +
+          tar -cf tree.tar build/tree
       - uses: actions/upload-artifact@v4
         with:
-          name: release-cross-${{ strategy.job-index }}
+          name: release-${{ matrix.architecture }}
           path: build/files/*
           if-no-files-found: error
+      - uses: actions/upload-artifact@v4
+        with:
+          name: tree-${{ matrix.architecture }}
+          path: tree.tar
 
-  images:
-    needs: check
+  containers:
+    needs: [check, build]
     strategy:
       matrix:
         include:
@@ -91,6 +67,10 @@ jobs:
       packages: write
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: tree-${{ matrix.architecture }}
+      - run: tar -xf tree.tar
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
         env:
           TOKEN: ${{ github.token }}
@@ -99,13 +79,13 @@ jobs:
           version=${GITHUB_REF_NAME#v}
           for target in server agent; do
             image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/dunlin-$target:$version-${{ matrix.architecture }}
-            docker build -f docker/Dockerfile --target "$target" --tag "$image" \
+            docker build -f docker/Dockerfile --target "$target" --tag "$image" --build-arg BINARIES=prebuilt \
               --build-arg VERSION="$version" --build-arg REVISION="${GITHUB_SHA:0:12}" .
             docker push "$image"
           done
 
   publish:
-    needs: [packages, cross, images]
+    needs: containers
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -3,3 +3,4 @@ dunlin_library(updater COLD
   DEPS dunlin::patch dunlin::update)
 # Disk images and the archives for any Linux have this program. Debian packages do not.
 dunlin_program(dunlin-updater SOURCES main.cc DEPS dunlin::updater dunlin::daemon)
+install(TARGETS dunlin-updater COMPONENT agent)

@@ -5,3 +5,4 @@ install(FILES gateway.example.toml DESTINATION ${DUNLIN_DATADIR} COMPONENT gatew
 install(FILES prometheus.example.yml DESTINATION ${DUNLIN_DATADIR}/prometheus COMPONENT cli)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docker/prometheus/rules DESTINATION ${DUNLIN_DATADIR}/prometheus COMPONENT cli)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docker/grafana/dashboards DESTINATION ${DUNLIN_DATADIR}/grafana COMPONENT cli)
+install(PROGRAMS ${PROJECT_SOURCE_DIR}/packaging/apparmor-rule DESTINATION lib/dunlin COMPONENT gateway)

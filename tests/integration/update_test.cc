@@ -40,15 +40,15 @@ class SideBySide : public ::testing::Test {
                    .value();
   }
 
-  // Makes an archive like `./package portable`, but with this machine's libraries. The shell runs
+  // Makes an archive like `./package`, but with this machine's libraries. The shell runs
   // `fault` before it starts the agent.
   std::string pack(const std::string& name, const std::string& fault = "") {
     std::ifstream maps("/proc/self/maps");
     std::string loader;
     while (maps >> loader && loader.find("/ld-linux") == std::string::npos) {
     }
-    const Result<std::string> packed = image::run(
-        {{"sh", "-ec", R"(
+    const Result<std::string> packed =
+        image::run({{"sh", "-ec", R"(
 mkdir -p "$0/dunlin/bin" && cd "$0/dunlin" && mkdir -p a/bin a/libexec a/lib/dunlin
 cp "$1/dunlin-agent" bin && ln -s a current && cp "$3" a/libexec/dunlin-agent
 cp "$2/dunlin-agent" "$2/dunlin-updater" "$2"/../lib/dunlin/*-http.so a/lib/dunlin
@@ -57,9 +57,9 @@ cp "$1/start" a/bin/dunlin-updater && cp "$1/start" a/bin/dunlin-agent
 sed -i "1a $4 #" a/bin/dunlin-agent
 echo archive/test >a/target && "$2/dunlin-agent" version | cut -d' ' -f2 >a/version
 tar -cf "$0.tar" -C "$0" dunlin)",
-          folder_.file(name), std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles/portable",
-          std::filesystem::path(test::built_program("dunlin-agent")).parent_path(), loader,
-          fault}});
+                     folder_.file(name), std::string(DUNLIN_SOURCE_DIR) + "/packaging/archive",
+                     std::filesystem::path(test::built_program("dunlin-agent")).parent_path(),
+                     loader, fault}});
     EXPECT_TRUE(packed.ok()) << packed.error().message();
     return folder_.file(name + ".tar");
   }

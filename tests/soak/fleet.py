@@ -153,9 +153,9 @@ class Fleet:
                 if node.process and not node.retired and role in (None, node.role)]
 
     def pack(self, name):
-        """Makes an archive like `./package portable`, but for this machine's libraries."""
+        """Makes an archive like `./package`, but for this machine's libraries."""
         top = pathlib.Path(name, "dunlin")
-        scripts = ROOT / "firmware-profiles/portable"
+        scripts = ROOT / "packaging/archive"
         mapped = pathlib.Path("/proc/self/maps").read_text().split()
         files = {"bin/dunlin-agent": scripts / "dunlin-agent",
                  "a/bin/dunlin-agent": scripts / "start",

@@ -35,6 +35,8 @@ bool is_renewal_due(UtcMicros until, UtcMicros now) {
 }
 
 std::string sibling_program(const std::string& name) {
+  // In an archive for any Linux, /proc/self/exe is only the loader, and scripts start it.
+  if (const char* const folder = std::getenv("DUNLIN_PROGRAMS")) return folder + ("/" + name);
   std::error_code unknown;
   const std::string beside =
       std::filesystem::read_symlink("/proc/self/exe", unknown).replace_filename(name);
