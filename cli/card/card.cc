@@ -20,8 +20,8 @@ namespace dunlin::card {
 
 namespace {
 
-// The lines of device.secrets: "token", "proxy", "country", and "wifi-" with a network's name in
-// hex. The value of a network is its key, or "open".
+// The lines of device.secrets: "token", "proxy", "country", "address", and "wifi-" with a network's
+// name in hex. The value of a network is its key, or "open".
 using Secrets = std::map<std::string, std::string>;
 constexpr std::string_view kWifiPrefix = "wifi-";
 
@@ -147,6 +147,11 @@ void update_secrets(CardFile& card, Secrets& secrets) {
   update("token", card.token);
   update("proxy", card.proxy);
   update("country", card.wifi_country);
+  CardFile::Setting address = card.ip_address;
+  const std::string &gateway = card.ip_gateway.value, &dns = card.ip_dns.value;
+  if (!address.value.empty())
+    address.value += "/" + gateway + "/" + (dns.empty() ? gateway : dns) + "/" + card.ip_ntp.value;
+  update("address", address);
   if (card.proxy.value == kSaved && !secrets.contains("proxy"))
     card.mistakes.push_back(mistake_at(card.proxy.line, "no proxy is saved; write it again"));
   update_wifi(card, secrets);
@@ -255,6 +260,7 @@ Result<void> read_card(const Folders& folders, const CheckConfig& check) {
   const std::string run = folders.run + "/", proxy = secrets["proxy"];
   DUNLIN_TRY(write_through(run + "token", secrets["token"]));
   DUNLIN_TRY(write_through(run + "name", card.name.value));
+  DUNLIN_TRY(write_through(run + "address", secrets["address"]));
   DUNLIN_TRY(write_through(run + "wpa.conf", supplicant_config(folders, secrets)));
   DUNLIN_TRY(write_through(run + "proxy.env", proxy.empty() ? "" : "https_proxy=" + proxy + "\n"));
   std::vector<std::string> naming(card.name.line);

@@ -22,9 +22,10 @@ using CheckConfig = std::function<std::vector<std::string>()>;
 
 // Reads dunlin.txt, and moves its secrets to device.secrets. Call it again after a power cut.
 //
-// Writes `token`, `name`, `wpa.conf`, `proxy.env`, `mistakes` and conf.d/card*.toml to `run`; an
-// empty file means none. Leaves out each TOML table that `check` rejects. Fails only if `run`
-// cannot be written. Trouble with the card is listed in `mistakes`.
+// Writes `token`, `name`, `address`, `wpa.conf`, `proxy.env`, `mistakes` and conf.d/card*.toml to
+// `run`; an empty file means none. `address` is ADDRESS/PREFIX/GATEWAY/DNS SERVERS/NTP SERVERS.
+// Leaves out each TOML table that `check` rejects. Fails only if `run` cannot be written. Trouble
+// with the card is listed in `mistakes`.
 Result<void> read_card(const Folders& folders, const CheckConfig& check);
 
 // Removes the join token from device.secrets.

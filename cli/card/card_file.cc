@@ -1,6 +1,10 @@
 #include "cli/card/card_file.h"
 
+#include <arpa/inet.h>
+
 #include <algorithm>
+#include <optional>
+#include <sstream>
 
 #include "cli/authority/join_tokens.h"
 #include "common/base/config/tree.h"
@@ -86,12 +90,76 @@ std::string token_in(const std::string& line) {
   return security::read_token(word).ok() ? word : "";
 }
 
+// Parses an IPv4 address that a host on a network can have.
+std::optional<std::uint32_t> host_address(const std::string& text) {
+  in_addr parsed{};
+  if (text.find('\0') != text.npos || ::inet_pton(AF_INET, text.c_str(), &parsed) != 1) return {};
+  const std::uint32_t address = ntohl(parsed.s_addr), first = address >> 24;
+  if (first == 0 || first == 127 || first >= 224) return {};
+  return address;
+}
+
+struct Subnet {
+  std::uint32_t own = 0, mask = 0;
+
+  // The first and the last address are reserved, except with the prefix 31 (RFC 3021).
+  bool has_host(std::uint32_t address) const {
+    const std::uint32_t host = address & ~mask;
+    return (address & mask) == (own & mask) && (~mask == 1 || (host != 0 && host != ~mask));
+  }
+};
+
+// Parses 192.168.1.50/24.
+std::optional<Subnet> subnet_of(const std::string& text) {
+  const std::string address = text.substr(0, text.find('/'));
+  const auto own = host_address(address);
+  for (int prefix = 1; own && prefix < 32; ++prefix)
+    if (text == address + "/" + std::to_string(prefix)) return Subnet{*own, ~0U << (32 - prefix)};
+  return {};
+}
+
+std::string check_ip_value(const std::string& key, std::string& value) {
+  if (key == "ip_gateway") return host_address(value) ? "" : "write one address, as in 192.168.1.1";
+  if (key == "ip_address") {
+    const auto subnet = subnet_of(value);
+    if (!subnet)
+      return "write an IPv4 address and its prefix, as in 192.168.1.50/24 for the mask "
+             "255.255.255.0";
+    return subnet->has_host(subnet->own) ? "" : "a network's first and last address are reserved";
+  }
+  std::istringstream words(replaced(value, ",", " "));
+  value.clear();
+  int count = 0;
+  for (std::string word; words >> word; value += (value.empty() ? "" : " ") + word) {
+    if (!host_address(word) || ++count > 3)
+      return "write up to three addresses, as in 192.168.1.1, 192.168.1.2";
+  }
+  return "";
+}
+
+// Checks that the lines of the static address fit together.
+void check_static_address(CardFile& card) {
+  const auto subnet = subnet_of(card.ip_address.value);
+  const auto gateway = host_address(card.ip_gateway.value);
+  if (subnet && gateway && (*gateway == subnet->own || !subnet->has_host(*gateway))) {
+    card.mistakes.push_back(mistake_at(
+        card.ip_gateway.line, "ip_gateway must be another address in the network of ip_address"));
+    card.ip_gateway = {"", card.ip_gateway.line, true};
+  }
+  for (const CardFile::Setting& each : {card.ip_gateway, card.ip_dns, card.ip_ntp}) {
+    if (each.invalid) card.ip_address = {"", each.line, true};
+    if (each.line != 0 && card.ip_address.line == 0)
+      card.mistakes.push_back(mistake_at(each.line, "this has no effect without ip_address"));
+  }
+}
+
 // Normalises a value that is not empty. Returns its mistake, or "".
 std::string check_value(const std::string& key, std::string& value) {
   if (key == "name") {
     const Result<void> valid = cli::check_chosen_name(value);
     return valid.ok() ? "" : valid.error().context;
   }
+  if (key.starts_with("ip_")) return check_ip_value(key, value);
   if (key == "wifi_network") return value.size() <= 32 ? "" : "a Wi-Fi name has at most 32 bytes";
   if (key == "wifi_country") {
     value = lower(value) == "uk" ? "gb" : lower(value);
@@ -120,6 +188,10 @@ CardFile::Setting* setting_of(CardFile& card, const std::string& key) {
   if (key == "wifi_network") return &card.wifi_network;
   if (key == "wifi_password") return &card.wifi_password;
   if (key == "wifi_country") return &card.wifi_country;
+  if (key == "ip_address") return &card.ip_address;
+  if (key == "ip_gateway") return &card.ip_gateway;
+  if (key == "ip_dns") return &card.ip_dns;
+  if (key == "ip_ntp") return &card.ip_ntp;
   return key == "proxy" ? &card.proxy : nullptr;
 }
 
@@ -133,8 +205,9 @@ bool take_setting(CardFile& card, const std::string& key, std::string value) {
   CardFile::Setting* const setting = setting_of(card, key);
   if (setting == nullptr)
     return wrong(
-        "write KEY = VALUE with the key token, name, wifi_network, wifi_password, wifi_country or "
-        "proxy; a sensor begins with the line [[input]], without a #");
+        "write KEY = VALUE with the key token, name, wifi_network, wifi_password, wifi_country, "
+        "ip_address, ip_gateway, ip_dns, ip_ntp or proxy; a sensor begins with the line [[input]], "
+        "without a #");
   if (value.empty()) return false;
   if (const std::string mistake = check_value(key, value); !mistake.empty()) {
     *setting = {"", line, true};
@@ -191,8 +264,9 @@ CardFile parse_card(std::string_view bytes) {
     const std::string value = unquoted(trimmed(bare.substr(equals == bare.npos ? 0 : equals + 1)));
     const bool comment = bare.empty() || bare.starts_with('#');
     // People also append these lines, below the sensors.
-    const bool of_head = has_token || (setting_of(card, key) != nullptr &&
-                                       (key.starts_with("wifi_") || value == kSaved));
+    const bool of_head =
+        has_token || (setting_of(card, key) != nullptr &&
+                      (key.starts_with("wifi_") || key.starts_with("ip_") || value == kSaved));
     in_toml = in_toml || bare.starts_with('[');
     if (in_toml && !of_head) {
       const std::string plain = straight_quotes(line);
@@ -206,6 +280,7 @@ CardFile parse_card(std::string_view bytes) {
   }
   if (!card.wifi_password.value.empty() && card.wifi_network.line == 0)
     card.mistakes.push_back(mistake_at(card.wifi_password.line, "wifi_network is missing"));
+  check_static_address(card);
   if (has_secret) card.redacted = std::move(redacted);
   return card;
 }

@@ -18,6 +18,8 @@ struct CardFile {
     bool invalid = false;  // the line has a mistake, and `value` is empty
   };
   Setting token, name, wifi_network, wifi_password, wifi_country, proxy;
+  // The static address. If one of these lines has a mistake, `ip_address` is invalid.
+  Setting ip_address, ip_gateway, ip_dns, ip_ntp;
   std::vector<std::string> toml;      // each line of the file; those of the head are empty
   std::vector<std::string> mistakes;  // sentences, which never quote the file
   // The file with kSaved for each valid secret, in UTF-8. Without secrets, the unchanged bytes.

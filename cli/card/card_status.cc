@@ -123,7 +123,12 @@ CardStatus card_status(const Facts& facts) {
     if (facts.has_token) say(join_trouble(facts.join_error));
     if (member && !connected && facts.health) say(broker_trouble(*facts.health));
     if (!status.settled && !has_router)
-      say("The device has no route to other networks, because DHCP names no router.");
+      say(std::string("The device has no route to other networks, because ") +
+          (facts.has_static_address ? "ip_gateway is empty." : "DHCP names no router."));
+    const bool reached = facts.health && facts.health->broker_connected;
+    if (!status.settled && !reached && facts.has_static_address && wifi.empty())
+      say("The address is static. If the server is out of reach, check the link and the ip_ lines "
+          "in dunlin.txt.");
   }
   if (!facts.health)
     say("The agent does not run, so nothing is recorded. A screen on the device shows why.");

@@ -13,6 +13,7 @@ struct Facts {
   std::string waiting;                   // why a copy of a card is not admitted yet
   std::optional<daemon::Health> health;  // nothing if the agent does not answer
   bool has_token = false;
+  bool has_static_address = false;
   std::string join_error;   // the output of the latest `dunlin join`, if that failed
   std::string routes;       // /proc/net/route
   std::string wifi_config;  // the configuration of wpa_supplicant

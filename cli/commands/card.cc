@@ -67,6 +67,7 @@ card::Facts facts_of_device(const card::Folders& folders) {
   card::Facts facts;
   std::error_code ignored;
   facts.has_token = !content(folders.run + "/token").empty();
+  facts.has_static_address = !content(folders.run + "/address").empty();
   facts.join_error = content(folders.run + "/join-error");
   facts.routes = content("/proc/net/route");
   facts.wifi_config = content(folders.run + "/wpa.conf");

@@ -122,6 +122,26 @@ TEST_F(CardAtBoot, MovesTheSecretsOnce) {
   EXPECT_THAT(on_card(kSecretsFile), AllOf(Not(HasSubstr("cccc")), HasSubstr("f42c")));
 }
 
+TEST_F(CardAtBoot, KeepsTheStaticAddressAfterAMistake) {
+  const std::string address = "ip_address = 10.1.2.3/24\n";
+  start_with(address + "ip_gateway = 10.1.2.1");
+  for (const std::string line :
+       {"ip_address = 10.1.2.4", "ip_address = 10.1.2.4/33", "ip_address = 10.1.2.255/24",
+        "ip_address = 10.1.2.010/24", "ip_address = 127.0.0.2/8", "ip_address = fd00::1/8",
+        "ip_address = (saved)", "ip_gateway = 10.1.3.1", "ip_gateway = 10.1.2.3",
+        "ip_dns = 10.1.2.1; reboot", "ip_ntp = 10.1.2"}) {
+    start_with(address + line);
+    EXPECT_THAT(split_lines(result("mistakes")), ElementsAre(HasSubstr("line 2: "))) << line;
+    EXPECT_EQ(result("address"), "10.1.2.3/24/10.1.2.1/10.1.2.1/") << line;
+  }
+  start_with(address + "[[input]]\ntype = 'host'\nip_dns = 10.0.0.1,10.0.0.2\nip_ntp = 10.1.2.9");
+  EXPECT_EQ(result("address"), "10.1.2.3/24//10.0.0.1 10.0.0.2/10.1.2.9");
+  EXPECT_EQ(result("mistakes"), "");
+  start_with("ip_address =\nip_gateway = 10.1.2.1");
+  EXPECT_EQ(result("address"), "");
+  EXPECT_THAT(result("mistakes"), HasSubstr("line 2: this has no effect"));
+}
+
 TEST_F(CardAtBoot, TakesADownloadAndResumesAfterEachStep) {
   boot_.write(kCardFile, "wifi_network = Old\nwifi_password = forgotten\n");
   boot_.write("dunlin (1).txt.txt", kFilledIn);
