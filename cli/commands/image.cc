@@ -98,15 +98,11 @@ void add_image_commands(CLI::App& app, Command& chosen) {
   command->add_option("--profiles", options.profiles,
                       "Folder of all device classes (default: firmware-profiles)");
   command->add_option("--programs", options.programs,
-                      "Folder with the programs (default: build/firmware/PROFILE/tree)");
-  options.cache = "build/packages";
+                      "Folder with the programs (default: build/tree/ARCH)");
+  options.cache = "build/image-cache";
   command->add_option("--cache", options.cache,
-                      "Folder that keeps Debian's packages (default: build/packages)");
-  command->callback([&chosen, args] {
-    if (args->build.programs.empty())
-      args->build.programs = "build/firmware/" + args->build.profile + "/tree";
-    chosen = [args] { return cli::build(args->build); };
-  });
+                      "Folder that keeps Debian's packages (default: build/image-cache)");
+  command->callback([&chosen, args] { chosen = [args] { return cli::build(args->build); }; });
 
   command = image->add_subcommand(
       "inspect", "Show the content of an image. Fails if it differs from the manifest");

@@ -55,11 +55,13 @@ Result<void> add_u_boot_settings(const std::string& tree) {
   const std::string command =
       // A sensor on the serial port may send the byte of Ctrl-C, which would end the boot script.
       "setenv stdin nulldev; "
-      // The default addresses leave 34 MiB for the kernel. These leave 94 MiB.
+      // The default addresses leave 35 MiB for the kernel. These leave 94 MiB.
       "setenv kernel_addr_r 0x200000; setenv scriptaddr 0x6000000; "
       "setenv ramdisk_addr_r 0x6100000; "
       // Never boot from the network, and never wait at the prompt.
-      "setenv boot_targets mmc0 mmc1 mmc2 usb0; run distro_bootcmd; reset";
+      "setenv distro_bootpart 1; for devtype in mmc usb; do for devnum in 0 1 2; do "
+      "if load ${devtype} ${devnum}:1 ${scriptaddr} boot.scr; then source ${scriptaddr}; fi; "
+      "done; done; reset";
   DUNLIN_TRY(run({{"fdtput", "-p", "-t", "s", tree, "/config", "bootcmd", command}}));
   // With a delay of -2, U-Boot does not look for a key that stops the boot.
   DUNLIN_TRY(run({{"fdtput", "-t", "i", "--", tree, "/config", "bootdelay", "-2"}}));
@@ -108,8 +110,11 @@ Result<void> write_raspberrypi(const BootSlot& slot, Stage& stage) {
   DUNLIN_ASSIGN(const std::string folder, stage.packages().find(trees));
   for (const auto& each : fs::directory_iterator(folder)) {
     const std::string name = each.path().filename().string();
+    const auto fits = [&](const std::string& start) { return name.starts_with(start); };
+    if (std::ranges::none_of(slot.recipe.device_trees, fits)) continue;
     DUNLIN_TRY(stage.add_file(trees + name, name));
     DUNLIN_TRY(add_u_boot_settings(stage.path(name)));
+    if (name.starts_with("bcm2712")) continue;  // the pins of a Pi 5 belong to another chip
     DUNLIN_TRY(add_sensor_nodes(stage.path(name), stage.folder() + ".dtbo"));
   }
   return write_u_boot(slot, stage, "fdt_addr");
@@ -119,9 +124,13 @@ Result<void> write_raspberrypi(const BootSlot& slot, Stage& stage) {
 
 Result<void> BootSlot::write(Stage& stage) const {
   using updater::Loader;
-  DUNLIN_TRY(stage.add_file("boot/vmlinuz-" + release, "a/kernel"));
-  std::string arguments = "console=" + profile.console;
-  for (const std::string& each : recipe.arguments) arguments += " " + each;
+  std::string kernel = "boot/vmlinuz-" + release;
+  // The backports keep the kernel beside its modules.
+  if (!stage.packages().find(kernel).ok()) kernel = "lib/modules/" + release + "/vmlinuz";
+  DUNLIN_TRY(stage.add_file(kernel, "a/kernel"));
+  std::string arguments;
+  for (const std::string& each : recipe.arguments) arguments += each + " ";
+  arguments += "console=" + profile.console;  // programs write to the last console
   const Loader loader = recipe.boot == "uefi" ? Loader::uefi : Loader::u_boot;
   const updater::BootFiles files{loader, "a", arguments, serial};
   updater::BootFiles::Texts texts = files.chosen();

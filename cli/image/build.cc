@@ -8,6 +8,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <sstream>
 
 #include "agent/updater/boot_files.h"
 #include "cli/card/card_file.h"
@@ -29,8 +30,35 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kPrograms[] = {"dunlin-agent", "dunlin", "dunlin-supervisor",
-                                     "dunlin-updater"};
+// An image has all files of these packages.
+constexpr const char* kOwnPackages[] = {"dunlin", "dunlin-agent"};
+
+// Returns the files below a folder, in an order that does not depend on the file system.
+std::set<fs::path> files_below(const std::string& folder) {
+  std::set<fs::path> files;
+  std::error_code missing;
+  for (const auto& each : fs::recursive_directory_iterator(folder, missing))
+    if (!each.is_directory()) files.insert(each.path());
+  return files;
+}
+
+// Adds the libraries that our packages take from the system to a recipe.
+Result<void> add_dependencies(const std::string& tree, const Profile& profile, Recipe& recipe) {
+  const std::string advice = "; run ./package image " + profile.name;
+  for (const char* each : kOwnPackages) {
+    const Result<std::string> control = read_file(tree + "/" + each + "/DEBIAN/control");
+    if (!control.ok()) return {Errc::not_found, tree + " has no package " + each + advice};
+    if (control->find("Architecture: " + profile.architecture + "\n") == std::string::npos)
+      return {Errc::config, tree + " is not built for " + profile.architecture + advice};
+    for (const std::string& library : needed_libraries(*control)) {
+      if (library == "libssl3")
+        return {Errc::config,
+                tree + " runs only on Debian 12, but images have Debian 13; build it there"};
+      recipe.packages.push_back(library);
+    }
+  }
+  return {};
+}
 
 // Returns the kernel's release: the name of the only folder in lib/modules.
 Result<std::string> release_in(const Packages& packages) {
@@ -96,8 +124,13 @@ class Build {
   }
 
   Result<void> load_modules() {
-    DUNLIN_TRY(run({{"depmod", "-b", packages_.root(), release_}}));
     DUNLIN_ASSIGN(const std::string folder, packages_.find("lib/modules/" + release_));
+    // depmod is slow, because it decompresses every module. It writes this file last.
+    if (!fs::exists(folder + "/modules.devname")) {
+      std::error_code exists;
+      fs::create_symlink("usr/lib", packages_.root() + "/lib", exists);
+      DUNLIN_TRY(run({{"depmod", "-b", packages_.root(), release_}}));
+    }
     DUNLIN_ASSIGN(const std::string dependencies, read_file(folder + "/modules.dep"));
     DUNLIN_ASSIGN(const std::string soft, read_file(folder + "/modules.softdep"));
     DUNLIN_ASSIGN(const std::string builtin, read_file(folder + "/modules.builtin"));
@@ -105,24 +138,51 @@ class Build {
     return {};
   }
 
+  Result<void> add_own_packages() {
+    std::set<fs::path> files;
+    for (const char* each : kOwnPackages) {
+      const std::string folder = options_.programs + "/" + each + "/usr";
+      if (!fs::is_directory(folder)) return {Errc::not_found, folder + " is missing"};
+      DUNLIN_TRY(root_.add_tree(folder, "usr"));
+      files.merge(files_below(folder));
+    }
+    for (const fs::path& file : files) {
+      const Result<std::string> magic = read_file(file, {0, 4});
+      if (!magic.ok() || *magic != "\177ELF") continue;
+      DUNLIN_TRY(root_.add_libraries(file));
+      DUNLIN_ASSIGN(const std::string hash, hash_of(file));
+      seed_ += hash + " ";
+    }
+    return {};
+  }
+
+  // Joins the certificate authorities into OpenSSL's default file, as Debian's installation does.
+  Result<void> add_authorities() {
+    const std::string folder = root_.path("usr/share/ca-certificates");
+    std::string all;
+    for (const fs::path& file : files_below(folder)) {
+      DUNLIN_ASSIGN(const std::string certificate, read_file(file));
+      all += certificate + "\n";
+    }
+    fs::remove_all(folder);
+    DUNLIN_TRY(make_folder(root_.path("usr/lib/ssl")));
+    fs::create_symlink("/etc/ssl/certs/ca-certificates.crt", root_.path("usr/lib/ssl/cert.pem"));
+    return write_file(root_.path("etc/ssl/certs/ca-certificates.crt"), all);
+  }
+
   Result<void> stage_root() {
     DUNLIN_TRY(
         root_.make_folders({"dev", "proc", "sys", "run", "tmp", "data", "boot", "etc", "var/lib"}));
     for (const std::string& each : recipe_.programs) DUNLIN_TRY(root_.add_program(each));
     for (const std::string& each : recipe_.files) DUNLIN_TRY(root_.add_files(each));
-    for (const char* each : kPrograms) {
-      const std::string file = options_.programs + "/usr/bin/" + each;
-      if (!fs::exists(file))
-        return {Errc::not_found,
-                file + " is missing; run firmware-profiles/build " + profile_.name};
-      DUNLIN_TRY(root_.add_own_program(file));
-    }
+    DUNLIN_TRY(add_own_packages());
     std::vector<std::string> names = recipe_.early_modules;
     names.insert(names.end(), recipe_.modules.begin(), recipe_.modules.end());
     DUNLIN_ASSIGN(const auto files, modules_->files(names));
     DUNLIN_TRY(root_.add_modules(release_, files));
     DUNLIN_TRY(root_.add_applets(recipe_.applets));
     DUNLIN_TRY(root_.add_tree(base("root")));
+    DUNLIN_TRY(add_authorities());
     DUNLIN_TRY(write_file(root_.path("etc/dunlin/agent.toml"), agent_settings(profile_)));
     DUNLIN_TRY(write_file(root_.path(updater::kTargetFile), manifest_.target() + "\n"));
     fs::create_symlink("/run/resolv.conf", root_.path("etc/resolv.conf"));
@@ -156,21 +216,11 @@ class Build {
     DUNLIN_ASSIGN(const std::string initrd,
                   write_cpio(initrd_.folder(), static_cast<std::uint32_t>(manifest_.time)));
     DUNLIN_TRY(write_file(boot_.path("a/initrd"), initrd));
-    DUNLIN_TRY(choose_seed());
+    seed_ += profile_.name + " " + release_ + " " + std::to_string(manifest_.time) + " " + owner_;
     const BootSlot slot{profile_, recipe_, options_.profiles, release_, serial()};
     return slot.write(boot_);
   }
 
-  // Chooses the seed of the disk's UUIDs. It includes the programs' hashes and the device's node
-  // id, so that disks with different images do not clash in one machine.
-  Result<void> choose_seed() {
-    seed_ = profile_.name + " " + release_ + " " + std::to_string(manifest_.time) + " " + owner_;
-    for (const char* each : kPrograms) {
-      DUNLIN_ASSIGN(const std::string hash, hash_of(root_.path(std::string("usr/bin/") + each)));
-      seed_ += " " + hash;
-    }
-    return {};
-  }
   // Returns the volume serial number of the boot partition.
   std::string serial() const {
     std::string text = uuid_of(seed_ + " boot").substr(0, 8);
@@ -194,25 +244,16 @@ class Build {
     return "usr/share/doc/" + package + "/copyright";
   }
 
-  // Adds our own licence and those of libraries that are built into our programs.
+  // Lists our own licence, and those of the libraries that our packages bring along.
   Result<void> add_built_in() {
-    std::error_code missing;
-    for (const auto& each : fs::directory_iterator(options_.programs + "/usr/share/doc", missing)) {
-      const std::string name = each.path().filename().string();
-      const std::string from = options_.programs + "/" + copyright_of(name);
-      DUNLIN_TRY(copy_file(from, root_.path(copyright_of(name))));
-      Manifest::Content content{name, kVersion, {"Apache-2.0"}};
-      if (name != "dunlin") {
-        const std::string changes = each.path().string() + "/changelog.Debian.gz";
-        DUNLIN_ASSIGN(const std::string changelog, run({{"gzip", "-dc", changes}}));
-        DUNLIN_ASSIGN(const std::string text, read_file(from));
-        content = {name, changelog_version(changelog), licences(text)};
-      }
-      manifest_.contents.push_back(std::move(content));
+    manifest_.contents.push_back({"dunlin", kVersion, {"Apache-2.0"}});
+    const std::string folder = root_.path("usr/share/doc/dunlin/licences/");
+    DUNLIN_ASSIGN(const std::string sources, read_file(folder + "SOURCES"));
+    std::istringstream words(sources);
+    for (std::string name, source, version; words >> name >> source >> version;) {
+      DUNLIN_ASSIGN(const std::string text, read_file(folder + name));
+      manifest_.contents.push_back({name, version, licences(text)});
     }
-    if (missing)
-      return {Errc::not_found, options_.programs + "/usr/share/doc has no licences; run " +
-                                   "firmware-profiles/build " + profile_.name};
     std::sort(manifest_.contents.begin(), manifest_.contents.end(),
               [](const auto& a, const auto& b) { return a.package < b.package; });
     return {};
@@ -314,6 +355,8 @@ class Build {
   std::string release_;
   std::string bundle_;  // content of the bundle; "" = none
   std::string owner_;   // id of the node that the image is built for
+  // The seed of the disk's UUIDs. It includes the programs' hashes and the device's node id, so
+  // that disks with different images do not clash in one machine.
   std::string seed_;
   Manifest manifest_;
 };
@@ -335,11 +378,13 @@ constexpr std::array kNeedNoSettings = {"hwmon", "iio", "thermal", "w1"};
 
 }  // namespace
 
-Result<BuiltImage> build(const BuildOptions& options) {
+Result<BuiltImage> build(BuildOptions options) {
   DUNLIN_TRY(check_name(options.out));
   DUNLIN_TRY(check_settings(options.settings));
   DUNLIN_ASSIGN(Profile profile, load_profile(options.profiles, options.profile));
   DUNLIN_ASSIGN(Recipe recipe, load_recipe(options.profiles, options.profile));
+  if (options.programs.empty()) options.programs = "build/tree/" + profile.architecture;
+  DUNLIN_TRY(add_dependencies(options.programs, profile, recipe));
   DUNLIN_ASSIGN(Packages packages, Packages::unpack({profile.architecture, recipe.components,
                                                      recipe.packages, options.cache}));
   DUNLIN_ASSIGN(WorkFolder work, WorkFolder::make());

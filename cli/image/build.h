@@ -15,7 +15,7 @@ inline constexpr const char* kBundleFile = "device.bundle";
 struct BuildOptions {
   std::string profile;
   std::string profiles;  // the folder of all profiles
-  // The folder with the cross-compiled programs, such as usr/bin/dunlin-agent.
+  // The folder with a subfolder for each of our packages; "" = build/tree/ARCHITECTURE.
   std::string programs;
   std::string cache;     // folder that caches unpacked packages
   std::string bundle;    // bundle file for a single device; "" = none
@@ -34,7 +34,7 @@ struct BuiltImage {
 // Errors: `config` for errors in profile, recipe or settings; `not_found` for
 // missing inputs; `io` with the message of a failed tool; `too_large` when something exceeds its
 // partition.
-Result<BuiltImage> build(const BuildOptions& options);
+Result<BuiltImage> build(BuildOptions options);
 
 // Returns the agent's configuration in an image: the profile's limits, and those of its sensors
 // that need no settings. dunlin.txt on the boot partition can add more.

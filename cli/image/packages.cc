@@ -20,6 +20,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kContents = "/contents";  // this file marks a package folder as complete
+constexpr const char* kDebianRelease = "trixie";
 
 std::string joined(const std::vector<std::string>& texts, const std::string& between) {
   std::string all;
@@ -67,8 +68,7 @@ Result<void> list_contents(const std::string& root, const std::string& contents)
   return write_file(contents, text);
 }
 
-Result<void> fetch(const Packages::Wanted& wanted, const std::string& root,
-                   const std::vector<std::string>& options) {
+Result<void> fetch(const Packages::Wanted& wanted, const std::string& root, bool security_updates) {
   std::error_code ignored;
   fs::remove_all(root, ignored);
   std::vector<std::string> argv = {"mmdebstrap",
@@ -77,11 +77,17 @@ Result<void> fetch(const Packages::Wanted& wanted, const std::string& root,
                                    "--variant=extract",
                                    "--skip=cleanup/apt/cache",
                                    "--architectures=" + wanted.architecture,
-                                   "--components=" + joined(wanted.components, ","),
                                    "--include=" + joined(wanted.names, ","),
-                                   "bookworm",
+                                   kDebianRelease,
                                    root};
-  argv.insert(argv.begin() + 1, options.begin(), options.end());
+  const auto add_source = [&](const std::string& archive, const std::string& suffix) {
+    argv.push_back(
+        "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/" +
+        archive + " " + kDebianRelease + suffix + " " + joined(wanted.components, " "));
+  };
+  // APT takes a backport only for a name that asks for it.
+  for (const char* each : {"", "-updates", "-backports"}) add_source("debian", each);
+  if (security_updates) add_source("debian-security", "-security");
   DUNLIN_TRY(run({argv}));
   return {};
 }
@@ -92,10 +98,9 @@ Result<void> provide(const Packages::Wanted& wanted, const std::string& root) {
   DUNLIN_TRY(make_folder(wanted.cache));
   std::error_code failed;
   const std::string fresh = root + "." + std::to_string(::getpid());
-  Result<void> fetched = fetch(wanted, fresh, {});
+  Result<void> fetched = fetch(wanted, fresh, true);
   // The archive of security updates may be incomplete for rare architectures, so try without it.
-  if (!fetched.ok())
-    fetched = fetch(wanted, fresh, {"--setup-hook=sed -i /security/d \"$1/etc/apt/sources.list\""});
+  if (!fetched.ok()) fetched = fetch(wanted, fresh, false);
   if (fetched.ok()) fetched = list_contents(fresh, fresh + kContents);
   if (!fetched.ok()) {
     fs::remove_all(fresh, failed);
@@ -123,7 +128,7 @@ std::string name_of(std::string_view file) {
 
 Result<Packages> Packages::unpack(const Wanted& wanted) {
   const std::string key =
-      wanted.architecture + " " + joined(wanted.components, ",") + " " + joined(wanted.names, ",");
+      kDebianRelease + joined(wanted.components, ",") + " " + joined(wanted.names, ",");
   const std::string root =
       wanted.cache + "/" + wanted.architecture + "-" + to_hex(sha256(as_bytes(key))).substr(0, 12);
   if (!fs::exists(root + kContents)) DUNLIN_TRY(provide(wanted, root));
@@ -182,10 +187,18 @@ std::vector<std::string> licences(const std::string& copyright_text) {
   return {names.begin(), names.end()};
 }
 
-std::string changelog_version(const std::string& changelog) {
-  const std::string first = changelog.substr(0, changelog.find('\n'));
-  const std::size_t open = first.find('('), close = first.find(')');
-  return open < close && close < first.size() ? first.substr(open + 1, close - open - 1) : "";
+std::vector<std::string> needed_libraries(const std::string& control) {
+  std::vector<std::string> names;
+  std::istringstream lines(control);
+  for (std::string line; std::getline(lines, line);) {
+    if (!line.starts_with("Depends:")) continue;
+    std::istringstream entries(line.substr(line.find(':') + 1));
+    for (std::string entry; std::getline(entries >> std::ws, entry, ',');) {
+      if (entry.starts_with("lib") || entry.starts_with("zlib"))
+        names.push_back(entry.substr(0, entry.find_first_of(" (|")));
+    }
+  }
+  return names;
 }
 
 Modules::Modules(std::string_view dependencies, std::string_view soft, std::string_view builtin) {
@@ -223,8 +236,8 @@ void Modules::add(const std::string& name, Chosen& chosen) const {
 Result<std::vector<std::string>> Modules::files(const std::vector<std::string>& names) const {
   Chosen chosen;
   for (const std::string& each : names) {
-    const std::string name = name_of(each);
-    if (!modules_.contains(name) && !builtin_.contains(name))
+    const std::string name = name_of(each.substr(0, each.find('?')));
+    if (!each.ends_with('?') && !modules_.contains(name) && !builtin_.contains(name))
       return {Errc::not_found, "the kernel has no module " + each};
     add(name, chosen);
   }

@@ -15,15 +15,15 @@ struct Package {
   std::string name, version;
 };
 
-// Debian packages of one architecture with their dependencies, unpacked into one folder. The folder
+// Packages of Debian 13 for one architecture with their dependencies, unpacked into a folder that
 // is cached for later builds. Runs no code of the packages and needs no root.
 class Packages {
  public:
   struct Wanted {
     std::string architecture;
     std::vector<std::string> components;
-    std::vector<std::string> names;
-    std::string cache;  // a folder with a subfolder for each list of packages
+    std::vector<std::string> names;  // NAME, or NAME/trixie-backports
+    std::string cache;               // a folder with a subfolder for each list of packages
   };
   static Result<Packages> unpack(const Wanted& wanted);
 
@@ -46,8 +46,8 @@ class Packages {
 
 // Returns the short names of the licences in a Debian copyright file, if it has such fields.
 std::vector<std::string> licences(const std::string& copyright_text);
-// Returns the newest version in a Debian changelog: "1.2-3" for "name (1.2-3) bookworm; ...".
-std::string changelog_version(const std::string& changelog);
+// Returns the libraries in the line Depends of a control file. Takes the first of alternatives.
+std::vector<std::string> needed_libraries(const std::string& control);
 
 // The modules of one kernel, as described by depmod.
 class Modules {
@@ -57,7 +57,7 @@ class Modules {
 
   // Returns the files of the named modules and their dependencies, relative to the kernel's folder.
   // Each file comes after its dependencies. Built-in modules have no file. Returns `not_found` for
-  // an unknown name.
+  // an unknown name, unless it ends with `?`.
   Result<std::vector<std::string>> files(const std::vector<std::string>& names) const;
 
  private:

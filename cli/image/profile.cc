@@ -127,7 +127,6 @@ Profile read(Table& root) {
   if (!missing(root, "architecture")) {
     out.architecture = root.choice("architecture", "", {"amd64", "arm64", "armhf"});
   }
-  out.cpu = word(root, "cpu");
   out.ram = size(root, "ram", kRamMin);
   out.flash = size(root, "flash", kMiB);
   out.wear_per_day = size(root, "wear_per_day", kMiB);
@@ -167,6 +166,8 @@ Result<void> read_recipe(const std::string& path, Recipe& recipe, bool of_class)
   if (of_class) {
     recipe.kernel = root.required_text("kernel");
     recipe.boot = root.choice("boot", "u-boot", {"u-boot", "uefi", "raspberrypi"});
+    if (recipe.boot == "raspberrypi" && !missing(root, "device_trees"))
+      recipe.device_trees = root.texts("device_trees");
     config::Table qemu = root.table("qemu");
     recipe.firmware = qemu.text("firmware");
     recipe.variables = qemu.texts("variables");

@@ -16,7 +16,6 @@ struct Profile {
   std::string name;  // name of the profile's folder, such as "qemu-arm64"
   std::string description;
   std::string architecture;  // Debian's name of the architecture: "amd64", "arm64" or "armhf"
-  std::string cpu;
   std::uint64_t ram = 0;
   std::uint64_t flash = 0;
   // The maximum number of bytes to write a day without wearing out the flash.
@@ -66,6 +65,7 @@ struct Recipe {
   std::vector<std::string> early_modules;  // kernel modules needed to find the disk
   std::vector<std::string> modules;        // kernel modules that load if their hardware is present
   std::vector<std::string> arguments;      // the kernel's command line
+  std::vector<std::string> device_trees;   // of a Raspberry Pi: how their file names begin
   // The settings below apply only when the image runs in QEMU.
   std::string firmware;                // path of the firmware file on the host
   std::vector<std::string> variables;  // NAME=value; replaces U-Boot's default environment

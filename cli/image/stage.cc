@@ -88,18 +88,13 @@ Result<void> Stage::add_program(const std::string& program) {
   return add_libraries(file);
 }
 
-Result<void> Stage::add_own_program(const std::string& file) {
-  DUNLIN_TRY(copy_file(file, path("usr/bin/" + fs::path(file).filename().string()), 0755));
-  return add_libraries(file);
-}
-
 Result<void> Stage::add_libraries(const std::string& file) {
   DUNLIN_ASSIGN(const std::string described, run({{"readelf", "-W", "-l", "-d", file}}));
   std::vector<std::string> names = bracketed(described, "(NEEDED)");
   for (const std::string& interpreter : bracketed(described, "program interpreter"))
     names.push_back(fs::path(interpreter.substr(interpreter.find('/'))).filename().string());
   for (const std::string& name : names) {
-    if (fs::exists(path("usr/lib/" + name))) continue;
+    if (fs::exists(path("usr/lib/" + name)) || fs::exists(path("usr/lib/dunlin/" + name))) continue;
     DUNLIN_ASSIGN(const std::string library, packages_.find_library(name));
     DUNLIN_TRY(take(library, "usr/lib/" + name, name.starts_with("ld-") ? 0755 : 0644));
     DUNLIN_TRY(add_libraries(library));
@@ -114,7 +109,7 @@ Result<void> Stage::add_matching(const std::string& pattern) {
   for (const auto& each : fs::directory_iterator(found)) {
     const std::string name = (folder / each.path().filename()).string();
     if (::fnmatch(pattern.c_str(), name.c_str(), FNM_PATHNAME) != 0) continue;
-    DUNLIN_TRY(add_file(name, name));
+    DUNLIN_TRY(add_files(name));
     any = true;
   }
   if (!any) return {Errc::not_found, "no package has " + pattern};
@@ -157,10 +152,10 @@ Result<void> Stage::add_applets(const std::vector<std::string>& names) {
   return {};
 }
 
-Result<void> Stage::add_tree(const std::string& host_folder) {
+Result<void> Stage::add_tree(const std::string& host_folder, const std::string& below) {
   for (const auto& each : fs::recursive_directory_iterator(host_folder)) {
     if (each.is_directory()) continue;
-    const std::string to = path(each.path().lexically_relative(host_folder).string());
+    const std::string to = path(below / each.path().lexically_relative(host_folder));
     DUNLIN_TRY(copy_file(each.path().string(), to, runs_alone(each.path().string()) ? 0755 : 0644));
   }
   return {};

@@ -25,9 +25,10 @@ class Stage {
   // Creates usr/bin and usr/lib, the usual symlinks to them (such as bin and lib), and the mount
   // points.
   Result<void> make_folders(const std::vector<std::string>& mount_points);
-  // These functions add a program and its libraries, from a package or from the host.
+  // Adds a program of a package, and its libraries.
   Result<void> add_program(const std::string& path);
-  Result<void> add_own_program(const std::string& file);
+  // Adds the libraries that an ELF file of the host needs, except those in usr/lib/dunlin.
+  Result<void> add_libraries(const std::string& file);
   // add_files() copies a file or folder from a package to the same path; the last path component
   // may contain `*`. add_file() copies one file to the path `to`.
   Result<void> add_files(const std::string& path);
@@ -35,8 +36,8 @@ class Stage {
   // Adds kernel modules and the files that depmod makes for them.
   Result<void> add_modules(const std::string& release, const std::vector<std::string>& files);
   Result<void> add_applets(const std::vector<std::string>& names);
-  // Adds everything below a folder of the host and keeps executable files executable.
-  Result<void> add_tree(const std::string& host_folder);
+  // Copies the content of a host's folder into `below`, and keeps executable files executable.
+  Result<void> add_tree(const std::string& host_folder, const std::string& below = "");
   // Sets the modification time of all files.
   Result<void> set_times(std::int64_t time) const;
 
@@ -48,7 +49,6 @@ class Stage {
  private:
   Result<void> take(const std::string& file, const std::string& to, unsigned mode);
   Result<void> add_matching(const std::string& pattern);
-  Result<void> add_libraries(const std::string& file);
 
   std::string folder_;
   const Packages& packages_;

@@ -31,10 +31,11 @@ Result<void> change(const std::string& file, const std::string& what, const std:
 }
 
 image::BuildOptions build_options(const std::string& profile) {
+  const auto loaded = image::load_profile(kSource + "/firmware-profiles", profile);
   return {.profile = profile,
           .profiles = kSource + "/firmware-profiles",
-          .programs = kSource + "/build/firmware/" + profile + "/tree",
-          .cache = kSource + "/build/packages"};
+          .programs = kSource + "/build/tree/" + (loaded.ok() ? loaded->architecture : ""),
+          .cache = kSource + "/build/image-cache"};
 }
 
 }  // namespace

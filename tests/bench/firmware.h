@@ -27,7 +27,7 @@ struct FirmwareOptions {
 //   - memory, wake-ups and CPU time
 //   - bytes written to the disk at several flush intervals
 //
-// Run `firmware-profiles/build CLASS` first.
+// Run `./package image CLASS` first.
 Result<void> run_firmware(const FirmwareOptions& options);
 
 }  // namespace dunlin::bench

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "cli/image/build.h"
+#include "cli/image/files.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::image {
@@ -36,6 +37,20 @@ TEST(AgentSettings, RefusesInvalidSettings) {
   EXPECT_THAT(build(options).error().context, HasSubstr("line 2: this is no token"));
   options.settings = folder.write("toml.txt", "name = pond\n[storage]\nmax_bytes = \n");
   EXPECT_THAT(build(options).error().context, HasSubstr("toml.txt:3:"));
+}
+
+TEST(ImageBuild, RefusesProgramsThatTheImageCannotRun) {
+  const test::TempDir tree;
+  const BuildOptions options{.profile = "qemu-armhf",
+                             .profiles = DUNLIN_SOURCE_DIR "/firmware-profiles",
+                             .programs = tree.path(),
+                             .out = "a.img"};
+  EXPECT_THAT(build(options).error().context, HasSubstr("has no package dunlin"));
+  const std::string control = tree.file("dunlin/DEBIAN/control");
+  ASSERT_TRUE(write_file(control, "Architecture: arm64\n").ok());
+  EXPECT_THAT(build(options).error().context, HasSubstr("is not built for armhf"));
+  ASSERT_TRUE(write_file(control, "Architecture: armhf\nDepends: libssl3 (>= 3.0)\n").ok());
+  EXPECT_THAT(build(options).error().context, HasSubstr("runs only on Debian 12"));
 }
 
 }  // namespace

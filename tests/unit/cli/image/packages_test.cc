@@ -14,19 +14,19 @@ TEST(Licences, AreReadFromACopyrightFileWithoutDuplicates) {
   EXPECT_THAT(licences("This is GPL.\n"), ::testing::IsEmpty());
 }
 
-TEST(Changelog, SaysTheNewestVersion) {
-  EXPECT_EQ(changelog_version("mbedtls (2.28.3-1) bookworm; urgency=medium\n\n  * (x)\n"),
-            "2.28.3-1");
-  EXPECT_EQ(changelog_version("mbedtls 2.28.3-1\nmbedtls (2.28.0-1) sid\n"), "");
-  EXPECT_EQ(changelog_version(") ("), "");
+TEST(Control, NamesTheLibrariesOfDebian13) {
+  EXPECT_THAT(
+      needed_libraries("Package: x\nDepends: libssl3t64 (>= 3.0) | libssl3, passwd, zlib1g\n"
+                       "Suggests: libpq5\n"),
+      ::testing::ElementsAre("libssl3t64", "zlib1g"));
 }
 
 // A stub for mmdebstrap. Creates the root directory and records which APT sources were requested.
 const std::string kUnpack =
     "for root; do :; done\n"
-    "case $* in *security*) ;; *) $REACHABLE || exit 1; more=security ;; esac\n"
+    "case $* in *security*) $REACHABLE || exit 1; more=security ;; esac\n"
     "mkdir -p \"$root/etc/apt\" \"$root/var/cache/apt/archives\"\n"
-    "echo \"bookworm$more\" >\"$root/etc/apt/sources.list\"\n";
+    "echo \"trixie$more\" >\"$root/etc/apt/sources.list\"\n";
 
 TEST(Packages, SayWhetherTheyHaveDebiansSecurityUpdates) {
   for (const bool reachable : {true, false}) {
@@ -98,6 +98,10 @@ TEST(Modules, SoftDependenciesMayBeCircles) {
 
 TEST(Modules, BuiltInModulesNeedNoFile) {
   EXPECT_THAT(files({"rtc_pl031"}), IsEmpty());
+}
+
+TEST(Modules, MayBeOptional) {
+  EXPECT_THAT(files({"fat?", "gone?"}), ElementsAre("kernel/fs/fat.ko"));
 }
 
 TEST(Modules, AnUnknownNameIsAnError) {

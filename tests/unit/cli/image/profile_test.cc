@@ -25,7 +25,7 @@ const std::string kShipped = DUNLIN_SOURCE_DIR "/firmware-profiles";
 
 constexpr const char* kBoard = R"(description = "A board"
 architecture = "armhf"
-cpu = "cortex-a7"
+
 ram = "128MiB"
 flash = "512MiB"
 wear_per_day = "200MiB"
@@ -52,7 +52,7 @@ class Profiles {
   }
   std::string path() const { return folder_.path(); }
   Result<Profile> load() const { return load_profile(path(), "board"); }
-  // Returns the profile's validation errors with the directory stripped: "profile.toml:3: cpu:
+  // Returns the profile's validation errors with the directory stripped: "profile.toml:4: ram:
   // ...".
   std::string errors() const {
     const Result<Profile> profile = load();
@@ -83,8 +83,20 @@ TEST(Profile, EveryShippedProfileLoads) {
     const Result<Profile> profile = load_profile(kShipped, name);
     ASSERT_TRUE(profile.ok()) << profile.error().message();
     EXPECT_EQ(profile->name, name);
-    EXPECT_TRUE(fs::exists(kShipped + "/" + name + "/toolchain.cmake")) << name;
     EXPECT_TRUE(profile->qemu.has_value() || !name.starts_with("qemu-")) << name;
+  }
+}
+
+// An update cannot move partitions. The builder checks that an image fits these sizes.
+TEST(Profile, SlotsKeepTheSizesOfReleasedImages) {
+  const std::tuple<const char*, unsigned, unsigned> released[] = {{"generic-arm64", 128, 128},
+                                                                  {"generic-armhf", 64, 128},
+                                                                  {"raspberrypi-arm64", 128, 128},
+                                                                  {"x86_64-pc", 64, 256}};
+  for (const auto& [name, boot, root] : released) {
+    const Profile::Partitions sizes = load_profile(kShipped, name).value().partitions;
+    EXPECT_EQ(sizes.boot >> 20, boot) << name;
+    EXPECT_EQ(sizes.root >> 20, root) << name;
   }
 }
 
@@ -95,7 +107,6 @@ TEST(Profile, DescribesTheHardware) {
   EXPECT_EQ(board->name, "board");
   EXPECT_EQ(board->description, "A board");
   EXPECT_EQ(board->architecture, "armhf");
-  EXPECT_EQ(board->cpu, "cortex-a7");
   EXPECT_EQ(board->ram, 128U << 20);
   EXPECT_EQ(board->flash, 512U << 20);
   EXPECT_EQ(board->wear_per_day, 200U << 20);
@@ -119,15 +130,14 @@ TEST(Profile, ErrorsHaveTheirLine) {
     const char* error;
   };
   const Case cases[] = {
-      {"cpu =", "cpus =", "profile.toml:3: cpus: unknown key; did you mean \"cpu\"?"},
-      {"cpu =", "cpus =", "profile.toml: cpu: missing"},
+      {"ram =", "rams =", "profile.toml:4: rams: unknown key; did you mean \"ram\"?"},
+      {"ram =", "rams =", "profile.toml: ram: missing"},
       {"\"A board\"", "\"\"", "profile.toml:1: description: must not be empty"},
       {"\"armhf\"", "\"arm46\"",
        "profile.toml:2: architecture: unknown value \"arm46\" (one of amd64, arm64, armhf); did "
        "you "
        "mean \"arm64\"?"},
       {"architecture = \"armhf\"", "", "profile.toml: architecture: missing"},
-      {"\"cortex-a7\"", "\"cortex a7\"", "profile.toml:3: cpu: should be letters, digits and "},
       {"\"128MiB\"", "\"32MiB\"", "profile.toml:4: ram: should be at least 64MiB, not 32MiB"},
       {"\"128MiB\"", "\"128 pages\"", "profile.toml:4: ram: "},
       {"\"512MiB\"", "\"300MiB\"",
