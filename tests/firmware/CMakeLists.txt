@@ -1,5 +1,5 @@
 # Tests that boot device images in QEMU, with a real broker and a real gateway. They use the
-# programs that firmware-profiles/build has made.
+# programs that ./package has left in build/tree.
 add_library(dunlin_test_machine STATIC machine.cc)
 target_link_libraries(dunlin_test_machine PUBLIC dunlin::image dunlin_test_fleet)
 target_compile_definitions(dunlin_test_machine PRIVATE DUNLIN_SOURCE_DIR="${PROJECT_SOURCE_DIR}")

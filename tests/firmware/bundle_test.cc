@@ -12,7 +12,7 @@ class BundleOnItsBootSlot : public Firmware {
  protected:
   void SetUp() override {
     begin("qemu-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
     run_once();
     node_ = device()["node"];

@@ -17,7 +17,7 @@ class EveryClass : public Firmware, public ::testing::WithParamInterface<std::st
  protected:
   void SetUp() override {
     begin_alone(GetParam());
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     ASSERT_TRUE(build_image({}));
     inspected_ = image::inspect(image()).value();
     fs::create_directories(boot());
@@ -79,8 +79,10 @@ TEST_P(EveryClass, ImageContainsTheBootFiles) {
       text(each);
     text("u-boot.bin");
     EXPECT_TRUE(has("config.txt", "\nkernel=u-boot.bin\n"));
-    for (const char* each :
-         {"bcm2837-rpi-zero-2-w", "bcm2837-rpi-3-b", "bcm2837-rpi-3-b-plus", "bcm2711-rpi-4-b"}) {
+    std::vector<std::string> boards = {"bcm2837-rpi-zero-2-w", "bcm2837-rpi-3-b",
+                                       "bcm2837-rpi-3-b-plus", "bcm2711-rpi-4-b"};
+    if (GetParam() == "raspberrypi5-arm64") boards = {"bcm2712-rpi-5-b", "bcm2712-d-rpi-5-b"};
+    for (const std::string& each : boards) {
       const std::string tree = boot() + "/" + each + ".dtb";
       EXPECT_EQ(image::run({{"fdtget", "-t", "i", tree, "/config", "bootdelay"}}).value(), "-2\n")
           << each;

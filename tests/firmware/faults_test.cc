@@ -14,7 +14,7 @@ class Faults : public Firmware {
  protected:
   void SetUp() override {
     begin("qemu-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
   }
   // Waits until this many more readings have arrived.

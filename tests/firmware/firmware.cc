@@ -1,6 +1,11 @@
 #include "tests/firmware/firmware.h"
 
+#include <signal.h>
+
 #include <algorithm>
+
+#include "cli/image/command.h"
+#include "cli/image/profile.h"
 
 namespace dunlin::test {
 
@@ -43,17 +48,44 @@ Result<void> Firmware::start_broker() {
 
 void Firmware::begin_alone(const std::string& profile) {
   profile_ = profile;
-  const std::string tree = std::string(DUNLIN_SOURCE_DIR) + "/build/firmware/" + profile + "/tree";
-  if (!fs::exists(tree)) {
-    ASSERT_EQ(std::getenv("CI"), nullptr)
-        << "firmware-profiles/build " << profile << " did not run";
-    GTEST_SKIP() << "firmware-profiles/build " << profile << " did not run";
-  }
+  tree_ = DUNLIN_SOURCE_DIR "/build/tree/" +
+          image::load_profile(profiles_, profile).value().architecture;
+  ASSERT_TRUE(fs::exists(tree_)) << "run ./package image " << profile;
+}
+
+void Firmware::stop_server() {
+  if (server_dir_.empty()) return;
+  server_.kill(SIGTERM);
+  server_.wait(std::chrono::seconds(30));
+}
+
+void Firmware::start_server(const std::string& name) {
+  stop_server();
+  // Under root, the server runs its gateway as another user.
+  std::filesystem::permissions(folder_.path(), std::filesystem::perms::others_exec,
+                               std::filesystem::perm_options::add);
+  server_dir_ = folder_.file(name);
+  const std::string log = server_dir_ + ".log";
+  server_ = ChildProcess::start({.program = built_program("dunlin"),
+                                 .args = {"server", "--dir", server_dir_, "--fleet", name, "--host",
+                                          "10.0.2.2", "--broker-port", std::to_string(free_port()),
+                                          "--https-port", std::to_string(free_port())},
+                                 .env = {"DUNLIN_HTTP__LISTEN=127.0.0.1:0"},
+                                 .output_file = log})
+                .value();
+  ASSERT_TRUE(eventually([&] { return text_of(log).find("is ready") != log.npos; }))
+      << text_of(log);
+}
+
+std::string Firmware::at_authority(std::vector<std::string> words) const {
+  words.insert(words.begin(), {"env", built_program("dunlin")});
+  words.insert(words.end(), {"--dir", server_dir_ + "/authority"});
+  return image::run({words}).value();
 }
 
 void Firmware::begin(const std::string& profile) {
   begin_alone(profile);
-  if (IsSkipped() || HasFatalFailure()) return;
+  if (HasFatalFailure()) return;
   // The device reaches this machine at 10.0.2.2, and the gateway reaches it at 127.0.0.1.
   ASSERT_TRUE(fleet({"fleet", "init", "coast", "--broker", "10.0.2.2", "127.0.0.1", "--port",
                      std::to_string(port_)}));
@@ -79,9 +111,9 @@ bool Firmware::build_image(const std::vector<std::string>& options) {
                                    "--profiles",
                                    profiles_,
                                    "--programs",
-                                   root + "/build/firmware/" + profile_ + "/tree",
+                                   tree_,
                                    "--cache",
-                                   root + "/build/packages",
+                                   root + "/build/image-cache",
                                    "--settings",
                                    folder_.write("dunlin.txt", settings_)};
   args.insert(args.end(), options.begin(), options.end());
@@ -120,7 +152,8 @@ std::int64_t Firmware::epochs() const {
 }
 
 std::string Firmware::explain() const {
-  return "console: " + tail(machine_->console()) + "\ngateway: " + tail(gateway_->log());
+  return "console: " + tail(machine_->console()) +
+         "\ngateway: " + tail(gateway_ ? gateway_->log() : text_of(server_dir_ + ".log"));
 }
 
 }  // namespace dunlin::test

@@ -10,9 +10,14 @@ namespace dunlin::test {
 class Firmware : public ::testing::Test {
  protected:
   void begin(const std::string& profile);
-  // Sets up a test without a broker or gateway. If the binaries for `profile` have not been built,
-  // skips the test, or fails it if $CI is set.
+  // Sets up a test without a broker or gateway. Fails if the programs are not built.
   void begin_alone(const std::string& profile);
+  void TearDown() override { stop_server(); }
+  // Starts `dunlin server` for a new fleet, in place of the former one. Devices join it by token.
+  void start_server(const std::string& name);
+  void stop_server();
+  // Runs `dunlin` on that server's authority, and returns its output.
+  std::string at_authority(std::vector<std::string> words) const;
   // Runs `dunlin`. Returns whether it succeeded.
   bool dunlin(std::vector<std::string> args);
   bool fleet(std::vector<std::string> args);
@@ -34,11 +39,11 @@ class Firmware : public ::testing::Test {
   std::string explain() const;
 
   TempDir folder_;
-  std::string profile_;
+  std::string profile_, tree_, server_dir_;
   std::string profiles_ = std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles";
   std::string settings_ = "[[input]]\ntype = \"model\"\nseed = 1\nperiod = \"100ms\"\n";
   std::uint16_t port_ = free_port();
-  ChildProcess broker_;
+  ChildProcess broker_, server_;
   std::unique_ptr<Member> gateway_;
   std::unique_ptr<Machine> machine_;
 };

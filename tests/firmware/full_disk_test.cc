@@ -16,7 +16,7 @@ class FullDisk : public Firmware {
   // Each boot begins with many readings, which take about 5 MB.
   void SetUp() override {
     begin("qemu-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     settings_ +=
         "[[input]]\ntype = \"model\"\nstream = \"burst\"\nseed = 2\nspeed = 0\nreadings = " +
         std::to_string(kBurst) + "\n";

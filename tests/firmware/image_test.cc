@@ -26,7 +26,7 @@ class ImageFile : public Firmware {
  protected:
   void SetUp() override {
     begin("qemu-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
   }
 };
@@ -62,8 +62,8 @@ TEST_F(ImageFile, InspectShowsTheContent) {
   EXPECT_FALSE(inspected.token);
   std::map<std::string, image::Manifest::Content> contents;
   for (const auto& each : inspected.slots[0].manifest.contents) contents[each.package] = each;
-  for (const char* each : {"dunlin", "busybox-static", "libc6", "libssl3", "openntpd",
-                           "libmbedtls-dev", "libzstd1", "nlohmann-json3-dev"})
+  for (const char* each : {"dunlin", "busybox-static", "libc6", "libssl3t64", "libcctz2",
+                           "openntpd", "libmbedtls-dev", "libzstd1", "nlohmann-json3-dev"})
     EXPECT_FALSE(contents[each].version.empty()) << each;
   EXPECT_EQ(contents["dunlin"].licences, std::vector<std::string>{"Apache-2.0"});
   EXPECT_THAT(contents["libmbedtls-dev"].licences, testing::Contains("Apache-2.0"));

@@ -137,7 +137,7 @@ class Ntp : public Firmware {
   void set_clock(const std::vector<std::string>& options, int deaf) {
     DUNLIN_AS_ROOT("has a network to itself");
     begin("qemu-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
     Result<void> started;
     Island island(
@@ -162,6 +162,16 @@ class Ntp : public Firmware {
 };
 
 TEST_F(Ntp, SetsTheClockOfADeviceWithoutOne) {
+  set_clock({"--no-clock"}, 0);
+}
+
+TEST_F(Ntp, FindsThePoolFromAStaticAddress) {
+  settings_ = "ip_address = 10.0.2.77/24\nip_gateway = 10.0.2.2\nip_dns = 10.0.2.3\n" + settings_;
+  set_clock({"--no-clock"}, 0);
+}
+
+TEST_F(Ntp, AsksTheServerThatTheCardNames) {
+  settings_ = "ip_address = 10.0.2.77/24\nip_ntp = 10.0.2.2\n" + settings_;
   set_clock({"--no-clock"}, 0);
 }
 

@@ -19,20 +19,41 @@ namespace {
 
 class RaspberryPi : public Firmware {
  protected:
-  void SetUp() override {
-    begin("raspberrypi-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
-    settings_ = "# The inputs of the image are enough.\n";
+  // `edit` is a script of sed for the files of the class.
+  void flash(const std::vector<std::string>& options, const std::string& edit = "") {
+    if (HasFatalFailure()) return;
     const std::string original = std::exchange(profiles_, folder_.file("profiles"));
     std::filesystem::copy(original, profiles_, std::filesystem::copy_options::recursive);
     // QEMU resets the board as soon as its watchdog starts, so the kernel's software watchdog takes
     // its place. The console moves from the screen to the serial port of the Bluetooth chip.
-    const std::string own = profiles_ + "/raspberrypi-arm64/";
+    const std::string own = profiles_ + "/" + profile_ + "/";
     DUNLIN_ASSERT_OK(
-        image::run({{"sed", "-i", R"(s/"bcm2835_wdt"/"softdog", &/; s/"tty1"/"ttyAMA0"/)",
+        image::run({{"sed", "-i", R"(s/"bcm2835_wdt"/"softdog", &/; s/"tty1"/"ttyAMA0"/;)" + edit,
                      own + "image.toml", own + "profile.toml"}}));
-    ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
+    ASSERT_TRUE(build_image(options));
     DUNLIN_ASSERT_OK(image::decompress(image(), machine_->disk()));
+  }
+
+  void flash_with_bundle() {
+    begin("raspberrypi-arm64");
+    settings_ = "# The inputs of the image are enough.\n";
+    flash({"--bundle", bundle("device")});
+  }
+  void joins(const std::string& profile, const std::string& edit = "") {
+    ASSERT_NO_FATAL_FAILURE(begin_alone(profile));
+    ASSERT_NO_FATAL_FAILURE(start_server("coast"));
+    settings_ = "token = " + at_authority({"fleet", "token", "pond"});
+    ASSERT_NO_FATAL_FAILURE(flash({}, edit));
+    DUNLIN_ASSERT_OK(switch_on());
+    ASSERT_TRUE(comes_true([&] {
+      return machine_->console().find("Connected to the gateway.") != std::string::npos;
+    }));
+    EXPECT_TRUE(comes_true([&] {
+      const auto rows =
+          image::run({{"env", built_program("dunlin"), "sql", "--data-dir",
+                       server_dir_ + "/gateway", "SELECT DISTINCT device FROM host"}});
+      return rows.ok() && rows->find("pond") != std::string::npos;
+    }));
   }
 
   Result<std::string> boot_file(const std::string& name) const {
@@ -71,7 +92,7 @@ class RaspberryPi : public Firmware {
     DUNLIN_TRY(image::run({{"fdtput", "-r", tree, "/soc/serial@7e201000/bluetooth"}}));
     // QEMU announces a USB device only once. Linux accepts the status "ok", but U-Boot skips it.
     DUNLIN_TRY(image::run({{"fdtput", "-t", "s", tree, "/soc/usb@7e980000", "status", "ok"}}));
-    std::filesystem::resize_file(machine_->disk(), 1 << 30);  // QEMU needs a power of two
+    std::filesystem::resize_file(machine_->disk(), 1ULL << 31);  // QEMU needs a power of two
     // QEMU reads a card sector by sector, which is much faster with io_uring.
     const bool has_io_uring = ::syscall(SYS_io_uring_setup, 0, nullptr) < 0 && errno == EFAULT;
     const std::string card =
@@ -93,10 +114,9 @@ class RaspberryPi : public Firmware {
     return {};
   }
 
-  // Waits until a query on the gateway counts a row. Meanwhile a sensor on the board's serial pins
+  // Waits for a condition. Meanwhile a sensor on the board's serial pins
   // sends a number and the byte of Ctrl-C twice a second, also during each boot.
-  testing::AssertionResult gateway_gets(const std::string& rows) {
-    const auto arrived = [&] { return gateway_->sql_integer("SELECT count(*) FROM " + rows) > 0; };
+  testing::AssertionResult comes_true(const std::function<bool()>& arrived) {
     const auto ended = [&] {
       if (arrived() || !qemu_.running() || !qemu_.write_stdin("\x03\n7\n")) return true;
       std::this_thread::sleep_for(std::chrono::milliseconds(500));  // paces the serial input
@@ -119,10 +139,22 @@ class RaspberryPi : public Firmware {
   ChildProcess qemu_;
 };
 
+TEST_F(RaspberryPi, JoinsWithAToken) {
+  joins("raspberrypi-arm64");
+}
+
+// QEMU has no Pi 5. So the image gets the device tree and the drivers of a Pi 3.
+TEST_F(RaspberryPi, TheSystemOfThePi5JoinsOnAPi3) {
+  joins("raspberrypi5-arm64", R"(s/"bcm2712"/"bcm2837"/
+    s/"mmc_block"/&, "bcm2835", "sdhci_iproc", "dwc2", "phy_generic"/)");
+}
+
 TEST_F(RaspberryPi, TriesASlotOnceAndReturnsToTheKeptOne) {
+  ASSERT_NO_FATAL_FAILURE(flash_with_bundle());
   DUNLIN_ASSERT_OK(install_broken_update());
   DUNLIN_ASSERT_OK(switch_on());
-  ASSERT_TRUE(gateway_gets("stream_host"));
+  ASSERT_TRUE(
+      comes_true([&] { return gateway_->sql_integer("SELECT count(*) FROM stream_host") > 0; }));
   // On a busy host, the watchdog may end a slow boot of the kept slot.
   EXPECT_THAT(booted(), testing::MatchesRegex("ab+"));
   EXPECT_THAT(machine_->console(), testing::HasSubstr("root slot a cannot be mounted"));
@@ -133,6 +165,7 @@ TEST_F(RaspberryPi, TriesASlotOnceAndReturnsToTheKeptOne) {
 }
 
 TEST_F(RaspberryPi, ReleasesDoNotMixWithImagesWithoutUBoot) {
+  ASSERT_NO_FATAL_FAILURE(flash_with_bundle());
   EXPECT_EQ(image::read_release_files(image()).value().target, "image/raspberrypi-arm64/u-boot");
   DUNLIN_ASSERT_OK(image::run({{"mdel", "-i", machine_->boot_slot(), "::u-boot.bin"}}));
   std::filesystem::rename(machine_->disk(), image());

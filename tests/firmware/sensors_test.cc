@@ -45,7 +45,7 @@ class NamedSensors : public Firmware, public ::testing::WithParamInterface<std::
       EXPECT_THAT(get(node, "status"), testing::StartsWith("fail")) << node;
     EXPECT_EQ(get("/dunlin-pin17", "gpios"), get(gpio, "phandle") + " 17 6");
     EXPECT_EQ(get(spi, "pinctrl-0"), get(gpio + "/dunlin-spi", "phandle"));
-    EXPECT_EQ(get(get("/aliases", "i2c1"), "pinctrl-0"), get(gpio + "/i2c1_gpio2", "phandle"));
+    EXPECT_EQ(get(get("/aliases", "i2c1"), "pinctrl-0"), get(gpio + "/i2c1-gpio2", "phandle"));
   }
 
   const std::string boot_ = folder_.file("boot");

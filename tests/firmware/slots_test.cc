@@ -16,7 +16,7 @@ class Slots : public Firmware {
  protected:
   void SetUp() override {
     begin("qemu-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
     fs::copy_file(image(), machine_->disk());
     layout_ = image::read_layout(machine_->disk()).value();

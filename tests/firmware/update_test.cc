@@ -13,7 +13,7 @@ class Update : public Firmware, public ::testing::WithParamInterface<std::string
  protected:
   void SetUp() override {
     begin(GetParam());
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     settings_ =
         "[[input]]\ntype = 'exec'\nid = 'probe'\ncommand = ['/usr/lib/dunlin/probe']\n"
         "interval = '1s'\nformat = 'number'\nstream = 'probe'\nfield = 'version'\n";

@@ -36,7 +36,7 @@ class VirtualClock : public Firmware {
  protected:
   void SetUp() override {
     begin("qemu-arm64");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     // Flush only once a minute, because signing takes most of the processor time.
     profiles_ = folder_.file("profiles");
     fs::copy(std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles", profiles_,

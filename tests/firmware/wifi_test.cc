@@ -1,8 +1,6 @@
 // Boots a device whose only link is Wi-Fi. A person edits dunlin.txt between the boots, and reads
 // status.txt. The kernel simulates two radios (mac80211_hwsim). The second one is an access point,
 // which has the machine's cable in a network namespace of its own.
-#include <signal.h>
-
 #include "cli/image/command.h"
 #include "cli/image/files.h"
 #include "tests/firmware/firmware.h"
@@ -47,42 +45,13 @@ class Wifi : public Firmware {
  protected:
   void SetUp() override {
     begin_alone("x86_64-pc");
-    if (IsSkipped() || HasFatalFailure()) return;
+    if (HasFatalFailure()) return;
     DUNLIN_ASSERT_OK(
         image::run({{"sh", "-ec", kAddAccessPoint, folder_.file("profiles"), profiles_}}));
     profiles_ = folder_.file("profiles");
     ASSERT_TRUE(build_image({}));
     std::filesystem::rename(image(), machine_->disk());
-    // Under root, the server runs its gateway as another user.
-    std::filesystem::permissions(folder_.path(), std::filesystem::perms::others_exec,
-                                 std::filesystem::perm_options::add);
     start_server("coast");
-  }
-  void TearDown() override { stop_server(); }
-
-  void stop_server() {
-    if (server_dir_.empty()) return;
-    server_.kill(SIGTERM);
-    server_.wait(std::chrono::seconds(30));
-  }
-  void start_server(const std::string& name) {
-    stop_server();
-    server_dir_ = folder_.file(name);
-    const std::string log = server_dir_ + ".log";
-    server_ =
-        ChildProcess::start({.program = built_program("dunlin"),
-                             .args = {"server", "--dir", server_dir_, "--fleet", name, "--host",
-                                      "10.0.2.2", "--broker-port", std::to_string(free_port()),
-                                      "--https-port", std::to_string(free_port())},
-                             .env = {"DUNLIN_HTTP__LISTEN=127.0.0.1:0"},
-                             .output_file = log})
-            .value();
-    ASSERT_TRUE(eventually([&] { return has(text_of(log), "is ready"); })) << text_of(log);
-  }
-  std::string at_authority(std::vector<std::string> words) const {
-    words.insert(words.begin(), {"env", built_program("dunlin")});
-    words.insert(words.end(), {"--dir", server_dir_ + "/authority"});
-    return image::run({words}).value();
   }
 
   static bool has(const std::string& text, const std::string& part) {
@@ -120,8 +89,6 @@ class Wifi : public Firmware {
     DUNLIN_ASSERT_OK(machine_->start({"--no-clock"}));
   }
 
-  ChildProcess server_;
-  std::string server_dir_;
   std::size_t seen_ = 0;  // bytes of the console before this boot
 };
 
@@ -142,7 +109,9 @@ TEST_F(Wifi, JoinsOnceThePasswordIsRightAndKeepsTheKey) {
   EXPECT_TRUE(has(on_card("dunlin.txt").value(), "token = (saved)\r\n"));
   EXPECT_FALSE(partition_has("mistaken one"));
 
-  boot(head + "name = pond\r\ntoken = (saved)\r\nwifi_password = a\\b#c\"d secret");
+  boot(head +
+       "ip_address = 10.0.2.77/24\r\nname = pond\r\ntoken = (saved)\r\nwifi_password = a\\b#c\"d "
+       "secret");
   ASSERT_TRUE(says("Connected to the gateway."));
   EXPECT_EQ(on_card("status.txt").value(),
             "Joined the fleet coast as pond.\r\nConnected to the gateway.\r\n");
@@ -152,6 +121,7 @@ TEST_F(Wifi, JoinsOnceThePasswordIsRightAndKeepsTheKey) {
     return rows.ok() && has(*rows, "42");
   }));
   EXPECT_TRUE(has(machine_->console(), "country DE"));
+  EXPECT_TRUE(has(machine_->console(), "wlan0 has 10.0.2.77"));
   for (const std::string& secret :
        {token.substr(token.find('@') - 32, 32), std::string("c\"d secret")})
     EXPECT_FALSE(partition_has(secret) || has(machine_->console(), secret)) << secret;
