@@ -23,7 +23,7 @@ TEST(Control, NamesTheLibrariesOfDebian13) {
 
 // A stub for mmdebstrap. Creates the root directory and records which APT sources were requested.
 const std::string kUnpack =
-    "for root; do :; done\n"
+    "for root; do case $root in /*) break ;; esac; done\n"
     "case $* in *security*) $REACHABLE || exit 1; more=security ;; esac\n"
     "mkdir -p \"$root/etc/apt\" \"$root/var/cache/apt/archives\"\n"
     "echo \"trixie$more\" >\"$root/etc/apt/sources.list\"\n";

@@ -16,7 +16,7 @@ namespace {
 TEST(Stage, TakesOnlyFilesFromPackages) {
   const test::TempDir cache, folder;
   const test::StandIn unpack("mmdebstrap",
-                             "for root; do :; done\n"
+                             "for root; do case $root in /*) break ;; esac; done\n"
                              "mkdir -p \"$root/etc/apt\" \"$root/var/cache/apt/archives\"\n"
                              "touch \"$root/etc/apt/sources.list\" \"$root/etc/stray\"\n");
   const Packages packages =
