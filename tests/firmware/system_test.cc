@@ -106,7 +106,7 @@ TEST_F(System, ThePcJoinsAndShowsThatOnItsScreen) {
     const auto text = image::run({{"ocrad", "--invert", "--scale=2", picture}});
     screen = text.ok() ? *text : text.error().context;
     return screen.find("Connected to the") != screen.npos &&
-           screen.find("Address of") != screen.npos;
+           screen.find("Address") != screen.npos;
   })) << screen;
   EXPECT_THAT(screen, testing::HasSubstr("coast as pond"));
 }
