@@ -114,7 +114,7 @@ void add_update_command(CLI::App& app, Command& chosen) {
       "works, and otherwise returns to the old one",
       [given](const NodeArguments& args) { return roll_out(args, *given); }, Needs::gateway);
   command.with("file", &NodeArguments::file,
-               "An image from `dunlin image build`, or an archive from `./package portable`");
+               "An image from `dunlin image build`, or an archive from `./package`");
   CLI::App& options = *command.app;
   options.add_option("device", given->devices,
                      "Name of one device; omit it with --label, --cell or --fleet");

@@ -62,7 +62,7 @@ Result<ReleaseFiles> read_archive(const std::string& path, const WorkFolder& wor
   DUNLIN_TRY(add_folder(work.file("dunlin/a"), true, out));
   for (const char* name : {"target", "version", "bin/dunlin-agent", "bin/dunlin-updater"}) {
     if (!out.files.contains(name))
-      return {Errc::malformed, path + " has no dunlin/a/" + name + "; use `./package portable`"};
+      return {Errc::malformed, path + " has no dunlin/a/" + name + "; use `./package`"};
   }
   const auto line = [&](const char* name) {
     const std::string& text = out.files.at(name).content;
@@ -147,10 +147,13 @@ Result<std::string> profile_of(const std::string& disk) {
 Result<ReleaseFiles> read_release_files(const std::string& path) {
   DUNLIN_TRY(size_of(path));
   DUNLIN_ASSIGN(const WorkFolder work, WorkFolder::make());
-  if (path.ends_with(".tar") || path.ends_with(".tar.xz")) return read_archive(path, work);
+  if (path.ends_with(".tar") || path.ends_with(".tar.gz") || path.ends_with(".tar.xz"))
+    return read_archive(path, work);
   if (check_name(path).ok()) return read_image(path, work);
-  return {Errc::invalid_argument,
-          path + " is neither an image (.img, .img.zst, .img.xz) nor an archive (.tar, .tar.xz)"};
+  return {
+      Errc::invalid_argument,
+      path +
+          " is neither an image (.img, .img.zst, .img.xz) nor an archive (.tar, .tar.gz, .tar.xz)"};
 }
 
 }  // namespace dunlin::image

@@ -48,8 +48,9 @@ struct ReleaseFiles {
   std::string device_class = {};      // empty for an archive
 };
 
-// Reads NAME.img, NAME.img.zst, NAME.img.xz, NAME.tar or NAME.tar.xz. Returns `invalid_argument`
-// for other names, and `malformed` for a file that is damaged or was not made by Dunlin.
+// Reads NAME.img, NAME.img.zst, NAME.img.xz, NAME.tar, NAME.tar.gz or NAME.tar.xz. Returns
+// `invalid_argument` for other names, and `malformed` for a file that is damaged or was not made by
+// Dunlin.
 Result<ReleaseFiles> read_release_files(const std::string& path);
 
 }  // namespace dunlin::image

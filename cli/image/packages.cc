@@ -71,15 +71,17 @@ Result<void> list_contents(const std::string& root, const std::string& contents)
 Result<void> fetch(const Packages::Wanted& wanted, const std::string& root, bool security_updates) {
   std::error_code ignored;
   fs::remove_all(root, ignored);
-  std::vector<std::string> argv = {"mmdebstrap",
-                                   "--quiet",
-                                   "--mode=chrootless",
-                                   "--variant=extract",
-                                   "--skip=cleanup/apt/cache",
-                                   "--architectures=" + wanted.architecture,
-                                   "--include=" + joined(wanted.names, ","),
-                                   kDebianRelease,
-                                   root};
+  std::vector<std::string> argv = {
+      "mmdebstrap",
+      "--quiet",
+      "--mode=chrootless",
+      "--variant=extract",
+      "--skip=check/chrootless",  // extracting runs no package's script
+      "--skip=cleanup/apt/cache",
+      "--architectures=" + wanted.architecture,
+      "--include=" + joined(wanted.names, ","),
+      kDebianRelease,
+      root};
   const auto add_source = [&](const std::string& archive, const std::string& suffix) {
     argv.push_back(
         "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/" +
