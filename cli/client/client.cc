@@ -1,5 +1,6 @@
 #include "cli/client/client.h"
 
+#include <grp.h>
 #include <httplib.h>
 
 #include <filesystem>
@@ -39,9 +40,11 @@ bool may_be_reopening(const std::filesystem::path& socket) {
 Result<client::Transport> local_transport(const Target& target) {
   const std::string path = target.socket();
   if (::access(path.c_str(), W_OK) != 0 && errno == EACCES)
-    return {Errc::untrusted, "you may not use " + path +
-                                 "; run the command with sudo, or join the group with `sudo "
-                                 "adduser $USER dunlin` and log in again"};
+    return {Errc::untrusted,
+            "you may not use " + path + "; run the command with sudo" +
+                (::getgrnam("dunlin") == nullptr
+                     ? ""
+                     : ", or join the group with `sudo adduser $USER dunlin` and log in again")};
   return client::Transport(
       [path, once = client::socket_transport(path, target.describe())](
           const client::Request& request, client::Answer& answer, const auto& on_body) {

@@ -210,6 +210,12 @@ class Joining {
                                     (is_gateway() ? "" : "\n[[input]]\ntype = \"host\"\n")));
     }
     DUNLIN_ASSIGN(data_dir_, daemon::data_dir_of(config_));
+    // systemd keeps the data in /var/lib/private, and does not start if its link becomes a folder.
+    std::error_code exists;
+    if (data_dir_ == "/var/lib/" + unit() &&
+        std::filesystem::exists("/var/lib/private/" + unit(), exists))
+      std::filesystem::create_symlink("private/" + unit(), data_dir_, exists);
+    ::mkdir(data_dir_.c_str(), 0750);  // other users could read and lock the database
     DUNLIN_ASSIGN(config::Document document, daemon::load_document(config_));
     config::Table& root = document.root();
     if (args_.name.empty()) applicant_.name = root.table("node").text("name", applicant_.name);

@@ -26,7 +26,7 @@ std::string advice_for(const RefusedDevice& device) {
   if (device.reason == "expired") return "Run " + readmit + " at the authority.";
   if (device.reason == "revoked")
     return "If its card was approved in another board, put it back there. Otherwise switch it off, "
-           "or export its unsent readings, remove its data directory and join it with a new token.";
+           "or export its unsent readings, empty its data directory and join it with a new token.";
   if (device.reason == "name_taken")
     return "Join it with another --name, or replace the old device in the console. If it is not "
            "yours, revoke the join token " +
