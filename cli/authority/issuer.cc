@@ -123,9 +123,10 @@ Result<void> identify_applicant(const std::string& folder, MemberStore& store, A
 Result<void> check_unrevoked(Fleet& fleet, const NodeId& node) {
   DUNLIN_ASSIGN(const auto gone, fleet.revocations());
   if (!gone.contains(node)) return {};
-  return {Errc::revoked, node.to_string() +
-                             " was revoked; export its unsent readings, remove its data directory, "
-                             "and join with a new token"};
+  return {Errc::revoked,
+          node.to_string() +
+              " was revoked; export its unsent readings, stop it, empty its data directory, "
+              "and join with a new token"};
 }
 
 // Settings and queries go by name. So a name that a device has `chosen` must also differ from those
@@ -333,11 +334,13 @@ Result<json> hand_out_token(Fleet& fleet, JoinToken plan, const json& body, UtcM
   const std::string gateway = fleet.addresses().gateway.empty() ? text_of(body, "gateway") : "";
   DUNLIN_ASSIGN(const security::Token token, make_join_token(fleet, plan, now, gateway));
   log::info("join_token_added", {{"token", token.id}, {"name", plan.member.name}, {"by", plan.by}});
-  return json{{"id", token.id},
-              {"name", plan.member.name},
-              {"token", write_token(token)},
-              {"command", "sudo dunlin join " + write_token(token)},
-              {"expires", utc_second_text(plan.until)}};
+  json made{{"id", token.id},
+            {"name", plan.member.name},
+            {"token", write_token(token)},
+            {"command", "sudo dunlin join " + write_token(token)},
+            {"expires", utc_second_text(plan.until)}};
+  if (const auto line = install_command(fleet, token)) made["install_command"] = *line;
+  return made;
 }
 
 Result<json> add_join_token(Fleet& fleet, const json& body, UtcMicros now) {

@@ -4,7 +4,9 @@
 #include <cctype>
 #include <nlohmann/json.hpp>
 
+#include "common/base/files.h"
 #include "common/base/host_port.h"
+#include "common/base/offer.h"
 #include "common/base/text.h"
 #include "common/node/topics.h"
 
@@ -28,6 +30,42 @@ std::vector<std::string> gateway_addresses(const Fleet& fleet) {
 }
 
 }  // namespace
+
+std::optional<std::string> install_script_hash(const Fleet& fleet) {
+  std::error_code unknown;
+  // Our container image reaches the fleet's folder through a link.
+  for (const auto& path : {std::filesystem::path(fleet.folder()),
+                           std::filesystem::canonical(fleet.folder(), unknown)}) {
+    const std::filesystem::path folder = offer::folder_beside(path);
+    if (folder.empty()) continue;
+    if (const auto script = read_small_file(folder / offer::kScript); script.ok())
+      return to_hex(sha256(as_bytes(*script)));
+  }
+  return std::nullopt;
+}
+
+std::optional<std::string> install_command(const Fleet& fleet, const security::Token& token) {
+  const std::optional<std::string> hash = install_script_hash(fleet);
+  if (!hash) return std::nullopt;
+  std::string hosts;
+  for (const std::string& url : token.gateways) {
+    const std::string host = url.substr(url.rfind('/') + 1);
+    hosts += " " + host + (HostPort::parse(host).value_or(HostPort()).port ? "" : ":443");
+  }
+  // A minimal Debian has neither curl nor wget. The wget of Debian's BusyBox crashes with -T.
+  const std::string download =
+      "if command -v curl; then curl -fsSm30 -o i $u; "
+      "elif command -v wget; then wget -O i $u; "
+      "else /usr/lib/apt/apt-helper -oAPT::Sandbox::User= download-file $u i; fi >>log 2>&1";
+  std::string script = R"(d=$(mktemp -d) && cd $d || exit; trap "rm -r $d" 0; )";
+  script += "for h in" + hosts + "; do echo Trying $h; u=http://$h" + offer::kPath +
+            offer::kScript + "; ";
+  script += download + " && break; done || { cat log; exit 1; }; ";
+  script += "sha256sum i | grep -q " + *hash;
+  script += " || { echo Wrong checksum. Get a new line from the server.; exit 1; }; ";
+  script += R"(sh i ${u%/*} "$@")";
+  return "sh -c '" + script + "' - " + write_token(token);
+}
 
 Result<void> check_chosen_name(const std::string& name) {
   if (!node::is_topic_level(name) || std::isalnum(static_cast<unsigned char>(name[0])) == 0)

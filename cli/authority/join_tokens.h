@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,12 @@ Result<security::Token> make_join_token(Fleet& fleet, const JoinToken& plan, Utc
 // Returns `exists` if a member has the plan's name, or `invalid_argument`. The name of an expired
 // member passes, but the token then admits only that member's key.
 Result<void> check_join_token(Fleet& fleet, const JoinToken& plan, UtcMicros now);
+
+// Returns the SHA-256 of the server's install script in hex; nothing if the server offers no files.
+std::optional<std::string> install_script_hash(const Fleet& fleet);
+// Returns a line for a device's shell that downloads that script, verifies it, and runs it with the
+// token. Words that the user appends go to `dunlin join`.
+std::optional<std::string> install_command(const Fleet& fleet, const security::Token& token);
 
 // Checks a name that a device or a gateway has chosen. It must be plain ASCII, so that it cannot
 // look like another name. Returns `invalid_argument`.

@@ -9,6 +9,7 @@
 #include "agent/agent_config.h"
 #include "cli/broker/broker.h"
 #include "cli/commands/node_command.h"
+#include "cli/server/server.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
@@ -66,6 +67,7 @@ class Examination {
     check_configuration();
     check_program();
     check_broker();
+    check_apparmor();
     check_clock();
     check_disk();
     check_certificate();
@@ -177,6 +179,13 @@ class Examination {
     if (reached.ok()) return say("broker", "ok", "The broker accepts this node.");
     say("broker", "failed", reached.error().context,
         "Start the broker, or correct [broker] in the configuration.");
+  }
+
+  // A denial stays in the journal after its remedy, so it counts only while the broker is missing.
+  void check_apparmor() {
+    if (connected_ || findings_.rows.back()[2] == SqlValue("ok") || !node_.url.empty()) return;
+    if (const auto denial = latest_apparmor_denial())
+      say("broker", "failed", denial->cause, denial->advice);
   }
 
   void check_clock() {

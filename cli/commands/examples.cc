@@ -85,7 +85,7 @@ dunlin reading fetch pump-3 --from 3h --to 2h
 dunlin node unmetered 2h
 dunlin command list 1a1f2c3d4e5f60 --output
 dunlin rollout start new.img.xz --cell north --first 5% --from old.img.xz
-dunlin rollout start dunlin-agent-arm64.tar.xz shed
+dunlin rollout start dunlin-agent_0.4.0_arm64.tar.gz shed
 dunlin rollout list
 dunlin rollout list 1a1f2c3d4e5f60
 dunlin rollout pause 1a1f2c3d4e5f60
@@ -94,6 +94,7 @@ dunlin rollout stop 1a1f2c3d4e5f60
 dunlin server
 dunlin server --host fleet.example.org --dir /srv/dunlin
 dunlin server backup /backup/monday
+dunlin server offer build/packages
 dunlin server restore /backup/monday
 dunlin fleet init mountain --broker broker.example.org
 dunlin fleet show

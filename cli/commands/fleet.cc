@@ -28,6 +28,7 @@ struct FleetOptions {
   std::string passphrase_file;
   bool json = false;
   bool backbone = false;
+  bool install = false;
   security::Member member{"", "default", "agent", ""};
   std::string list;  // a file that names several devices
   std::string gateway;
@@ -145,6 +146,9 @@ Result<int> token(const FleetOptions& args) {
     std::puts("The token is revoked. Devices that have joined with it stay members.");
     return kOk;
   }
+  if (args.install && !install_script_hash(fleet))
+    return {Errc::not_found,
+            "the server offers no packages; give it some with `dunlin server offer`"};
   std::vector<security::Member> members{args.member};
   if (args.backbone) members[0].cell += "," + std::string(kBackboneName);
   if (!args.list.empty()) {
@@ -159,7 +163,9 @@ Result<int> token(const FleetOptions& args) {
   for (const security::Member& each : members) {
     DUNLIN_ASSIGN(const security::Token made,
                   make_join_token(fleet, plan(each), now, args.gateway));
-    std::puts(((args.list.empty() ? "" : each.name + ",") + write_token(made)).c_str());
+    const std::string text =
+        args.install ? install_command(fleet, made).value_or("") : write_token(made);
+    std::puts(((args.list.empty() ? "" : each.name + ",") + text).c_str());
   }
   std::fputs(fleet.broker_advice().c_str(), stderr);
   return kOk;
@@ -220,6 +226,10 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
                    "Print NAME,TOKEN for each line NAME or NAME,CELL of this file")
       ->option_text("FILE")
       ->excludes("--backbone");
+  command
+      ->add_flag("--install", args->install,
+                 "Print a whole line that installs Dunlin on the device, and joins")
+      ->excludes("--role");
   command->add_option("--expires", args->expires, "Time until the token expires (default: 24h)");
   command->add_option("--revoke", args->revoked_token, "Revoke this token, or the one with this id")
       ->option_text("TOKEN")

@@ -8,6 +8,7 @@ void add_server_commands(CLI::App& app, Command& chosen) {
   struct Arguments {
     ServerOptions options;
     std::string dir, folder;
+    std::vector<std::string> files;
   };
   const auto args = std::make_shared<Arguments>();
   CLI::App* const server =
@@ -30,14 +31,21 @@ void add_server_commands(CLI::App& app, Command& chosen) {
   backup->add_option("folder", args->folder, "New folder; - prints a tar archive")->required();
   CLI::App* const restore = server->add_subcommand("restore", "Fill an empty server from a backup");
   restore->add_option("folder", args->folder, "Folder of the backup")->required();
-  for (CLI::App* const each : {backup, restore})
+  CLI::App* const offer = server->add_subcommand(
+      "offer", "Offer packages and archives, so that one line installs and joins a device");
+  offer
+      ->add_option("files", args->files,
+                   "Files of `./package` or of a release, or folders with them")
+      ->required();
+  for (CLI::App* const each : {backup, restore, offer})
     each->add_option("--dir", args->dir, "Folder of a server without systemd");
-  server->callback([&chosen, args, backup, restore] {
-    chosen = [args, backup, restore]() -> Result<int> {
+  server->callback([&chosen, args, backup, restore, offer] {
+    chosen = [args, backup, restore, offer]() -> Result<int> {
       pause_progress();
       DUNLIN_ASSIGN(const ServerPaths paths, ServerPaths::of(args->dir));
       DUNLIN_TRY(backup->parsed()    ? back_up_server(paths, args->folder)
                  : restore->parsed() ? restore_server(paths, args->folder)
+                 : offer->parsed()   ? offer_files(paths, args->files)
                                      : run_server(paths, args->options));
       return kOk;
     };

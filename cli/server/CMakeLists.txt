@@ -1,3 +1,9 @@
 dunlin_library(server COLD
-  SOURCES backup.cc server.cc supervisor.cc
+  SOURCES backup.cc offer.cc server.cc supervisor.cc
   DEPS dunlin::image dunlin::node_client dunlin::retention)
+
+# offer.cc includes the script as a string.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS install.sh)
+file(READ install.sh script)
+file(CONFIGURE OUTPUT install.sh.inc CONTENT "R\"script(@script@)script\"\n" @ONLY)
+target_include_directories(dunlin_server PRIVATE ${CMAKE_CURRENT_BINARY_DIR})

@@ -66,7 +66,7 @@ Result<void> copy_tree(const fs::path& from, const fs::path& to) {
 
 Result<void> copy_settings(const fs::path& from, const fs::path& to) {
   const std::set<std::string> data{
-      "authority", "authority.unfinished", "authority.backup", "gateway", "agent", "run",
+      "authority", "authority.unfinished", "authority.backup", "gateway", "agent", "run", "offer",
       "lost+found"};
   std::error_code error;
   for (const auto& each : fs::directory_iterator(from, error)) {

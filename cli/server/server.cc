@@ -147,7 +147,10 @@ class FleetServer {
                                 "; `dunlin fleet token` prints a further token"};
     DUNLIN_TRY(inspect_gateway());
     DUNLIN_TRY(set_up());
-    return paths_.systemd ? start_units() : supervise();
+    const Result<void> ran = paths_.systemd ? start_units() : supervise();
+    const auto denial = ran.ok() ? std::nullopt : latest_apparmor_denial();
+    if (!denial) return ran;
+    return {ran.error().code, ran.error().context + "\n" + denial->cause + " " + denial->advice};
   }
 
  private:
@@ -395,7 +398,10 @@ class FleetServer {
     plan.by = "dunlin server";
     DUNLIN_ASSIGN(const security::Token token, make_join_token(fleet, plan, utc_now()));
     if (::unlink(first_start_.c_str()) != 0) return os_error(first_start_);
-    return "Run this on each device within 24 hours:\n\n  sudo dunlin join " + write_token(token);
+    const std::optional<std::string> line = install_command(fleet, token);
+    return "Run this on each device within 24 hours:\n\n  sudo dunlin join " + write_token(token) +
+           (line ? "\n\nOn a device without Dunlin, run this instead:\n\n  " + *line
+                 : "\n\nFor a line that also installs Dunlin, see `dunlin server offer --help`.");
   }
 
   Result<void> invite() const {
@@ -506,6 +512,21 @@ Result<ServerPaths> ServerPaths::of(const std::string& dir) {
     return {Errc::invalid_argument, "run the command with sudo, or name a folder with --dir"};
   return ServerPaths{true, "/etc/dunlin", "/var/lib/dunlin-authority", "/var/lib/dunlin-gateway",
                      "/run/dunlin-authority"};
+}
+
+std::optional<AppArmorDenial> latest_apparmor_denial() {
+  const auto said = image::run(
+      {{"journalctl", "-q", "-r", "-o", "cat", "--since", "-1h", "_TRANSPORT=kernel",
+        "_TRANSPORT=audit", "--grep",
+        R"(apparmor="DENIED".* profile="[^"]*mosquitto" name="[^"]*(authority/broker|dunlin))"}});
+  constexpr std::string_view kName = " name=\"";
+  if (!said.ok() || said->find(kName) == std::string::npos) return std::nullopt;
+  const std::size_t begin = said->find(kName) + kName.size();
+  const fs::path script = fs::path(broker_plugin()).replace_filename("apparmor-rule");
+  return AppArmorDenial{
+      "AppArmor has denied mosquitto the file " +
+          said->substr(begin, said->find('"', begin) - begin) + ".",
+      "Run `sudo " + (is_there(script) ? script.string() : "packaging/apparmor-rule") + " add`."};
 }
 
 Result<void> run_server(const ServerPaths& paths, ServerOptions options) {

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,18 @@ struct ServerOptions {
 // With systemd it then returns; otherwise it supervises them until SIGTERM or SIGINT. Repeat it
 // after any error.
 Result<void> run_server(const ServerPaths& paths, ServerOptions options);
+
+// Copies the packages and archives for devices from the `given` files and folders into the server's
+// offer (common/base/offer.h). Each replaces its other versions. Ignores all other files. The
+// server may be running. Lines that were printed for another offer stop working.
+Result<void> offer_files(const ServerPaths& paths, const std::vector<std::string>& given);
+
+// What the journal of the last hour says about AppArmor and our broker, as sentences.
+struct AppArmorDenial {
+  std::string cause, advice;
+};
+// Returns nothing if there is no denial, or if the user may not read the kernel's messages.
+std::optional<AppArmorDenial> latest_apparmor_denial();
 
 // Copies a server, which may be running, into a new or empty folder with the layout of `--dir`.
 // The folder "-" stands for a tar archive on standard output.

@@ -1198,6 +1198,16 @@ paths:
   /v1/session:
     get: {operationId: getSession, tags: [access], summary: Says who the client is and whether it `may_write` and `may_manage`., responses: *object}
     delete: {operationId: signOut, tags: [access], summary: Ends the session., responses: *done}
+  /install/{file}:
+    parameters: [{name: file, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: getOfferedFile
+      tags: [access, gateway, enrolment]
+      summary: Returns `install.sh` or a file of `dunlin server offer` to anybody, also without TLS. It needs `[authority]`.
+      responses:
+        "200": {description: The file., content: {"*/*": {schema: {type: string}}}}
+        "206": {description: "Its rest, for `Range: bytes=N-`.", content: {"*/*": {schema: {type: string}}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/authority:
     get:
       operationId: getAuthority

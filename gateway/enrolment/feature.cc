@@ -1,9 +1,12 @@
 #include <unistd.h>
 
+#include <charconv>
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "common/base/files.h"
 #include "common/base/host_port.h"
+#include "common/base/offer.h"
 #include "common/web/api/auth/join_token_remover.h"
 #include "gateway/enrolment/authority_link.h"
 
@@ -19,6 +22,44 @@ http::Response authority(const std::string& file) {
     return http::problem(500, "io", "No authority",
                          "the gateway cannot read the authority's certificate");
   return {.content_type = "application/x-pem-file", .body = text.substr(pem)};
+}
+
+// Sends the install script, or a file that it names.
+http::Response offered_file(const std::filesystem::path& folder, const http::Request& request) {
+  const std::string name = request.path.substr(request.path.rfind('/') + 1);
+  const Error missing{Errc::not_found,
+                      "the server does not offer this file; see `dunlin server offer`"};
+  if (folder.empty()) return http::problem(missing);
+  const Result<std::string> script = read_small_file(folder / offer::kScript);
+  if (!script.ok()) return http::problem(missing);
+  if (name == offer::kScript) return {.content_type = "text/plain", .body = *script};
+  if (!name.starts_with("dunlin") || script->find("  " + name + "\n") == std::string::npos)
+    return http::problem(missing);
+  const auto file =
+      std::make_shared<std::ifstream>(folder / name, std::ios::binary | std::ios::ate);
+  const std::streamoff size = file->tellg();
+  // Of all ranges, we serve the one that resumes a download.
+  const std::string range = request.header("range");
+  std::streamoff from = 0;
+  if (range.starts_with("bytes="))
+    std::from_chars(range.data() + 6, range.data() + range.size(), from);
+  if (from < 0 || from >= size || range != "bytes=" + std::to_string(from) + "-") from = 0;
+  if (!file->seekg(from)) return http::problem(missing);
+  http::Response response{.status = from == 0 ? 200 : 206,
+                          .content_type = "application/octet-stream",
+                          .headers = {{"Content-Length", std::to_string(size - from)}}};
+  if (from > 0)
+    response.headers.emplace_back("Content-Range", "bytes " + std::to_string(from) + "-" +
+                                                       std::to_string(size - 1) + "/" +
+                                                       std::to_string(size));
+  response.more = [file](bool) -> std::optional<std::string> {
+    std::string part(32 << 10, '\0');
+    file->read(part.data(), std::ssize(part));
+    if (file->gcount() == 0) return std::nullopt;
+    part.resize(static_cast<std::size_t>(file->gcount()));
+    return part;
+  };
+  return response;
 }
 
 // Returns the address under which devices reach this gateway's HTTPS; "" if it knows none.
@@ -70,6 +111,8 @@ Result<void> start_enrolment(Context& context) {
   if (config.issuer.empty()) return {};
   context.keep(std::make_unique<api::JoinTokenRemover>()).remove =
       std::bind_front(&AuthorityLink::remove_tokens_of, &link);
+  context.route("GET", "/install/*", Permission::anybody,
+                std::bind_front(offered_file, offer::folder_beside(config.database.data_dir)));
   // A request carries a secret token, so only HTTPS serves these routes.
   const auto add = [&](const char* method, const char* path, const http::Handler& handler) {
     context.route(method, path, Permission::anybody, [handler](const http::Request& request) {

@@ -34,10 +34,11 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   const page = await browser.open(/https:\S+#setup=\S+/.exec(fleet.read('server.log'))[0],
     { warns: true });
   const follow = (name) => page.getByRole('link', { name, exact: true }).click();
-  async function arrives(folder, level) {
+  async function arrives(folder, level, lines = 1) {
     await shows(page, '.arrival b', ['Waiting for pond']);
     await click(page, 'Run a command');
-    join(fleet, (await blocks(page, 1))[0], folder, level);
+    join(fleet, (await blocks(page, lines)).at(-1), folder, level);
+    if (lines > 1) assert.match((await blocks(page, lines))[0], /sha256sum.* agent\.\S+$/);
     await shows(page, '.arrival b', ['pond has joined']);
     await isAccessible(page);
     await follow('Open pond');
@@ -52,9 +53,11 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   await click(page, 'Make the token');
   await arrives('old', 1.5);
 
+  run(fleet, 'mkdir -p dunlin/a/target; tar -czf dunlin-agent_1_arm64.tar.gz dunlin');
+  fleet.dunlin('server', 'offer', 'dunlin-agent_1_arm64.tar.gz', '--dir', 'server');
   await follow('Replace');
   await click(page, 'Revoke it, and make a token');
-  await arrives('new', 2.5);
+  await arrives('new', 2.5, 2);
   await isAccessible(page);
   const operator = await browser.signedIn(server,
     { name: 'otto', role: 'operator', path: new URL(page.url()).hash });

@@ -36,7 +36,7 @@ enum class Permission {
 };
 
 struct Route {
-  // A path that ends with "/*" stands for all paths below it; `anybody` then counts as `read`.
+  // A path that ends with "/*" stands for all paths below it. `anybody` reaches only one level.
   std::string method, path;
   Permission permission;
   http::Handler handler;  // runs on several threads at once, and must return soon

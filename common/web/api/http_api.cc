@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/host_port.h"
+#include "common/base/offer.h"
 #include "common/base/problem.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
@@ -286,6 +287,8 @@ class Serving final : public HttpApi {
     DUNLIN_ASSIGN(tls_, http::TlsContext::load(files));
     http::ServerOptions options = server_options(true);
     options.tls = tls_;
+    // The TLS of BusyBox is too old for us, and no bare device trusts our certificate.
+    if (!config_.issuer.empty()) options.plain_prefix = offer::kPath;
     options.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
     https_ = std::make_unique<http::Server>(std::move(options));
     add_routes(*https_);

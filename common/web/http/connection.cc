@@ -40,6 +40,13 @@ bool Connection::waits_for_tls(int code) {
   return reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE;
 }
 
+std::optional<char> Connection::peek() const {
+  char first = 0;
+  if (::recv(fd(), &first, 1, MSG_PEEK | MSG_DONTWAIT) < 0 && (errno == EAGAIN || errno == EINTR))
+    return std::nullopt;
+  return first;
+}
+
 Result<bool> Connection::shake_hands(TlsContext& context) {
   if (tls_ == nullptr) tls_ = context.session(fd());
   if (tls_ == nullptr) return {Errc::io, "no memory for TLS"};

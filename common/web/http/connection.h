@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -16,9 +17,12 @@ class Connection {
   explicit Connection(FileDescriptor socket);
 
   int fd() const { return fd_.get(); }
+  bool has_tls() const { return tls_ != nullptr; }  // from the start of the handshake on
   // Returns the events of poll() that the last call waits for.
   short events() const { return events_; }
 
+  // Returns the first unread byte without taking it, 0 at the end, or nothing if none has arrived.
+  std::optional<char> peek() const;
   // Continues the TLS handshake; returns true once it is complete. Errors: `untrusted` or `expired`
   // (also if not valid yet) for the client's certificate, `malformed` when the client does not
   // speak TLS.

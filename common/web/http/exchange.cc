@@ -22,6 +22,7 @@ constexpr milliseconds kStrangerTimeout{2'000};
 constexpr milliseconds kFarewell{500};
 // The producer of a deferred response has its own time limits. This one only guards against bugs.
 constexpr std::chrono::minutes kDeferredTimeout{15};
+constexpr milliseconds kDownloadTimeout = std::chrono::minutes(2);
 constexpr std::size_t kUploadPieceBytes = 100 << 10;
 constexpr int kUploadReads = 8;
 constexpr std::string_view kVersion = "HTTP/1.1 ";
@@ -169,6 +170,14 @@ Exchange::Next Exchange::on_timeout() {
 }
 
 std::optional<Exchange::Next> Exchange::shake_hands() {
+  if (!options_.plain_prefix.empty() && !connection_.has_tls()) {
+    const std::optional<char> first = connection_.peek();
+    if (!first) return Next::client;
+    if (*first == 'G') {  // of GET; TLS begins with 0x16
+      await_request();
+      return std::nullopt;
+    }
+  }
   const Result<bool> done = connection_.shake_hands(*options_.tls);
   if (!done.ok()) {
     if (options_.on_no_handshake) options_.on_no_handshake(done.error());
@@ -193,6 +202,13 @@ std::optional<Exchange::Next> Exchange::read_request() {
     }
     whole_ = state == RequestReader::State::complete;
     if (whole_ || (state == RequestReader::State::body && !admitted_)) {
+      if (skips_tls() &&
+          (request().method != "GET" || !request().path.starts_with(options_.plain_prefix))) {
+        const Error fault{Errc::malformed, "this port needs TLS; begin the address with https://"};
+        if (options_.on_no_handshake) options_.on_no_handshake(fault);
+        answer(problem(fault), true);
+        return std::nullopt;
+      }
       if (!upload_) identify();
       return Next::handler;
     }
@@ -210,7 +226,7 @@ void Exchange::identify() {
     asked.client_certificate = certificate_;
     asked.client_address = address_;
     asked.client_user = user_of_peer(fd());
-    asked.tls = options_.tls != nullptr;
+    asked.tls = connection_.has_tls();
   }
   if (options_.identify) options_.identify(asked);
   if (!asked.client.empty()) client_ = asked.client;
@@ -291,7 +307,7 @@ void Exchange::answer(Response response, bool last) {
 void Exchange::send(std::string output) {
   output_ = std::move(output);
   written_ = probed_ && !head_sent_ ? kVersion.size() : 0;
-  enter(Phase::answer, options_.write_timeout);
+  enter(Phase::answer, skips_tls() ? kDownloadTimeout : options_.write_timeout);
 }
 
 void Exchange::drop_deferred() {

@@ -44,7 +44,7 @@ class Exchange {
 
   // Returns whether the client has its answer, and has not begun another request.
   bool is_idle() const { return answered_ && phase_ == Phase::request && !begun_; }
-  bool has_stream() const { return more_ != nullptr; }
+  bool has_stream() const { return more_ != nullptr && !skips_tls(); }  // a download is none
   // Returns whether a streaming response is waiting for its next part.
   bool streams() const { return phase_ == Phase::stream; }
   // Signals that a streaming response may have more data to send.
@@ -89,6 +89,7 @@ class Exchange {
   // Returns whether the client of a deferred response has closed its connection.
   bool client_left();
 
+  bool skips_tls() const { return options_.tls != nullptr && !connection_.has_tls(); }
   bool is_stranger() const {
     return options_.tls != nullptr && certificate_.empty() && !request().authenticated;
   }

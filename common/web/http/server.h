@@ -32,6 +32,9 @@ struct ServerOptions {
   // After this long without output, a streaming response may send a keep-alive (Response::more).
   std::chrono::milliseconds stream_idle_timeout{15'000};
   std::shared_ptr<TlsContext> tls = {};  // TLS settings for HTTPS; null: plain HTTP
+  // With `tls`, the port also answers a GET without TLS if its path begins with this text. Such
+  // requests are for large public files, so a slow link gets two minutes for each part.
+  std::string plain_prefix = {};
   // Called when a request's head is complete, before the body is read. Returns the answer to a
   // refused request, or nothing. Runs on the same threads as handlers.
   std::function<std::optional<Response>(const Request&)> guard = {};

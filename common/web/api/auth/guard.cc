@@ -314,8 +314,12 @@ feature::Permission Guard::permission_of(const http::Request& request) const {
   if (console_file(request) != nullptr) return feature::Permission::anybody;
   const std::lock_guard lock(mutex_);
   const auto found = permissions_.find({request.method, request.path});
-  const bool exact = found != permissions_.end() && !request.path.ends_with("/*");
-  return exact ? found->second : feature::Permission::read;
+  if (found != permissions_.end() && !request.path.ends_with("/*")) return found->second;
+  // If a route for a whole folder needs more, serve() has made its handler check that.
+  const auto folder =
+      permissions_.find({request.method, request.path.substr(0, request.path.rfind('/')) + "/*"});
+  const bool open = folder != permissions_.end() && folder->second == feature::Permission::anybody;
+  return open ? feature::Permission::anybody : feature::Permission::read;
 }
 
 std::optional<http::Response> Guard::refusal(const http::Request& request) {

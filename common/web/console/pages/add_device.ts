@@ -19,14 +19,20 @@ const step = (title: string, ...body: Child[]) =>
 const steps = (...items: Child[]) => h("ol", { class: "add-steps" }, items);
 const say = (text: string) => h("p", {}, prose(text));
 
-interface Invitation { command: string; expires: string; complete?: boolean; note: string }
+interface Invitation {
+  command: string; install_command?: string; expires: string; complete?: boolean; note: string;
+}
 
 // Lets the user choose how the token gets to the device. The token is the command's last word.
-function waysToJoin(command: string, name: string) {
+function waysToJoin({ command, install_command }: Invitation, name: string) {
   const ways: [string, Child][] = [
     ["Flash a card", cardForm(command.split(" ").pop()!, name)],
-    ["Run a command",
-      [say("The device needs the packages `dunlin` and `dunlin-agent`."), copyable(command)]]];
+    ["Run a command", install_command
+      ? [say("Run this on a device with Linux. It installs Dunlin from this server, and joins."),
+        copyable(install_command), say("If the device has Dunlin, this is enough:"), copyable(command)]
+      : [say("The device needs the packages `dunlin` and `dunlin-agent`."), copyable(command),
+        muted(prose("For a line that also installs them, first run `sudo dunlin server offer FOLDER` " +
+          "on the server, with the folder of the packages."))]]];
   const element = h("div", { class: "add-body" });
   const choose = (chosen: number): void => fill(element,
     h("div", { class: "row", role: "group", "aria-label": "Way to join" },
@@ -46,10 +52,10 @@ function joinSteps(page: Page, title: string, body: Child, submit: HTMLElement,
     event.preventDefault();
     controls.disabled = true;
     await page.attempt("invite", async () => {
-      const { command, expires, complete, note } = await invite();
+      const invitation = await invite(), { expires, complete, note } = invitation;
       submit.remove();
       fill(line, complete === false && h("p", { class: "caution" }, prose(note)),
-        waysToJoin(command, name()),
+        waysToJoin(invitation, name()),
         muted(`Keep the token secret. It works until ${withLocalTimes(expires)}.`));
       fill(arrival, awaitDevice(page, name()));
       line.querySelector("button")!.focus();
