@@ -108,13 +108,7 @@ check_out() {
     tar -C "$root" -c --ignore-failed-read --null -T - | tar -xC "$checkout"
 }
 
-# prebuilt BUILD_FOLDER STRIP_PROGRAM: puts the programs where the Dockerfile looks for them.
-prebuilt() {
-  local each
-  for each in bin/dunlin{,-gateway,-agent} lib/dunlin/dunlin-{agent-http,agent-tables,mosquitto}.so; do
-    install -D -s --strip-program="$2" "$1/$each" "$checkout/docker/prebuilt/$architecture/$each"
-  done
-}
+prebuilt() { (cd "$root" && cp -r --parents "build/tree/$architecture" "$checkout"); }
 
 import_base() {
   local tar=$root/build/docker/bookworm-slim-$architecture.tar
@@ -122,7 +116,7 @@ import_base() {
     mkdir -p "$(dirname "$tar")"
     mmdebstrap --quiet --variant=minbase --architectures="$architecture" --dpkgopt='path-exclude=/usr/share/doc/*' \
       --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
-      bookworm "${tar%.tar}.part.tar" && mv "${tar%.tar}.part.tar" "$tar"
+      --dpkgopt='path-include=/usr/share/doc/*/copyright' bookworm "${tar%.tar}.part.tar" && mv "${tar%.tar}.part.tar" "$tar"
   fi
   docker image inspect "$base" &>/dev/null ||
     docker import --platform "linux/$architecture" -c 'CMD ["bash"]' "$tar" "$base" >/dev/null
