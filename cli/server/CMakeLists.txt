@@ -5,5 +5,6 @@ dunlin_library(server COLD
 # offer.cc includes the script as a string.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS install.sh)
 file(READ install.sh script)
-file(CONFIGURE OUTPUT install.sh.inc CONTENT "R\"script(@script@)script\"\n" @ONLY)
-target_include_directories(dunlin_server PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/cli/server/install.sh.inc
+  CONTENT "R\"script(@script@)script\"\n" @ONLY)
+target_include_directories(dunlin_server PRIVATE ${PROJECT_BINARY_DIR}/generated)

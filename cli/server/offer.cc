@@ -18,7 +18,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::string_view kInstallScript =
-#include "install.sh.inc"
+#include "cli/server/install.sh.inc"
     ;
 
 // The files for devices. Each key is a file's name without the version, such as dunlin_arm64.deb.
