@@ -105,8 +105,7 @@ TEST_F(System, ThePcJoinsAndShowsThatOnItsScreen) {
     std::this_thread::sleep_for(std::chrono::seconds(1));  // paces the pictures
     const auto text = image::run({{"ocrad", "--invert", "--scale=2", picture}});
     screen = text.ok() ? *text : text.error().context;
-    return screen.find("Connected to the") != screen.npos &&
-           screen.find("Address") != screen.npos;
+    return screen.find("Connected to the") != screen.npos && screen.find("Address") != screen.npos;
   })) << screen;
   EXPECT_THAT(screen, testing::HasSubstr("coast as pond"));
 }
