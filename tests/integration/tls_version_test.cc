@@ -34,7 +34,7 @@ class TlsVersion : public Membership {
            text.find("Cipher is (NONE)") == std::string::npos;
   }
   void restart_broker() {
-    broker_.kill(SIGTERM);
+    broker_.kill(SIGKILL);  // mosquitto loses a SIGTERM that comes just after it opens its port
     ASSERT_TRUE(broker_.wait(std::chrono::seconds(10)));
     start_broker({permissive_});
   }
