@@ -13,6 +13,7 @@
 #include "agent/manage/updates.h"
 #include "agent/modules.h"
 #include "agent/rules/rules.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
@@ -79,10 +80,11 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
       context.problems().clear("http");
     } else if (!std::exchange(logged, true)) {
       log::error("http_not_started", {{"error", started.error().message()}});
-      context.problems().set("http",
-                             {Problem::Severity::warning, "http_not_started",
-                              "The agent cannot serve HTTP: " + started.error().context,
-                              "Stop the program that has the port, or change `listen` in [http]."});
+      context.problems().set(
+          "http",
+          make_problem(
+              "bad_configuration", "The agent cannot serve HTTP: " + started.error().context,
+              {.advice = "Stop the program that has the port, or change `listen` in [http]."}));
     }
   };
   const auto answer_commands = [&](FileDescriptor listener) -> Result<void> {

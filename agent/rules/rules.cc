@@ -3,6 +3,7 @@
 #include <cmath>
 
 #include "agent/footprint.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/alert_report.h"
 #include "common/fleet/problems.h"
@@ -76,9 +77,8 @@ bool has_tested(const rules::Engine& engine) {
 
 std::optional<Problem> cardinality_problem(const std::string& rule, const std::string& cause) {
   if (cause.empty()) return std::nullopt;
-  return Problem{Problem::Severity::warning, "rule_problem",
-                 "The rule " + rule + " has a problem: " + foreign_text(cause, 300),
-                 "Store that tag as a field, or let the rule select fewer series."};
+  return make_problem("too_many_series",
+                      "The rule " + rule + " has a problem: " + foreign_text(cause, 300));
 }
 
 }  // namespace

@@ -115,7 +115,8 @@ int run_dunlin(std::vector<std::string> arguments) {
     return kOk;
   }
   if (!arguments.empty() && arguments[0] == "__reference") {
-    std::fputs(reference_page(*app).c_str(), stdout);
+    std::fputs((arguments.back() == "problems" ? problems_page() : reference_page(*app)).c_str(),
+               stdout);
     return kOk;
   }
   if (arguments.empty() || arguments[0] == "help") {

@@ -152,7 +152,7 @@ class Examination {
   }
 
   void check_broker() {
-    if (say_problem("broker", "broker_not_connected") || say_problem("broker", "no_broker")) return;
+    if (say_problem("broker", "broker_not_connected")) return;
     if (alone_) return say("broker", "ok", "The gateway runs without a broker.");
     const json link = self_.is_object() ? self_.value("link", json()) : json();
     if (!has_gateway_ && link.is_object() && link.value("sleeps", false))

@@ -8,6 +8,7 @@
 #include "cli/commands/commands.h"
 #include "common/base/config/nearest.h"
 #include "common/base/files.h"
+#include "common/base/problem_table.h"
 #include "common/base/version.h"
 
 namespace dunlin::cli {
@@ -367,6 +368,31 @@ std::string reference_page(const CLI::App& app) {
                  "itself. A NODE OPTION selects another. Commands that need a node's files have no "
                  "`--url`.") +
          markdown_options(node_options) + markdown_commands(app, "##");
+}
+
+std::string problems_page() {
+  std::string page = R"(# Problems
+
+<!-- Generated from common/base/problem_table.h by `dunlin __reference problems`. Do not edit. -->
+
+A problem is something that you should act on now. `dunlin status`, the console and
+[`/v1/status`](http.md#status) list it with its cause, until that ends. Causes with the same remedy
+share a code. Some of them come with more exact advice than this table has.
+
+A notice has merely happened, or is harmless. A gateway records it in its events. It can have any
+code: one refused write is a notice, and a client that keeps trying is a problem.
+
+| code | severity | advice |
+|---|---|---|
+)";
+  for (const ProblemKind& row : problem_table::kRows) {
+    page += "| `" + std::string(row.code) + "` | " + severity_name(row.severity) + " | ";
+    page += row.advice;
+    if (!row.micro_advice.empty())
+      page += " *On a microcontroller:* " + std::string(row.micro_advice);
+    page += " |\n";
+  }
+  return page;
 }
 
 std::string explain_usage(const CLI::App& app, const Words& words, const std::string& error) {

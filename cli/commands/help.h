@@ -22,6 +22,7 @@ Words examples_of(const CLI::App& command);
 std::string help_text(const CLI::App& command);
 std::string manual_page(const CLI::App& command);  // returns roff source for man(7)
 std::string reference_page(const CLI::App& app);   // returns docs/reference/commands.md
+std::string problems_page();                       // returns docs/reference/problems.md
 
 // Explains why the parser refused `words` with the text `error`, and suggests what the user meant.
 std::string explain_usage(const CLI::App& app, const Words& words, const std::string& error);

@@ -52,9 +52,7 @@ Result<int> print_status(const NodeArguments& args) {
   for (const json& problem : status.at("problems")) {
     const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
     std::string severity = said("severity");
-    const Colour colour = severity == "critical"  ? Colour::red
-                          : severity == "warning" ? Colour::yellow
-                                                  : Colour::bold;
+    const Colour colour = severity == "critical" ? Colour::red : Colour::yellow;
     severity.resize(10, ' ');
     const UtcMicros began = problem.at("since_us");
     text += "\n" + coloured(colour, severity) + said(said("name").empty() ? "node" : "name") +

@@ -12,10 +12,11 @@
 
 namespace dunlin {
 
-// Something that needs a person, in words for the fleet's owner. `dunlin status` and the console
-// list it. docs/reference/http.md has all codes.
+// Something that a person should act on now, in words for the fleet's owner. It ends when its cause
+// ends. `dunlin status` and the console list it. Make one with make_problem() of problem_table.h.
 struct Problem {
-  // A `notice` reports something that is over or harmless. The other two need attention.
+  // A `notice` has merely happened, or is harmless. It goes to the events, and not to the problems
+  // of the status.
   enum class Severity { critical, warning, notice };
 
   Severity severity;
@@ -27,6 +28,30 @@ struct Problem {
   // agent reports it to its gateways.
   std::optional<NodeId> node = {};
   bool operator==(const Problem&) const = default;
+};
+
+const char* severity_name(Problem::Severity severity);
+
+// Tells refusals that go on, which are a problem, from those that have merely happened. All times
+// count from the same arbitrary start. Not thread-safe.
+class Recurrence {
+ public:
+  static constexpr Duration kRemembered = std::chrono::hours(1);
+
+  void add(Duration now);
+  bool is_recent(Duration now) const { return count_ > 0 && now - last_ <= kRemembered; }
+  // Returns true after three refusals over half a minute, until twice their longest pause,
+  // and at least a minute, has passed without one.
+  bool goes_on(Duration now) const;
+  // These describe the refusals since the last pause of kRemembered.
+  Duration first() const { return first_; }
+  Duration last() const { return last_; }
+  std::int64_t count() const { return count_; }
+
+ private:
+  Duration first_{}, last_{};
+  Duration longest_pause_{};
+  std::int64_t count_ = 0;
 };
 
 // The present problems of a running node. Each part of the program keeps its problems under a
@@ -42,9 +67,8 @@ class ProblemList {
   void clear(const std::string& source) { set(source, std::vector<Problem>()); }
 
   // Reports that the node has refused a client for taking too much of something that clients share.
-  // The problem `share_exceeded` says "CLIENT exceeds its share of THING." It ends an hour after
-  // the last call, or when kExcessesMax later ones have displaced it. Cheap enough for each
-  // refusal.
+  // The problem `share_exceeded` says "CLIENT exceeds its share of THING." It is a notice unless
+  // the refusals go on. kExcessesMax later ones displace it. Cheap enough for each refusal.
   struct Excess {
     std::string client, thing, advice;
     std::optional<NodeId> node = {};  // as in Problem
@@ -59,8 +83,12 @@ class ProblemList {
  private:
   struct Refusal {
     Problem problem;
-    Instant until;
+    Recurrence times;
+    bool goes_on = false;
   };
+
+  // Updates the refusals for the time that has passed. Returns whether all() has changed.
+  bool age_refusals();
 
   const std::function<void()> on_change_;
   mutable std::mutex mutex_;

@@ -1,6 +1,7 @@
 #include "common/fleet/problems.h"
 
 #include <algorithm>
+#include "common/base/problem_table.h"
 
 namespace dunlin::fleet {
 
@@ -27,17 +28,13 @@ bool has_rows_for(const Plan& plan, const std::string& scope, UtcMicros now) {
 
 std::optional<Problem> settings_problem(const std::string& state, const std::string& detail) {
   if (state != "refused" && state != "reverted") return std::nullopt;
-  return Problem{
-      Problem::Severity::warning, "settings_refused",
-      "The device has " + state + " its new settings: " + shown_detail(detail),
-      "Run `dunlin setting diff` to see the settings, and correct or remove the wrong one."};
+  return make_problem("settings_refused",
+                      "The device has " + state + " its new settings: " + shown_detail(detail));
 }
 
 Problem signer_problem() {
-  return {Problem::Severity::warning, "signer_revoked",
-          "The device still has the settings and rules that a revoked gateway gave it.",
-          "Run a gateway with the right to manage in the device's cell. It replaces them with "
-          "those of its tables."};
+  return make_problem(
+      "not_managed", "The device still has the settings and rules that a revoked gateway gave it.");
 }
 
 std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series,
@@ -66,38 +63,39 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
   std::string cause = "The rule " + rule + " fires" + names + ": " + first->condition + ".";
   if (count == 1 && !first->value.empty())
     cause += " The value was " + foreign_text(words.value, kShownDetailBytesMax) + ".";
-  return Problem{Problem::Severity::critical, "rule_firing", std::move(cause),
-                 "Look at what the device measures. `dunlin rule list` shows all rules.", since};
+  return make_problem("rule_firing", std::move(cause), {.since = since});
 }
 
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {
   if (!rollout.paused.empty())
-    return Problem{Problem::Severity::notice, "rollout_paused",
-                   "The rollout " + rollout.update.rollout + " of version " + rollout.version +
-                       " was " + rollout.paused + ".",
-                   "No further device updates until you run `dunlin rollout resume " +
-                       rollout.update.rollout + "`."};
+    return make_notice(
+        "rollout_paused",
+        "The rollout " + rollout.update.rollout + " of version " + rollout.version + " was " +
+            rollout.paused + ".",
+        {.advice = "No further device updates until you run `dunlin rollout resume " +
+                   rollout.update.rollout + "`."});
   if (rollout.stopped.empty()) return std::nullopt;
   const auto failed = step.counts.find(Phase::failed);
   const bool fails = failed != step.counts.end() && failed->second > 0;
-  return Problem{
-      fails ? Problem::Severity::warning : Problem::Severity::notice, "rollout_stopped",
-      "The rollout " + rollout.update.rollout + " of version " + rollout.version +
-          " has stopped: " + rollout.stopped,
-      "Start a new rollout with `dunlin rollout start`, or delete this one's row from the "
-      "table fleet_rollouts."};
+  return notice_unless(
+      fails,
+      make_problem(
+          "update_failed",
+          "The rollout " + rollout.update.rollout + " of version " + rollout.version +
+              " has stopped: " + rollout.stopped,
+          {.advice =
+               "Start a new rollout with `dunlin rollout start`, or delete this one's row from the "
+               "table fleet_rollouts."}));
 }
 
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now) {
   std::vector<Problem> problems;
   if (device.replaced) return problems;
   if (device.class_uncertified && has_rows_for(plan, "class:" + device.device_class, now.utc)) {
-    problems.push_back({Problem::Severity::warning, "class_not_certified",
-                        "The device gets no settings, rules and commands of the class " +
-                            foreign_text(device.device_class) +
-                            ", because its certificate lacks it.",
-                        "If the class is right, run `dunlin device renew FILE --class NAME` on the "
-                        "device's bundle or node.crt, and restart the device with that file."});
+    problems.push_back(make_problem(
+        "class_not_certified", "The device gets no settings, rules and commands of the class " +
+                                   foreign_text(device.device_class) +
+                                   ", because its certificate lacks it."));
   }
   const Device::Heard* const received = device.heard("received");
   if (received != nullptr && received->report.state == "revoked")
@@ -112,15 +110,12 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
   if (const Plan::Rollout* const rollout = plan.rollout_for(device)) {
     const Progress progress = progress_of(*rollout, device, now.mono);
     if (progress.phase == Phase::failed)
-      problems.push_back({Problem::Severity::warning, "update_failed",
-                          "The update to version " + rollout->version +
-                              " has failed: " + shown_detail(progress.detail),
-                          "Remove the cause, and run `dunlin rollout start` again."});
-    if (progress.over_budget && rollout->stopped.empty())
       problems.push_back(
-          {Problem::Severity::notice, "update_over_budget",
-           "The update to version " + rollout->version + " waits: " + shown_detail(progress.detail),
-           "Raise the budget, or wait for an unmetered link."});
+          make_problem("update_failed", "The update to version " + rollout->version +
+                                            " has failed: " + shown_detail(progress.detail)));
+    if (progress.over_budget && rollout->stopped.empty())
+      problems.push_back(make_notice("budget_low", "The update to version " + rollout->version +
+                                                       " waits: " + shown_detail(progress.detail)));
   }
   for (Problem& problem : problems) problem.node = device.node;
   return problems;

@@ -15,6 +15,7 @@
 #include "common/base/data_files.h"
 #include "common/base/file_descriptor.h"
 #include "common/base/openssl_sha256.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/version.h"
@@ -78,10 +79,9 @@ std::vector<Problem> report_former_keys(const storage::LogStore::Contents& conte
   for (const auto& [node, entries] : waiting) {
     if (entries == 0) continue;
     if (replica.former_nodes.contains(node)) {
-      problems = {{Problem::Severity::notice, "former_key",
-                   "The device cannot send the readings that it took as node " + node.to_string() +
-                       ", which had not joined.",
-                   "If you need them, run `dunlin reading export` on the device."}};
+      problems = {
+          make_notice("former_key", "The device cannot send the readings that it took as node " +
+                                        node.to_string() + ", which had not joined.")};
     }
     log::warn("former_key",
               {{"node", node.to_string()},
@@ -116,13 +116,14 @@ std::vector<Problem> report_copy(const std::string& data_dir, const security::Bo
   const std::string cause =
       "This device runs on a copy of the data of " + original.name + original.suffix;
   if (!board.waits)
-    return {{Problem::Severity::notice, "device_copied", cause + ", as a new device.",
-             "If it takes the original's place, run `dunlin device replace`."}};
-  return {
-      {Problem::Severity::critical, "device_copied",
-       cause + ". It records, but sends nothing until it is approved.",
-       "Run `dunlin node renew` here and `dunlin device approve` on the server, or join with a new "
-       "token."}};
+    return {
+        make_notice("device_copied", cause + ", as a new device.",
+                    {.advice = "If it takes the original's place, run `dunlin device replace`."})};
+  return {make_problem("device_copied",
+                       cause + ". It records, but sends nothing until it is approved.",
+                       {.advice = "Run `dunlin node renew` here and `dunlin device approve` on the "
+                                  "server, or join with a new "
+                                  "token."})};
 }
 
 std::string boot_id() {
@@ -244,9 +245,11 @@ void report_salvage(const storage::LogStore::Salvage& salvage) {
 
 std::vector<Problem> problems_of(const std::optional<storage::LogStore::Salvage>& salvage) {
   if (!salvage) return {};
-  return {{Problem::Severity::warning, "database_damaged",
-           "The database was damaged, and the node has salvaged it: " + salvage->reason,
-           "Check the disk, and run `dunlin fleet gaps`. This warning ends at the next start."}};
+  return {make_problem(
+      "database_damaged",
+      "The database was damaged, and the node has salvaged it: " + salvage->reason,
+      {.advice =
+           "Check the disk, and run `dunlin fleet gaps`. This warning ends at the next start."})};
 }
 
 storage::LogStore::Options file_options(const DatabaseOptions& options, const std::string& path) {

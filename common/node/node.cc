@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
@@ -580,14 +581,10 @@ void Node::note_protocol(const Received& message) {
   if (refused && other_protocols_.size() < kListedMax) {
     other_protocols_.emplace(
         peer,
-        Problem{
-            Problem::Severity::warning, "other_protocol",
-            "The node " + foreign_text(hello->name) + " (" + peer.to_string() +
-                ") speaks protocol " + std::to_string(hello->version) + " instead of " +
-                std::to_string(kProtocolVersion) + ", so no data is exchanged with it.",
-            "Run the same version on both nodes. `dunlin reading export` with the old program and "
-            "`dunlin reading import` with the new one carry readings over "
-            "(docs/guides/operate.md)."});
+        make_problem("version_mismatch",
+                     "The node " + foreign_text(hello->name) + " (" + peer.to_string() +
+                         ") speaks protocol " + std::to_string(hello->version) + " instead of " +
+                         std::to_string(kProtocolVersion) + ", so no data is exchanged with it."));
   }
   std::vector<Problem> listed;
   for (const auto& each : other_protocols_) listed.push_back(each.second);
@@ -817,10 +814,11 @@ void Node::steer_link() {
   }
   if (options_.replica.link.budget_bytes > 0 &&
       (replica_.stats().epochs_begun > 0 || replica_.stats().had_other_database)) {
-    problems_.set("budget_uncounted",
-                  {Problem::Severity::notice, "budget_uncounted",
-                   "The card was restored or replaced, so the budget misses bytes of that month.",
-                   link_advice("budget_uncounted")});
+    problems_.set(
+        "budget_uncounted",
+        make_notice("budget_low",
+                    "The card was restored or replaced, so the budget misses bytes of that month.",
+                    {.advice = "Ask the provider, and lower `budget` in [link] for that month."}));
   }
   const LinkTrouble trouble = replica_.link_trouble();
   if (std::exchange(link_trouble_, trouble) == trouble) return;
@@ -937,27 +935,24 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
   if (notice.kind == Notice::Kind::fork && options_.replica.former_nodes.contains(notice.node)) {
     problems_.set(
         "former_branch",
-        {Problem::Severity::warning, "former_key",
-         "The card cannot deliver entries of its original, which was restored or "
-         "revoked. It keeps the readings, but not the changes of tables.",
-         "If the gateway lacks them, run `dunlin reading export` on the device and `dunlin "
-         "reading import` on the gateway, and repeat the changes."});
+        make_notice("former_key",
+                    "The card cannot deliver entries of its original, which was restored or "
+                    "revoked. It keeps the readings, but not the changes of tables."));
   }
   if (notice.kind == Notice::Kind::former_backlog_settled) return problems_.clear("former_backlog");
   if (notice.kind == Notice::Kind::former_backlog_late) {
-    problems_.set("former_backlog", {Problem::Severity::warning, "former_key",
-                                     "Entries from before the copy are unacknowledged after "
-                                     "minutes online. They may still arrive.",
-                                     "A slow or paid link catches up by itself. Otherwise read the "
-                                     "gateway's log, and restart the agent."});
+    problems_.set("former_backlog",
+                  make_problem("former_key",
+                               "Entries from before the copy are unacknowledged after "
+                               "minutes online. They may still arrive."));
   }
   if (notice.kind == Notice::Kind::labels_dropped) {
-    problems_.set(
-        "labels_dropped",
-        {Problem::Severity::notice, "labels_dropped",
-         "The stream " + foreign_text(notice.detail) +
-             " has no room for the labels and states of its last fields.",
-         "Its readings are stored. Shorten these texts, or set them in the console instead."});
+    problems_.set("labels_dropped",
+                  make_notice("readings_refused",
+                              "The stream " + foreign_text(notice.detail) +
+                                  " has no room for the labels and states of its last fields.",
+                              {.advice = "Its readings are stored. Shorten these texts, or set "
+                                         "them in the console instead."}));
   }
   const std::string_view name = notice_name(notice.kind);
   const std::string peer = notice.node.to_string();

@@ -9,6 +9,7 @@
 
 #include "common/base/file_descriptor.h"
 #include "common/base/files.h"
+#include "common/base/problem_table.h"
 #include "common/rules/engine.h"
 #include "common/security/private_file.h"
 
@@ -216,9 +217,8 @@ Result<std::size_t> write_state_file(const std::string& data_dir, SavedStates st
 
 std::optional<Problem> saving_problem(const Result<void>& saved) {
   if (saved.ok()) return std::nullopt;
-  return Problem{Problem::Severity::warning, "rule_problem",
-                 "Dunlin cannot save the state of the rules: " + saved.error().context,
-                 "Check the disk of this machine. A restart may lose an alert."};
+  return make_problem("storage_failed",
+                      "Dunlin cannot save the state of the rules: " + saved.error().context);
 }
 
 }  // namespace dunlin::rules

@@ -1424,7 +1424,7 @@ components:
         reporting: {type: integer}
         attention: {type: integer}
         problems_total: {type: integer}
-        problems:
+        problems: &problems
           type: array
           items:
             type: object
@@ -1436,6 +1436,7 @@ components:
               cause: {type: string}
               advice: {type: string}
               since_us: {type: integer, format: int64}
+        notices: *problems
         sinks: {type: array, items: {type: object}}
         storage: {type: object, description: A gateway's forecast of its room.}
         nodes: {$ref: "#/components/schemas/Values"}

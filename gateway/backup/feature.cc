@@ -8,6 +8,7 @@
 
 #include "common/base/background_thread.h"
 #include "common/base/data_files.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "gateway/backup/backups.h"
@@ -54,11 +55,8 @@ class NightlyBackup {
         saved_ == 0 ? "No backup was found."
                     : "The last backup is from " + utc_second_text(saved_ * 1'000'000) + ".";
     context_.problems().set(
-        "backup",
-        Problem{Problem::Severity::warning, "backup_failed",
-                "The nightly backup has failed: " + error.context + ". " + last,
-                "Check that the folder of [backup] has room, and that the service may write there "
-                "(docs/guides/operate.md). The gateway tries again each hour."});
+        "backup", make_problem("backup_failed",
+                               "The nightly backup has failed: " + error.context + ". " + last));
   }
 
   void run(const std::stop_token& stop) {

@@ -1,5 +1,6 @@
 #include "gateway/consensus/health.h"
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 
 namespace dunlin::gateway {
@@ -56,17 +57,13 @@ void ConsensusHealth::add_metrics(telemetry::MetricsPage& page) const {
 }
 
 void ConsensusHealth::add_problems(feature::Status& status) const {
-  using enum Problem::Severity;
   const std::lock_guard lock(mutex_);
   if (halted_) {
-    status.problems.push_back(
-        {critical, "consensus_halted",
-         "Writes to agreed tables are halted, because etcd has lost some.",
-         "Start all gateways, and then run `dunlin sql \"CONSENSUS RECOVER\"` on one."});
+    status.problems.push_back(make_problem(
+        "consensus_halted", "Writes to agreed tables are halted, because etcd has lost some."));
   } else if (!reachable_.ok()) {
-    status.problems.push_back({warning, "consensus_unavailable",
-                               "Writes to agreed tables fail: " + reachable_.error().context,
-                               "Check that most nodes of etcd run, and the url in [consensus]."});
+    status.problems.push_back(make_problem(
+        "consensus_unavailable", "Writes to agreed tables fail: " + reachable_.error().context));
   }
 }
 

@@ -3,6 +3,7 @@
 #include <condition_variable>
 #include <utility>
 
+#include "common/base/problem_table.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -407,10 +408,10 @@ void AuthorityLink::show_backup(const std::string& state) {
     return context_.problems().clear("server backup");
   context_.problems().set(
       "server backup",
-      Problem{Problem::Severity::warning, "backup_incomplete",
-              state == "none" ? "The nightly backups lack the fleet's authority."
-                              : "A restore of the server's last backup would undo a revocation.",
-              "Run `dunlin server backup FOLDER`, and copy that folder to another machine."});
+      make_problem("backup_incomplete",
+                   state == "none"
+                       ? "The nightly backups lack the fleet's authority."
+                       : "A restore of the server's last backup would undo a revocation."));
 }
 
 // The report has the reason, a line break, and the certificate (cli/broker/mosquitto_plugin.cc).
@@ -488,10 +489,9 @@ void AuthorityLink::watch() {
     if (health.ok()) context_.problems().clear("authority");
     if (failures <= kFailuresTolerated) continue;
     context_.problems().set(
-        "authority", Problem{Problem::Severity::warning, "authority_failing",
-                             "Joining, renewing or revoking does not work, because " +
-                                 health.error().context + ".",
-                             "Check that the authority and the broker run, and read their logs."});
+        "authority",
+        make_problem("authority_failing", "Joining, renewing or revoking does not work, because " +
+                                              health.error().context + "."));
   }
 }
 

@@ -5,6 +5,7 @@
 #include <tuple>
 #include <utility>
 
+#include "common/base/problem_table.h"
 #include "common/base/text.h"
 
 namespace dunlin::gateway {
@@ -46,14 +47,14 @@ std::vector<Problem> problems_of_copies(const std::vector<RefusedDevice>& list, 
   for (const RefusedDevice& each : list) {
     const std::size_t count = each.original ? std::exchange(copies[each.original->node], 0) : 0;
     if (count == 0 || out.size() == max) continue;
-    out.push_back(
-        {Problem::Severity::warning, "device_copied",
-         "The device " + foreign_text(each.name, 64) + " waits for approval. " +
-             each.explanation() +
-             (count > 1 ? " At least " + std::to_string(count) + " copies of that card wait." : ""),
-         "Run `dunlin device approve " + each.node.to_string() +
+    out.push_back(make_problem(
+        "device_copied",
+        "The device " + foreign_text(each.name, 64) + " waits for approval. " + each.explanation() +
+            (count > 1 ? " At least " + std::to_string(count) + " copies of that card wait." : ""),
+        {.advice =
+             "Run `dunlin device approve " + each.node.to_string() +
              "` with --new, --replacement or --dismiss." +
-             (each.original->revoked ? "" : " If the copy is not yours, revoke the original.")});
+             (each.original->revoked ? "" : " If the copy is not yours, revoke the original.")}));
   }
   return out;
 }
@@ -143,19 +144,19 @@ std::vector<Problem> RefusedDevices::problems() const {
   std::erase_if(list, [](const RefusedDevice& each) { return each.original.has_value(); });
   std::vector<Problem> out;
   for (const RefusedDevice& each : list) {
-    const auto severity =
-        each.reason == "revoked" ? Problem::Severity::notice : Problem::Severity::warning;
+    const bool is_member = each.reason != "revoked";
     if (out.size() == kNamedMax) {
-      out.push_back(
-          {severity, "device_refused",
-           "The fleet refuses at least " + count_of(list.size() - kNamedMax, "more device") + ".",
-           "The console and GET /v1/refusals list them."});
+      out.push_back(notice_unless(
+          is_member, make_problem("device_refused",
+                                  "The fleet refuses at least " +
+                                      count_of(list.size() - kNamedMax, "more device") + ".")));
       break;
     }
     out.push_back(
-        {severity, "device_refused",
-         "The device " + foreign_text(each.name, 64) + " is refused. " + each.explanation(),
-         advice_for(each)});
+        notice_unless(is_member, make_problem("device_refused",
+                                              "The device " + foreign_text(each.name, 64) +
+                                                  " is refused. " + each.explanation(),
+                                              {.advice = advice_for(each)})));
   }
   out.insert(out.end(), copies.begin(), copies.end());
   return out;

@@ -2,6 +2,7 @@
 
 #include <malloc.h>
 
+#include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/log/stream_quota.h"
@@ -49,10 +50,10 @@ Result<void> mark_for_merging(Job& job, const NodeId& node) {
 }
 
 Problem problem_of(const ExemptDefinitions& exempt) {
-  Problem out{Problem::Severity::notice, "max_bytes_exceeded",
-              "The database exceeds max_bytes by up to " + std::to_string(exempt.bytes / 1000) +
-                  " kB of stream definitions. No readings are deleted for them.",
-              "Leave that much more room on the disk."};
+  Problem out =
+      make_notice("max_bytes_near",
+                  "The database exceeds max_bytes by up to " + std::to_string(exempt.bytes / 1000) +
+                      " kB of stream definitions. No readings are deleted for them.");
   if (!exempt.writer) return out;
   const std::string& token = exempt.writer->token;
   out.severity = Problem::Severity::warning;
@@ -188,25 +189,21 @@ Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log) {
     DUNLIN_ASSIGN(const Appended done,
                   append_segments(job, known, {log.resume, counted_, 5 * log.series}));
     if (done.failure) {
-      log.failure = {Problem::Severity::warning,
-                     "compaction_failed",
-                     "Dunlin cannot compact some readings of this device: " + done.failure->context,
-                     "Check the disk. If it has room, restart Dunlin, which checks its files.",
-                     0,
-                     known.log.node};
+      log.failure = make_problem(
+          "storage_failed",
+          "Dunlin cannot compact some readings of this device: " + done.failure->context,
+          {.node = known.log.node});
     }
     for (const auto& [stream, tag] : done.crowded) {
       constexpr std::size_t kNamedMax = 5;  // leaves room in the status for other devices
       if (log.crowded.size() >= kNamedMax && !log.crowded.contains(stream)) continue;
       log.crowded[stream] = {
-          now_,
-          {Problem::Severity::warning, "too_many_series",
-           "The stream " + foreign_text(stream) +
-               " has too many series, most of all through its tag " + foreign_text(tag) +
-               ". Its new series are stored, but are slow to query and get no rollups.",
-           std::string("Make that tag a field in the device's [[input]], or leave it out.") +
-               (options_.bytes_max > 0 ? " A higher max_bytes also allows more series." : ""),
-           0, known.log.node}};
+          now_, make_problem(
+                    "too_many_series",
+                    "The stream " + foreign_text(stream) +
+                        " has too many series, most of all through its tag " + foreign_text(tag) +
+                        ". Its new series are stored, but are slow to query and get no rollups.",
+                    {.node = known.log.node})};
     }
     log.resume = done.next.value_or(1);
     if (!done.next) return job.commit_if_large();
@@ -551,28 +548,30 @@ std::vector<Problem> Compactor::problems() const {
   constexpr std::size_t kProblemsMax = 100;
   std::vector<Problem> all;
   if (over_bound_) {
-    all.push_back({Problem::Severity::warning, "max_bytes_too_small",
-                   "The database is larger than max_bytes, although few readings are left. "
-                   "Definitions, tables and indexes take the room.",
-                   "Raise max_bytes in [storage]."});
+    all.push_back(
+        make_problem("max_bytes_near",
+                     "The database is larger than max_bytes, although few readings are left. "
+                     "Definitions, tables and indexes take the room."));
   }
   if (exceeds_bound_ && exempt_.bytes > 0) all.push_back(problem_of(exempt_));
   for (const std::string& device : repeating_) {
-    all.push_back(
-        {Problem::Severity::warning, "readings_repeated",
-         device + " was restored from an old backup, or lost power with a full disk. Some of its "
-                  "readings or additions to counters may count twice or be missing.",
-         "The table \"stream_@repeats\" has their streams, times and epoch. Delete the copies in "
-         "that epoch, check the counters, and then delete the rows of that table."});
+    all.push_back(make_problem(
+        "readings_repeated",
+        device + " was restored from an old backup, or lost power with a full disk. Some of its "
+                 "readings or additions to counters may count twice or be missing.",
+        {.advice = "The table \"stream_@repeats\" has their streams, times and epoch. Delete the "
+                   "copies in "
+                   "that epoch, check the counters, and then delete the rows of that table."}));
   }
   std::set<std::string> said;
   for (const auto& [id, check] : copies_) {
     if (check.found.empty() || !said.insert(check.found).second) continue;
-    all.push_back(
-        {Problem::Severity::warning, "readings_repeated", check.found,
-         "A new card has probably read a file again. Find the times that both epochs have, and "
-         "run: "
-         "DELETE FROM stream_NAME WHERE epoch = 'EPOCH' AND time BETWEEN FIRST AND LAST"});
+    all.push_back(make_problem(
+        "readings_repeated", check.found,
+        {.advice =
+             "A new card has probably read a file again. Find the times that both epochs have, and "
+             "run: "
+             "DELETE FROM stream_NAME WHERE epoch = 'EPOCH' AND time BETWEEN FIRST AND LAST"}));
   }
   for (const auto& [id, log] : logs_) {
     if (log.failure) all.push_back(*log.failure);

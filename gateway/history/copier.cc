@@ -1,5 +1,6 @@
 #include "gateway/history/copier.h"
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/core/codec/checksum.h"
@@ -494,26 +495,22 @@ std::vector<Problem> Copier::problems() const {
     if (!peer.manages && !peer.logs.empty()) advice += " " + name + " has no right to manage.";
     const std::string why = peer.listing.tries > kTriesMax ? "it does not answer" : peer.failure;
     if (why.empty() || !peer.gateway.up) continue;
-    all.push_back(
-        {Problem::Severity::warning, "history_peer_failed",
-         "This gateway cannot copy history from " + name + ": " + why + ".",
-         "Check the status and the version of that gateway, and the broker's access list."});
+    all.push_back(make_problem("gateway_missing",
+                               "This gateway cannot copy history from " + name + ": " + why + "."));
   }
   if (!coming_.empty()) {
-    all.push_back(
-        {Problem::Severity::notice, "history_copying",
-         "This gateway is copying older readings of " + count_of(coming_.size(), "device") + ".",
-         "Keep the other gateways running until it has finished."});
+    all.push_back(make_notice("history_copying", "This gateway is copying older readings of " +
+                                                     count_of(coming_.size(), "device") + "."));
   }
   if (!stuck_.empty()) {
     if (newly_stuck_ && has_room_) advice += " After 7 days this warning becomes a notice.";
-    all.push_back(
-        {newly_stuck_ || !has_room_ ? Problem::Severity::warning : Problem::Severity::notice,
-         "history_missing",
-         "This gateway lacks older readings of " + count_of(stuck_.size(), "device") +
-             ", such as " + stuck_.begin()->to_string() +
-             ", and cannot copy them. Answers name what they lack.",
-         advice});
+    all.push_back(notice_unless(
+        newly_stuck_ || !has_room_,
+        make_problem("gateway_missing",
+                     "This gateway lacks older readings of " + count_of(stuck_.size(), "device") +
+                         ", such as " + stuck_.begin()->to_string() +
+                         ", and cannot copy them. Answers name what they lack.",
+                     {.advice = advice})));
   }
   if (!expired_.empty()) {
     all.push_back(

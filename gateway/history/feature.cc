@@ -7,6 +7,7 @@
 #include <cstdlib>
 
 #include "common/base/background_thread.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/node/node.h"
@@ -100,9 +101,8 @@ class Compaction {
     const Result<void> done = scrubber_.tick(*compactor_, steady_now(), utc_now());
     std::vector<Problem> problems = scrubber_.problems(utc_now());
     if (!done.ok() && done.error().code == Errc::io) {
-      problems.push_back({Problem::Severity::warning, "scrub_failed",
-                          "Dunlin cannot check its database: " + done.error().context,
-                          "Check the disk."});
+      problems.push_back(make_problem("storage_failed",
+                                      "Dunlin cannot check its database: " + done.error().context));
     }
     context_.problems().set("salvage", std::move(problems));  // replaces the warning of the start
   }
@@ -144,10 +144,8 @@ class Compaction {
           !done.ok() && (done.error().code != Errc::backpressure || retries > kRetriesMax);
       if (fails) {
         if (!failed) log::warn("compaction_failed", {{"error", done.error().message()}});
-        problems.push_back({Problem::Severity::warning, "compaction_failed",
-                            "Dunlin cannot compact or delete readings: " + done.error().context,
-                            "Check the disk. If it has room, restart Dunlin, which"
-                            " checks its files."});
+        problems.push_back(make_problem(
+            "storage_failed", "Dunlin cannot compact or delete readings: " + done.error().context));
       }
       failed = fails;
       context_.problems().set("history", std::move(problems));

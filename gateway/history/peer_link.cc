@@ -1,5 +1,6 @@
 #include "gateway/history/peer_link.h"
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/node/control_channel.h"
@@ -114,9 +115,8 @@ void PeerLink::serve(Compactor& compactor, Duration pause, const std::stop_token
     if (failure_ && steady_now() >= failure_->first) failure_.reset();
     std::vector<Problem> problems = copier_.problems();
     if (failure_ && has_peers_) {
-      problems.push_back({Problem::Severity::warning, "history_peer_failed",
-                          "This gateway cannot exchange history: " + failure_->second.context,
-                          "Check the disk."});
+      problems.push_back(make_problem(
+          "storage_failed", "This gateway cannot exchange history: " + failure_->second.context));
     }
     context_.problems().set("history copies", std::move(problems));
     lock.lock();

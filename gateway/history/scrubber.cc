@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/storage/repair.h"
@@ -203,23 +204,23 @@ std::vector<Problem> Scrubber::problems(UtcMicros utc) const {
   std::vector<Problem> all;
   if (std::error_code absent;
       needs_salvage_ || std::filesystem::exists(path_ + ".suspect", absent)) {
-    all.push_back({Problem::Severity::critical, "database_needs_repair",
-                   "The database is damaged, so some queries fail: " +
-                       needs_salvage_.value_or("a page or a segment fails its check"),
-                   "Restart Dunlin, which repairs it. The disk needs room for a second log.db."});
+    all.push_back(make_problem("database_needs_repair",
+                               "The database is damaged, so some queries fail: " +
+                                   needs_salvage_.value_or("a page or a segment fails its check")));
   }
   const bool has_evidence = !storage::evidence_of_damage(path_).empty();
   if (has_evidence) {
-    all.push_back(
-        {Problem::Severity::warning, "database_damaged",
-         "The disk has damaged the database, and the gateway has repaired it.",
-         "Check or replace the disk. To end this warning, remove " + path_ + ".damaged-*."});
+    all.push_back(make_problem(
+        "database_damaged", "The disk has damaged the database, and the gateway has repaired it.",
+        {.advice =
+             "Check or replace the disk. To end this warning, remove " + path_ + ".damaged-*."}));
   }
   if (gaps_ > 0 && (has_evidence || utc - kLossShown.count() < last_loss_)) {
     all.push_back(
-        {has_evidence ? Problem::Severity::warning : Problem::Severity::notice, "readings_damaged",
-         "Damage on the disk has destroyed readings in " + count_of(gaps_, "place") + ".",
-         "`dunlin fleet gaps` lists them. An older backup may still have them.", last_loss_});
+        notice_unless(has_evidence, make_problem("database_damaged",
+                                                 "Damage on the disk has destroyed readings in " +
+                                                     count_of(gaps_, "place") + ".",
+                                                 {.since = last_loss_})));
   }
   return all;
 }

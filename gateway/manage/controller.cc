@@ -2,6 +2,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/data_files.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_states.h"
@@ -135,10 +136,11 @@ std::vector<Problem> FleetView::problems(const Moment& now) const {
                          received->report.state == "refused" &&
                          received->report.data != fleet::digest_of(desired_for(device, now.utc));
     if (!refuses && !unsent.contains(node)) continue;
-    all.push_back({Problem::Severity::warning, "not_managed",
-                   "New settings, rules and commands do not reach the device: " +
-                       (refuses ? foreign_text(received->report.detail, 300) : unsent.at(node)),
-                   "Run `dunlin setting diff` to see what waits.", 0, node});
+    all.push_back(
+        make_problem("not_managed",
+                     "New settings, rules and commands do not reach the device: " +
+                         (refuses ? foreign_text(received->report.detail, 300) : unsent.at(node)),
+                     {.node = node}));
   }
   return all;
 }
@@ -225,9 +227,9 @@ void Controller::run(const std::stop_token& stop) {
     if (passes) {
       node_.problems().clear("controller");
     } else {
-      node_.problems().set("controller", {Problem::Severity::warning, "not_managed",
-                                          "Dunlin cannot manage devices: " + done.error().context,
-                                          "Check the disk of this machine."});
+      node_.problems().set(
+          "controller",
+          make_problem("storage_failed", "Dunlin cannot manage devices: " + done.error().context));
     }
     view.unlock();
     // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,
@@ -302,10 +304,10 @@ void Controller::read_metadata() {
     metadata_ = read->rows();
     node_.problems().clear("field_kinds");
   } else {
-    node_.problems().set("field_kinds",
-                         {Problem::Severity::warning, "not_managed",
-                          "The kinds of fields do not reach the devices: " + read.error().context,
-                          "Check the disk of this machine."});
+    node_.problems().set(
+        "field_kinds",
+        make_problem("storage_failed",
+                     "The kinds of fields do not reach the devices: " + read.error().context));
   }
 }
 

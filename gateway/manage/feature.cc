@@ -2,6 +2,7 @@
 
 #include <atomic>
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -35,11 +36,11 @@ void watch_metadata(Context& context) {
       if (!metadata.ok()) checked.current = false;
     }
     if (checked.invalid == 0) return;
-    status.problems.push_back(
-        {Problem::Severity::notice, "metadata_invalid",
-         "Dunlin ignores invalid cells in " + count_of(checked.invalid.load(), "row") +
-             " of the table fleet_metadata.",
-         "Delete the rows that `GET /v1/metadata` shows differently, or not at all."});
+    status.problems.push_back(make_notice(
+        "no_effect",
+        "Dunlin ignores invalid cells in " + count_of(checked.invalid.load(), "row") +
+            " of the table fleet_metadata.",
+        {.advice = "Delete the rows that `GET /v1/metadata` shows differently, or not at all."}));
   });
 }
 
@@ -64,13 +65,14 @@ Result<std::vector<Problem>> untimed_problems(const Context& context) {
       DUNLIN_ASSIGN(const bool more, scan.next());
       if (!more) return {};
       if (boards.erase(scan.log().log.node) == 0) continue;
-      problems.push_back(
-          {Problem::Severity::notice, "time_unknown",
-           "Some readings have no time, because the device did not learn it or its record is "
-           "missing here. Queries by time leave them out.",
-           "SQL finds or deletes them with `time IS NULL`. Check the gateway's clock. A device "
-           "that loses power while it is offline needs a real-time clock.",
-           0, scan.log().log.node});
+      problems.push_back(make_notice(
+          "times_uncertain",
+          "Some readings have no time, because the device did not learn it or its record is "
+          "missing here. Queries by time leave them out.",
+          {.node = scan.log().log.node,
+           .advice =
+               "SQL finds or deletes them with `time IS NULL`. Check the gateway's clock. A device "
+               "that loses power while it is offline needs a real-time clock."}));
     }
   };
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));

@@ -5,6 +5,7 @@
 #include <fstream>
 #include <set>
 
+#include "common/base/problem_table.h"
 #include "common/fleet/restore_times.h"
 
 namespace dunlin::gateway {
@@ -86,14 +87,16 @@ std::vector<Problem> LostChanges::problems(const fleet::Plan& plan,
     if (!past_.contains(node) || device.cell.empty() || device.replaced) continue;
     const std::string lost = lost_by(past_.at(node), plan, device, now);
     if (lost.empty()) continue;
-    all.push_back({Problem::Severity::warning, "changes_lost",
-                   "The server's backup lacks these later changes, so the restore takes them off "
-                   "the device: " +
-                       foreign_text(lost, 1000),
-                   "Repeat them with `dunlin setting`, `dunlin rule` or `dunlin label`. To do "
+    all.push_back(make_problem(
+        "changes_lost",
+        "The server's backup lacks these later changes, so the restore takes them off "
+        "the device: " +
+            foreign_text(lost, 1000),
+        {.since = restored_,
+         .node = node,
+         .advice = "Repeat them with `dunlin setting`, `dunlin rule` or `dunlin label`. To do "
                    "without them, delete " +
-                       path_ + ".",
-                   restored_, node});
+                   path_ + "."}));
   }
   return all;
 }

@@ -3,6 +3,7 @@
 #include <condition_variable>
 #include <nlohmann/json.hpp>
 
+#include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
@@ -22,7 +23,6 @@ namespace {
 // Reports the rules that do not have the effect that their author may expect.
 void add_idle_rules(const RetentionRules& rules, const std::set<std::string>& streams,
                     std::vector<Problem>& out) {
-  using enum Problem::Severity;
   using Source = RetentionRule::Source;
   if (std::ranges::all_of(streams, is_internal_stream)) return;
   std::set<std::string> databases{""}, held;
@@ -31,10 +31,12 @@ void add_idle_rules(const RetentionRules& rules, const std::set<std::string>& st
     if (std::ranges::any_of(streams, [&](const auto& name) { return rule.matches(name); }))
       continue;
     const bool local = rule.source != Source::fleet;
-    out.push_back({local ? warning : notice, "retention_unmatched",
-                   std::string(local ? "The [[stream]] " : "The rule of retention for ") +
-                       foreign_text(rule.streams) + " matches no stream, so it protects none.",
-                   "Compare `dunlin retention list` with `dunlin stream list`."});
+    out.push_back(notice_unless(
+        local,
+        make_problem("bad_configuration",
+                     std::string(local ? "The [[stream]] " : "The rule of retention for ") +
+                         foreign_text(rule.streams) + " matches no stream, so it protects none.",
+                     {.advice = "Compare `dunlin retention list` with `dunlin stream list`."})));
   }
   const RetentionRules by_name{rules.rules};
   for (const RetentionRules::Rename& rename : rules.renames) {
@@ -45,10 +47,10 @@ void add_idle_rules(const RetentionRules& rules, const std::set<std::string>& st
     }
   }
   for (const std::string& stream : held)
-    out.push_back({warning, "retention_renamed",
-                   "The stream " + foreign_text(stream) +
-                       " stays longer than its rule says, because a rename would shorten its life.",
-                   "Confirm or change the rule with `dunlin retention set`."});
+    out.push_back(make_problem(
+        "retention_renamed",
+        "The stream " + foreign_text(stream) +
+            " stays longer than its rule says, because a rename would shorten its life."));
 }
 
 // Agents and inputs do not know the retention policies, so their points may miss the default one.
@@ -69,12 +71,13 @@ Result<void> add_bypassed_policies(storage::Connection& db, const RetentionRules
     DUNLIN_ASSIGN(const Tags tags, tags_from_json(series.key.tags));
     const auto found = strays.find(std::string(tag_value(tags, kDatabaseTag)));
     if (found == strays.end() || series.time_max - kMinute < found->second->time) return {};
-    out.push_back({Problem::Severity::notice, "policy_bypassed",
-                   "New points of " + foreign_text(series.key.stream) + " go to " +
-                       foreign_text(found->first) + ", so queries of the retention policy " +
-                       foreign_text(found->second->policy) + " do not see them.",
-                   "If they should, let agents and inputs write to the database " +
-                       foreign_text(found->second->database) + "."});
+    out.push_back(
+        make_notice("no_effect",
+                    "New points of " + foreign_text(series.key.stream) + " go to " +
+                        foreign_text(found->first) + ", so queries of the retention policy " +
+                        foreign_text(found->second->policy) + " do not see them.",
+                    {.advice = "If they should, let agents and inputs write to the database " +
+                               foreign_text(found->second->database) + "."}));
     strays.erase(found);
     return {};
   };
@@ -170,9 +173,8 @@ class Monitor {
         std::vector<Problem> problems;
         if (const Result<void> done = inspect(problems); !done.ok()) {
           db_.reset();
-          problems.push_back({Problem::Severity::warning, "retention_unknown",
-                              "Dunlin cannot tell what it has deleted: " + done.error().context,
-                              "Check the disk, and restart Dunlin, which checks its files."});
+          problems.push_back(make_problem(
+              "storage_failed", "Dunlin cannot tell what it has deleted: " + done.error().context));
         }
         if (db_) sqlite3_db_release_memory(db_->raw());
         context_.problems().set("retention rules", std::move(problems));

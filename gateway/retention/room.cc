@@ -2,6 +2,7 @@
 
 #include <cmath>
 
+#include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
@@ -64,10 +65,6 @@ std::optional<double> Room::days_left(const Use& use) const {
 }
 
 std::vector<Problem> Room::problems(Instant now, UtcMicros utc, const Use& use) const {
-  using enum Problem::Severity;
-  const std::string advice =
-      "Raise `max_bytes`, or keep less with `dunlin retention set`. `dunlin stream list` has the "
-      "sizes.";
   std::vector<Problem> all;
   const std::optional<double> days = days_left(use);
   const bool soon = days && *days < kWarningDays;
@@ -75,33 +72,29 @@ std::vector<Problem> Room::problems(Instant now, UtcMicros utc, const Use& use) 
   if (deletes) {
     const bool rollups_next =
         !taken_.rollups_from && use.bound > 0 && taken_.rollup_bytes > use.bound / 2;
-    all.push_back(
-        {rollups_next || (began_ && now < *began_ + kOneDay && taken_.at > utc - kOneDay.count())
-             ? warning
-             : notice,
-         "max_bytes_reached",
-         "max_bytes has deleted the oldest readings. It has spared all raw readings back to " +
-             utc_second_text(*taken_.raw_from) + ", and hourly rollups to " +
-             (taken_.rollups_from ? utc_second_text(*taken_.rollups_from) : "the beginning") +
-             ". Earlier ones may remain in part" +
-             (rollups_next ? ". The oldest rollups will go next." : "."),
-         advice});
+    all.push_back(notice_unless(
+        rollups_next || (began_ && now < *began_ + kOneDay && taken_.at > utc - kOneDay.count()),
+        make_problem(
+            "max_bytes_near",
+            "max_bytes has deleted the oldest readings. It has spared all raw readings back to " +
+                utc_second_text(*taken_.raw_from) + ", and hourly rollups to " +
+                (taken_.rollups_from ? utc_second_text(*taken_.rollups_from) : "the beginning") +
+                ". Earlier ones may remain in part" +
+                (rollups_next ? ". The oldest rollups will go next." : "."))));
   }
   if (!use.bound_comes_first()) {
     if (soon && use.free > 0)
-      all.push_back(
-          {warning, "disk_fills",
-           "The disk will be full " + days_text(*days) + ". The gateway then refuses new readings.",
-           "Make room, keep less with `dunlin retention set`, or set `max_bytes`."});
+      all.push_back(make_problem("disk_low", "The disk will be full " + days_text(*days) +
+                                                 ". The gateway then refuses new readings."));
     return all;
   }
   const std::uint64_t percent = use.used * 100 / use.bound;
   if (!deletes && (soon || percent >= (bytes_per_day() ? 95U : 80U)))
-    all.push_back({warning, "max_bytes_near",
-                   "The database takes " + std::to_string(percent) + " % of its room in max_bytes" +
-                       (days ? ", and will fill it " + days_text(*days) : "") +
-                       ". At the limit, the gateway deletes the oldest raw readings.",
-                   advice});
+    all.push_back(make_problem("max_bytes_near",
+                               "The database takes " + std::to_string(percent) +
+                                   " % of its room in max_bytes" +
+                                   (days ? ", and will fill it " + days_text(*days) : "") +
+                                   ". At the limit, the gateway deletes the oldest raw readings."));
   return all;
 }
 

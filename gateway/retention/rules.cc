@@ -1,6 +1,7 @@
 #include "gateway/retention/rules.h"
 
 #include "common/base/data_files.h"
+#include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/storage/log_file.h"
@@ -90,19 +91,16 @@ std::string CatchUp::awaited(const node::NodeReport& report) {
 
 std::vector<Problem> CatchUp::problems(const std::string& doubt, Duration lasted) const {
   constexpr Duration kUsualDoubt = std::chrono::minutes(5);
-  constexpr char kAdvice[] =
-      "Bring the broker and the other gateways back, or revoke gateways that are gone.";
   if (!doubt.empty() && lasted >= kUsualDoubt) {
-    return {
-        {Problem::Severity::warning, "retention_paused",
-         "No readings expire, because this gateway may not know the latest rules: " + doubt + ".",
-         kAdvice}};
+    return {make_problem(
+        "gateway_missing",
+        "No readings expire, because this gateway may not know the latest rules: " + doubt + ".")};
   }
   if (!gave_up_) return {};
-  return {{Problem::Severity::warning, "retention_unconfirmed",
-           "Readings expire by rules that may be outdated, because this gateway has been cut off "
-           "from its fleet for over 7 days.",
-           kAdvice}};
+  return {make_problem(
+      "gateway_missing",
+      "Readings expire by rules that may be outdated, because this gateway has been cut off "
+      "from its fleet for over 7 days.")};
 }
 
 Rules::Rules(Context& context)

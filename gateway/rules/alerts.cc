@@ -1,5 +1,6 @@
 #include "gateway/rules/alerts.h"
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/problems.h"
@@ -487,16 +488,13 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
 }
 
 void Alerts::show_problems(const Result<void>& last_pass) {
-  using enum Problem::Severity;
   std::vector<Problem> shown;
   if (!last_pass.ok() && last_pass.error().code != Errc::backpressure)
-    shown.push_back({warning, "rule_problem",
-                     "Dunlin cannot run the rules: " + last_pass.error().context,
-                     "Check the disk of this machine."});
+    shown.push_back(make_problem("storage_failed",
+                                 "Dunlin cannot run the rules: " + last_pass.error().context));
   if (!last_wording_.ok())
-    shown.push_back({warning, "rule_problem",
-                     "Alerts may lack labels and units: " + last_wording_.error().context,
-                     "Check the disk of this machine."});
+    shown.push_back(make_problem(
+        "storage_failed", "Alerts may lack labels and units: " + last_wording_.error().context));
   if (const auto unsaved = rules::saving_problem(manager_.last_save())) shown.push_back(*unsaved);
   for (const auto& [name, rule] : manager_.rules()) {
     for (const auto& [node, each] : rule.instances) {
@@ -520,9 +518,9 @@ void Alerts::show_problems(const Result<void>& last_pass) {
     // The devices of a rule may belong to the cells of another gateway, or may be yet to come.
     const bool unused = rule.condition.ok() && rule.instances.empty();
     for (const std::string& problem : problems_of(rule)) {
-      shown.push_back({unused ? notice : warning, "rule_problem",
-                       "The rule " + name + " has a problem: " + foreign_text(problem, 300),
-                       "The rule may miss an alarm. Run `dunlin rule list`."});
+      shown.push_back(notice_unless(
+          !unused, make_problem("rule_problem", "The rule " + name + " has a problem: " +
+                                                    foreign_text(problem, 300))));
     }
   }
   problems_.set("rules", std::move(shown));

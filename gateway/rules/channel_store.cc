@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/files.h"
+#include "common/base/problem_table.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/node/topics.h"
 #include "common/security/private_file.h"
@@ -95,13 +96,12 @@ ChannelStore::ChannelStore(Channels configured, const std::string& data_dir, boo
 std::vector<Problem> ChannelStore::problems() const {
   std::vector<Problem> all;
   if (damaged_)
-    all.push_back({Problem::Severity::warning, "rule_problem",
-                   "Dunlin cannot read channels.json, so the channels of the console send nothing.",
-                   "Restore or delete that file in the data directory, and restart."});
+    all.push_back(make_problem(
+        "file_damaged",
+        "Dunlin cannot read channels.json, so the channels of the console send nothing."));
   for (const auto& [name, why] : unused_)
-    all.push_back({Problem::Severity::warning, "rule_problem",
-                   "The channel " + foreign_text(name) + " of the console is unused: " + why + ".",
-                   "Change or remove it on the page Alerts."});
+    all.push_back(make_problem("rule_problem", "The channel " + foreign_text(name) +
+                                                   " of the console is unused: " + why + "."));
   return all;
 }
 

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "common/base/config/nearest.h"
+#include "common/base/problem_table.h"
 #include "common/base/time_parser.h"
 #include "gateway/sinks/sink_check.h"
 
@@ -147,7 +148,6 @@ void Sinks::add_metrics(telemetry::MetricsPage& page) const {
 }
 
 void Sinks::add_status(feature::Status& status) const {
-  using enum Problem::Severity;
   std::vector<Problem>& out = status.problems;
   nlohmann::json rows;
   for (const std::unique_ptr<Sink>& each : sinks_) {
@@ -159,40 +159,29 @@ void Sinks::add_status(feature::Status& status) const {
                     {"replay_entries", sink.replay_entries}});
     const std::string subject = "The sink " + sink.name;
     if (!sink.error.empty()) {
-      out.push_back({warning, "sink_down", subject + " is down: " + sink.error,
-                     "Check its output, or correct its [[sink]] and restart Dunlin. "
-                     "The readings wait as long as the disk has room."});
+      out.push_back(make_problem("sink_down", subject + " is down: " + sink.error));
     } else if (sink.lag > kSinkLagMax) {
-      out.push_back({warning, "sink_behind", subject + " is more than ten minutes behind.",
-                     "Run `dunlin sink list`, and check the load of its output."});
+      out.push_back(make_problem("sink_down", subject + " is more than ten minutes behind."));
     }
     if (!sink.problem.empty())
-      out.push_back({warning, "sink_problem", subject + " reports: " + sink.problem,
-                     "Run `dunlin sink check` to see which devices this concerns."});
+      out.push_back(make_problem("sink_problem", subject + " reports: " + sink.problem));
     for (const std::string& failure : sink.not_corrected)
-      out.push_back(
-          {notice, "sink_not_corrected", subject + " " + failure + ".",
-           "Correct the output by hand if you need that. This notice ends after a week."});
+      out.push_back(make_notice("sink_not_corrected", subject + " " + failure + "."));
     if (!sink.rewritten.empty())
-      out.push_back(
-          {notice, "sink_not_corrected",
-           subject +
-               " may keep earlier values of points that were written again, as in the stream " +
-               foreign_text(sink.rewritten) + ".",
-           "Ask the gateway for these points. This notice ends after a week."});
+      out.push_back(make_notice(
+          "sink_not_corrected",
+          subject +
+              " may keep earlier values of points that were written again, as in the stream " +
+              foreign_text(sink.rewritten) + "."));
     if (sink.undated_at != 0)
-      out.push_back(
-          {notice, "sink_not_corrected",
-           subject + " has sent readings without a time, and does not add times that arrive later.",
-           "Ask the gateway for these readings. This notice ends after a week."});
+      out.push_back(make_notice(
+          "sink_not_corrected",
+          subject +
+              " has sent readings without a time, and does not add times that arrive later."));
     if (sink.lost_entries > 0)
-      out.push_back(
-          {notice, "sink_lost",
-           subject + " lacks readings that were damaged, missing or expired before it sent them.",
-           "`dunlin sink check` names the devices, and `dunlin fleet gaps` the cause. If that is "
-           "size, "
-           "raise `max_bytes` in [storage]. If the readings are back, run `dunlin sink replay "
-           "--from TIME --again`."});
+      out.push_back(make_notice(
+          "sink_lost",
+          subject + " lacks readings that were damaged, missing or expired before it sent them."));
   }
   status.members["sinks"] = rows.dump();
 }

@@ -4,6 +4,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/data_files.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -323,20 +324,19 @@ void Sink::list_problems() {
     return now - each.second.at > kComplaintShownFor;
   });
   for (const auto& [node, reached] : quotas_reached_) {
-    problems.push_back(
-        {Problem::Severity::warning, "sink_quota",
-         sink + " holds readings back, because the device has reached " + reached.key + ".",
-         "Raise that key of the [[sink]] or narrow its `streams`, and reload "
-         "Dunlin. Revoke the device if it is hostile.",
-         0, node});
+    problems.push_back(make_problem(
+        "over_quota",
+        sink + " holds readings back, because the device has reached " + reached.key + ".",
+        {.node = node,
+         .advice = "Raise that key of the [[sink]] or narrow its `streams`, and reload "
+                   "Dunlin. Revoke the device if it is hostile."}));
   }
   for (const auto& [node, readings] :
        locked([](Backlog& backlog) { return backlog.refused_readings(); })) {
-    problems.push_back({Problem::Severity::notice, "sink_refused",
-                        sink + " could not deliver " + count_of(readings, "reading") +
-                            ", because its output refused them.",
-                        "Run `dunlin sink check`. The log of the service on this machine says why.",
-                        0, node});
+    problems.push_back(make_notice("sink_problem",
+                                   sink + " could not deliver " + count_of(readings, "reading") +
+                                       ", because its output refused them.",
+                                   {.node = node}));
   }
   node_->problems().set("sink " + config_.name, std::move(problems));
 }

@@ -19,8 +19,10 @@ constexpr Duration kReconnectTime = std::chrono::minutes(3);
 constexpr std::int64_t kPresenceUnknown = 0, kOnline = 1, kOffline = 2;
 
 // The key of a problem continues with the node and the code. Its number counts the problems with
-// that code, and its text has their causes, or nothing for a notice.
-constexpr std::string_view kProblemKey = "problem ";
+// that code, and its text has their causes. The same holds for notices.
+constexpr std::string_view kProblemKey = "problem ", kNoticeKey = "notice ";
+// The text of a notice may have a growing count. Record its changes at most this often.
+constexpr Duration kNoticeEvery = std::chrono::hours(1);
 // The key of an alert continues with the node, the rule, a line feed and the series. Its number
 // identifies the episode, and its text has the condition while the alert fires.
 constexpr std::string_view kAlertKey = "alert ";
@@ -29,12 +31,7 @@ constexpr std::size_t kNodeDigits = 32;
 // Returns whether entries of another kind cover the problems with this code.
 bool has_own_kind(std::string_view code) {
   return code == "offline" || code == "rule_firing" || code == "settings_refused" ||
-         code == "update_failed" || code == "rollout_stopped";
-}
-
-std::string severity_name(Problem::Severity severity) {
-  if (severity == Problem::Severity::critical) return "critical";
-  return severity == Problem::Severity::warning ? "warning" : "notice";
+         code == "update_failed" || code == "rollout_paused";
 }
 
 }  // namespace
@@ -119,41 +116,54 @@ bool HappeningRecorder::has_ended(const std::string& key) {
   return true;
 }
 
+void HappeningRecorder::note_alike(const std::string& key, const NodeId& node,
+                                   const std::vector<const Problem*>& alike) {
+  const Problem& first = *alike.front();
+  const bool is_notice = first.severity == Problem::Severity::notice;
+  present_at_[key] = now_.mono;
+  const auto known = store_.states().find(key);
+  const bool is_known = known != store_.states().end();
+  const bool is_due = is_notice && now_.mono >= notice_due_[key];
+  if (is_known && known->second.number >= std::ssize(alike) && !is_due) return;
+  std::string all, fresh;
+  for (const Problem* const each : alike) {
+    all += (all.empty() ? "" : "\n") + each->cause;
+    if (is_known && known->second.text.find(each->cause) != std::string::npos) continue;
+    fresh += (fresh.empty() ? "" : "\n") + each->cause + (is_notice ? " " + each->advice : "");
+  }
+  if (fresh.empty()) return;
+  store_.add({0, "problem", "began", severity_name(first.severity), node.to_string(), "",
+              first.code, fresh});
+  store_.set(key, {std::ssize(alike), all});
+  if (is_notice) notice_due_[key] = now_.mono + kNoticeEvery;
+}
+
 void HappeningRecorder::note_problems(const Problems& problems) {
   for (const auto& [node, of_node] : problems) {
-    std::map<std::string, std::vector<const Problem*>> by_code;
+    std::map<std::string, std::vector<const Problem*>> by_key;
     for (const Problem& each : of_node) {
-      if (!has_own_kind(each.code)) by_code[each.code].push_back(&each);
+      const std::string kind(each.severity == Problem::Severity::notice ? kNoticeKey : kProblemKey);
+      if (!has_own_kind(each.code)) by_key[kind + node.to_string() + each.code].push_back(&each);
     }
-    for (const auto& [code, same] : by_code) {
-      const std::string key = std::string(kProblemKey) + node.to_string() + code;
-      present_at_[key] = now_.mono;
-      const auto known = store_.states().find(key);
-      Problem::Severity severity = Problem::Severity::notice;
-      for (const Problem* const each : same) severity = std::min(severity, each->severity);
-      const bool is_notice = severity == Problem::Severity::notice;
-      if (known != store_.states().end() && known->second.number >= std::ssize(same) &&
-          (is_notice || !known->second.text.empty()))
-        continue;
-      std::string causes;
-      for (const Problem* const each : same) causes += (causes.empty() ? "" : "\n") + each->cause;
-      store_.add(
-          {0, "problem", "began", severity_name(severity), node.to_string(), "", code, causes});
-      store_.set(key, {std::ssize(same), is_notice ? "" : causes});
-    }
+    for (const auto& [key, alike] : by_key) note_alike(key, node, alike);
   }
-  for (const auto& [key, state] : store_.states_with(std::string(kProblemKey))) {
-    const std::string id = key.substr(kProblemKey.size(), kNodeDigits);
-    const Result<NodeId> node = NodeId::from_string(id);
-    // The problems of an offline node are unknown, so they last until it has returned.
-    if (node.ok() && !problems.contains(*node)) {
-      if (present_at_.contains(key)) present_at_[key] = now_.mono + kRelearnTime / 3;
-      continue;
+  for (const std::string_view kind : {kProblemKey, kNoticeKey}) {
+    for (const auto& [key, state] : store_.states_with(std::string(kind))) {
+      const std::string id = key.substr(kind.size(), kNodeDigits);
+      const Result<NodeId> node = NodeId::from_string(id);
+      // The problems of an offline node are unknown, so they last until it has returned.
+      if (node.ok() && !problems.contains(*node)) {
+        if (present_at_.contains(key)) present_at_[key] = now_.mono + kRelearnTime / 3;
+        continue;
+      }
+      if (!has_ended(key)) continue;
+      const std::string code = key.substr(kind.size() + id.size());
+      if (kind == kProblemKey &&
+          !state.text.empty())  // 0.3.0 kept its notices here, without a text
+        store_.add({0, "problem", "ended", "", id, "", code, state.text});
+      store_.erase(key);
+      notice_due_.erase(key);
     }
-    if (!has_ended(key)) continue;
-    const std::string code = key.substr(kProblemKey.size() + id.size());
-    if (!state.text.empty()) store_.add({0, "problem", "ended", "", id, "", code, state.text});
-    store_.erase(key);
   }
 }
 

@@ -28,6 +28,9 @@ class HappeningRecorder {
   Problems look_at_nodes(const node::NodeReport& report);
   void note_presence(const replication::NodeStatus& node, bool offline);
   void note_problems(const Problems& problems);
+  // Records what is new among the problems, or the notices, of one node with one code.
+  void note_alike(const std::string& key, const NodeId& node,
+                  const std::vector<const Problem*>& alike);
   void note_reports(const FleetView& view);
   void note_alert(const ManagedRule& managed, const NodeId& node, const std::string& series,
                   const rules::AlertState& state);
@@ -48,6 +51,8 @@ class HappeningRecorder {
   std::map<NodeId, Moment> silent_since_;  // the offline nodes that the store has as online
   // When each problem and alert was last present. It lacks those that only the store knows.
   std::map<std::string, Instant> present_at_;
+  std::map<std::string, Instant>
+      notice_due_;  // when the next change of each notice may be recorded
 };
 
 }  // namespace dunlin::gateway

@@ -47,6 +47,10 @@ TEST(Help, TheReferenceIsCurrent) {
                             "/docs/reference/commands.md' -"),
             "")
       << "run: dunlin __reference > docs/reference/commands.md";
+  EXPECT_EQ(run_shell(home, "dunlin __reference problems | diff '" DUNLIN_SOURCE_DIR
+                            "/docs/reference/problems.md' -"),
+            "")
+      << "run: dunlin __reference problems > docs/reference/problems.md";
 }
 
 TEST(Help, DocumentsMessagesAndScriptsNameOnlyCommandsThatExist) {

@@ -99,6 +99,7 @@ struct PeerRecord {
   };
   std::optional<Time> time = {};
   CloneDetector clones = {};
+  Instant cloned_until = {};  // the status shows a clone for an hour after its last sign
   // The message counter of the peer's latest acknowledgement. Reset when the peer restarts.
   std::uint64_t last_ack = 0;
 

@@ -223,6 +223,7 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
                           resumes_former_epoch(context_.table, hello) &&
                           count_return(peer->clones, ++context_.last_counter);
   if (peer->clones.heard(hello.nonce, hello.counter) || alternates) {
+    peer->cloned_until = now.mono + std::chrono::hours(1);
     context_.stats.clones += 1;
     context_.notice(Notice::Kind::clone, hello.node,
                     "two machines run with the key of " + hello.name);

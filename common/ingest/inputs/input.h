@@ -15,6 +15,10 @@
 
 namespace dunlin::inputs {
 
+// With this reason, Input::run() says that its source has ended without a fault. The sampler starts
+// the input again after a pause, and reports nothing.
+inline constexpr char kEndedCleanly[] = "ended_cleanly";
+
 // The current time for drivers that timestamp readings themselves. If the machine's clock is not
 // set, `time_us` counts from its boot and `since_boot` is true; replicas correct the time later.
 struct Stamp {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/core/log/points.h"
 
@@ -29,14 +30,15 @@ void MixedFields::take(const StreamSchema& schema, const Rows& rows) {
         seen.text = text.substr(0, kExampleBytes);
     }
     if (!seen.number || seen.text.empty()) continue;
-    problem_ = {
-        Problem::Severity::notice, "texts_among_numbers",
+    problem_ = make_notice(
+        "readings_refused",
         "The field " + foreign_text(field.name) + " of " + foreign_text(schema.name) +
             " has numbers, and texts such as " + foreign_text(seen.text) +
             ". SQL shows words among numbers as NULL; STREAM('stored') has them.",
-        are_points
-            ? "A field has one type in all databases. Write the words to another field."
-            : "Give the field a `type`, or list its words in `missing`, in [input.clean.FIELD]."};
+        {.advice = are_points
+                       ? "A field has one type in all databases. Write the words to another field."
+                       : "Give the field a `type`, or list its words in `missing`, in "
+                         "[input.clean.FIELD]."});
   }
 }
 

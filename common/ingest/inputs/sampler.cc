@@ -10,6 +10,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/config/tree.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/text.h"
@@ -524,23 +525,20 @@ void Sampler::Runner::note(const std::string& error) {
 std::optional<Problem> Sampler::Runner::problem() {
   const std::lock_guard lock(mutex_);
   const std::string input = title();
-  const char* const advice = "Check the sensor, its cable, and its [[input]] in the configuration.";
   if (fails()) {
-    return Problem{Problem::Severity::warning, "input_failing",
-                   input + " fails: " +
-                       (present_error_.empty() ? "its sensor does not answer" : present_error_),
-                   advice};
+    return make_problem(
+        "input_failing",
+        input +
+            " fails: " + (present_error_.empty() ? "its source does not answer" : present_error_));
   }
   if ((type_ == "mqtt" || type_ == "http") && !stored_at_ && present_error_.empty() &&
       Clock::now() > started_at_ + kFirstReadingWithin) {
-    return Problem{Problem::Severity::notice, "input_silent",
-                   input + " has had no reading since it started.",
-                   "Compare the address and the topics in the devices with its [[input]]."};
+    return make_notice("sensor_silent", input + " has had no reading since it started.");
   }
   if (first_error_.empty()) return std::nullopt;
-  return Problem{
-      Problem::Severity::notice, "readings_refused",
-      input + " could not read or store everything. Its first error was: " + first_error_, advice};
+  return make_notice(
+      "readings_refused",
+      input + " could not read or store everything. Its first error was: " + first_error_);
 }
 
 fleet::InputState Sampler::Runner::state() {
@@ -559,39 +557,37 @@ fleet::InputState Sampler::Runner::state() {
 void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
   const std::vector<std::string> unmatched = input_->unmatched(kReadingsBeforeUnmatched);
   if (!unmatched.empty()) {
-    problems.push_back({Problem::Severity::notice, "step_unmatched",
-                        title() + " has a cleaning step for " + foreign_text(unmatched.front()) +
-                            ", but no reading has had such a tag or field.",
-                        "Compare the name with those that `dunlin stream list` lists."});
+    problems.push_back(make_notice(
+        "no_effect", title() + " has a cleaning step for " + foreign_text(unmatched.front()) +
+                         ", but no reading has had such a tag or field."));
   }
   const std::lock_guard lock(mutex_);
   if (!doubt_.empty() && Clock::now() < doubted_at_ + std::chrono::days(1)) {
     problems.push_back(
-        {Problem::Severity::notice, "times_uncertain",
-         title() + " may have stored wrong times: " + doubt_ + ".",
-         "Let the sensors send their time in UTC, and set `time` in the [[input]]."});
+        make_notice("times_uncertain", title() + " may have stored wrong times: " + doubt_ + "."));
   }
   if (skipped_ > 0 && Clock::now() < skipped_at_ + std::chrono::days(1)) {
-    problems.push_back({Problem::Severity::notice, "readings_refused",
-                        title() + " took " + count_of(skipped_, "reading") +
-                            " after its start for copies, because stored ones have the same time, "
-                            "tags and values.",
-                        "A broker repeats messages after a crash. If two real readings can be "
-                        "equal, let sensors send milliseconds, and make topic levels tags."});
+    problems.push_back(make_notice(
+        "readings_refused",
+        title() + " took " + count_of(skipped_, "reading") +
+            " after its start for copies, because stored ones have the same time, "
+            "tags and values.",
+        {.advice = "A broker repeats messages after a crash. If two real readings can be "
+                   "equal, let sensors send milliseconds, and make topic levels tags."}));
   }
   if (crowded_) {
-    problems.push_back(
-        {Problem::Severity::warning, "too_many_streams",
-         title() + " has too many streams, and drops new ones. Keep foreign sensors out with "
-                   "`where`, or name yours in `streams`.",
-         "Known and named streams go on. To keep many sensors, use `tags` in place of `name`."});
+    problems.push_back(make_problem(
+        "bad_configuration",
+        title() + " has too many streams, and drops new ones. Keep foreign sensors out with "
+                  "`where`, or name yours in `streams`.",
+        {.advice = "Known and named streams go on. To keep many sensors, use `tags` in place of "
+                   "`name`."}));
   }
   if (out_of_range_ == 0) return;
-  problems.push_back({Problem::Severity::notice, "values_out_of_range",
-                      title() + " left out " + rough_count(out_of_range_) +
-                          (out_of_range_ == 1 ? " value" : " values") +
-                          " outside the valid range. The first: " + first_out_of_range_,
-                      "Check the sensor, or change `min` and `max` of its [[input]]."});
+  problems.push_back(make_notice(
+      "readings_refused", title() + " left out " + rough_count(out_of_range_) +
+                              (out_of_range_ == 1 ? " value" : " values") +
+                              " outside the valid range. The first: " + first_out_of_range_));
 }
 
 std::optional<Clock::time_point> Sampler::Runner::stored_at() {
@@ -612,6 +608,10 @@ void Sampler::Runner::run() {
       break;
     }
     if (Clock::now() - began >= kRanWell) pause = kRestart.first;
+    if (result.error().reason == kEndedCleanly) {
+      wait_for(stop, std::exchange(pause, kRestart.after(pause)));
+      continue;
+    }
     log::warn("input_failed", {{"input", id_},
                                {"error", redacted(result.error().message())},
                                {"again_in_seconds", pause / std::chrono::seconds(1)}});
@@ -724,10 +724,9 @@ void Sampler::supervise() {
   (void)gate_.try_use([&](Database& database, node::Node& node) -> Result<void> {
     const Result<void> checked = books_->backlogs.check(database, node, reads_files, behind);
     if (!checked.ok() && checked.error().code != Errc::closed) {
-      problems.push_back({Problem::Severity::warning, "readings_repeated",
-                          "The agent cannot record which rows of files may count twice: " +
-                              checked.error().message(),
-                          "Check the disk of its data directory."});
+      problems.push_back(make_problem(
+          "storage_failed", "The agent cannot record which rows of files may count twice: " +
+                                checked.error().message()));
     }
     node.problems().set("inputs", std::move(problems));
     node.set_failing(std::move(failing));

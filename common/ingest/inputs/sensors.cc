@@ -23,7 +23,6 @@ class SensorInput final : public Input {
         options_.expected
             ? std::min<std::chrono::microseconds>(options_.interval, std::chrono::seconds(10))
             : std::max<std::chrono::microseconds>(options_.interval, std::chrono::minutes(1));
-    bool reported = false;
     while (!stop.stop_requested()) {
       bool any = true;
       const Result<void> done = run_every(options_.interval, stop, [&]() -> Result<void> {
@@ -31,15 +30,13 @@ class SensorInput final : public Input {
         if (!sampled.ok()) return sampled.error();
         any = sampled.value();
         if (!any) return {Errc::closed, "nothing to sample"};
-        reported = false;
         return {};
       });
       if (any) return done;
-      if (!reported && !options_.expected) {
+      if (!options_.expected && !options_.optional) {
         sink.report(options_.place,
                     {Errc::not_found, "found no sensor; searching again every minute"});
       }
-      reported = true;
       wait_for(stop, slow);
     }
     return {};

@@ -82,6 +82,7 @@ struct SensorOptions {
   SensorTag tag = SensorTag::none;
   // The scan itself reports a missing sensor, and is repeated within ten seconds.
   bool expected = false;
+  bool optional = false;  // many machines have no such sensor, which is no error
 };
 
 // Returns `meaning` if the [[input]] has tags = ["sensor"].

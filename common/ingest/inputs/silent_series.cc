@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/base/problem_table.h"
 #include "common/base/random.h"
 #include "common/rules/alert_state.h"
 
@@ -93,11 +94,9 @@ std::optional<Problem> SilentSeries::silence(Instant now) const {
              foreign_text(tags_text(rules::tags_of_series(series.tags)), kTagsBytesShown);
   }
   if (named < silent.size()) names += " and others";
-  return Problem{Problem::Severity::notice, "series_silent",
-                 std::to_string(silent.size()) +
-                     (silent.size() == 1 ? " series has" : " series have") +
-                     " had no reading for more than an hour: " + names + ".",
-                 "If that is unusual, check the sensor and its battery."};
+  return make_notice("sensor_silent", std::to_string(silent.size()) +
+                                          (silent.size() == 1 ? " series has" : " series have") +
+                                          " had no reading for more than an hour: " + names + ".");
 }
 
 Problem SilentSeries::crowding() const {
@@ -105,11 +104,10 @@ Problem SilentSeries::crowding() const {
   for (const auto& [id, series] : all_) streams[series.stream].push_back(series.tags);
   const auto& [stream, keys] =
       *std::ranges::max_element(streams, {}, [](const auto& each) { return each.second.size(); });
-  return {Problem::Severity::notice, "series_unwatched",
-          "The stream " + foreign_text(std::string(stream)) +
-              " has too many series to notice the silence of each. The tag " +
-              foreign_text(rules::busiest_tag(keys)) + " has the most values.",
-          "If that tag does not name a sensor, store it as a field."};
+  return make_notice("too_many_series",
+                     "The stream " + foreign_text(std::string(stream)) +
+                         " has too many series to notice the silence of each. The tag " +
+                         foreign_text(rules::busiest_tag(keys)) + " has the most values.");
 }
 
 }  // namespace dunlin::inputs

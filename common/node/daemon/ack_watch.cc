@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 
 namespace dunlin::daemon {
@@ -41,10 +42,8 @@ void AckWatch::check(const node::NodeReport& report) {
 
 std::vector<Problem> AckWatch::problems() const {
   if (warning_.empty()) return {};
-  return {{Problem::Severity::warning, "not_acknowledged",
-           "No gateway has acknowledged readings for more than five minutes.",
-           "Check that a gateway serves this cell and that this node is not revoked. Then check "
-           "the rights and size limits of the broker."}};
+  return {make_problem("not_acknowledged",
+                       "No gateway has acknowledged readings for more than five minutes.")};
 }
 
 }  // namespace dunlin::daemon

@@ -16,6 +16,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/problem_table.h"
 #include "common/base/stop_event.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
@@ -140,12 +141,13 @@ void check_name(const NodeConfig& config, ProblemList& problems) {
   if (config.configured_name.empty() || config.configured_name == config.database.name) return;
   const security::Board board = security::read_board(config.database.data_dir);
   if (board.waits) return;
-  problems.set("name",
-               {board.formers.empty() ? Problem::Severity::warning : Problem::Severity::notice,
-                "name_ignored",
-                "The configured name " + foreign_text(config.configured_name) +
-                    " has no effect, because the certificate says " + config.database.name + ".",
-                "Correct or remove `name` on the device."});
+  problems.set(
+      "name",
+      notice_unless(board.formers.empty(),
+                    make_problem("bad_configuration",
+                                 "The configured name " + foreign_text(config.configured_name) +
+                                     " has no effect, because the certificate says " +
+                                     config.database.name + ".")));
 }
 
 // Reports the mistakes that an image has found on its card. Those in sensors come last.
@@ -156,11 +158,13 @@ void check_card(ProblemList& problems) {
   if (!text.ok() || text->empty()) return;
   text->pop_back();
   const auto others = std::ranges::count(*text, '\n');
-  problems.set("card",
-               {Problem::Severity::warning, "card_mistake",
-                text->substr(text->rfind('\n') + 1) +
-                    (others == 0 ? "" : " (status.txt lists " + std::to_string(others) + " more)"),
-                "Correct the card, and start the device again."});
+  problems.set(
+      "card",
+      make_problem(
+          "bad_configuration",
+          text->substr(text->rfind('\n') + 1) +
+              (others == 0 ? "" : " (status.txt lists " + std::to_string(others) + " more)"),
+          {.advice = "Correct the card, and start the device again."}));
 }
 
 // Runs the program until it finishes or a signal stops it. On SIGHUP, returns with the reloaded
@@ -366,10 +370,10 @@ void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeCo
                       problems.set("acks", acks.problems());
                     }});
   const std::stop_callback on_refused_reload(config.reload_refused, [&] {
-    problems.set("reload", {Problem::Severity::warning, "not_reloaded",
-                            "The configuration has errors, so the program still runs with the "
-                            "former one. It would not start again.",
-                            "Run `dunlin doctor` on the node, correct the errors, and reload."});
+    problems.set("reload",
+                 make_problem("bad_configuration",
+                              "The configuration has errors, so the program still runs with the "
+                              "former one. It would not start again."));
   });
   check_name(config, problems);
   check_card(problems);

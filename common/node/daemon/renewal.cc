@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/backoff.h"
+#include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
 #include "common/security/board.h"
 #include "common/security/private_file.h"
@@ -121,12 +122,11 @@ void Renewal::report_wait(const std::string& reason) {
       "This device runs on a copy of the data of " + security::read_board(data_dir_).original.name +
       ". It records, but sends nothing until it is approved." +
       (reason.empty() ? "" : " Its last request ended with " + foreign_text(reason, 300) + ".");
-  const std::string advice =
-      "Run `dunlin device approve` on the server, or give the device a new token or bundle.";
+  const Problem problem = make_problem("device_copied", cause);
   if (!reason.empty()) log::warn("copy_not_approved", {{"reason", reason}});
-  node_.problems().set("copy", {Problem::Severity::critical, "device_copied", cause, advice});
+  node_.problems().set("copy", problem);
   (void)security::write_private_file(security::waiting_file(data_dir_),
-                                     cause + " " + advice + "\n");
+                                     cause + " " + problem.advice + "\n");
 }
 
 void Renewal::finish(const std::string& failure) {
@@ -146,9 +146,8 @@ void Renewal::finish(const std::string& failure) {
   if (failure.empty() || until_ - kReportFailureBefore > utc_now())
     return node_.problems().clear("renewal");
   node_.problems().set("renewal",
-                       {Problem::Severity::warning, "renewal_failed",
-                        "The node cannot renew its certificate: " + foreign_text(failure, 300),
-                        "Remove the cause. The node keeps asking."});
+                       make_problem("renewal_failed", "The node cannot renew its certificate: " +
+                                                          foreign_text(failure, 300)));
 }
 
 }  // namespace dunlin::daemon

@@ -1,5 +1,6 @@
 #include "common/tables/service/table_feed.h"
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/core/log/limits.h"
 #include "common/query/query.h"
@@ -38,10 +39,9 @@ std::vector<Problem> name_problems(const Schema& schema) {
   std::vector<Problem> found;
   const auto check = [&](const std::string& wanted, const std::string& given) {
     if (wanted == given || found.size() == kListedMax) return;
-    found.push_back(
-        {Problem::Severity::notice, "table_name_taken",
-         "The name " + wanted + " was taken, so one definition has the name " + given + ".",
-         "Check that your programs use the table or column that they mean."});
+    found.push_back(make_notice(
+        "table_problem",
+        "The name " + wanted + " was taken, so one definition has the name " + given + "."));
   };
   for (const auto& table : schema.tables()) {
     check(table->wanted, table->name);
@@ -53,20 +53,20 @@ std::vector<Problem> name_problems(const Schema& schema) {
   }
   for (const View& view : schema.views()) check(view.wanted, view.name);
   if (!schema.views().empty() && !schema.views().back().fits) {
-    found.push_back({Problem::Severity::warning, "table_quota",
+    found.push_back(
+        make_problem("over_quota",
                      "The views take more than 128 KiB, so queries lack some, such as " +
                          schema.views().back().name + ".",
-                     "Drop some views. `dunlin table schema` lists them."});
+                     {.advice = "Drop some views. `dunlin table schema` lists them."}));
   }
   const std::vector<Alteration>& migrations = schema.migrations();
   for (std::size_t i = 1; i < migrations.size(); ++i) {
     if (migrations[i].number != migrations[i - 1].number ||
         migrations[i].text == migrations[i - 1].text)
       continue;
-    found.push_back({Problem::Severity::notice, "table_name_taken",
-                     "Two nodes applied different migrations with the number " +
-                         std::to_string(migrations[i].number) + ", and both took effect.",
-                     "Check the result with `dunlin table schema`."});
+    found.push_back(make_notice(
+        "table_problem", "Two nodes applied different migrations with the number " +
+                             std::to_string(migrations[i].number) + ", and both took effect."));
   }
   return found;
 }
@@ -83,11 +83,9 @@ Result<void> add_repeated_migration(Store& store, UtcMicros now, std::vector<Pro
                                      id));
     DUNLIN_TRY(nodes.step());
     if (nodes.integer(0) < 2) continue;
-    found.push_back(
-        {Problem::Severity::notice, "migration_repeated",
-         "Two nodes applied migration " + std::to_string(migration.number) +
-             " while they were apart, each to the rows that it had.",
-         "If it copies, updates or deletes rows, check them, and the table conflicts."});
+    found.push_back(make_notice("tables_merged",
+                                "Two nodes applied migration " + std::to_string(migration.number) +
+                                    " while they were apart, each to the rows that it had."));
   }
   return {};
 }
@@ -216,10 +214,9 @@ Result<void> TableFeed::find_orphans() {
     const auto count = store.db().query_integer("SELECT count(*) FROM (" + query + ")");
     if (!count.ok() && count.error().code != Errc::invalid_argument) return count.error();
     if (count.ok() && *count > 0)
-      orphans_.push_back({Problem::Severity::notice, "table_orphans",
-                          "In the table " + table->name + ", " + std::to_string(*count) +
-                              " foreign keys name a row that does not exist.",
-                          "`SELECT * FROM orphans` lists them. Change or delete these rows."});
+      orphans_.push_back(make_notice("tables_merged",
+                                     "In the table " + table->name + ", " + std::to_string(*count) +
+                                         " foreign keys name a row that does not exist."));
   }
   return {};
 }
@@ -234,30 +231,29 @@ Result<std::vector<Problem>> TableFeed::problems() {
     DUNLIN_ASSIGN(const bool cut,
                   was_cut_recently(stored_.follower.db(), each.feed, options_.now()));
     if (!cut) continue;
-    found.push_back({Problem::Severity::notice, "table_changes_revoked",
-                     "A revocation has taken back changes of tables. Values that they had replaced "
-                     "may be missing, or differ between nodes.",
-                     "Check the rows that the revoked node could change, and write them again. "
-                     "This notice ends after a week."});
+    found.push_back(
+        make_notice("tables_merged",
+                    "A revocation has taken back changes of tables. Values that they had replaced "
+                    "may be missing, or differ between nodes."));
     break;
   }
-  const auto add = [&](const NodeId& node, const char* code, std::string cause,
+  const auto add = [&](const NodeId& node, ProblemCode code, std::string cause,
                        const char* advice) {
-    if (!found.empty() && found.back().node == node && found.back().code == code) return;
-    found.push_back({Problem::Severity::warning, code, std::move(cause), advice, 0, node});
+    if (!found.empty() && found.back().node == node && found.back().code == code.kind.code) return;
+    found.push_back(make_problem(code, std::move(cause), {.node = node, .advice = advice}));
   };
   for (const auto& [node, author] : std::exchange(crowded_, {})) {
     DUNLIN_ASSIGN(const std::int64_t used, tables_->store().used_by(node));
     if (!is_near(used, author.quota)) continue;
     crowded_[node] = author;
-    add(node, "table_quota",
+    add(node, "over_quota",
         "The node's rows and deleted keys take " + std::to_string(used >> 10) +
             " KiB of the tables, and its quota is " + std::to_string(author.quota >> 10) + " KiB." +
             (used > author.limit() ? " Its further changes wait." : ""),
         "Delete its large rows, or raise `table_quota` in `[storage]` on all nodes with tables.");
   }
   for (const auto& [log, failed] : failed_) {
-    add(log.node, "table_changes_wait",
+    add(log.node, "table_problem",
         "Some of the node's changes of tables cannot be applied: " + foreign_text(failed.why, 200) +
             ".",
         "Drop that table or column, or revoke its author with `--invalidate-all`.");
@@ -278,7 +274,7 @@ Result<std::vector<Problem>> TableFeed::problems() {
         {"Some of the node's changes of tables were deleted here, and their snapshot is not valid.",
          "Compare the rows with another gateway. Write missing ones again."}};
     const auto& [cause, advice] = kTexts[static_cast<int>(delay.cause)];
-    add(log.node, "table_changes_wait", cause, advice);
+    add(log.node, "table_problem", cause, advice);
   }
   return found;
 }

@@ -1,5 +1,6 @@
 #include "common/tables/service/table_service.h"
 
+#include "common/base/problem_table.h"
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
@@ -190,9 +191,8 @@ void TableService::note_problems(const Result<bool>& applied) {
   if (found.ok()) return log_.problems().set("tables", *found);
   if (found.error().code == Errc::closed) return;
   log_.problems().set("tables",
-                      {Problem::Severity::critical, "tables_behind",
-                       "The tables are not kept up to date: " + found.error().context,
-                       "Check the disk. If it is sound, stop the node and delete tables.db."});
+                      make_problem("tables_behind",
+                                   "The tables are not kept up to date: " + found.error().context));
 }
 
 // Applies the next batch of logged changes to the tables. Returns false when nothing is left.

@@ -9,6 +9,7 @@
 #include "common/base/host_port.h"
 #include "common/base/offer.h"
 #include "common/base/problem.h"
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/core/replication/micro_peer.h"
@@ -264,13 +265,13 @@ class Serving final : public HttpApi {
       if (each.revoked || each.speaks == nullptr || is_micro(each) ||
           std::ranges::count(each.speaks->capabilities, "dunlin/0.3.0") == 0)
         continue;
-      problems.push_back({.severity = Problem::Severity::warning,
-                          .code = "renewal_failed",
-                          .cause = "Version 0.3.0 cannot renew its certificate at " +
-                                   hosts.front() + ", because that name has your own certificate.",
-                          .advice = "Update Dunlin on this device before " +
-                                    utc_text(each.certified_until).substr(0, 10) + ".",
-                          .node = each.node});
+      problems.push_back(
+          make_problem("version_mismatch",
+                       "Version 0.3.0 cannot renew its certificate at " + hosts.front() +
+                           ", because that name has your own certificate.",
+                       {.node = each.node,
+                        .advice = "Update Dunlin on this device before " +
+                                  utc_text(each.certified_until).substr(0, 10) + "."}));
     }
   }
 

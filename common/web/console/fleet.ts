@@ -22,7 +22,8 @@ export interface Sink {
 }
 export interface Status {
   self: string; time_us: number; devices: number; reporting: number; attention: number;
-  has_broker: boolean; problems: Problem[]; problems_total: number; sinks: Sink[];
+  has_broker: boolean; problems: Problem[]; problems_total: number; notices: Problem[];
+  sinks: Sink[];
   storage?: { limit: "disk" | "max_bytes"; days_left: number | null };
   complete: boolean; nodes: [string, string, string, string, Condition, number, number?][];
 }

@@ -1,17 +1,15 @@
 // Lists the problems of the status. Each links to the place of its cause.
 import { Child, button, h, muted, prose, update } from "./dom";
 import { Problem, ago, isAlone, isGateway, linkTo, members, nameOf, status } from "./fleet";
-import { count, number, withLocalTimes } from "./format";
+import { number, withLocalTimes } from "./format";
 import "./problems.css";
 
 const SEVERITIES = { critical: "Urgent", warning: "Warning", notice: "Note" };
-const INPUT_CODES = ["input_failing", "readings_refused", "too_many_streams", "values_out_of_range",
-  "input_silent", "step_unmatched", "texts_among_numbers", "times_uncertain"];
 
 // Returns the address and the name of the place that shows the cause of a problem.
 function placeOf({ code, node }: Problem): [href: string, name: string] {
   const device = `#/device?id=${node}`;
-  if (INPUT_CODES.includes(code)) return [`${device}&tab=inputs`, "Inputs"];
+  if (code === "input_failing") return [`${device}&tab=inputs`, "Inputs"];
   if (code === "quarantine") return ["#/events", "Events"];
   if (code === "cloned" || code === "forked") return [`#/events?node=${node}`, "Events"];
   if (!isGateway()) return [device, "Device"];
@@ -19,7 +17,7 @@ function placeOf({ code, node }: Problem): [href: string, name: string] {
   if (code === "settings_refused") return [`${device}&tab=settings`, "Settings"];
   if (code.startsWith("rule_")) return ["#/alerts", "Alerts"];
   if (code.startsWith("sink_")) return ["#/sinks", "Sinks"];
-  if (code.startsWith("rollout_") || code === "update_failed") return ["#/rollouts", "Rollouts"];
+  if (code === "update_failed") return ["#/rollouts", "Rollouts"];
   return [device, isAlone() ? "Details" : "Device"];
 }
 
@@ -108,14 +106,13 @@ export class ProblemSummary {
       this.show();
       this.footer.querySelector("button")?.focus();
     };
-    const lines = folded(problems.filter(each => each.severity !== "notice")).slice(0, LINES_SHOWN);
+    const lines = folded(problems).slice(0, LINES_SHOWN);
     const hidden = problems.length - lines.flat().length;
     this.element.hidden = total === 0;
     update(this.list, this.open ? problemList(problems) : lines.length > 0 &&
       h("ul", { class: "card problems brief" }, lines.map(alike => lineOf(alike, setOpen(true)))));
     update(this.footer, this.open ? [button("Show less", setOpen(false)),
       total > problems.length && muted(`${number(total - problems.length)} more are less urgent.`)]
-      : hidden > 0 && button(
-        `Show ${lines.length ? `${number(hidden)} more` : count(hidden, "note")}`, setOpen(true)));
+      : hidden > 0 && button(`Show ${number(hidden)} more`, setOpen(true)));
   }
 }

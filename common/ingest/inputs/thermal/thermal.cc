@@ -1,5 +1,5 @@
 // type = "thermal": reads the kernel's temperature sensors. If the machine has none, the input
-// reports that once and then rescans every minute. docs/reference/configuration.md describes the
+// rescans every minute. docs/reference/configuration.md describes the
 // keys.
 #include <algorithm>
 #include <set>
@@ -39,11 +39,11 @@ void read_thermal(const std::string& sys, bool hwmon, Sensors& sensors) {
 Result<std::unique_ptr<Input>> make_thermal_input(config::Table& table) {
   const std::string sys = table.path("sys", "/sys");
   const bool hwmon = table.boolean("hwmon", true);
-  return make_sensor_input({stream_key(table, "thermal"),
-                            sys + "/class/thermal",
-                            interval_key(table, std::chrono::seconds(10)),
-                            {},
-                            sensor_tag_key(table, SensorTag::thermometer)},
+  return make_sensor_input({.stream = stream_key(table, "thermal"),
+                            .place = sys + "/class/thermal",
+                            .interval = interval_key(table, std::chrono::seconds(10)),
+                            .tag = sensor_tag_key(table, SensorTag::thermometer),
+                            .optional = true},
                            [sys, hwmon](Sensors& sensors) { read_thermal(sys, hwmon, sensors); });
 }
 

@@ -9,6 +9,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/security/private_file.h"
 #include "common/web/api/auth/common_passwords.h"
@@ -274,14 +275,12 @@ bool Accounts::were_used() const {
 std::vector<Problem> Accounts::problems() {
   const std::lock_guard lock(change_mutex_);
   if (!all_.ok())
-    return {{Problem::Severity::warning, "users_damaged",
-             "Nobody can sign in, and tokens that people made are invalid: " +
-                 all_.error().context + ".",
-             "Restore the file from a snapshot, or delete it. Then restart the node."}};
+    return {make_problem("file_damaged",
+                         "Nobody can sign in, and tokens that people made are invalid: " +
+                             all_.error().context + ".")};
   if (!unsaved_ || save(*all_).ok()) return {};
-  return {{Problem::Severity::warning, "users_damaged",
-           "The node could not save a change of its users or sessions.",
-           "Make room on the disk before the node restarts."}};
+  return {make_problem("disk_low", "The node could not save a change of its users or sessions.",
+                       {.advice = "Make room on the disk before the node restarts."})};
 }
 
 }  // namespace dunlin::api

@@ -255,9 +255,7 @@ void Guard::identify(http::Request& request) {
   if (rights.token && rights.token->maker) running.certificates.push_back(*rights.token->maker);
   const auto report = [&problems = node_.problems()](const std::string& client,
                                                      const std::string& thing) {
-    problems.share_exceeded(
-        {client, thing,
-         "Make the client send fewer or smaller requests, or revoke its credential."});
+    problems.share_exceeded({client, thing});
   };
   running.budget = request.budget = std::make_shared<RequestBudget>(
       RequestBudget::Options{.client = request.client,

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
 #include "common/web/http/router.h"
 
@@ -92,9 +93,9 @@ void PasswordQueue::run(const std::stop_token& stop) {
 std::vector<Problem> PasswordQueue::problems() const {
   const std::lock_guard lock(mutex_);
   if (guesser_.empty() || steady_now() - guessed_ > std::chrono::minutes(10)) return {};
-  return {{Problem::Severity::warning, "password_guessing",
-           "The node delays sign-ins after many wrong passwords, the last from " + guesser_ + ".",
-           "If that is a stranger, block the address, and replace short passwords."}};
+  return {make_problem(
+      "password_guessing",
+      "The node delays sign-ins after many wrong passwords, the last from " + guesser_ + ".")};
 }
 
 }  // namespace dunlin::api

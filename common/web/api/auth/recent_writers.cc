@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
@@ -22,13 +23,11 @@ void RecentWriters::add(const http::Request& request, const std::string& why, Ut
   const std::string name = writer_text(request);
   const std::lock_guard lock(mutex_);
   if (clients_.size() == kClientsMax && !clients_.contains(name)) {
-    clients_.erase(
-        std::ranges::min_element(clients_, {}, [](const auto& each) { return each.second.last; }));
+    clients_.erase(std::ranges::min_element(
+        clients_, {}, [](const auto& each) { return each.second.writes.last(); }));
   }
   Client& client = clients_[name];
-  if (client.writes == 0 || now - client.last > kRemembered.count()) client = {.first = now};
-  client.last = now;
-  client.writes += 1;
+  client.writes.add(Duration(now));
   client.why = why;
 }
 
@@ -41,7 +40,7 @@ std::vector<std::string> RecentWriters::names_since(UtcMicros time) const {
   std::vector<std::string> names;
   const std::lock_guard lock(mutex_);
   for (const auto& [name, client] : clients_) {
-    if (client.last >= time) names.push_back(name);
+    if (client.writes.last().count() >= time) names.push_back(name);
   }
   return names;
 }
@@ -50,15 +49,14 @@ std::vector<Problem> RecentWriters::problems(UtcMicros now) const {
   std::vector<Problem> problems;
   const std::lock_guard lock(mutex_);
   for (const auto& [name, client] : clients_) {
-    if (now - client.last > kRemembered.count()) continue;
-    problems.push_back({Problem::Severity::warning, "writes_refused",
-                        "The node refused " + count_of(client.writes, "write") + " from " + name +
-                            ", the last at " + utc_second_text(client.last) + ": " + client.why +
-                            ".",
-                        "If the client is yours, give it a token from `dunlin token add NAME "
-                        "--write` as its password. If you cannot change the client, add "
-                        "--ask-password or --from ADDRESS.",
-                        client.first});
+    const Recurrence& writes = client.writes;
+    if (!writes.is_recent(Duration(now))) continue;
+    const std::string cause = "The node refused " + count_of(writes.count(), "write") + " from " +
+                              name + ", the last at " + utc_second_text(writes.last().count()) +
+                              ": " + client.why + ".";
+    problems.push_back(
+        notice_unless(writes.goes_on(Duration(now)),
+                      make_problem("writes_refused", cause, {.since = writes.first().count()})));
   }
   return problems;
 }

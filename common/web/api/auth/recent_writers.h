@@ -15,19 +15,17 @@ namespace dunlin::api {
 class RecentWriters {
  public:
   static constexpr std::size_t kClientsMax = 8;  // a further one replaces the longest silent
-  static constexpr Duration kRemembered = std::chrono::hours(1);
 
   // `why` must not contain a secret.
   void add(const http::Request& request, const std::string& why, UtcMicros now);
   void forget(const http::Request& request);
   std::vector<std::string> names_since(UtcMicros time) const;
-  // Describes each client of the last hour as refused.
+  // Describes each client of the last hour as refused. Only one that keeps trying is a problem.
   std::vector<Problem> problems(UtcMicros now) const;
 
  private:
   struct Client {
-    UtcMicros first = 0, last = 0;
-    std::uint64_t writes = 0;
+    Recurrence writes;  // its times count from 1970
     std::string why = {};
   };
 

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/files.h"
+#include "common/base/problem_table.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -263,18 +264,17 @@ std::vector<Problem> AccessTokens::problems() {
   if (tokens_.ok()) {
     if (unsaved_.empty()) {
       if (guesses_.blocked.empty() || steady_now() - guesses_.since > 2 * kGuessPeriod) return {};
-      return {{Problem::Severity::warning, "password_guessing",
-               "After many wrong passwords of sensors, the node has ignored those from " +
-                   guesses_.blocked + " for up to ten minutes.",
-               "Find that client, or limit the token to the sensor's address with --from."}};
+      return {
+          make_problem("password_guessing",
+                       "After many wrong passwords of sensors, the node has ignored those from " +
+                           guesses_.blocked + " for up to ten minutes.")};
     }
-    return {{Problem::Severity::warning, "tokens_damaged",
-             "The node could not save that the token " + unsaved_ + " is revoked.",
-             "Make room on the disk before the node restarts."}};
+    return {make_problem("disk_low",
+                         "The node could not save that the token " + unsaved_ + " is revoked.",
+                         {.advice = "Make room on the disk before the node restarts."})};
   }
-  return {{Problem::Severity::warning, "tokens_damaged",
-           "The node accepts no access token: " + tokens_.error().context + ".",
-           "Restore the file from a snapshot, or delete it. Then restart the node."}};
+  return {make_problem("file_damaged",
+                       "The node accepts no access token: " + tokens_.error().context + ".")};
 }
 
 std::vector<std::string> parameter_values(const http::Request& request, const std::string& name) {

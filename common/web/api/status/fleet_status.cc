@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <unordered_map>
 
+#include "common/base/problem_table.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/problems.h"
 
@@ -31,7 +32,6 @@ const char* condition_of(const NodeStatus& node, bool offline, bool troubled, co
 // Returns the most urgent problems as JSON. Within one severity, cloned nodes come first. Offline
 // nodes and firing rules come last, so that many of them cannot push a rare problem off the list.
 json most_urgent(std::vector<NodeProblem> all) {
-  constexpr const char* kSeverities[] = {"critical", "warning", "notice"};
   std::ranges::stable_sort(all, {}, [](const NodeProblem& each) {
     const Problem& problem = each.second;
     const std::string_view code = problem.code;
@@ -43,7 +43,7 @@ json most_urgent(std::vector<NodeProblem> all) {
     if (out.size() == FleetStatus::kProblemsMax) break;
     out.push_back({{"node", node->node.to_string()},
                    {"name", node->name},
-                   {"severity", kSeverities[static_cast<std::size_t>(problem.severity)]},
+                   {"severity", severity_name(problem.severity)},
                    {"code", problem.code},
                    {"cause", problem.cause},
                    {"advice", problem.advice},
@@ -58,16 +58,16 @@ std::vector<Problem> incomplete_revocations(const node::NodeReport& report) {
   std::vector<Problem> problems;
   for (const NodeStatus& node : report.nodes) {
     if (node.authority && std::ranges::any_of(node.logs, has_gaps))
-      return {{Problem::Severity::critical, "revocation_incomplete",
-               "This gateway lacks revocations, so it may accept readings of revoked nodes.",
-               "Start another gateway, or run `dunlin fleet publish`."}};
+      return {make_problem(
+          "revocation_incomplete",
+          "This gateway lacks revocations, so it may accept readings of revoked nodes.")};
     if (node.lacks_ends)
-      problems.push_back(
-          {Problem::Severity::warning, "revocation_incomplete",
-           "The revocation of " + node.name +
-               " does not cover all its readings on this gateway, so some may be hidden.",
-           "Run `dunlin device revoke " + node.node.to_string() +
-               "` again, and name this gateway with --gateway."});
+      problems.push_back(make_problem(
+          "revocation_incomplete",
+          "The revocation of " + node.name +
+              " does not cover all its readings on this gateway, so some may be hidden.",
+          {.advice = "Run `dunlin device revoke " + node.node.to_string() +
+                     "` again, and name this gateway with --gateway."}));
   }
   return problems;
 }
@@ -82,14 +82,15 @@ std::vector<Problem> shared_names(const node::NodeReport& report) {
       continue;
     const auto [holder, fresh] = first.try_emplace(node.name, &node);
     if (fresh || holder->second == nullptr || problems.size() == kNamesMax) continue;
-    problems.push_back(
-        {Problem::Severity::warning, "name_shared",
-         "The devices " + holder->second->node.to_string() + " and " + node.node.to_string() +
-             " are both called " + foreign_text(node.name, 64) +
-             ", so queries by name mix their readings.",
-         node.certified_class ? "Give one of them another name with `dunlin device add NAME --cell "
-                                "CELL --key node.key`, and restart it with the new bundle."
-                              : "Give one of them another `name` in [node], and restart it."});
+    problems.push_back(make_problem(
+        "name_shared",
+        "The devices " + holder->second->node.to_string() + " and " + node.node.to_string() +
+            " are both called " + foreign_text(node.name, 64) +
+            ", so queries by name mix their readings.",
+        {.advice = node.certified_class
+                       ? "Give one of them another name with `dunlin device add NAME --cell "
+                         "CELL --key node.key`, and restart it with the new bundle."
+                       : ""}));
     holder->second = nullptr;
   }
   return problems;
@@ -112,7 +113,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
                          const feature::Status& features)
     : time_(report.now.utc) {
   std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report, features);
-  std::vector<NodeProblem> all;
+  std::vector<NodeProblem> all, notices;
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only.value_or(node.node)) continue;
@@ -120,8 +121,9 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     bool troubled = false;
     const auto add = [&](std::vector<Problem> problems) {
       for (Problem& problem : problems) {
-        troubled = troubled || problem.severity != Problem::Severity::notice;
-        all.emplace_back(&node, std::move(problem));
+        const bool is_notice = problem.severity == Problem::Severity::notice;
+        troubled = troubled || !is_notice;
+        (is_notice ? notices : all).emplace_back(&node, std::move(problem));
       }
     };
     if (node.node == report.self) {
@@ -156,7 +158,8 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
                {"has_broker", report.broker.configured},
                {"sinks", json::array()},
                {"problems_total", total},
-               {"problems", most_urgent(std::move(all))}};
+               {"problems", most_urgent(std::move(all))},
+               {"notices", most_urgent(std::move(notices))}};
   for (const auto& [name, text] : features.members)
     summary[name] = json::parse(text, nullptr, false);
   summary_ = dumped(summary);

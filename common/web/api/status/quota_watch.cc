@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "common/base/data_files.h"
+#include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/series/corrector.h"
@@ -19,23 +20,18 @@ void QuotaWatch::add_to(node::NodeReport& report) {
     next_refresh_ = began + kRests * (steady_now() - began);
   }
   for (const NodeId& node : nodes_) {
-    report.problems.push_back(
-        {.severity = Problem::Severity::warning,
-         .code = "stream_quota",
-         .cause =
-             "The node has too many streams, fields or boots, so queries leave some of them out.",
+    report.problems.push_back(make_problem(
+        "over_quota",
+        "The node has too many streams, fields or boots, so queries leave some of them out.",
+        {.node = node,
          .advice = "Look at its streams in the console. If they are junk, delete and purge them, "
-                   "or run `dunlin device revoke NAME --invalidate-all`.",
-         .node = node});
+                   "or run `dunlin device revoke NAME --invalidate-all`."}));
   }
   report.problems.insert(report.problems.end(), clashes_.begin(), clashes_.end());
   const auto corrections = query::CorrectionWatch(database_).applied();
   if (!corrections.ok() && corrections.error().code == Errc::corrupt) {
-    report.problems.push_back(
-        {.severity = Problem::Severity::warning,
-         .code = "correction_broken",
-         .cause = "The node cannot read its corrections: " + corrections.error().context,
-         .advice = "Stop the node, delete tables.db and start it. The node rebuilds that file."});
+    report.problems.push_back(make_problem(
+        "tables_behind", "The node cannot read its corrections: " + corrections.error().context));
   }
   if (!corrections.ok()) return;
   for (const query::Correction& each : **corrections) {
@@ -43,19 +39,15 @@ void QuotaWatch::add_to(node::NodeReport& report) {
     if (const std::string why = query::correction_failure(each.id);
         !why.empty() && !each.undone && !unknown) {
       report.problems.push_back(
-          {.severity = Problem::Severity::warning,
-           .code = "correction_broken",
-           .cause = "The correction " + foreign_text(each.id) + " has failed: " + why + ".",
-           .advice =
-               "Run `dunlin correction undo` with that id, and make one that fits all readings."});
+          make_problem("correction_broken",
+                       "The correction " + foreign_text(each.id) + " has failed: " + why + "."));
     }
     if (each.undone || !unknown) continue;
-    report.problems.push_back(
-        {.severity = Problem::Severity::warning,
-         .code = "correction_broken",
-         .cause = "This version cannot read the correction " + foreign_text(each.id) +
-                  ", so queries of its streams fail.",
-         .advice = "Update this node, or run `dunlin correction undo` with that id."});
+    report.problems.push_back(make_problem(
+        "correction_broken",
+        "This version cannot read the correction " + foreign_text(each.id) +
+            ", so queries of its streams fail.",
+        {.advice = "Update this node, or run `dunlin correction undo` with that id."}));
   }
 }
 
@@ -93,12 +85,12 @@ Result<void> QuotaWatch::find_clashes(std::shared_ptr<const query::Catalog> cata
     if (stream == catalog->tables().end() || (wins && stream->second.dropped) ||
         clashes_.size() == kListedMax)
       continue;
-    clashes_.push_back({wins ? Problem::Severity::notice : Problem::Severity::warning,
-                        "table_name_taken",
-                        "Both a stream and a shared table or view have the name " + name +
-                            (wins ? ", so SQL finds the stream only as stream_" + name + "."
-                                  : ". Queries read the stream."),
-                        "Rename or drop one of them."});
+    clashes_.push_back(notice_unless(
+        !wins, make_problem("table_problem",
+                            "Both a stream and a shared table or view have the name " + name +
+                                (wins ? ", so SQL finds the stream only as stream_" + name + "."
+                                      : ". Queries read the stream."),
+                            {.advice = "Rename or drop one of them."})));
   }
   return {};
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/rules/alert_state.h"
 
@@ -91,12 +92,12 @@ class Readings::Collection {
       if (reading.stream == stream) keys.push_back(reading.tags);
     }
     const std::string tag = rules::busiest_tag(keys);
-    return {
-        {Problem::Severity::warning, "metrics_cut",
-         "/metrics shows only " + std::to_string(kShownMax) + " of the newest values. The stream " +
-             foreign_text(stream) + " has the most" +
-             (tag.empty() ? "." : ", and its tag " + foreign_text(tag) + " has the most values."),
-         "Name fewer fields in `readings` of [http], or use a sink for Prometheus."}};
+    return {make_problem(
+        "bad_configuration",
+        "/metrics shows only " + std::to_string(kShownMax) + " of the newest values. The stream " +
+            foreign_text(stream) + " has the most" +
+            (tag.empty() ? "." : ", and its tag " + foreign_text(tag) + " has the most values."),
+        {.advice = "Name fewer fields in `readings` of [http], or use a sink for Prometheus."})};
   }
 
   // Moves at most kShownMax readings into `page`. Those of the last page keep their places, and the

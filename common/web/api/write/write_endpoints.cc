@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
@@ -217,7 +218,7 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
   if (api == Api::influx && counts.refused > 0) {
     refused_ += counts.refused;
     last_refusal_ = text_of(counts.errors.front());
-    refused_at_ = steady_now();
+    refusals_.add(steady_now().time_since_epoch());
   }
   if (!counts.long_text.empty()) {
     long_text_ = counts.long_text;
@@ -265,24 +266,23 @@ void WriteEndpoints::add_problem(feature::Status& status) {
   const node::DiskState disk = context_.node().disk_state();
   if (options.role == Role::gateway && disk.disk_free > 0 &&
       disk.disk_free < options.disk_free_min + std::min(options.disk_free_min, kMarginBytes)) {
-    status.problems.push_back({Problem::Severity::warning, "disk_low",
-                               "The disk has " + std::to_string(disk.disk_free >> 20) +
-                                   " MiB free, and Dunlin keeps " +
-                                   std::to_string(options.disk_free_min >> 20) + " MiB of it free.",
-                               "Make room, or lower `min_free_bytes` in [storage]."});
+    status.problems.push_back(make_problem(
+        "disk_low", "The disk has " + std::to_string(disk.disk_free >> 20) +
+                        " MiB free, and Dunlin keeps " +
+                        std::to_string(options.disk_free_min >> 20) + " MiB of it free."));
   }
   const std::lock_guard lock(mutex_);
   if (!long_text_.empty() && steady_now() - long_text_at_ < std::chrono::hours(24)) {
-    status.problems.push_back(
-        {Problem::Severity::notice, "text_left_out",
-         "A point had over 16 KiB of text, and is stored without the field " + long_text_ + ".",
-         "Shorten that text if you need it."});
+    status.problems.push_back(make_notice(
+        "lines_refused",
+        "A point had over 16 KiB of text, and is stored without the field " + long_text_ + "."));
   }
-  if (refused_ == 0 || steady_now() - refused_at_ > std::chrono::minutes(15)) return;
-  status.problems.push_back(
-      {Problem::Severity::warning, "lines_refused",
-       "A client of /write sends lines that cannot be stored: " + last_refusal_,
-       "Check what the client sends. The other lines of its requests are stored."});
+  const Duration now = steady_now().time_since_epoch();
+  if (!refusals_.is_recent(now)) return;
+  status.problems.push_back(notice_unless(
+      refusals_.goes_on(now),
+      make_problem("lines_refused",
+                   "A client of /write has sent lines that cannot be stored: " + last_refusal_)));
 }
 
 }  // namespace dunlin::api

@@ -52,7 +52,7 @@ class WriteEndpoints {
   std::string long_text_;      // as in PostedBody::Counts
   Instant long_text_at_{};
   std::string last_refusal_;
-  Instant refused_at_;
+  Recurrence refusals_;
   std::jthread committer_;  // starts with the first request
 };
 

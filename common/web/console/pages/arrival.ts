@@ -14,11 +14,13 @@ const state = (done: boolean, title: Child, hint?: Child) =>
   h("p", { class: "arrival" }, h("i", { class: done ? "arrived" : "awaited" }),
     h("span", {}, h("b", {}, title), hint && muted(hint)));
 
+// Somebody waits here for a first reading, so a single refusal matters, too.
+const troubles = () => [...status.problems, ...status.notices];
 const obstacles = (problems: Problem[]) => problems.slice(0, 3).map(({ cause, advice }) =>
   h("p", { class: "caution" }, cause, h("br"), prose(advice)));
 
 const ownProblems = (...codes: string[]) =>
-  obstacles(status.problems.filter(each => each.node === status.self && codes.includes(each.code)));
+  obstacles(troubles().filter(each => each.node === status.self && codes.includes(each.code)));
 
 function firstReadings(rows: Latest[]) {
   return [table("First readings", ["Sensor", "Field", "Value", "Time"],
@@ -51,7 +53,7 @@ export function awaitDevice(page: Page, wanted = "") {
       return update(element,
         state(false, `Waiting for ${wanted || "the device"}`, "This page updates itself."),
         ownProblems("broker_not_connected"),
-        obstacles(status.problems.filter(each => /^device_(refused|copied)$/.test(each.code))), others);
+        obstacles(troubles().filter(each => /^device_(refused|copied)$/.test(each.code))), others);
     }
     const name = nameOf(device.id);
     // The machine's own figures come last, because they would crowd out its sensors.
@@ -59,7 +61,7 @@ export function awaitDevice(page: Page, wanted = "") {
       `SELECT ${COLUMNS} FROM latest('*', '*', 'stored') WHERE node = ? ` +
       `ORDER BY stream IN ('host', 'thermal') LIMIT ${SHOWN_MAX + 1}`,
       [device.id]);
-    const problems = status.problems.filter(each => each.node === device.id);
+    const problems = troubles().filter(each => each.node === device.id);
     const offline = device.condition === "offline";
     update(element,
       state(!offline, `${name} ${offline ? "has joined, but is offline" : "has joined"}`),
@@ -90,7 +92,7 @@ export function awaitSensor(page: Page) {
         : sensors === 0 ? state(false, "Waiting for a new sensor", "This page updates itself.")
         : [state(true, sensors > 1 ? `${sensors} new sensors report` : "A new sensor reports"),
           firstReadings(fresh), link("#/", "See it in Overview")],
-      ownProblems("writes_refused", "lines_refused", "input_failing", "not_reloaded"));
+      ownProblems("writes_refused", "lines_refused", "input_failing", "bad_configuration"));
   }, SECOND);
   page.on("nodes", load.soon);
   page.on("readings", load.soon);

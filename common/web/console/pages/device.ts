@@ -165,7 +165,8 @@ export function device(page: Page) {
     peak = missing && Math.max(peak, missing);
     showTitle();
     update(details, facts(known, report, peak));
-    const own = listed.filter(problem => problem.node === id);
+    // An agent records no events, so its notices show here.
+    const own = [...listed, ...isGateway() ? [] : status.notices].filter(problem => problem.node === id);
     const shown = expanded ? own : own.slice(0, PROBLEMS_AT_FIRST);
     update(problems, problemList(shown, false), shown.length < own.length &&
       button(`Show more (${number(own.length - shown.length)})`, () => {

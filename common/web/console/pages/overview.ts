@@ -25,8 +25,7 @@ function headline(tally?: Tally) {
   const { all = 0, firing = 0, silent = 0 } = tally ?? {};
   if (isAlone() || !isGateway() || (!devices && all > 0)) {
     if (!tally) return "Overview";
-    const others = problems.filter(({ severity, code }) =>
-      severity !== "notice" && !(firing && code === "rule_firing")).length;
+    const others = problems.filter(({ code }) => !(firing && code === "rule_firing")).length;
     const troubles = [firing && count(firing, "alarm"), silent && `${number(silent)} silent`,
       others && count(others, "problem")].filter(Boolean).join(", ");
     if (!all) return troubles ? `No readings yet; ${troubles}` : "No readings yet";

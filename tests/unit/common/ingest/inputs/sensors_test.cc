@@ -33,7 +33,18 @@ TEST(Sensors, NamesAreToldApart) {
   EXPECT_THAT(sensors.missing(), ElementsAre(Pair("1-0049", "Core 9")));
 }
 
-TEST(SensorInput, ReportsMissingSensorsOnce) {
+TEST(SensorInput, SaysNothingWithoutAnOptionalSensor) {
+  test::FakeSink sink;
+  std::atomic<int> looks = 0;
+  test::InputRun run(
+      sink, make_sensor_input({.stream = "s", .place = "there", .interval = 1ms, .optional = true},
+                              [&](Sensors&) { ++looks; }));
+  ASSERT_TRUE(test::eventually([&] { return looks > 0; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink.reports(), SizeIs(0));
+}
+
+TEST(SensorInput, ReportsMissingSensorsOnceForEachSearch) {
   test::FakeSink sink;
   std::atomic<int> looks = 0;
   test::InputRun run(sink, make_sensor_input({"s", "there", 1ms}, [&](Sensors&) { ++looks; }));

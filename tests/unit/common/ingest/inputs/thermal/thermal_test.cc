@@ -49,13 +49,5 @@ TEST_F(ThermalInputTest, ReadsThermalZonesAndHwmonSensors) {
             (Field{"cpu-thermal", FieldType::decimal, "Cel", 3}));
 }
 
-TEST_F(ThermalInputTest, ReportsMissingSensorsOnceAndStopsPromptly) {
-  test::InputRun run(sink_, input());
-  ASSERT_TRUE(test::eventually([&] { return !sink_.reports().empty(); }));
-  EXPECT_TRUE(run.stop().ok());
-  EXPECT_THAT(sink_.reports(), SizeIs(1));
-  EXPECT_EQ(sink_.rows(), 0u);
-}
-
 }  // namespace
 }  // namespace dunlin::inputs

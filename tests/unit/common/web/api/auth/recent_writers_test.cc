@@ -18,7 +18,7 @@ TEST(RecentWriters, KeepsTheNewestClientsForAnHour) {
   ASSERT_EQ(problems.size(), RecentWriters::kClientsMax);
   EXPECT_THAT(problems[0].cause, testing::HasSubstr("98 writes from 10.0.0.1,"));
   EXPECT_EQ(problems[0].since, 2);
-  EXPECT_TRUE(writers.problems(100 + RecentWriters::kRemembered.count()).empty());
+  EXPECT_TRUE(writers.problems(100 + Recurrence::kRemembered.count()).empty());
 }
 
 }  // namespace
