@@ -6,7 +6,7 @@ target_compile_options(dunlin_micro PRIVATE -O2)
 add_subdirectory(updater)
 dunlin_library(agent COLD
   SOURCES
-    agent.cc agent_config.cc footprint.cc modules.cc
+    agent.cc agent_config.cc modules.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
     manage/input_reports.cc manage/link_orders.cc rules/outputs.cc rules/rules.cc
     manage/schema_reports.cc manage/updates.cc
@@ -15,14 +15,6 @@ dunlin_library(agent COLD
 dunlin_program(dunlin-agent
   SOURCES main.cc
   DEPS dunlin::agent dunlin_metered_heap)
-# The script saves memory (docs/decisions/0008). Not every linker understands it.
-if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  set(script ${CMAKE_CURRENT_SOURCE_DIR}/busy_code.ld)
-  include(CheckLinkerFlag)
-  check_linker_flag(CXX -Wl,-T,${script} DUNLIN_LINKER_ORDERS_CODE)
-  target_link_options(dunlin-agent PRIVATE $<$<BOOL:${DUNLIN_LINKER_ORDERS_CODE}>:-T${script}>)
-  set_target_properties(dunlin-agent PROPERTIES LINK_DEPENDS ${script})
-endif()
 
 # The agent loads these modules when its configuration has [http] listen, or [tables].
 add_library(dunlin-agent-http MODULE http_module_entry.cc)

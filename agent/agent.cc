@@ -1,10 +1,11 @@
 #include "agent/agent.h"
 
+#include <malloc.h>
+
 #include <memory>
 #include <utility>
 #include <vector>
 
-#include "agent/footprint.h"
 #include "agent/manage/commands.h"
 #include "agent/manage/input_reports.h"
 #include "agent/manage/reconciler.h"
@@ -27,6 +28,14 @@
 namespace dunlin::agent {
 
 namespace {
+
+// Makes malloc save memory rather than time: one heap for all threads, and freed blocks go back to
+// the system. Call it before starting threads that allocate.
+void keep_heap_small() {
+  mallopt(M_ARENA_MAX, 1);
+  mallopt(M_MMAP_THRESHOLD, 128 * 1024);
+  mallopt(M_TRIM_THRESHOLD, 256 * 1024);
+}
 
 // The operator's agent takes settings, too, but knows nothing about the devices.
 Result<api::SettingsCheck::Warnings> check_for_any_device(const std::vector<std::string>&,
@@ -93,17 +102,13 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
     return {};
   };
   start_http();
-  drop_startup_pages();
-  // A TLS handshake maps many pages of library code that are rarely needed later. Unmap them
-  // whenever the agent connects, to keep its resident memory small.
-  device.node().on_connection(drop_startup_pages);
-  Instant drop_at{};
+  Instant trim_at{};
   const auto work = [&] {
     const Duration pause = reconciler.work();
-    // Free the pages of code that rarely runs. A device with a rule is never idle.
-    if (pause == Handler::kIdle || steady_now() >= drop_at) {
-      drop_startup_pages();
-      drop_at = steady_now() + std::chrono::minutes(10);
+    // Return the free pages of the heap. A device with a rule is never idle.
+    if (pause == Handler::kIdle || steady_now() >= trim_at) {
+      malloc_trim(0);
+      trim_at = steady_now() + std::chrono::minutes(10);
     }
     return pause;
   };

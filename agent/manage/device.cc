@@ -4,7 +4,6 @@
 
 #include <set>
 
-#include "agent/footprint.h"
 #include "common/base/config/nearest.h"
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
@@ -67,10 +66,7 @@ Result<void> Device::open() {
     if (!listed) announced_inputs_.clear();
   }
   if (options.tables) options.capabilities.emplace_back(fleet::kTablesCapability);
-  // Each step of the start runs other code, whose pages would add up to the peak of memory.
-  drop_startup_pages();
   DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
-  drop_startup_pages();
   session_ = {};
   gate_.open(*database_, node());
   for (const auto& [filter, callback] : subscriptions_)

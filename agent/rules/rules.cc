@@ -2,7 +2,6 @@
 
 #include <cmath>
 
-#include "agent/footprint.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/alert_report.h"
@@ -235,7 +234,6 @@ void Rules::take(const StreamSchema& schema, const Rows& rows, bool since_boot) 
 }
 
 void Rules::catch_up() {
-  bool scanned = false;
   for (Running& running : running_) {
     std::unique_lock lock(mutex_);
     if (!running.evaluated || running.caught_up || !knows_time_) continue;
@@ -257,9 +255,8 @@ void Rules::catch_up() {
                 {{"rule", running.rule.name}, {"error", read.error().message()}});
     lock.lock();
     if (!reader.ok()) running.engine.warn(reader.error().context, now);
-    running.caught_up = scanned = true;
+    running.caught_up = true;
   }
-  if (scanned) drop_startup_pages();  // only the start of a rule needs the code of queries
 }
 
 Duration Rules::evaluate() {

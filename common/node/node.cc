@@ -406,19 +406,6 @@ void Node::on_readings(OnReadings callback) {
   });
 }
 
-void Node::on_connection(std::function<void()> callback) {
-  {
-    const std::lock_guard lock(connection_mutex_);
-    on_connection_ = std::move(callback);
-  }
-  if (link_.connected()) notify_connection();
-}
-
-void Node::notify_connection() {
-  const std::lock_guard lock(connection_mutex_);
-  if (on_connection_) on_connection_();
-}
-
 // Once the event loop has stopped, we cannot check. To be safe, every node then counts as revoked.
 bool Node::revoked(const NodeId& who) {
   return ask([&](const Moment&) { return replica_.revoked(who); }).value_or(true);
@@ -490,16 +477,11 @@ NodeReport Node::report(Logs logs) {
 
 // ---- the transport's thread ----
 
-void Node::on_handshake() {
-  notify_connection();
-}
-
 void Node::on_connected() {
   post([this](const Moment& now) {
     link_.up();
     step(now, LinkUp{});
     leave_backbone();
-    notify_connection();
   });
 }
 
@@ -514,7 +496,6 @@ void Node::on_disconnected(const Error& reason) {
       problems_.clear("protocols");
     count_link();  // the pause before the next attempt depends on the cost of this one
     step(now, LinkDown{});
-    notify_connection();  // even a failed attempt maps much code of OpenSSL
   });
 }
 

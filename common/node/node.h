@@ -108,9 +108,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Disk& disk() { return *disk_; }
   void on_replicated(OnReplicated callback) override;
   void on_readings(OnReadings callback) override;
-  // Sets a callback that runs after each connect to the broker, and repeatedly during handshakes.
-  // Runs it immediately if already connected. Calls may come from any thread, but never overlap.
-  void on_connection(std::function<void()> callback);
 
   // Flushes, disconnects from the broker and stops. Idempotent.
   void stop();
@@ -127,7 +124,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& signer,
        Verifier& verifier, std::unique_ptr<Verifier> ahead);
 
-  void on_handshake() override;
   void on_connected() override;
   void on_disconnected(const Error& reason) override;
   void on_message(std::string_view topic, ByteView payload, bool retained) override;
@@ -143,7 +139,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Instant next_wake(Instant current) const;  // the caller must hold both locks, turn_ and mutex_
   void wait_for_work(std::unique_lock<std::mutex>& lock);
   void run();
-  void notify_connection();
   void step(const Moment& now, replication::Input input);
   void retry_parked(const Moment& now);
   void carry_out(const Moment& now);
@@ -193,8 +188,6 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   replication::Ticket last_ticket_ = 0;     // guarded by mutex_
   replication::Ticket durable_ticket_ = 0;  // guarded by mutex_
 
-  std::mutex connection_mutex_;
-  std::function<void()> on_connection_;  // guarded by connection_mutex_
   BrokerLink link_{transport_ != nullptr};
   ProblemList problems_{[this] { report_problems(); }};
   std::atomic<std::uint64_t> messages_dropped_{0};

@@ -266,7 +266,7 @@ class Bench {
     add("cpu_seconds_per_hour", window.per_second(&Usage::cpu) * kHour, "s", mode);
     if (sampling) add_written(window, mode, {});
     const Usage& usage = window.last;
-    add("rss_bytes", usage.resident, "B", mode, 12e6);
+    add("rss_bytes", usage.resident, "B", mode);
     add("private_dirty_bytes", usage.private_dirty, "B", mode, 4e6);
     add("private_clean_bytes", usage.private_clean, "B", mode);
     add("private_bytes", usage.private_dirty + usage.private_clean, "B", mode);

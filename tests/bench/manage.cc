@@ -6,6 +6,7 @@
 #include "common/base/wall_clock.h"
 #include "tests/bench/fleet.h"
 #include "tests/support/eventually.h"
+#include "tests/support/memory.h"
 
 namespace dunlin::bench {
 
@@ -13,10 +14,7 @@ namespace {
 
 // Returns the memory of a process that the kernel cannot drop: its heap, stacks and data.
 double anonymous_bytes(test::Member& member) {
-  const std::string line = "RssAnon:";
-  const std::string status =
-      read_small_file("/proc/" + std::to_string(member.process().pid()) + "/status").value();
-  return 1024 * std::atof(status.c_str() + status.find(line) + line.size());
+  return static_cast<double>(test::memory_of(member.process().pid(), "RssAnon"));
 }
 
 // Runs `dunlin setting set`, and returns the milliseconds until the device runs with the setting.

@@ -17,6 +17,7 @@
 #include "tests/bench/replicate.h"
 #include "tests/support/eventually.h"
 #include "tests/support/http_client.h"
+#include "tests/support/memory.h"
 #include "tests/support/process.h"
 #include "tests/support/temp_dir.h"
 
@@ -37,18 +38,6 @@ constexpr auto kLiveStreams = {"live_a", "live_b"};
 
 double cpu_seconds_now() {
   return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
-}
-
-std::uint64_t peak_rss(pid_t pid) {
-  std::ifstream file("/proc/" + std::to_string(pid) + "/status");
-  for (std::string word; file >> word;) {
-    if (word == "VmHWM:") {
-      std::uint64_t kilobytes = 0;
-      file >> kilobytes;
-      return kilobytes * 1024;
-    }
-  }
-  return 0;
 }
 
 // Returns the time of the first log line with this event, in seconds since 1970.
@@ -267,8 +256,8 @@ class DunlinRun {
       const std::string alone = config("agent", test::free_port(), track() + input());
       DUNLIN_ASSIGN(ChildProcess writer, start("dunlin-agent", alone, "writer.log"));
       DUNLIN_TRY(wait_event("writer.log", "input_ended"));
-      add("peak_rss_bytes", static_cast<double>(peak_rss(writer.pid())), "B", 12e6, false,
-          "agent offline");
+      add("peak_anonymous_bytes", static_cast<double>(test::peak_anonymous_of(writer.pid())), "B",
+          8e6, false, "agent offline");
       writer.kill(SIGTERM);
       if (!writer.wait(std::chrono::seconds(30))) return {Errc::timeout, "the agent does not stop"};
     }
@@ -442,8 +431,12 @@ class DunlinRun {
     // never report a negative loss.
     add("lost_readings", static_cast<double>(std::max<std::int64_t>(0, readings_ - at_gateway)),
         "1", 0.0);
-    add("peak_rss_bytes", static_cast<double>(peak_rss(agent_.pid())), "B", 12e6, false, "agent");
-    add("peak_rss_bytes", static_cast<double>(peak_rss(gateway_.pid())), "B", {}, false, "gateway");
+    add("peak_anonymous_bytes", static_cast<double>(test::peak_anonymous_of(agent_.pid())), "B",
+        8e6, false, "agent");
+    add("peak_rss_bytes", static_cast<double>(test::memory_of(agent_.pid(), "VmHWM")), "B", {},
+        false, "agent");
+    add("peak_rss_bytes", static_cast<double>(test::memory_of(gateway_.pid(), "VmHWM")), "B", {},
+        false, "gateway");
     const double per_reading = 1.0 / static_cast<double>(std::max<std::int64_t>(1, readings_));
     std::optional<double> wire_bound;
     const bool bounded = options_.mode != Mode::trickle && options_.mode != Mode::hostile &&

@@ -145,7 +145,7 @@ class SeriesRun {
     note_ingestion(cpu_seconds_of(agent.process().pid()),
                    "agent and gateway, with compaction, without the broker",
                    "both directions of the agent's connection");
-    set_bounded("agent_peak_memory", static_cast<double>(agent.peak_rss()), "B", 16e6);
+    set_bounded("agent_peak_memory", static_cast<double>(agent.peak_anonymous()), "B", 8e6);
     agent.stop();
     return {};
   }

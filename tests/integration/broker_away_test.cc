@@ -12,11 +12,7 @@ using test::Fleet;
 using test::Member;
 
 constexpr std::int64_t kReadings = 1'000'000;
-#ifdef NDEBUG
-constexpr std::uint64_t kAgentBytesMax = 20'000'000;
-#else
-constexpr std::uint64_t kAgentBytesMax = 20'000'000 + 4'000'000;  // unoptimised code is larger
-#endif
+constexpr std::uint64_t kAgentBytesMax = 8'000'000;
 
 std::string model(std::int64_t readings) {
   return "[[input]]\ntype = \"model\"\nstream = \"greenhouse_model\"\nseed = 7\nspeed = 0\n"
@@ -44,7 +40,7 @@ TEST(BrokerAway, ABacklogLargerThanAnyBufferArrivesNewestFirst) {
   EXPECT_GE(head, kReadings / 1000);
   // These readings exceed what the transport, its socket and the agent's queues can hold.
   EXPECT_GT(agent.sql_integer("SELECT sum(length(body)) FROM segments"), 2'000'000);
-  EXPECT_LT(agent.peak_rss(), kAgentBytesMax);
+  EXPECT_LT(agent.peak_anonymous(), kAgentBytesMax);
 
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   // The gateway gets the newest readings first. The order is not strict, because a reading may have
@@ -75,7 +71,7 @@ TEST(BrokerAway, ABacklogLargerThanAnyBufferArrivesNewestFirst) {
   EXPECT_EQ(agent.sql(digest).rows.size(), 1u);
   EXPECT_EQ(gateway.sql(digest).rows, agent.sql(digest).rows);
   EXPECT_EQ(gateway.readings(), kReadings);
-  EXPECT_LT(agent.peak_rss(), kAgentBytesMax);
+  EXPECT_LT(agent.peak_anonymous(), kAgentBytesMax);
 }
 
 // The broker restarts while readings are appended. The nodes must recover without a restart.

@@ -48,7 +48,6 @@ class Peer final : public TransportEvents {
     return transport_->publish(topic, as_bytes(text), options);
   }
 
-  void on_handshake() override { shook_hands_ = true; }
   void on_connected() override { ++connected_; }
   void on_disconnected(const Error& reason) override {
     const std::lock_guard lock(mutex_);
@@ -80,10 +79,8 @@ class Peer final : public TransportEvents {
     return reasons_;
   }
   int connected() const { return connected_; }
-  bool shook_hands() const { return shook_hands_; }
 
  private:
-  std::atomic<bool> shook_hands_{false};
   std::atomic<int> connected_{0};
   std::mutex mutex_;
   std::vector<std::string> messages_;
@@ -597,8 +594,6 @@ TEST(MqttTransportTls, TrustsItsAuthorityAndTheRightNameOnly) {
   wrong_name.start(options, {});
   EXPECT_THAT(wrong_name.disconnects(), HasSubstr("certificate does not name 127.0.0.1"));
   EXPECT_EQ(wrong_name.connected(), 0);
-  // A quick handshake may fall between two polls, so any of them counts.
-  EXPECT_TRUE(eventually([&] { return right.shook_hands() || wrong_name.shook_hands(); }));
   wrong_name.transport().stop(true);
 
   options.client_id = "c";
@@ -626,7 +621,6 @@ TEST(MqttTransportTls, ReportsNoHandshakeWhileTheBrokerIsAway) {
   a.start(options, {});
   ASSERT_TRUE(eventually([&] { return a.reasons().size() >= 4; }));
   EXPECT_THAT(a.disconnects(), HasSubstr("Connection refused"));
-  EXPECT_FALSE(a.shook_hands());
 }
 
 // The port closes after the first connection, so a diagnosis would report "Connection refused".

@@ -11,6 +11,7 @@
 #include <sstream>
 
 #include "tests/support/eventually.h"
+#include "tests/support/memory.h"
 
 namespace dunlin::test {
 
@@ -238,12 +239,11 @@ std::vector<json> Member::events(const std::string& event) const {
 }
 
 std::uint64_t Member::peak_rss() const {
-  std::ifstream file("/proc/" + std::to_string(process_.pid()) + "/status");
-  for (std::string word; file >> word;) {
-    std::uint64_t kilobytes = 0;
-    if (word == "VmHWM:" && file >> kilobytes) return kilobytes * 1024;
-  }
-  return 0;
+  return memory_of(process_.pid(), "VmHWM");
+}
+
+std::uint64_t Member::peak_anonymous() const {
+  return peak_anonymous_of(process_.pid());
 }
 
 Member::Printed Member::command(std::vector<std::string> args) const {

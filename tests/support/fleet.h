@@ -93,6 +93,8 @@ class Member {
 
   // Returns the highest resident memory so far.
   std::uint64_t peak_rss() const;
+  // Returns the same without the mapped files, which the kernel can reclaim.
+  std::uint64_t peak_anonymous() const;
 
   // Runs the program with `--config` and other arguments; returns its exit code and output.
   struct Printed {

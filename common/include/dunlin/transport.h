@@ -28,8 +28,6 @@ struct PublishOptions {
 class TransportEvents {
  public:
   virtual ~TransportEvents() = default;
-  // Called repeatedly during the first moments of a TLS handshake.
-  virtual void on_handshake() {}
   // Called once the transport is connected and the broker has accepted every subscription.
   virtual void on_connected() = 0;
   virtual void on_disconnected(const Error& reason) = 0;

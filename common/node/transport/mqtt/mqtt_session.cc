@@ -223,12 +223,10 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
   meter_.add(lookup_bytes(url_));
   const mqtt::token_ptr connected =
       client_->connect(connect_options(will, keep_alive), nullptr, answers_);
+  // Find the socket early, so that the bytes of a refused handshake count, too.
   for (int n = 0; url_.tls && n < kHandshakePolls && !settles_within(kHandshakePoll); ++n) {
     find_socket(others);
-    // An agent unmaps its code at each call, which is too costly for all attempts of an outage.
-    const TcpState state = tcp().value_or(TcpState());
-    if (state.ended) break;
-    if (state.packets_received > 0) events_.on_handshake();
+    if (socket_.get() >= 0) break;
   }
   for (int n = 0; will.topic.empty() && n < kWakesMax; ++n) {
     const bool settled = settles_within(kFirstWakeAfter * (1 << n));

@@ -30,8 +30,8 @@ namespace dunlin {
 // lock, so we never call Paho while holding a lock that they take.
 class MqttSession final : private mqtt::callback {
  public:
-  // `options`, `events` and `meter` must outlive the session. The session uses only two callbacks
-  // of `events`: on_message() on Paho's thread, and on_handshake() from within connect().
+  // `options`, `events` and `meter` must outlive the session. The session calls only
+  // on_message() of `events`, on Paho's thread.
   MqttSession(const TransportOptions& options, int protocol, const BrokerUrl& url,
               TransportEvents& events, LinkMeter& meter);
   // Ends the connection, with a DISCONNECT unless abandon() or close() was called.

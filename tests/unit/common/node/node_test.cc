@@ -570,23 +570,6 @@ TEST_F(NodeTest, TheBacklogWaitsWhileMuchIsUnsent) {
   EXPECT_TRUE(eventually([&] { return wire_->published_to(answer); }));
 }
 
-TEST_F(NodeTest, TellsOfEachConnectionAndItsHandshake) {
-  start();
-  std::atomic<int> told = 0;
-  node_->on_connection([&] { told += 1; });
-  wire_->events().on_connected();
-  EXPECT_TRUE(eventually([&] { return told == 1; }));
-  wire_->events().on_disconnected({Errc::io, "gone"});
-  EXPECT_TRUE(eventually([&] { return told == 2; }));
-  wire_->events().on_connected();
-  EXPECT_TRUE(eventually([&] { return told == 3; }));
-  node_->on_connection([&] { told += 10; });
-  EXPECT_EQ(told, 13);
-  wire_->events().on_handshake();
-  EXPECT_EQ(told, 23);
-  node_->stop();  // stop now, because a callback refers to local variables
-}
-
 TEST_F(NodeTest, IsPresentInEveryCell) {
   options_.replica.cells = {"north", "south"};
   start_gateway();
