@@ -32,6 +32,12 @@ add_library(dunlin_cctz INTERFACE)
 target_include_directories(dunlin_cctz SYSTEM INTERFACE ${CCTZ_INCLUDE_DIR})
 target_link_libraries(dunlin_cctz INTERFACE ${CCTZ_LIBRARY})
 
+find_path(RE2_INCLUDE_DIR re2/re2.h REQUIRED)
+find_library(RE2_LIBRARY re2 REQUIRED)
+add_library(dunlin_re2 INTERFACE)
+target_include_directories(dunlin_re2 SYSTEM INTERFACE ${RE2_INCLUDE_DIR})
+target_link_libraries(dunlin_re2 INTERFACE ${RE2_LIBRARY})
+
 find_path(MODBUS_INCLUDE_DIR modbus/modbus.h REQUIRED)
 find_library(MODBUS_LIBRARY modbus REQUIRED)
 add_library(dunlin_modbus INTERFACE)

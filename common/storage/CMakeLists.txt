@@ -4,7 +4,8 @@ dunlin_library(storage CORE
     open.cc history.cc history_records.cc quarantine.cc table_snapshots.cc rollbacks.cc row_values.cc salvage.cc schema.cc scrub.cc set_aside.cc
     presence.cc sources.cc sql_words.cc sqlite.cc regexp.cc sandbox.cc slow_functions.cc views.cc
     backup.cc page_checksums.cc page_file.cc remains.cc repair.cc salvage_history.cc unused_definitions.cc expired.cc
-  DEPS dunlin::codec SQLite::SQLite3)
+  DEPS dunlin::codec SQLite::SQLite3
+  PRIVATE_DEPS dunlin_re2)
 
 # Replaces the allocator of each program that links it.
 add_library(dunlin_metered_heap OBJECT metered_heap.cc)

@@ -1,30 +1,31 @@
 #pragma once
 
-#include <functional>
 #include <memory>
-#include <optional>
 
 #include "common/storage/sqlite.h"
 
+namespace re2 {
+class RE2;
+}
+
 namespace dunlin::storage {
 
-// A compiled regular expression, for callers other than SQL. Immutable and cheap to copy.
+// A regular expression of RE2, with bounded memory. It never backtracks, so its time is linear in
+// the length of the text. Thread-safe and cheap to copy.
 class Regexp {
  public:
-  // Takes the patterns of REGEXP. Returns `invalid_argument` with a text such as "lacks a )".
+  // A dot also matches a line feed. Returns `invalid_argument` with a text such as "is too long".
   static Result<Regexp> compile(std::string_view pattern);
-  // Returns whether the pattern matches anywhere, or nothing as soon as `expired` returns true.
-  std::optional<bool> search(std::string_view text, const std::function<bool()>& expired) const;
+  // Returns whether the pattern matches anywhere.
+  bool search(std::string_view text) const;
+  // Returns an upper bound on the steps that search() takes for each byte.
+  std::uint64_t cost() const;
 
  private:
-  struct Program;
-  std::shared_ptr<const Program> program_;
+  std::shared_ptr<const re2::RE2> compiled_;
 };
 
-// Implements the SQL operator `text REGEXP pattern`, which is true if the pattern matches anywhere
-// in the text. It never backtracks, so its time is linear in the length of the text.
-// docs/reference/sql.md describes the patterns. Fails as soon as `expired` returns true.
-void sql_regexp(sqlite3_context* context, sqlite3_value** arguments,
-                const std::function<bool()>& expired);
+// Implements the SQL operator `text REGEXP pattern` (docs/reference/sql.md).
+void sql_regexp(sqlite3_context* context, sqlite3_value** arguments);
 
 }  // namespace dunlin::storage

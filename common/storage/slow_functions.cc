@@ -167,7 +167,7 @@ void call_limited(sqlite3_context* out, int count, sqlite3_value** values) {
     const std::string error = "the arguments of " + std::string(name) + "() are too large";
     return sqlite3_result_error(out, error.c_str(), -1);
   }
-  if (name == "regexp") return sql_regexp(out, values, limited.expired);
+  if (name == "regexp") return sql_regexp(out, values);
   if (match_directly(name, given, out)) return;
   const Result<void> called = limited.originals->call(name, given, out);
   if (called.ok()) return;

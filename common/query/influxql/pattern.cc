@@ -64,8 +64,8 @@ bool Pattern::matches(std::string_view text, const std::function<bool()>& expire
            : at_end_ ? text.ends_with(literal)
                      : text.find(literal) != text.npos;
   };
-  const bool found = !expired() && (regexp_ ? regexp_->search(text, expired).value_or(false)
-                                            : std::ranges::any_of(literals_, occurs));
+  const bool found =
+      !expired() && (regexp_ ? regexp_->search(text) : std::ranges::any_of(literals_, occurs));
   if (known_.size() < kKnownMax && text.size() <= kKnownBytesMax) known_.emplace(text, found);
   return found;
 }

@@ -53,10 +53,10 @@ TEST_F(RegexpTest, KnowsClassesAndUtf8) {
   EXPECT_EQ(db_.query_integer("SELECT (NULL REGEXP 'a') IS NULL").value(), 1);
 }
 
-TEST_F(RegexpTest, FoldsALetterOrRefusesIt) {
+TEST_F(RegexpTest, FoldsTheCaseOfAllLetters) {
   EXPECT_EQ(match("ДоМ Ёя Ø 家°", "(?i)^дО[л-н] ёЯ ø 家°$"), 1);
   EXPECT_EQ(match("×", "(?i)÷"), 0);
-  EXPECT_EQ(match("Ł", "(?i)ł"), -1);
+  EXPECT_EQ(match("Ł", "(?i)ł"), 1);
   EXPECT_EQ(match("Ł", "[Łł]"), 1);
 }
 
@@ -65,8 +65,8 @@ TEST_F(RegexpTest, EndsForHostilePatterns) {
   EXPECT_EQ(match(std::string(100'000, 'a'), "((a*)*|a+)+b"), 0);
   EXPECT_EQ(match(std::string(1'000'000, 'a'), "a{999}b"), -1);
   EXPECT_EQ(match("a", std::string(900, '(')), -1);
-  for (const char* wrong : {"(", ")", "[a", "*", "a{2,1}", "a{", "\\", "(a)\\1", "(a{999}){999}",
-                            "[z-a]", "[[:alpha:]]"})
+  for (const char* wrong :
+       {"(", ")", "[a", "*", "a{2,1}", "\\", "(a)\\1", "(a{999}){999}", "[z-a]"})
     EXPECT_EQ(match("a", wrong), -1) << wrong;
 }
 

@@ -49,7 +49,7 @@ TEST(InfluxQlParser, SaysWhatIsWrongAndWhere) {
            {"SELECT a FROM m WHERE time > 99999999999999w", "longer than 292 years"},
            {"SELECT a FROM m WHERE a =~ 'x'", "a regular expression such as"},
            {"SELECT a FROM /m", "does not end"},
-           {"SELECT a FROM /(m/", "the regular expression \"(m\" lacks a )"},
+           {"SELECT a FROM /(m/", "the regular expression \"(m\" is invalid: missing )"},
            {"SELECT a FROM m WHERE a = $b", "missing parameter: \"b\""},
            {"SELECT a FROM m ORDER BY a", "only ORDER BY time"},
            {"SELECT a FROM m LIMIT 1.5", "whole number"},
