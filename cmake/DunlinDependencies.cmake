@@ -51,7 +51,7 @@ add_library(dunlin_snappy INTERFACE)
 target_include_directories(dunlin_snappy SYSTEM INTERFACE ${SNAPPY_INCLUDE_DIR})
 target_link_libraries(dunlin_snappy INTERFACE ${SNAPPY_LIBRARY})
 
-# The HTTP client. Debian splits cpp-httplib into a header and a shared library, which was built with
+# The HTTP client of tests. Debian splits cpp-httplib into a header and a shared library, which was built with
 # TLS. That changes the layout of its classes, so our code needs the same definition. The package of
 # Debian 12 has no CMake configuration.
 find_path(HTTPLIB_INCLUDE_DIR httplib.h REQUIRED)

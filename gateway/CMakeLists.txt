@@ -29,7 +29,7 @@ foreach(name ${features})
     dunlin_library(gateway_${name} COLD
       SOURCES ${sources}
       DEPS ${started}
-      PRIVATE_DEPS CURL::libcurl dunlin_httplib dunlin_mbedcrypto nlohmann_json::nlohmann_json)
+      PRIVATE_DEPS CURL::libcurl dunlin_mbedcrypto nlohmann_json::nlohmann_json)
   endif()
   list(APPEND started dunlin::gateway_${name})
 endforeach()

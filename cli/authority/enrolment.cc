@@ -4,8 +4,9 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/gateway_call.h"
 #include "cli/authority/join_tokens.h"
+#include "cli/authority/remote_node.h"
+#include "common/base/wall_clock.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
@@ -38,6 +39,40 @@ Result<Signature> read_signature(const std::string& hex) {
 }
 
 using security::NodeKey;
+
+// One HTTPS request of a node that joins or renews.
+struct GatewayCall {
+  std::string gateway;  // https://HOST[:PORT]
+  std::string path;
+  std::string body = {};                   // JSON for a POST; "" for a GET
+  const Certificate* authority = nullptr;  // null trusts anybody
+  std::string member = {};                 // the data directory whose certificate we show
+
+  struct Answer : client::Answer {
+    std::vector<std::string> hosts;  // all names in the gateway's certificate, if we checked it
+  };
+  // The error is `not_connected` if another attempt may succeed.
+  Result<Answer> send(const ProxySettings& proxies) const {
+    RemoteNode::Options options{.url = gateway,
+                                .trust = RemoteNode::Anybody(),
+                                .proxies = proxies,
+                                .deadline = steady_now() + std::chrono::seconds(50)};
+    if (authority != nullptr) options.trust = RemoteNode::FleetGateway{*authority};
+    if (!member.empty()) {
+      options.certificate_file = security::certificate_file(member);
+      options.key_file = security::key_file(member);
+    }
+    DUNLIN_ASSIGN(RemoteNode node, RemoteNode::open(std::move(options)));
+    Answer answer;
+    const Result<void> sent = node.send({body.empty() ? "GET" : "POST", path, body}, answer,
+                                        [&] { return answer.body.size() < (64 << 10); });
+    if (!sent.ok() && sent.error().reason == client::kNoAnswer)
+      return {Errc::not_connected, gateway + " closed the connection, or did not answer in time"};
+    DUNLIN_TRY(sent);
+    answer.hosts = node.hosts();
+    return answer;
+  }
+};
 
 // Fetches the authority's certificate and checks that it is self-signed with the expected key.
 Result<Certificate> fetch_authority(const std::string& gateway, const NodeId& authority,

@@ -1,12 +1,13 @@
 #include "cli/client/client.h"
 
 #include <grp.h>
-#include <httplib.h>
+#include <unistd.h>
 
 #include <filesystem>
+#include <thread>
 
 #include "cli/authority/fleet_folder.h"
-#include "cli/authority/trust.h"
+#include "cli/authority/remote_node.h"
 #include "cli/client/json_rows.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -17,7 +18,6 @@
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/series/read_set.h"
-#include "common/web/http/tls.h"
 
 namespace dunlin::cli {
 
@@ -58,32 +58,6 @@ Result<client::Transport> local_transport(const Target& target) {
       });
 }
 
-Error unanswered(const Target& target, httplib::Error why) {
-  if (why == httplib::Error::Connection || why == httplib::Error::ConnectionTimeout)
-    return {Errc::not_connected,
-            target.url +
-                " does not answer; start the gateway, or name another node with --url or --config",
-            client::kNotRunning};
-  if (target.pin && why != httplib::Error::Read && why != httplib::Error::Write &&
-      why != httplib::Error::Canceled && target.url.starts_with("https://"))
-    return {Errc::untrusted,
-            target.url +
-                (target.pin->empty() ? " shows no certificate that this machine trusts"
-                                     : " does not show the expected key") +
-                "; check the address, and run `dunlin login`",
-            kUnknownServer};
-  if (why == httplib::Error::SSLServerVerification)
-    return {Errc::untrusted, target.url +
-                                 " has no certificate of this fleet for that host name, is "
-                                 "revoked, or is no gateway; use a name "
-                                 "that `dunlin device add --host` gave to the gateway"};
-  if (why == httplib::Error::SSLConnection)
-    return {Errc::untrusted,
-            "TLS with " + target.url +
-                " failed; use the port of the gateway's [https] and credentials of its fleet"};
-  return client::no_answer(target.url);
-}
-
 Result<security::Certificate> authority_in(const std::string& path, bool folder) {
   if (folder) return read_certificate(path + "/authority.crt");
   DUNLIN_ASSIGN(const std::string text, security::read_private_file(path));
@@ -101,35 +75,10 @@ Result<std::set<NodeId>> revoked_in(const std::string& credentials) {
   return revoked;
 }
 
-// A connection over TCP. `trust` must outlive `http`.
-struct Connection {
-  std::optional<Trust> trust;
-  std::string pin, shown;  // the fingerprints of the wanted key and of the server's
-  std::unique_ptr<httplib::Client> http;
-};
-
-// Makes the handshake fail unless the server has this key. Names and dates then do not count.
-void pin_key(Connection& connection, const std::string& pin) {
-  const auto verify = [](X509_STORE_CTX* chain, void* argument) {
-    Connection& self = *static_cast<Connection*>(argument);
-    self.shown = http::key_fingerprint(X509_STORE_CTX_get0_cert(chain));
-    return !self.shown.empty() && self.shown == self.pin ? 1 : 0;
-  };
-  connection.pin = pin;
-  connection.http->enable_server_certificate_verification(false);
-  SSL_CTX_set_verify(connection.http->ssl_context(), SSL_VERIFY_PEER, nullptr);
-  SSL_CTX_set_cert_verify_callback(connection.http->ssl_context(), verify, &connection);
-}
-
-Result<void> open_https(const Target& target, Connection& connection) {
-  if (target.pin) {
-    connection.http = std::make_unique<httplib::Client>(origin_of_url(target.url));
-    if (connection.http->ssl_context() == nullptr)
-      return {Errc::invalid_argument, "cannot use TLS with " + target.url};
-    connection.http->enable_server_certificate_verification(true);
-    if (!target.pin->empty()) pin_key(connection, *target.pin);
-    return {};
-  }
+Result<RemoteNode> open_remote(const Target& target) {
+  if (!target.url.starts_with("https://") || target.pin == "")
+    return RemoteNode::open({target.url});
+  if (target.pin) return RemoteNode::open({target.url, RemoteNode::PinnedKey{*target.pin}});
   DUNLIN_ASSIGN(const std::string path, find_fleet_folder(target.credentials));
   std::error_code missing;
   const bool folder = std::filesystem::is_directory(path, missing);
@@ -140,68 +89,41 @@ Result<void> open_https(const Target& target, Connection& connection) {
                 "; HTTPS needs the fleet's --dir or a reader's --bundle, "
                 "which `dunlin context add` stores, or else `dunlin login`"};
   DUNLIN_ASSIGN(std::set<NodeId> revoked, revoked_in(path));
-  DUNLIN_ASSIGN(connection.trust, Trust::make(*authority, std::move(revoked)));
-  connection.http = std::make_unique<httplib::Client>(origin_of_url(target.url),
-                                                      folder ? path + "/operator.crt" : path,
-                                                      folder ? path + "/operator.key" : path);
-  if (!connection.http->is_valid() || connection.http->ssl_context() == nullptr)
-    return {Errc::invalid_argument, "cannot read a certificate and its key from " + path};
-  connection.trust->give(*connection.http);
-  return {};
+  return RemoteNode::open({target.url, RemoteNode::FleetGateway{*authority, std::move(revoked)},
+                           folder ? path + "/operator.crt" : path,
+                           folder ? path + "/operator.key" : path});
 }
 
 Result<client::Transport> network_transport(Target target) {
-  const std::string origin = origin_of_url(target.url);
   // A token needs no certificate of the fleet.
   if (!target.pin && target.credentials.empty() && !environment_variable("DUNLIN_TOKEN").empty()) {
     const Result<std::string> folder = find_fleet_folder("");
     if (folder.ok() && ::access(folder->c_str(), R_OK) != 0) target.pin = "";
   }
-  const auto connection = std::make_shared<Connection>();
-  if (target.url.starts_with("https://")) DUNLIN_TRY(open_https(target, *connection));
-  if (!connection->http) connection->http = std::make_unique<httplib::Client>(origin);
-  connection->http->set_connection_timeout(10);
-  connection->http->set_read_timeout(60);
-  connection->http->set_tcp_nodelay(true);
-  return client::Transport([connection, target, origin](const client::Request& request,
-                                                        client::Answer& answer,
-                                                        const auto& on_body) -> Result<void> {
-    httplib::Request sent;
-    sent.method = request.method;
-    sent.path = target.url.substr(origin.size()) + request.target;
-    sent.headers = {request.headers.begin(), request.headers.end()};
-    sent.body = request.body;
-    if (!sent.has_header("Content-Type")) sent.set_header("Content-Type", "application/json");
-    std::string token = environment_variable("DUNLIN_TOKEN");
-    if (token.empty()) token = target.session;
-    if (!token.empty()) sent.set_header("Authorization", "Bearer " + token);
-    const auto take_head = [&](const httplib::Response& head) {
-      answer.status = head.status;
-      for (const auto& [name, value] : head.headers) answer.headers[lower(name)] = value;
-      return true;
-    };
-    sent.response_handler = take_head;
-    sent.content_receiver = [&](const char* data, std::size_t size, std::uint64_t, std::uint64_t) {
-      answer.body.append(data, size);
-      return on_body();
-    };
-    const httplib::Result result = connection->http->send(sent);
-    if (!result) return unanswered(target, result.error());
-    take_head(*result);  // httplib skips the handler for an answer without a body
-    return {};
+  DUNLIN_ASSIGN(const RemoteNode node, open_remote(target));
+  std::string token = environment_variable("DUNLIN_TOKEN");
+  if (token.empty()) token = target.session;
+  std::erase_if(token, [](char c) { return c == '\r' || c == '\n'; });
+  return client::Transport([node, token](client::Request request, client::Answer& answer,
+                                         const auto& on_body) -> Result<void> {
+    if (!token.empty()) request.headers["Authorization"] = "Bearer " + token;
+    const Result<void> sent = RemoteNode(node).send(std::move(request), answer, on_body);
+    if (sent.ok() || sent.error().reason != client::kNotRunning) return sent;
+    return Error{
+        Errc::not_connected,
+        sent.error().context + "; start the gateway, or name another node with --url or --config",
+        client::kNotRunning};
   });
 }
 
 }  // namespace
 
 Result<std::string> fingerprint_at(const std::string& url) {
-  Connection connection;
-  DUNLIN_TRY(open_https({.url = url, .pin = std::string("matches no key")}, connection));
-  connection.http->set_connection_timeout(10);
-  (void)connection.http->Get("/ping");
-  if (connection.shown.empty())
-    return {Errc::io, "TLS with " + url + " failed; use the port of the gateway's [https]"};
-  return connection.shown;
+  DUNLIN_ASSIGN(RemoteNode node, RemoteNode::open({url, RemoteNode::PinnedKey{"matches no key"}}));
+  client::Answer answer;
+  const Result<void> refused = node.send({"GET", "/ping"}, answer, {});
+  if (node.fingerprint().empty()) return refused.error();
+  return node.fingerprint();
 }
 
 Result<nlohmann::json> query_node(const NodeClient& node, const std::string& path,

@@ -14,8 +14,6 @@ using table::rows_in;
 // for the user. The client is not thread-safe.
 Result<std::shared_ptr<NodeClient>> open_node(const Target& target);
 
-// The reason of `untrusted` when a server has neither a trusted certificate nor the pinned key.
-inline constexpr const char* kUnknownServer = "unknown_server";
 // Returns the fingerprint of the key that an HTTPS server shows. Sends no request.
 Result<std::string> fingerprint_at(const std::string& url);
 

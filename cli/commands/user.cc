@@ -3,6 +3,7 @@
 
 #include <cstdio>
 
+#include "cli/authority/remote_node.h"
 #include "cli/commands/node_command.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"

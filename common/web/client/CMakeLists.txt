@@ -1,3 +1,3 @@
 dunlin_library(client COLD
-  SOURCES lateness.cc node_client.cc remote_tables.cc socket_transport.cc
+  SOURCES lateness.cc node_client.cc remote_tables.cc transport.cc
   DEPS dunlin::http dunlin::node dunlin::table_reading nlohmann_json::nlohmann_json)

@@ -5,6 +5,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 
@@ -37,9 +38,19 @@ Error no_answer(const std::string& name);
 using Transport = std::function<Result<void>(const Request& request, Answer& answer,
                                              const std::function<bool()>& on_body)>;
 // Returns the transport to a node's Unix socket, which is thread-safe. `name` describes the node in
-// errors. This is not cpp-httplib, because programs with our library and the agent would load it,
-// and because it may raise SIGPIPE.
+// errors.
 Transport socket_transport(const std::string& path, const std::string& name);
+
+// An open connection to a node. Both functions block, and return the number of bytes that they have
+// moved, or 0 after an error, the end or a timeout.
+struct Wire {
+  std::function<std::size_t(std::string_view bytes)> send;
+  std::function<std::size_t(std::span<char> room)> receive;
+};
+// Does the work of a Transport on a connection, which it uses up. `host` is the header Host.
+// Returns false if the answer is incomplete or malformed.
+bool exchange(const Wire& wire, const std::string& host, const Request& request, Answer& answer,
+              const std::function<bool()>& on_body);
 
 // Encodes a text as one part of a path, or as the value of a parameter.
 std::string escaped(std::string_view text);
