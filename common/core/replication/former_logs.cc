@@ -27,17 +27,29 @@ void note_later_runs(const Entry& entry, std::vector<Fetch::Want>& wants) {
 
 // Acknowledges what we have of a log up to the card's head.
 void acknowledge_up_to(Context& c, const NodeId& agent, const LogId& log, Seq head,
-                       const Hash& hash) {
+                       const AckedHead& found) {
   const std::set<LogId> only{log};
   for (Vector::Item item : c.vector_of(log.node, &only).logs) {
     item.head = item.missing.complement({1, std::min(head, item.head)}).last().value_or(0);
-    item.hash = item.head == head || hash == kOtherLineage ? hash : kSameLineage;
+    const bool applies = item.head == head || found == AckedHead(AckVerdict::other_lineage);
+    set_acked_head(item, applies ? found : AckVerdict::same_lineage);
     item.missing.erase({item.head + 1, kSeqMax});
     send_ack(c, agent, {item});
   }
 }
 
 }  // namespace
+
+AckedHead acked_head(const Vector::Item& item) {
+  const std::uint8_t first = item.hash[0];
+  if (first >= 1 && first <= 3 && item.hash == Hash{first}) return AckVerdict{first};
+  return item.hash;
+}
+
+void set_acked_head(Vector::Item& item, const AckedHead& head) {
+  const AckVerdict* const verdict = std::get_if<AckVerdict>(&head);
+  item.hash = verdict != nullptr ? Hash{static_cast<std::uint8_t>(*verdict)} : std::get<Hash>(head);
+}
 
 IntervalSet unacknowledged(const LogState& state) {
   IntervalSet entries = state.held();
@@ -106,13 +118,13 @@ Result<void> continue_comparison(Context& c, const NodeId& agent, std::vector<Fe
   const bool control = want.log.track == kControlTrack;
   const Seq head = *want.wanted.first();
   const bool lacks_head = c.table.log(want.log).state.missing().contains(head);
-  std::optional<Hash> hash;
-  if (!control && !want.wanted.contains(head + 1)) hash = kSameLineage;
+  std::optional<AckedHead> found;
+  if (!control && !want.wanted.contains(head + 1)) found = AckVerdict::same_lineage;
   Seq lowest = kSeqMax;
   for (const StoredSegment& segment : segments) {
     DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segment.bytes));
     DUNLIN_ASSIGN(const EntryHashes hashes, entry_hashes(header));
-    if (hashes.covers(head) && !lacks_head) hash = hashes.at(head);
+    if (hashes.covers(head) && !lacks_head) found = hashes.at(head);
     lowest = std::min(lowest, header.first);
     if (!control) continue;
     DUNLIN_ASSIGN(const std::vector<Entry> entries, decode_entries(header));
@@ -120,12 +132,12 @@ Result<void> continue_comparison(Context& c, const NodeId& agent, std::vector<Fe
       if (entry.seq > head) note_later_runs(entry, wants);
     }
   }
-  if (control && !hash && want.wanted.contains(lowest)) {
+  if (control && !found && want.wanted.contains(lowest)) {
     want.wanted.erase({lowest, kSeqMax});
     return {};
   }
   want.wanted = {};
-  acknowledge_up_to(c, agent, want.log, head, hash.value_or(kOtherLineage));
+  acknowledge_up_to(c, agent, want.log, head, found.value_or(AckVerdict::other_lineage));
   return {};
 }
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <variant>
 #include <vector>
 
 #include "common/core/replication/context.h"
@@ -9,13 +10,20 @@
 // replication.md). Call these functions on the replica's thread.
 namespace dunlin::replication {
 
-// In an Ack, stands for the hash of an entry that the gateway does not hold. The entry is the
-// card's if the card's track 0 is the beginning of the gateway's.
-inline constexpr Hash kSameLineage{1};
-// Likewise, but the entry is not the card's, or nobody can tell.
-inline constexpr Hash kOtherLineage{2};
-// In an Ack of its own: a revocation excludes this entry. Most agents do not hear of revocations.
-inline constexpr Hash kBeyondRevocation{3};
+// What a gateway says of an entry that it does not hold. On the wire, the number is the first byte
+// of the hash of an item of an Ack, and zeros follow.
+enum class AckVerdict : std::uint8_t {
+  // The entry is the card's if the card's track 0 is the beginning of the gateway's.
+  same_lineage = 1,
+  // The entry is not the card's, or nobody can tell.
+  other_lineage = 2,
+  // In an Ack of its own: a revocation excludes this entry. Most agents do not hear of revocations.
+  beyond_revocation = 3
+};
+// What an item of an Ack says of its head.
+using AckedHead = std::variant<Hash, AckVerdict>;
+AckedHead acked_head(const Vector::Item& item);
+void set_acked_head(Vector::Item& item, const AckedHead& head);
 
 // ---- on the copy ----
 

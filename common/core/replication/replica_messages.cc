@@ -294,7 +294,7 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
           excluded.assign(1, log.item);
       }
       if (!excluded.empty()) {
-        excluded[0].hash = kBeyondRevocation;
+        set_acked_head(excluded[0], AckVerdict::beyond_revocation);
         send_ack(context_, sender, std::move(excluded));
       }
       if (peer == nullptr || !options_.receiver.archives) return {};
@@ -331,7 +331,7 @@ Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack&
   DUNLIN_TRY(context_.verifier.verify(peer.public_key, ack_statement(sender, ack, envelope),
                                       ack.signature));
   peer.last_ack = envelope.counter;
-  if (ack.logs.size() == 1 && ack.logs[0].hash == kBeyondRevocation) {
+  if (ack.logs.size() == 1 && acked_head(ack.logs[0]) == AckedHead(AckVerdict::beyond_revocation)) {
     // At the first two offers, the ends that an approval has added may still be on their way.
     const LogId& log = ack.logs[0].log;
     if (offer_pause_ > std::chrono::seconds(4) && context_.former_nodes.contains(log.node))

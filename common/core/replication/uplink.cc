@@ -586,8 +586,9 @@ Vector Uplink::own_vector() {
 bool Uplink::check_former_log(const Moment& now, const Vector::Item& item) {
   const LogRecord* const log = c_.delivers(item.log) ? c_.table.find(item.log) : nullptr;
   if (log == nullptr || item.head > log->state.head()) return false;
-  bool same = item.hash != kOtherLineage;
-  if (item.hash == kSameLineage) {
+  const AckedHead head = acked_head(item);
+  bool same = head != AckedHead(AckVerdict::other_lineage);
+  if (head == AckedHead(AckVerdict::same_lineage)) {
     const LogRecord* const control = c_.table.find(item.log.control());
     same = control != nullptr && unacknowledged(control->state).empty();
     if (!same && !has_conflict(c_, item.log.node)) return false;  // the next offer asks again
