@@ -14,7 +14,7 @@ namespace {
 
 // A table's definition never changes, so the column `stopped` of fleet_rollouts also records a
 // pause. Its first word is then "paused" or "resumed". Any other text means that the rollout has
-// stopped. These are SQL expressions.
+// stopped. These SQL conditions make writes atomic. Readers use RolloutState::decode().
 constexpr char kIsPaused[] = "(stopped || ' ' GLOB 'paused *')";
 constexpr char kHasStopped[] =
     "(ifnull(stopped, '') <> '' AND stopped || ' ' NOT GLOB 'paused *'"
@@ -122,9 +122,8 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
   DUNLIN_TRY(for_each_row(
       db,
       "SELECT id, manifest, healthy_for, rollback_after, scope, class, version, first_percent,"
-      " failures_percent, iif(" +
-          std::string(kHasStopped) + ", stopped, ''), requested_by, time, iif(" + kIsPaused +
-          ", stopped, '') FROM fleet_rollouts ORDER BY time DESC, id DESC",
+      " failures_percent, stopped, requested_by, time FROM fleet_rollouts ORDER BY time DESC, id "
+      "DESC",
       [&](const PlanRow& row) {
         plan.rollouts.push_back(
             {{row.text(0), row.text(1), Duration(row.time(2)), Duration(row.time(3))},
@@ -133,10 +132,9 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
              row.text(6),
              row.percent(7),
              row.percent(8),
-             row.text(9),
+             RolloutState::decode(row.text(9)),
              row.text(10),
-             row.time(11),
-             row.text(12)});
+             row.time(11)});
       }));
   DUNLIN_ASSIGN(plan.labels, labels_in(db));
   return plan;
@@ -202,6 +200,21 @@ Result<void> forget_alert(SharedTables& tables, const AlertKey& key) {
   DUNLIN_TRY(tables.write("DELETE FROM fleet_alerts WHERE channel = ? AND rule = ? AND node = ?",
                           {key.channel, key.rule, key.node + key.series}));
   return {};
+}
+
+RolloutState RolloutState::decode(const std::string& column) {
+  if (column.empty()) return {};
+  for (const Kind each : {Kind::running, Kind::paused, Kind::stopped}) {
+    const std::string word = RolloutState{each}.verb(), by = word + " by ";
+    if (column.starts_with(by)) return {each, "", column.substr(by.size())};
+    if (column == word || (each != Kind::stopped && column.starts_with(word + " "))) return {each};
+  }
+  return {Kind::stopped, column};
+}
+
+std::string RolloutState::text() const {
+  if (kind == Kind::running || !reason.empty()) return reason;
+  return verb() + (user.empty() ? "" : " by " + user);
 }
 
 Result<bool> halt_rollout(SharedTables& tables, const std::string& id, const std::string& reason) {
@@ -388,13 +401,11 @@ Result<void> PlanWriter::pause_rollout(const std::string& id, bool paused) const
                              "UPDATE fleet_rollouts SET stopped = ?2 WHERE id = ?1 AND " + applies,
                              {id, std::string(paused ? "paused" : "resumed")}));
   DUNLIN_ASSIGN(const SqlResult found,
-                tables.query("SELECT iif(" + std::string(kHasStopped) +
-                                 ", stopped, '') FROM fleet_rollouts WHERE id = ?",
-                             {id}));
+                tables.query("SELECT stopped FROM fleet_rollouts WHERE id = ?", {id}));
   if (found.rows.empty()) return {Errc::not_found, "no rollout has the id " + id};
-  const std::string reason = text_in(found.rows[0][0]);
-  if (reason.empty()) return {};
-  return {Errc::invalid_argument, "the rollout has stopped for good (" + reason +
+  const RolloutState state = RolloutState::decode(text_in(found.rows[0][0]));
+  if (!state.has_stopped()) return {};
+  return {Errc::invalid_argument, "the rollout has stopped for good (" + state.text() +
                                       "); start a new one with `dunlin rollout start`"};
 }
 

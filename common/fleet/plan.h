@@ -85,6 +85,25 @@ struct Device {
   bool is_in(const std::string& scope) const;
 };
 
+// Whether a rollout goes on.
+struct RolloutState {
+  enum class Kind { running, paused, stopped };
+  Kind kind = Kind::running;
+  std::string reason = {};  // why a gateway has stopped it; empty if a person did
+  std::string user = {};    // who has paused, resumed or stopped it, if that is known
+
+  // Decodes the column `stopped` of fleet_rollouts (management.md, "The plan").
+  static RolloutState decode(const std::string& column);
+  bool is_paused() const { return kind == Kind::paused; }
+  bool has_stopped() const { return kind == Kind::stopped; }
+  // Returns "resumed", "paused" or "stopped".
+  std::string verb() const {
+    return is_paused() ? "paused" : has_stopped() ? "stopped" : "resumed";
+  }
+  // Returns the reason, or a text such as "paused by ada". It is empty while the rollout runs.
+  std::string text() const;
+};
+
 // The operator's wishes for the whole fleet: the rows of the tables whose names begin with fleet_.
 struct Plan {
   struct Setting {
@@ -109,10 +128,9 @@ struct Plan {
     std::string scope, device_class, version;
     double first_percent = 0;     // the share of the devices that tries the update first
     double failures_percent = 0;  // the rollout stops if more than this share fails
-    std::string stopped = {};     // why the rollout has stopped; empty while it may go on
+    RolloutState state = {};
     std::string requested_by = {};
     UtcMicros time = 0;
-    std::string paused = {};  // such as "paused by ada"; empty unless the rollout is paused
   };
 
   std::multimap<std::string, Setting> settings;  // by scope

@@ -67,14 +67,14 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
 }
 
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {
-  if (!rollout.paused.empty())
+  if (rollout.state.is_paused())
     return make_notice(
         "rollout_paused",
         "The rollout " + rollout.update.rollout + " of version " + rollout.version + " was " +
-            rollout.paused + ".",
+            rollout.state.text() + ".",
         {.advice = "No further device updates until you run `dunlin rollout resume " +
                    rollout.update.rollout + "`."});
-  if (rollout.stopped.empty()) return std::nullopt;
+  if (!rollout.state.has_stopped()) return std::nullopt;
   const auto failed = step.counts.find(Phase::failed);
   const bool fails = failed != step.counts.end() && failed->second > 0;
   return notice_unless(
@@ -82,7 +82,7 @@ std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const Rollo
       make_problem(
           "update_failed",
           "The rollout " + rollout.update.rollout + " of version " + rollout.version +
-              " has stopped: " + rollout.stopped,
+              " has stopped: " + rollout.state.text(),
           {.advice =
                "Start a new rollout with `dunlin rollout start`, or delete this one's row from the "
                "table fleet_rollouts."}));
@@ -113,7 +113,7 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
       problems.push_back(
           make_problem("update_failed", "The update to version " + rollout->version +
                                             " has failed: " + shown_detail(progress.detail)));
-    if (progress.over_budget && rollout->stopped.empty())
+    if (progress.over_budget && !rollout->state.has_stopped())
       problems.push_back(make_notice("budget_low", "The update to version " + rollout->version +
                                                        " waits: " + shown_detail(progress.detail)));
   }

@@ -54,7 +54,7 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
     if (!is_own) continue;
     own += 1;
     if (progress.over_budget) {
-      if (rollout.paused.empty()) step.offered.insert(node);
+      if (!rollout.state.is_paused()) step.offered.insert(node);
     } else if (phase == Phase::waiting && (device.up || device.sleeps)) {
       (device.sleeps ? sleeping : ready).push_back(node);
     }
@@ -70,15 +70,15 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
       1);
   const std::size_t kept = step.counts[Phase::kept], failed = step.counts[Phase::failed];
   const std::size_t decided = std::max(first, kept + failed);
-  if (rollout.stopped.empty() &&
+  if (!rollout.state.has_stopped() &&
       static_cast<double>(failed) * 100 > rollout.failures_percent * static_cast<double>(decided))
     step.stop = "the update failed on " + std::to_string(failed) + " of " +
                 std::to_string(decided) + (decided == 1 ? " device" : " devices");
-  if (!rollout.stopped.empty() || !step.stop.empty()) {
+  if (rollout.state.has_stopped() || !step.stop.empty()) {
     step.offered.clear();
     return step;
   }
-  if (!rollout.paused.empty()) return step;
+  if (rollout.state.is_paused()) return step;
   const std::size_t at_once = own_ended < first ? first - own_ended : std::max(first, kept);
   const std::size_t places = std::min(ready.size(), at_once - std::min(at_once, busy));
   const auto turn = static_cast<std::uint64_t>(std::max<UtcMicros>(now.utc - rollout.time, 0) /

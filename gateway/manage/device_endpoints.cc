@@ -131,15 +131,15 @@ Answer rollouts_of(const FleetView& view, const http::Request& request, const Mo
     auto counts = fleet::plan_rollout(view.plan, rollout, view.devices, now).counts;
     const auto count = [&](Phase phase) { return static_cast<std::int64_t>(counts[phase]); };
     const std::int64_t busy = count(Phase::downloading) + count(Phase::trying);
-    const char* const state = !rollout.stopped.empty()                        ? "stopped"
-                              : !rollout.paused.empty()                       ? "paused"
+    const char* const state = rollout.state.has_stopped()                     ? "stopped"
+                              : rollout.state.is_paused()                     ? "paused"
                               : busy + count(Phase::waiting) > 0              ? "running"
                               : count(Phase::kept) + count(Phase::failed) > 0 ? "finished"
                                                                               : "no devices";
     out.rows.push_back({rollout.update.rollout, rollout.time, rollout.version, rollout.device_class,
                         rollout.scope, state, count(Phase::kept), count(Phase::failed), busy,
-                        count(Phase::waiting), rollout.stopped + rollout.paused,
-                        rollout.requested_by, rollout.update.manifest});
+                        count(Phase::waiting), rollout.state.text(), rollout.requested_by,
+                        rollout.update.manifest});
   }
   if (id) return {Errc::not_found, "no rollout has the id " + *id};
   return out;
@@ -163,11 +163,11 @@ SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& roll
     const bool is_next = step.offered.contains(node) || !device.up;
     const bool needs_consent = progress.over_budget && step.offered.contains(node);
     if (progress.phase == fleet::Phase::waiting && !needs_consent) {
-      progress.detail = !device.managed            ? why_waiting(view, device)
-                        : !rollout.stopped.empty() ? "the rollout has stopped"
-                        : !rollout.paused.empty()  ? "the rollout is paused"
-                        : is_next                  ? why_waiting(view, device)
-                                                   : "other devices update first";
+      progress.detail = !device.managed               ? why_waiting(view, device)
+                        : rollout.state.has_stopped() ? "the rollout has stopped"
+                        : rollout.state.is_paused()   ? "the rollout is paused"
+                        : is_next                     ? why_waiting(view, device)
+                                                      : "other devices update first";
     }
     out.rows.push_back({device.name, std::string(to_string(progress.phase)),
                         std::int64_t{progress.took / std::chrono::seconds(1)}, progress.detail,

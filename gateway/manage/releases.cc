@@ -122,9 +122,9 @@ Result<void> Releases::take_stock() {
   missing_.clear();
   for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
     const bool offered =
-        scopes.emplace(rollout.scope, rollout.device_class).second && rollout.stopped.empty();
+        scopes.emplace(rollout.scope, rollout.device_class).second && !rollout.state.has_stopped();
     const Result<Hash> hash = update::hash_from(rollout.update.manifest);
-    const int newer = of_class[{rollout.device_class, rollout.stopped.empty()}]++;
+    const int newer = of_class[{rollout.device_class, !rollout.state.has_stopped()}]++;
     if ((newer >= kReleasesOfClass && !offered) || !hash.ok()) continue;
     std::vector<update::Blob> blobs{{*hash, update::kManifestBytesMax}};
     const auto manifest = update::read_part(blobs_.path(*hash), {0, update::kManifestBytesMax});

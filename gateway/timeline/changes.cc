@@ -3,6 +3,7 @@
 #include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
 #include "common/series/correction.h"
 #include "common/series/retention.h"
@@ -82,17 +83,10 @@ void describe_rollout(const WrittenRow& row, TimelineEntry& out) {
     out.action = "started";
     out.detail = "version " + row.text("version") + prefixed(" for the class ", row.text("class"));
   } else if (row.has("stopped")) {
-    // The column has a gateway's reason, or a word and who wrote it (management.md, "The plan").
-    const std::string stopped = row.text("stopped");
-    out.action = stopped.empty() ? "resumed" : "stopped";
-    out.detail = stopped;
-    for (const std::string word : {"stopped", "paused", "resumed"}) {
-      const std::string start = word + " by ";
-      if (stopped != word && !stopped.starts_with(start)) continue;
-      out.action = word;
-      out.requested_by = stopped.substr(std::min(start.size(), stopped.size()));
-      out.detail.clear();
-    }
+    const auto state = fleet::RolloutState::decode(row.text("stopped"));
+    out.action = state.verb();
+    out.detail = state.reason;
+    if (state.reason.empty()) out.requested_by = state.user;
   } else {
     out.action = "changed";
   }

@@ -38,7 +38,7 @@ class SimulatedRollout {
       view_.plan_rollouts(moment());
       fleet::RolloutStep step = view_.rollouts.at("r1");
       if (!step.stop.empty()) {
-        rollout().stopped = step.stop;
+        rollout().state = fleet::RolloutState::decode(step.stop);
         end = now_ + 1h;
       }
       if (step.counts[Phase::kept] + step.counts[Phase::failed] == kDevices) return;
@@ -70,7 +70,7 @@ class SimulatedRollout {
     }
     std::printf("after %d minutes: %zu kept, %zu failed, %zu waiting; %s\n",
                 static_cast<int>(now_.time_since_epoch() / 1min), states["kept"], states["failed"],
-                states["waiting"], rollout().stopped.c_str());
+                states["waiting"], rollout().state.text().c_str());
     return states;
   }
 
@@ -124,7 +124,7 @@ class SimulatedRollout {
 TEST(LargeRollout, FinishesWhenFewerDevicesFailThanItsLimit) {
   SimulatedRollout fleet(2, 5);
   fleet.run();
-  EXPECT_EQ(fleet.rollout().stopped, "");
+  EXPECT_EQ(fleet.rollout().state.text(), "");
   EXPECT_THAT(fleet.first_group, testing::AllOf(testing::Ge(450U), testing::Le(500U)));
   std::map<std::string, std::size_t> states = fleet.checked_report();
   EXPECT_EQ(states["kept"], 9'800U);
@@ -134,7 +134,7 @@ TEST(LargeRollout, FinishesWhenFewerDevicesFailThanItsLimit) {
 TEST(LargeRollout, StopsInTheFirstGroupWhenMoreFail) {
   SimulatedRollout fleet(2, 1);
   fleet.run();
-  EXPECT_THAT(fleet.rollout().stopped, testing::StartsWith("the update failed on "));
+  EXPECT_THAT(fleet.rollout().state.text(), testing::StartsWith("the update failed on "));
   EXPECT_LE(fleet.touched(), 500U);
   EXPECT_GE(fleet.checked_report()["waiting"], 9'500U);
 }

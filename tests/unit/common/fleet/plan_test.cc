@@ -178,18 +178,18 @@ TEST_F(RolloutTest, APauseLetsNoDeviceBeginAndTheOthersFinish) {
   reports(4, "downloading");
   reports(5, "trying");
   EXPECT_THAT(offered(), ElementsAre(4, 5, 6));
-  plan_.rollouts.back().paused = "paused by ada";
+  plan_.rollouts.back().state = fleet::RolloutState::decode("paused by ada");
   EXPECT_THAT(offered(), ElementsAre(4, 5));
   reports(4, "kept");
   reports(5, "kept");
   EXPECT_THAT(offered(), ElementsAre());
   EXPECT_EQ(step().stop, "");
-  plan_.rollouts.back().paused.clear();
+  plan_.rollouts.back().state = {};
   EXPECT_THAT(offered(), ElementsAre(6, 7, 8, 9, 10));
 }
 
 TEST_F(RolloutTest, FailuresStopAPausedRollout) {
-  plan_.rollouts.back().paused = "paused by ada";
+  plan_.rollouts.back().state = fleet::RolloutState::decode("paused by ada");
   reports(1, "failed");
   EXPECT_EQ(step().stop, "the update failed on 1 of 2 devices");
 }

@@ -45,10 +45,10 @@ TEST(ManageProblems, AFailedUpdateStopsTheRolloutWithAWarning) {
   Device pump{{{1}}, "pump", "north", "pi", "0.2.0", true, true};
   const auto step = [&] { return plan_rollout(plan, rollout, {{pump.node, pump}}, now); };
   EXPECT_FALSE(rollout_problem(rollout, step()));
-  rollout.paused = "paused by ada";
+  rollout.state = fleet::RolloutState::decode("paused by ada");
   EXPECT_EQ(rollout_problem(rollout, step())->code, "rollout_paused");
-  rollout.paused.clear();
-  rollout.stopped = "stopped by hand";
+  rollout.state = {};
+  rollout.state = fleet::RolloutState::decode("stopped by hand");
   EXPECT_EQ(rollout_problem(rollout, step())->severity, Problem::Severity::notice);
   pump.hear({"update", "r1", "failed", "no room"}, 1, now);
   EXPECT_EQ(rollout_problem(rollout, step())->severity, Problem::Severity::warning);
