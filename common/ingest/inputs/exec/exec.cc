@@ -94,7 +94,7 @@ class ExecInput final : public Input {
     if (!options_.interval) {
       DUNLIN_TRY(unless_closed(run_once(sink, stop)));
       if (stop.stop_requested()) return {};
-      return {Errc::not_connected, place() + ": the program ended", kEndedCleanly};
+      return Error{Errc::not_connected, place() + ": the program ended", kEndedCleanly};
     }
     return run_every(*options_.interval, stop, [&]() -> Result<void> {
       Result<void> done = run_once(sink, stop);
