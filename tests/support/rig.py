@@ -74,6 +74,12 @@ class Rig(contextlib.ExitStack):
         self.start("broker", shutil.which("mosquitto") or "/usr/sbin/mosquitto", "-c", config)
         self.eventually(listens)
 
+    def stop(self, name):
+        """Asks a process to end, and returns its exit code."""
+        if process := self.running.pop(name, None):
+            process.terminate()
+            return process.wait(TIMEOUT_SECONDS)
+
     def kill(self, name):
         if process := self.running.pop(name, None):
             process.kill()
