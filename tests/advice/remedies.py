@@ -11,9 +11,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from server import Server
-
-from rig import BIN, Client, Node, expect, same
+from rig import BIN, Client, Node, Server, expect, same
 
 TESTS, SLOW = {}, set()
 # Commands that change nothing, and what they must show in inquiries_show_the_cause().

@@ -1,12 +1,16 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S python3 -B
 """Compares a gateway that has ten years of 50 slow sensors with one that has one year.
 
 usage: decade.py BIN_DIR [SECONDS_BETWEEN_READINGS]
 Exits with 1 if ten years cost more than 1.5 times as much.
 """
-import json, random, socket, subprocess, sys, tempfile, time
+import json, random, sys, time
+from pathlib import Path
 from urllib.parse import quote
 from urllib.request import urlopen
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from rig import Node, Rig  # noqa: E402
 
 PAUSE = int(sys.argv[2]) if len(sys.argv) > 2 else 1800
 END = int(time.time()) // 3600 * 3600
@@ -17,34 +21,19 @@ PANELS = ["SELECT last(t) FROM air GROUP BY room",
           "SHOW TAG VALUES WITH KEY = room"]
 
 
-class Gateway:
-    def __init__(self):
-        self.folder = tempfile.TemporaryDirectory()
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            self.address = "127.0.0.1:%d" % probe.getsockname()[1]
-        self.config = self.folder.name + "/gateway.toml"
-        with open(self.config, "w") as file:
-            file.write(f'[node]\ndata_dir = "{self.folder.name}/data"\n'
-                       f'[http]\nlisten = "{self.address}"\n')
-
+class Gateway(Node):
     def call(self, path, body=None):
-        return urlopen(f"http://{self.address}{path}", body).read()
+        return urlopen(f"http://127.0.0.1:{self.port}{path}", body).read()
 
     def __enter__(self):
-        command = [sys.argv[1] + "/dunlin-gateway", "run", "--config", self.config]
-        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL)
-        while self.process.poll() is None:
-            try:
-                return self.call("/ping")
-            except OSError:
-                time.sleep(0.002)
-        sys.exit("the gateway does not start")
+        """Asks far more often than start() does, because the time to start is a figure."""
+        self.rig.start_node(self.role, self.name, self.config)
+        while self.status_of("/ping") != 204:
+            self.rig.supervise()
+            time.sleep(0.002)
 
     def __exit__(self, *error):
-        self.process.terminate()
-        self.process.wait()
+        self.stop()
 
     def settle(self):
         while True:
@@ -79,10 +68,11 @@ class Gateway:
         return {"start_ms": start * 1000, "dashboard_ms": dashboard * 1000, "memory_mb": peak / 1000}
 
 
-young, old = Gateway(), Gateway()
-young.fill(1)
-old.fill(10)
-runs = [(young.measure(), old.measure()) for _ in range(4)]
+with Rig(sys.argv[1]) as rig:
+    young, old = Gateway(rig, "gateway", "young"), Gateway(rig, "gateway", "old")
+    young.fill(1)
+    old.fill(10)
+    runs = [(young.measure(), old.measure()) for _ in range(4)]
 missed = []
 for figure in runs[0][0]:
     one, ten = (min(run[i][figure] for run in runs) for i in (0, 1))

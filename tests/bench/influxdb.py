@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S python3 -B
 """Compares a gateway without a broker with VictoriaMetrics and InfluxDB, through their common API.
 
     tests/bench/influxdb.py BIN_DIR [home] [ingest] [single] [memory] [--days N] [--minutes N]
@@ -25,10 +25,12 @@ import socket
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 import timeit
 import urllib.parse
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from rig import Node, Rig  # noqa: E402
 
 missed = []
 
@@ -49,57 +51,46 @@ def compare(name, values, unit, rival, **bound):
     figure(name, f"dunlin/{rival}", values["dunlin"] / values[rival], "1", **bound)
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
 class Server(contextlib.AbstractContextManager):
     def __init__(self, name, programs):
-        self.name, self.port, self.folder = name, free_port(), tempfile.TemporaryDirectory()
-        here, address = self.folder.name, f"127.0.0.1:{self.port}"
-        settings = {
-            "dunlin": f'[node]\ndata_dir = "{here}/data"\n[http]\nlisten = "{address}"\n',
-            "influxdb": f'reporting-enabled = false\nbind-address = "127.0.0.1:{free_port()}"\n'
-            f'[meta]\ndir = "{here}/meta"\n'
-            f'[data]\ndir = "{here}/data"\nwal-dir = "{here}/wal"\n'
-            f'[http]\nbind-address = "{address}"\n',
-        }
-        with open(f"{here}/settings.toml", "w") as file:
-            file.write(settings.get(name, ""))
-        self.command = {
-            "dunlin": [f"{programs}/dunlin-gateway", "run", "--config", f"{here}/settings.toml"],
-            "influxdb": ["influxd", "-config", f"{here}/settings.toml"],
-            "victoria": ["victoria-metrics", f"-storageDataPath={here}/data",
-                         f"-httpListenAddr={address}"],
-        }[name]
+        self.name, self.rig = name, Rig(programs)
+        self.gateway = Node(self.rig, "gateway", name) if name == "dunlin" else None
+        self.port = self.gateway.port if self.gateway else self.rig.free_port()
+        self.data = self.rig.folder / name
         self.start()
         if name != "victoria":
             self.query("CREATE DATABASE home")
 
+    def rival_command(self):
+        address = f"127.0.0.1:{self.port}"
+        if self.name == "victoria":
+            return "victoria-metrics", f"-storageDataPath={self.data}", f"-httpListenAddr={address}"
+        (self.rig.folder / "influxdb.toml").write_text(
+            f'reporting-enabled = false\nbind-address = "127.0.0.1:{self.rig.free_port()}"\n'
+            f'[meta]\ndir = "{self.data}/meta"\n'
+            f'[data]\ndir = "{self.data}/data"\nwal-dir = "{self.data}/wal"\n'
+            f'[http]\nbind-address = "{address}"\n')
+        return "influxd", "-config", "influxdb.toml"
+
     def start(self, **environment):
-        self.process = subprocess.Popen(self.command, stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL, env=os.environ | environment)
-        for _ in range(1200):
-            with contextlib.suppress(OSError):
-                return self.request("GET", "/ping")
-            time.sleep(0.1)
-        sys.exit(f"{self.name} does not answer")
+        no_log = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}  # it would count as written bytes
+        if self.gateway:
+            self.process = self.gateway.start(options=no_log, **environment).process
+        else:
+            self.process = self.rig.start(self.name, *self.rival_command(), options=no_log, **environment)
+        self.rig.await_port(self.port)
 
     def stop(self):
-        self.process.terminate()
-        self.process.wait()
+        self.rig.stop(self.name)
 
     def __exit__(self, *_):
-        self.stop()
-        self.folder.cleanup()
+        self.rig.close()
 
     def request(self, method, path, body=None, as_operator=False):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, 600)) as link:
             if as_operator and self.name == "dunlin":
                 link.sock = socket.socket(socket.AF_UNIX)
-                link.sock.connect(f"{self.folder.name}/data/dunlin.sock")
+                link.sock.connect(self.gateway.address)
             link.request(method, path, body)
             reply = link.getresponse()
             answer = reply.read()
@@ -135,7 +126,7 @@ class Server(contextlib.AbstractContextManager):
 
     def disk_bytes(self):
         """Leaves out holes in files, and the statistics that InfluxDB keeps about itself."""
-        files = [path.stat() for path in pathlib.Path(self.folder.name).rglob("*")
+        files = [path.stat() for path in self.data.rglob("*")
                  if path.is_file() and "_internal" not in path.parts]
         return sum(min(file.st_size, file.st_blocks * 512) for file in files)
 

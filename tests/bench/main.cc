@@ -80,7 +80,6 @@ int run_command(int argc, char** argv) {
 
   ReplicateOptions options;
   options.self = std::filesystem::read_symlink("/proc/self/exe").string();
-  options.programs = std::filesystem::path(options.self).parent_path().string();
   std::string against;
   CLI::App* run = app.add_subcommand(
       "replicate", "measure replication from an agent through mosquitto to a gateway");

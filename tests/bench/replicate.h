@@ -25,9 +25,8 @@ struct ReplicateOptions {
   std::string time;  // the file's time column or columns ("date time"); "" = use the current time
   std::vector<std::string> columns;  // the columns to read; empty = all
   bool against_pipe = false;
-  bool tls = false;      // a fleet with an authority, certificates and access rights
-  std::string programs;  // folder of dunlin-agent and dunlin-gateway
-  std::string self;      // path of this program
+  bool tls = false;  // a fleet with an authority, certificates and access rights
+  std::string self;  // path of this program
 };
 
 // The results of one benchmarked system, in the order in which they were measured.

@@ -68,7 +68,6 @@ class DunlinRun {
       if (!bundle.empty()) bundles_[name] = "bundle = \"" + bundle + "\"\n";
     }
     DUNLIN_ASSIGN(wire_, ByteCounter::start(broker().port()));
-    http_port_ = test::free_port();
     switch (options_.mode) {
       case Mode::online:
         DUNLIN_TRY(online());
@@ -117,17 +116,24 @@ class DunlinRun {
     return text + "speed = 0\n";
   }
 
-  std::string config(const std::string& name, std::uint16_t broker_port,
-                     const std::string& more) const {
+  std::string broker_url(std::uint16_t port) const {
+    return (options_.tls ? "mqtts://127.0.0.1:" : "mqtt://127.0.0.1:") + std::to_string(port);
+  }
+  std::string node_keys(const std::string& name) const {
+    return options_.tls ? bundles_.at(name) : "";
+  }
+  std::string storage_keys() const {
+    return options_.readings > kReadingsThatFit ? "max_bytes = 0\n" : "";
+  }
+  std::string log_level() const {
+    return options_.mode == Mode::trickle || options_.live_seconds > 0 ? "debug" : "info";
+  }
+  std::string agent_config(std::uint16_t broker_port, const std::string& more) const {
     return folder_.write(
-        name + ".toml",
-        "[node]\nname = \"" + name + "\"\ndata_dir = \"" + folder_.file(name) + "\"\n" +
-            (options_.tls ? bundles_.at(name) : "") + "[broker]\nurl = \"mqtt" +
-            (options_.tls ? "s" : "") + "://127.0.0.1:" + std::to_string(broker_port) + "\"\n" +
-            (options_.readings > kReadingsThatFit ? "[storage]\nmax_bytes = 0\n" : "") +
-            "[log]\nformat = \"json\"\n" + "level = \"" +
-            (options_.mode == Mode::trickle || options_.live_seconds > 0 ? "debug" : "info") +
-            "\"\n" + more);
+        "agent.toml", "[node]\nname = \"agent\"\ndata_dir = \"" + folder_.file("agent") + "\"\n" +
+                          node_keys("agent") + "[broker]\nurl = \"" + broker_url(broker_port) +
+                          "\"\n[storage]\n" + storage_keys() +
+                          "[log]\nformat = \"json\"\nlevel = \"" + log_level() + "\"\n" + more);
   }
   std::string track() const {
     if (batch() == 1000 && options_.data.empty()) return {};  // the default settings
@@ -148,26 +154,28 @@ class DunlinRun {
     return text;
   }
 
-  Result<ChildProcess> start(const std::string& program, const std::string& config,
-                             const std::string& log) {
-    return ChildProcess::start({.program = options_.programs + "/" + program,
+  // The agent is no test::Member, whose HTTP server would count in its memory.
+  Result<ChildProcess> start_agent(const std::string& config, const std::string& log) {
+    return ChildProcess::start({.program = test::built_program("dunlin-agent"),
                                 .args = {"run", "--config", config},
                                 .output_file = folder_.file(log)});
   }
   Result<void> start_gateway() {
-    const std::string http = "[http]\nlisten = \"127.0.0.1:" + std::to_string(http_port_) + "\"\n";
-    DUNLIN_ASSIGN(gateway_,
-                  start("dunlin-gateway", config("gateway", broker().port(), http), "gateway.log"));
-    const bool ready = test::eventually([&] {
-      const auto reply = test::http_get(http_port_, "/readyz");
-      return reply.ok() && reply->status == 200;
-    });
+    gateway_.emplace(folder_,
+                     test::Member::Options{.name = "gateway",
+                                           .gateway = true,
+                                           .broker_url = broker_url(broker().port()),
+                                           .node_keys = node_keys("gateway"),
+                                           .storage_keys = storage_keys(),
+                                           .environment = {"DUNLIN_LOG__LEVEL=" + log_level()}});
+    DUNLIN_TRY(gateway_->start());
+    const bool ready = test::eventually([&] { return gateway_->get("/readyz").status == 200; });
     if (!ready) return {Errc::timeout, "the gateway did not start"};
     return {};
   }
 
   double gateway_metric(const std::string& name) const {
-    const auto reply = test::http_get(http_port_, "/metrics");
+    const auto reply = test::http_get(gateway_->http_port(), "/metrics");
     const std::size_t at = reply.ok() ? reply->body.find("\n" + name + " ") : std::string::npos;
     if (at == std::string::npos) return -1;
     return std::strtod(reply->body.c_str() + at + name.size() + 2, nullptr);
@@ -178,7 +186,7 @@ class DunlinRun {
     Seq complete = 0;
   };
   Progress progress() const {
-    const auto reply = test::http_get(http_port_, "/v1/nodes");
+    const auto reply = test::http_get(gateway_->http_port(), "/v1/nodes");
     if (!reply.ok()) return {};
     const json nodes = json::parse(reply->body, nullptr, false);
     for (const json& node : nodes.value("nodes", json::array())) {
@@ -232,8 +240,8 @@ class DunlinRun {
 
   Result<void> online() {
     DUNLIN_TRY(start_gateway());
-    const std::string file = config("agent", wire_->port(), track() + input());
-    DUNLIN_ASSIGN(agent_, start("dunlin-agent", file, "agent.log"));
+    const std::string file = agent_config(wire_->port(), track() + input());
+    DUNLIN_ASSIGN(agent_, start_agent(file, "agent.log"));
     DUNLIN_ASSIGN(const double started, wait_event("agent.log", "started"));
     DUNLIN_TRY(wait_event("agent.log", "input_ended"));
     const auto wait_for_all_but = [&](std::uint64_t rest) -> Result<double> {
@@ -253,8 +261,8 @@ class DunlinRun {
 
   Result<void> backlog() {
     {
-      const std::string alone = config("agent", test::free_port(), track() + input());
-      DUNLIN_ASSIGN(ChildProcess writer, start("dunlin-agent", alone, "writer.log"));
+      const std::string alone = agent_config(test::free_port(), track() + input());
+      DUNLIN_ASSIGN(ChildProcess writer, start_agent(alone, "writer.log"));
       DUNLIN_TRY(wait_event("writer.log", "input_ended"));
       add("peak_anonymous_bytes", static_cast<double>(test::peak_anonymous_of(writer.pid())), "B",
           8e6, false, "agent offline");
@@ -262,9 +270,9 @@ class DunlinRun {
       if (!writer.wait(std::chrono::seconds(30))) return {Errc::timeout, "the agent does not stop"};
     }
     DUNLIN_TRY(start_gateway());
-    const std::string file = config("agent", wire_->port(), track() + live());
+    const std::string file = agent_config(wire_->port(), track() + live());
     const auto entries = static_cast<Seq>(agent_entries());
-    DUNLIN_ASSIGN(agent_, start("dunlin-agent", file, "agent.log"));
+    DUNLIN_ASSIGN(agent_, start_agent(file, "agent.log"));
     double newest = 0;
     test::eventually(
         [&] {
@@ -286,8 +294,8 @@ class DunlinRun {
 
   Result<void> trickle() {
     DUNLIN_TRY(start_gateway());
-    const std::string file = config("agent", wire_->port(), track() + input());
-    DUNLIN_ASSIGN(agent_, start("dunlin-agent", file, "agent.log"));
+    const std::string file = agent_config(wire_->port(), track() + input());
+    DUNLIN_ASSIGN(agent_, start_agent(file, "agent.log"));
     DUNLIN_TRY(wait_durable(options_.readings));
     DUNLIN_ASSIGN(const std::vector<Latency> measured, latencies("samples", {"greenhouse_model"}));
     std::vector<double> latencies = between(measured, 0, cpu_seconds_now());
@@ -300,8 +308,7 @@ class DunlinRun {
   // Compares the latency of an honest agent before and during a flood by a hostile member.
   Result<void> hostile() {
     DUNLIN_TRY(start_gateway());
-    DUNLIN_ASSIGN(agent_,
-                  start("dunlin-agent", config("agent", wire_->port(), live()), "agent.log"));
+    DUNLIN_ASSIGN(agent_, start_agent(agent_config(wire_->port(), live()), "agent.log"));
     DUNLIN_ASSIGN(const double connected, wait_event("agent.log", "broker_connected"));
     const double half = static_cast<double>(options_.live_seconds) / 2;
     std::this_thread::sleep_for(std::chrono::duration<double>(half));
@@ -344,7 +351,7 @@ class DunlinRun {
   }
 
   std::string gateway_node() const {
-    const auto reply = test::http_get(http_port_, "/v1/nodes");
+    const auto reply = test::http_get(gateway_->http_port(), "/v1/nodes");
     const json nodes = reply.ok() ? json::parse(reply->body, nullptr, false) : json();
     for (const json& node : nodes.value("nodes", json::array())) {
       if (node["role"] == "gateway") return node["node"];
@@ -435,8 +442,8 @@ class DunlinRun {
         8e6, false, "agent");
     add("peak_rss_bytes", static_cast<double>(test::memory_of(agent_.pid(), "VmHWM")), "B", {},
         false, "agent");
-    add("peak_rss_bytes", static_cast<double>(test::memory_of(gateway_.pid(), "VmHWM")), "B", {},
-        false, "gateway");
+    add("peak_rss_bytes", static_cast<double>(test::memory_of(gateway_->process().pid(), "VmHWM")),
+        "B", {}, false, "gateway");
     const double per_reading = 1.0 / static_cast<double>(std::max<std::int64_t>(1, readings_));
     std::optional<double> wire_bound;
     const bool bounded = options_.mode != Mode::trickle && options_.mode != Mode::hostile &&
@@ -445,8 +452,9 @@ class DunlinRun {
     add("wire_bytes_per_reading", static_cast<double>(wire_->bytes()) * per_reading, "B",
         wire_bound);
     agent_.kill(SIGTERM);
-    gateway_.kill(SIGTERM);
-    if (!agent_.wait(std::chrono::seconds(30)) || !gateway_.wait(std::chrono::seconds(30))) {
+    gateway_->process().kill(SIGTERM);
+    if (!agent_.wait(std::chrono::seconds(30)) ||
+        !gateway_->process().wait(std::chrono::seconds(30))) {
       return {Errc::timeout, "a program does not stop"};
     }
     const std::optional<double> disk_bound = bounded ? std::optional(6.0) : std::nullopt;
@@ -478,9 +486,8 @@ class DunlinRun {
   std::unique_ptr<test::Fleet> fleet_;
   std::map<std::string, std::string> bundles_;  // each member's `bundle` setting, by name
   std::unique_ptr<ByteCounter> wire_;
-  std::uint16_t http_port_ = 0;
   ChildProcess agent_;
-  ChildProcess gateway_;
+  std::optional<test::Member> gateway_;
   std::int64_t readings_ = 0;
 };
 

@@ -75,12 +75,12 @@ class Member {
 }
 
 export class Fleet {
-  folder = fs.mkdtempSync(`${os.tmpdir()}/dunlin-browser-`);
   #endings = [];
 
   // With `alone`, there is no broker, so the fleet can have only one gateway.
-  static async start({ certificates = false, alone = false } = {}) {
+  static async start({ certificates = false, alone = false, folder } = {}) {
     const fleet = Object.assign(new Fleet(), { certificates, alone, port: await freePort() });
+    fleet.folder = folder ?? fs.mkdtempSync(`${os.tmpdir()}/dunlin-browser-`);
     if (alone) return fleet;
     if (certificates) fleet.dunlin('fleet', 'init', 'farm', '--port', `${fleet.port}`);
     fs.writeFileSync(`${fleet.folder}/open.conf`,

@@ -3,9 +3,8 @@ import sys
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "join"))
-from server import Server  # noqa: E402
-from rig import ROOT, Rig, same  # noqa: E402, F401
+sys.path.append(str(HERE.parent / "support"))
+from rig import ROOT, Rig, Server, same  # noqa: E402, F401
 
 INSTALLED = ROOT / "build/clients"
 PYTHON = INSTALLED / "python/bin/python"

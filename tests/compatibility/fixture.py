@@ -131,10 +131,8 @@ class Fleet(Rig):
     def connect(self):
         self.start_broker(self.configure_broker(BIN), self.port)
 
-    def stop(self, node):
-        process = self.running.pop(node.name)
-        process.terminate()
-        same(f"exit code of {node.name}", process.wait(), 0)
+    def stop_cleanly(self, node):
+        same(f"exit code of {node.name}", node.stop(), 0)
 
     def compact(self):
         """Lets `gate` compact its head. It must run with DUNLIN_TEST_PACK_FILE=pack."""

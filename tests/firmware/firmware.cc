@@ -61,20 +61,10 @@ void Firmware::stop_server() {
 
 void Firmware::start_server(const std::string& name) {
   stop_server();
-  // Under root, the server runs its gateway as another user.
-  std::filesystem::permissions(folder_.path(), std::filesystem::perms::others_exec,
-                               std::filesystem::perm_options::add);
+  auto server = test::start_server(folder_, {.fleet_name = name, .host = "10.0.2.2"});
+  ASSERT_TRUE(server.ok()) << server.error().message();
+  server_ = std::move(server).value();
   server_dir_ = folder_.file(name);
-  const std::string log = server_dir_ + ".log";
-  server_ = ChildProcess::start({.program = built_program("dunlin"),
-                                 .args = {"server", "--dir", server_dir_, "--fleet", name, "--host",
-                                          "10.0.2.2", "--broker-port", std::to_string(free_port()),
-                                          "--https-port", std::to_string(free_port())},
-                                 .env = {"DUNLIN_HTTP__LISTEN=127.0.0.1:0"},
-                                 .output_file = log})
-                .value();
-  ASSERT_TRUE(eventually([&] { return text_of(log).find("is ready") != log.npos; }))
-      << text_of(log);
 }
 
 std::string Firmware::at_authority(std::vector<std::string> words) const {

@@ -1,20 +1,18 @@
-#!/usr/bin/python3
+#!/usr/bin/python3 -B
 """Runs InfluxDB's clients, unchanged, against a gateway without a broker.
 
 The same tests also run against InfluxDB, which shows that they expect the right answers. Debian has
 no Telegraf or Grafana, so the tests send the requests that their sources describe.
 DUNLIN_BIN names the folder with the programs.
 """
-import datetime
 import gzip
 import json
 import os
 import pathlib
 import re
 import shutil
-import socket
 import subprocess
-import tempfile
+import sys
 import time
 import unittest
 
@@ -22,9 +20,10 @@ import influxdb
 import pandas
 import requests
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from rig import BIN, ROOT, Node, Rig  # noqa: E402
+
 HERE = pathlib.Path(__file__).resolve().parent
-ROOT = HERE.parents[1]
-BIN = pathlib.Path(os.environ.get("DUNLIN_BIN", ROOT / "build/check/bin")).resolve()
 NODE_FOLDER = ROOT / "build/influxdb"
 JUNE = 1_780_272_000  # 2026-06-01T00:00:00Z
 os.environ["NO_PROXY"] = os.environ["no_proxy"] = "127.0.0.1"
@@ -48,22 +47,12 @@ def run(*command, timeout=120, **options):
     return done.stdout
 
 
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
-
-
 def eventually(ask, wanted=True):
     """Calls `ask` until it returns `wanted`."""
     deadline = time.monotonic() + 90
     while (answer := ask()) != wanted:
         assert time.monotonic() < deadline, f"got {answer}, and not {wanted}"
         time.sleep(0.05)
-
-
-def listens(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 class Server(unittest.TestCase):
@@ -73,34 +62,24 @@ class Server(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        cls.port = free_port()
-        cls.url = f"http://127.0.0.1:{cls.port}"
+        cls.rig = cls.enterClassContext(Rig())
+        cls.folder = cls.rig.folder
 
     def setUp(self):
         self.database = self._testMethodName
 
-    @classmethod
-    def start(cls, port, *command):
-        process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        cls.addClassCleanup(process.wait)
-        cls.addClassCleanup(process.kill)
-        eventually(lambda: listens(port) or process.poll() is not None)
-        assert process.poll() is None, f"{command} has ended"
-        return process
+    @property
+    def url(self):
+        return f"http://127.0.0.1:{self.port}"
 
     @classmethod
-    def start_node(cls, role, port, more=""):
-        file = cls.folder / f"{role}.toml"
-        file.write_text(f"node = {{name = '{role}', data_dir = '{cls.folder}/{role}'}}\n"
-                        f"[http]\nlisten = '127.0.0.1:{port}'\n{more}\n")
-        process = cls.start(port, BIN / f"dunlin-{role}", "run", "--config", file)
-        eventually(lambda: requests.get(f"http://127.0.0.1:{port}/ping").status_code, 204)
-        return process
+    def start_gateway(cls, settings=""):
+        cls.gateway = Node(cls.rig, "gateway", "gateway", settings).start()
+        cls.port = cls.gateway.port
 
     @classmethod
     def dunlin(cls, *arguments):
-        return run(BIN / "dunlin", *arguments, "--config", cls.folder / "gateway.toml")
+        return run(BIN / "dunlin", *arguments, "--config", cls.gateway.config)
 
     @staticmethod
     def basic(token):
@@ -298,19 +277,20 @@ class InfluxDB(Version1Clients, Server):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        file = cls.folder / "influxdb.conf"
-        file.write_text(f"reporting-enabled = false\nbind-address = '127.0.0.1:{free_port()}'\n"
+        cls.port, file = cls.rig.free_port(), cls.folder / "influxdb.conf"
+        file.write_text(f"reporting-enabled = false\nbind-address = '127.0.0.1:{cls.rig.free_port()}'\n"
                         f"[meta]\ndir = '{cls.folder}/meta'\n[monitor]\nstore-enabled = false\n"
                         f"[data]\ndir = '{cls.folder}/data'\nwal-dir = '{cls.folder}/wal'\n"
                         f"[http]\nbind-address = '127.0.0.1:{cls.port}'\n")
-        cls.start(cls.port, "influxd", "-config", file)
+        cls.rig.start("influxd", "influxd", "-config", file)
+        cls.rig.await_port(cls.port)
 
 
 class GatewayWithoutTokens(Version1Clients, Version2Clients, Server):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.start_node("gateway", cls.port, "readings = ['scraped.*']")
+        cls.start_gateway("http.readings = ['scraped.*']")
 
     def test_metrics_leave_out_the_nanoseconds(self):
         requests.post(f"{self.url}/write?db={self.database}", f"scraped t=1 {int(time.time())}000000007")
@@ -368,7 +348,7 @@ class GatewayWithTokens(Version1Clients, Version2Clients, Server):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.start_node("gateway", cls.port, "")
+        cls.start_gateway()
         cls.write_token = cls.dunlin("token", "add", "writer", "--write").strip()
         cls.read_token = cls.dunlin("token", "add", "reader", "--read").strip()
 
@@ -410,17 +390,15 @@ class GatewayWithTokens(Version1Clients, Version2Clients, Server):
 
 class SecondSite(Server):
     def test_a_device_that_was_offline_for_a_week_fills_its_gap(self):
-        broker_port, agent_port = free_port(), free_port()
-        start_broker = lambda: self.start(broker_port, shutil.which("mosquitto") or "/usr/sbin/mosquitto",
-                                          "-p", str(broker_port))
-        broker = start_broker()
+        broker_port = self.rig.free_port()
+        self.rig.start_open_broker(broker_port)
         fleet = f"[broker]\nurl = 'mqtt://127.0.0.1:{broker_port}'\n"
-        self.start_node("gateway", self.port, fleet)
-        agent = self.start_node("agent", agent_port, fleet)
+        self.start_gateway(fleet)
+        agent = Node(self.rig, "agent", "agent", fleet).start()
 
         def write_days(days):
             self.write("".join(f"water,well=north level={day} {JUNE + 3600 * (24 * day + hour)}\n"
-                               for day in days for hour in range(24)), f"http://127.0.0.1:{agent_port}")
+                               for day in days for hour in range(24)), f"http://127.0.0.1:{agent.port}")
 
         def chart():
             return [row[1:] for row in self.rows(
@@ -429,14 +407,12 @@ class SecondSite(Server):
 
         write_days([0])
         eventually(chart, [[24, 0]] + [[0, None]] * 8)
-        broker.kill()
-        broker.wait()
+        self.rig.kill("broker")
         write_days(range(1, 8))
         agent.kill()
-        agent.wait()
         self.assertEqual(chart(), [[24, 0]] + [[0, None]] * 8)
-        start_broker()
-        self.start_node("agent", agent_port, fleet)
+        self.rig.start_open_broker(broker_port)
+        agent.start()
         write_days([7, 8])  # the writer repeats its last batch
         eventually(chart, [[24, day] for day in range(9)])
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/python3 -B
 """Sends the same random points and queries to InfluxDB 1.6 and to a gateway, and compares answers.
 
 DUNLIN_BIN names the folder with the programs, DUNLIN_SEED chooses the points and queries, and
@@ -12,25 +12,19 @@ import math
 import os
 import pathlib
 import random
-import socket
-import subprocess
-import tempfile
+import sys
 import time
 import unittest
 import urllib.parse
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-BIN = pathlib.Path(os.environ.get("DUNLIN_BIN", ROOT / "build/check/bin")).resolve()
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from rig import Node, Rig  # noqa: E402
+
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 QUERIES = int(os.environ.get("DUNLIN_QUERIES", 12_000))
 SECOND = 10**9
 START = 1_711_756_800 * SECOND  # 2024-03-30T00:00:00Z, the day before Europe changes its clocks
 SPAN = 3 * 86_400 * SECOND
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
 
 
 def eventually(condition, what):
@@ -41,21 +35,11 @@ def eventually(condition, what):
 
 
 class Server:
-    def __init__(self, test, folder, name, command, settings):
-        self.port = free_port()
-        config = folder / f"{name}.toml"
-        config.write_text(settings.format(folder=folder / name, port=self.port, other=free_port()))
-        log = test.enterContext(open(folder / f"{name}.log", "w"))
-        process = test.enterContext(subprocess.Popen([*command, config], stdout=log, stderr=log))
-        test.addCleanup(process.kill)
+    def __init__(self, test, port):
+        self.port = port
         self.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)
         test.addCleanup(self.connection.close)
         self.used = self.seconds = 0
-        eventually(self.listens, f"{name} listens")
-
-    def listens(self):
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
     def post(self, path, body, headers=()):
         began = time.monotonic()
@@ -513,17 +497,12 @@ def comparable(answer, query, is_theirs):
 
 class Differential(unittest.TestCase):
     def setUp(self):
-        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.ours = Server(self, folder, "gateway", [BIN / "dunlin-gateway", "run", "--config"], """
-            [node]
-            data_dir = "{folder}"
-            [http]
-            listen = "127.0.0.1:{port}"
-            anonymous_writes = true
-            """)
-        self.theirs = Server(self, folder, "influxd", ["influxd", "-config"], """
+        rig = self.enterContext(Rig())
+        gateway = Node(rig, "gateway", "gateway", "http.anonymous_writes = true").start()
+        folder, port = rig.folder / "influxd", rig.free_port()
+        (rig.folder / "influxd.toml").write_text(f"""
             reporting-enabled = false
-            bind-address = "127.0.0.1:{other}"
+            bind-address = "127.0.0.1:{rig.free_port()}"
             [meta]
             dir = "{folder}/meta"
             [data]
@@ -536,6 +515,9 @@ class Differential(unittest.TestCase):
             bind-address = "127.0.0.1:{port}"
             log-enabled = false
             """)
+        rig.start("influxd", "influxd", "-config", "influxd.toml")
+        rig.await_port(port)
+        self.ours, self.theirs = Server(self, gateway.port), Server(self, port)
         for database in "one", "two":
             # With several shards, what * means would depend on the time range.
             self.theirs.query({"q": f"CREATE DATABASE {database} WITH SHARD DURATION 5200w"})
@@ -654,7 +636,7 @@ class Differential(unittest.TestCase):
         self.write(0.9)
         self.compare(QUERIES // 6)  # The gateway packs the points meanwhile.
         eventually(lambda: packed() >= 0.9 * sum(m.count for m in self.measurements), "all is packed")
-        self.assertGreater(self.ours.count("SELECT count(*) FROM history_derived"), 0)
+        eventually(lambda: self.ours.count("SELECT count(*) FROM history_derived"), "points are resolved")
         self.compare(QUERIES // 3)
         self.write(0.1)  # These few points stay in the head, and some replace packed ones.
         self.compare(QUERIES - QUERIES // 6 - QUERIES // 3)

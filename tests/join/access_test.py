@@ -13,8 +13,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 
-from rig import BIN, Client, Node, Rig, expect, same
-from server import Server
+from rig import BIN, Client, Node, Rig, Server, expect, same
 
 PASSWORD = "correct horse"
 READ, APPEND = ("/v1/status",), ("/write?db=home", "air t=1")

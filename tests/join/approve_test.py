@@ -1,10 +1,11 @@
 #!/usr/bin/python3 -Bu
 """Copies and moves the cards of real agents, and decides on them at a real server."""
 import shutil
+import sys
+from pathlib import Path
 
-from server import Server
-
-from rig import Node, Rig, expect, same
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from rig import Node, Rig, Server, expect, same
 
 
 def board(folder):

@@ -3,10 +3,11 @@
 import itertools
 import os
 import shutil
+import sys
+from pathlib import Path
 
-from server import Server
-
-from rig import Node, Rig, expect, same
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from rig import Node, Rig, Server, expect, same
 
 numbers, wanted = itertools.count(), []
 

@@ -5,13 +5,15 @@ import io
 import json
 import socket
 import ssl
+import sys
+from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
-from server import Server
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 from joiner import PEM, Joiner
-from rig import TIMEOUT_SECONDS, Rig, expect, same
+from rig import TIMEOUT_SECONDS, Rig, Server, expect, same
 
 BROKER_NAME = "broker.dunlin.invalid"
 

@@ -10,8 +10,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from server import Server
-from rig import BIN, Client, Rig, expect, same
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from rig import BIN, Client, Rig, Server, expect, same
 
 HIDDEN = "plant.invalid"  # only the proxy resolves this name
 PASSWORD = "open-sesame"
@@ -58,7 +58,7 @@ def a_running_device_keeps_its_key_and_readings(rig, server):
     config.parent.mkdir()
     config.write_text('node = {name = "old", fleet = "mine", cell = "shed", data_dir = "agent"}\n'
                       'broker.url = "mqtt://127.0.0.1:1"\n[[input]]\ntype = "host"\n')
-    rig.start("old", BIN / "dunlin-agent", "run", "--config", config)
+    rig.start_node("agent", "old", config)
     rig.eventually(rig.dunlin, "reading", "append", "past", "level=1", "--config", config)
     key = (rig.folder / "old/agent/node.key").read_text()
     for _ in range(2):
@@ -125,7 +125,7 @@ def an_expired_device_asks_until_it_is_readmitted(rig, server):
     bundle.write_text(bundle.read_text().replace(HIDDEN, "192.0.2.1"))
     (rig.folder / "late.toml").write_text(
         'node = {bundle = "late.bundle", data_dir = "late"}\n[[input]]\ntype = "host"\n')
-    rig.start("late", BIN / "dunlin-agent", "run", "--config", "late.toml")
+    rig.start_node("agent", "late", "late.toml")
     device = Client(f"{rig.folder}/late/dunlin.sock")
     rig.eventually(lambda: expect("renewal_failed" in str(device.ask("/v1/status")), "no problem"))
     server.ask("/v1/members/readmit", {"node": device.ask("/v1/status")["self"]})

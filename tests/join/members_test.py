@@ -5,13 +5,15 @@ import datetime
 import os
 import signal
 import sqlite3
+import sys
+from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
-from server import Server
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 from joiner import PEM, Joiner
-from rig import Failure, Node, Rig, expect, same
+from rig import Failure, Node, Rig, Server, expect, same
 
 
 def start_device(folder, token, *options):

@@ -4,11 +4,12 @@ import json
 import os
 import shutil
 import subprocess
+import sys
+from pathlib import Path
 
-from server import Server
-
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 from joiner import Joiner
-from rig import Failure, Node, Rig, expect, same
+from rig import Failure, Node, Rig, Server, expect, same
 
 
 def start_node(role, name, token):

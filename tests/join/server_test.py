@@ -8,8 +8,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from server import Server
-from rig import BIN, TIMEOUT_SECONDS, Client, Rig, expect, same
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from rig import BIN, TIMEOUT_SECONDS, Client, Rig, Server, expect, same
 
 SERVER = "https://192.0.2.1:7443"
 OWNER = {"name": "ada", "password": "correct horse"}
@@ -213,7 +213,7 @@ class Fleet:
         lone = Server(rig, "lone", prefix, programs)
         run("install", "-d", "-o", 4321, lone.dir)
         lone.config.write_text('node.data_dir = "gateway"\n')
-        rig.start("lone", *prefix, programs / "dunlin-gateway", "run", "--config", lone.config)
+        rig.start_node("gateway", "lone", lone.config, programs, prefix)
         node = rig.eventually(lone.ask, "/v1/status")["self"]
         lone.write("air temperature=21")
         lone.dunlin("rule", "add", "cold", "air.temperature < 0")

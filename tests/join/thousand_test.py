@@ -6,14 +6,15 @@ prints the time, which docs/guides/scale.md reports.
 """
 import collections
 import resource
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-from server import Server
-
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 from joiner import Joiner
-from rig import Rig, expect, same
+from rig import Rig, Server, expect, same
 
 DEVICES = 1000
 resource.setrlimit(resource.RLIMIT_NOFILE, 2 * [resource.getrlimit(resource.RLIMIT_NOFILE)[1]])

@@ -20,10 +20,8 @@ import threading
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "join"))
-from server import Server  # noqa: E402
-
-from rig import BIN, ROOT, TIMEOUT_SECONDS, Rig, expect, same  # noqa: E402
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
+from rig import BIN, ROOT, TIMEOUT_SECONDS, Rig, Server, expect, same  # noqa: E402
 
 PROFILE, EXAMPLE = ROOT / "firmware-profiles/qemu-cortex-m", ROOT / "examples/micro"
 HOST_RELEASE = platform.freedesktop_os_release()["VERSION_CODENAME"]

@@ -3,11 +3,10 @@ import contextlib
 import http.client
 import itertools
 import json
-import os
 import shutil
-import socket
 import sqlite3
 import subprocess
+import sys
 import threading
 import time
 import urllib.parse
@@ -15,8 +14,9 @@ from pathlib import Path
 
 from cases import value_of
 
-ROOT = Path(__file__).resolve().parents[2]
-BIN = Path(os.environ.get("DUNLIN_BIN", ROOT / "build/check/bin")).resolve()
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+import rig  # noqa: E402
+
 DEADLINE_SECONDS = 90
 CLOSING = threading.Event()  # ends the waits of all threads
 
@@ -34,17 +34,6 @@ def wait_for(what, condition):
         pause = min(pause * 1.3, 0.1)
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
-def listens(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
 def url(path, parameters):
     given = {key: value for key, value in parameters.items() if value is not None}
     return path + "?" + urllib.parse.urlencode(given, safe="(),:/")
@@ -55,7 +44,7 @@ def records(answer):
 
 
 def dunlin(*arguments):
-    done = subprocess.run([BIN / "dunlin", *arguments], capture_output=True, text=True,
+    done = subprocess.run([rig.BIN / "dunlin", *arguments], capture_output=True, text=True,
                           stdin=subprocess.DEVNULL, timeout=DEADLINE_SECONDS)
     if done.returncode < 0:
         raise OSError(f"`dunlin` died of signal {-done.returncode}: {done.stderr}")
@@ -64,43 +53,27 @@ def dunlin(*arguments):
     return done
 
 
-class Node:
-    def __init__(self, name, folder, broker_port):
-        self.name, self.broker_port, self.data = name, broker_port, folder / name
-        self.config, self.log, self.pack_file, self.snapshot = (
-            self.data.with_suffix(suffix) for suffix in (".toml", ".log", ".pack", ".snapshot"))
-        self.process = self.library = None
+class Node(rig.Node):
+    def __init__(self, fleet, name):
+        super().__init__(fleet.rig, name, name)
+        self.broker_port, self.library = fleet.port, None
+        self.log, self.pack_file, self.snapshot = (
+            self.data.with_suffix(suffix) for suffix in (".log", ".pack", ".snapshot"))
         self.settings = 'node.interest = "fleet"\n[tables]\n' if name == "agent" else ""
 
     def start(self):
-        self.port = free_port()
-        self.config.write_text(f"""
-            node.name = "{self.name}"
-            node.data_dir = "{self.data}"
+        self.configure(f"""
             broker.url = "mqtt://127.0.0.1:{self.broker_port}"
-            http.listen = "127.0.0.1:{self.port}"
             http.anonymous_writes = true
             storage.min_free_bytes = 0
             """ + self.settings)
-        with self.log.open("a") as log:
-            self.process = subprocess.Popen(
-                [BIN / f"dunlin-{self.name}", "run", "--config", self.config], stdout=log,
-                stderr=log, env={**os.environ, "DUNLIN_TEST_PACK_FILE": str(self.pack_file)})
-        wait_for(f"the {self.name} is ready", self.is_ready)
-        self.id = self.http("/v1/status")["self"]
-
-    def is_ready(self):
-        if self.process.poll() is not None:
-            raise OSError(f"the {self.name} has ended")
-        with contextlib.suppress(OSError, Refused):
-            return self.http("/readyz")
+        super().start(DUNLIN_TEST_PACK_FILE=str(self.pack_file))
+        wait_for(f"the {self.name} is ready", lambda: self.status_of("/readyz") == 200)
 
     def stop(self):
         self.close_library()
-        self.process.terminate()
-        if status := self.process.wait(DEADLINE_SECONDS):
+        if status := super().stop():
             raise OSError(f"the {self.name} has ended with status {status}")
-        self.process = None
 
     def http(self, path, body=None, method=None):
         headers = {"Content-Type": "text/plain" if isinstance(body, str) else "application/json"}
@@ -120,7 +93,7 @@ class Node:
         if not self.library:
             with self.log.open("a") as log:
                 self.library = subprocess.Popen(
-                    [BIN / "test-query-api", self.data, "connect" if self.process else self.name],
+                    [rig.BIN / "test-query-api", self.data, "connect" if self.process else self.name],
                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
         print(sql, file=self.library.stdin, flush=True)
         answer = json.loads(self.library.stdout.readline(), strict=False)
@@ -180,27 +153,22 @@ class Node:
 class Fleet:
     def __init__(self, folder):
         folder.mkdir()
-        self.port = free_port()
-        self.nodes = [Node(name, folder, self.port) for name in ("gateway", "agent")]
+        self.rig = rig.Rig(folder=folder)
+        self.port = self.rig.free_port()
+        self.nodes = [Node(self, name) for name in ("gateway", "agent")]
         self.gateway, self.agent = self.nodes
         self.rules, self.corrections, self.markers = {}, {}, 0
-        config = folder / "mosquitto.conf"
-        config.write_text(f"listener {self.port} 127.0.0.1\nallow_anonymous true\n"
-                          "set_tcp_nodelay true\nlog_dest none\n")
-        self.broker = subprocess.Popen(
-            [shutil.which("mosquitto") or "/usr/sbin/mosquitto", "-c", config])
+        self.rig.start_open_broker(self.port)
 
     def close(self):
         CLOSING.set()
-        for process in [each for node in self.nodes for each in (node.library, node.process)]:
-            if process:
-                process.kill()
-                process.wait()
-        self.broker.kill()
-        self.broker.wait()
+        for node in self.nodes:
+            if node.library:
+                node.library.kill()
+                node.library.wait()
+        self.rig.close()
 
     def start(self):
-        wait_for("the broker listens", lambda: listens(self.port))
         for node in self.nodes:
             node.start()
         self.settle()

@@ -1,7 +1,6 @@
 """The gateways and agents of the soak, each with its own disk, clock and link."""
 
 import json
-import os
 import pathlib
 import shutil
 import signal
@@ -9,7 +8,7 @@ import threading
 import time
 
 from servers import Broker, ClickHouse, Link, PostgreSQL, Webhook
-from support import ROOT, Process, eventually, request, run
+from support import ROOT, WITH_CHILDREN, eventually, request, rig, run, stop
 
 
 class Node:
@@ -22,7 +21,7 @@ class Node:
         self.data = self.disk / "data"
         self.config = f"{self.disk}.toml"
         self.more_config = ""
-        self.launcher = None  # of a node that runs from an archive
+        self.unpacked = None  # the programs of a node that runs from an archive
         self.id = None
         self.process = None
         self.clock_offset_seconds = 0
@@ -34,21 +33,21 @@ class Node:
 
     def start(self):
         pathlib.Path(self.config).write_text(self._configuration())
-        environment = dict(os.environ)
+        environment = {}
         if self.clock_offset_seconds:
             library = run("faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD").strip()
             environment.update(LD_PRELOAD=library, FAKETIME=f"{self.clock_offset_seconds:+}",
                                FAKETIME_DONT_FAKE_MONOTONIC="1", FAKETIME_FORCE_MONOTONIC_FIX="0")
         programs = self.fleet.previous if self.old else self.fleet.programs
-        program = self.launcher or programs / f"dunlin-{self.role}"
-        process = Process(self.name, [program, "run", "--config", self.config], env=environment)
+        process = rig.start_node(self.role, self.name, self.config, self.unpacked or programs,
+                                 options=WITH_CHILDREN, **environment)
         known = eventually(self.ask, "/v1/nodes")["nodes"]
         self.id = self.id or next(each["node"] for each in known if each["name"] == self.name)
         self.process = process
 
     def stop(self, how=signal.SIGKILL):
-        process, self.process = self.process, None
-        process.stop(how)
+        self.process = None
+        stop(self.name, how)
 
     def ask(self, path, body=None):
         return json.loads(request(self.port, path, body))
@@ -125,7 +124,7 @@ class Fleet:
             """
         self.portable = self.add("agent", "portable")
         run("tar", "-xf", self.pack("first"))
-        self.portable.launcher = os.path.abspath("dunlin/bin/dunlin-agent")
+        self.portable.unpacked = rig.folder / "dunlin/bin"
         if previous:
             self.add("gateway", "old-gateway", "west", old=True)
             self.add("agent", "old-agent", "west", old=True)

@@ -20,7 +20,7 @@ from fleet import Fleet
 from model import STREAMS, Model
 from people import People
 from resources import Resources
-from support import ROOT, eventually, expect, say
+from support import ROOT, eventually, expect, rig, say
 from workload import Workload
 
 
@@ -84,7 +84,7 @@ def main():
     if "--seed" not in replay:
         replay += f" --seed {options.seed}"
     say(replay)
-    work = pathlib.Path("/dev/shm/soak")  # `run` has mounted a private /dev/shm
+    work = rig.folder
     os.umask(0o022)
     work.mkdir()
     os.chdir(work)

@@ -16,7 +16,7 @@ WAL_BYTES_MAX = 8 << 20
 
 
 def measure(node):
-    process = pathlib.Path(f"/proc/{node.process.child.pid}")
+    process = pathlib.Path(f"/proc/{node.process.pid}")
     status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
     disk = os.statvfs(node.disk)
     wals = sum(min(wal.stat().st_size, WAL_BYTES_MAX) for wal in node.data.rglob("*-wal"))

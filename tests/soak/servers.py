@@ -11,7 +11,7 @@ import shutil
 import signal
 import socket
 
-from support import Process, eventually, in_background, request, run
+from support import WITH_CHILDREN, eventually, in_background, request, rig, run, stop
 
 
 class Broker:
@@ -19,10 +19,10 @@ class Broker:
     port = 8883
 
     def start(self):
-        self.process = Process(self.name, ["mosquitto", "-c", "fleet/broker/mosquitto.conf"])
+        rig.start(self.name, "mosquitto", "-c", "fleet/broker/mosquitto.conf", options=WITH_CHILDREN)
 
     def stop(self):
-        self.process.stop()
+        stop(self.name)
 
 
 class Link:
@@ -67,11 +67,11 @@ class PostgreSQL:
 
     def start(self):
         command = [f"{self.programs}/postgres", "-D", self.name, "-k", "", "-h", "127.0.0.1", "-F"]
-        self.process = Process(self.name, command, user="postgres")
+        rig.start(self.name, *command, options={"user": "postgres", **WITH_CHILDREN})
         eventually(self.sql, "SELECT 1")
 
     def stop(self):
-        self.process.stop(signal.SIGQUIT)  # like a crash, but it also ends the server's children
+        stop(self.name, signal.SIGQUIT)  # like a crash, but it also ends the server's children
 
     def sql(self, query):
         text = run(f"{self.programs}/psql", "-XAt", self.url, "-c", query)
@@ -100,11 +100,11 @@ class ClickHouse:
             <profile>default</profile><quota>default</quota></default></users></yandex>""")
 
     def start(self):
-        self.process = Process(self.name, ["clickhouse-server", "--config-file=clickhouse.xml"])
+        rig.start(self.name, "clickhouse-server", "--config-file=clickhouse.xml", options=WITH_CHILDREN)
         eventually(self.sql, "SELECT 1")
 
     def stop(self):
-        self.process.stop()
+        stop(self.name)
 
     def sql(self, query):
         return [line.split("\t") for line in request(8123, "/", query).splitlines()]

@@ -1,23 +1,23 @@
-"""Processes, threads, HTTP and waiting."""
+"""Commands, threads, HTTP and waiting."""
 
-import contextlib
 import http.client
 import json
 import os
 import pathlib
 import signal
 import subprocess
+import sys
 import threading
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-TIMEOUT_SECONDS = int(os.environ.get("DUNLIN_TIMEOUT", 400))
+os.environ.setdefault("DUNLIN_TIMEOUT", "400")
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from rig import ROOT, TIMEOUT_SECONDS, Failure, Rig, expect  # noqa: E402, F401
+
+rig = Rig(folder="/dev/shm/soak")  # `run` has mounted a private /dev/shm
+WITH_CHILDREN = {"start_new_session": True}  # lets a signal reach the children of a process
 _began = time.monotonic()
 _thread_errors = []
-
-
-class Failure(Exception):
-    """The fleet does not do what the test expects, or not yet."""
 
 
 class Unavailable(Failure):
@@ -28,11 +28,6 @@ def say(text):
     print(f"{time.strftime('%T', time.gmtime())} {time.monotonic() - _began:5.0f} s  {text}")
 
 
-def expect(condition, complaint):
-    if not condition:
-        raise Failure(complaint)
-
-
 def eventually(check, *arguments):
     """Repeats a check until it raises no Failure, and returns its result."""
     began = time.monotonic()
@@ -40,7 +35,7 @@ def eventually(check, *arguments):
     while True:
         if _thread_errors:
             raise RuntimeError("a thread has failed") from _thread_errors[0]
-        Process.expect_no_crash()
+        rig.supervise()
         try:
             return check(*arguments)
         except Failure as failure:
@@ -90,28 +85,8 @@ def request(port, path, body=None):
     return text
 
 
-class Process:
-    """A server that logs to NAME.log, and must run until the test stops it."""
-
-    _running = set()
-
-    def __init__(self, name, command, **options):
-        self.name = name
-        with open(f"{name}.log", "a") as log:
-            self.child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                          bufsize=0, start_new_session=True, **options)
-        self._running.add(self)
-
-    def stop(self, how=signal.SIGKILL):
-        self.expect_no_crash()
-        self._running.remove(self)
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.child.pid, how)
-        code = self.child.wait(TIMEOUT_SECONDS)
-        expect(how != signal.SIGTERM or code == 0, f"{self.name} stopped with the code {code}")
-
-    @classmethod
-    def expect_no_crash(cls):
-        for process in list(cls._running):
-            if process.child.poll() is not None and process in cls._running:
-                raise RuntimeError(f"{process.name} ended with the code {process.child.returncode}")
+def stop(name, how=signal.SIGKILL):
+    """Ends a process, which must have run until now."""
+    rig.supervise()
+    code = rig.stop(name, how)
+    expect(how != signal.SIGTERM or code == 0, f"{name} stopped with the code {code}")

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 
@@ -53,6 +54,25 @@ Result<void> dunlin(const TempDir& folder, std::vector<std::string> args) {
 }
 
 }  // namespace
+
+Result<ChildProcess> start_server(const TempDir& folder, const ServerOptions& options) {
+  // Under root, the server runs its gateway as another user.
+  std::filesystem::permissions(folder.path(), std::filesystem::perms::others_exec,
+                               std::filesystem::perm_options::add);
+  const std::string dir = folder.file(options.fleet_name);
+  const std::string log = dir + ".log";
+  Result<ChildProcess> server =
+      ChildProcess::start({.program = built_program("dunlin"),
+                           .args = {"server", "--dir", dir, "--fleet", options.fleet_name, "--host",
+                                    options.host, "--broker-port", std::to_string(free_port()),
+                                    "--https-port", std::to_string(free_port())},
+                           .env = {"DUNLIN_HTTP__LISTEN=127.0.0.1:0"},
+                           .output_file = log});
+  const auto ready = [&] { return read_file(log).find("is ready") != std::string::npos; };
+  if (server.ok() && !eventually(ready, kStartTimeout))
+    return {Errc::io, "the server did not start:\n" + read_file(log)};
+  return server;
+}
 
 // ---- one member ----
 

@@ -120,6 +120,14 @@ class Member {
   ChildProcess process_;
 };
 
+// Starts `dunlin server` on free ports, with its files in the subfolder `fleet_name`, and waits
+// until it is ready. Devices reach it at `host`.
+struct ServerOptions {
+  std::string fleet_name;
+  std::string host;
+};
+Result<ChildProcess> start_server(const TempDir& folder, const ServerOptions& options);
+
 // A broker, gateways and agents in a temporary folder. By default the fleet has an authority: all
 // members use TLS with certificates and have only the rights that they need. In an open fleet,
 // everybody who reaches the broker is a member.

@@ -4,7 +4,9 @@ import http.client
 import http.server
 import json
 import os
+import re
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -39,11 +41,15 @@ def same(what, found, wanted):
 
 
 class Rig(contextlib.ExitStack):
-    """Owns a folder and its processes. After a failure, it prints the end of their logs."""
+    """Owns a folder and its processes. After a failure, it prints the end of their logs.
 
-    def __init__(self):
+    A `folder` that the caller names must exist, and stays.
+    """
+
+    def __init__(self, programs=BIN, folder=None):
         super().__init__()
-        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="dunlin-")))
+        self.programs = Path(programs).resolve()
+        self.folder = Path(folder or self.enter_context(tempfile.TemporaryDirectory(prefix="dunlin-")))
         self.running = {}
         self.push(self._print_logs)
 
@@ -59,34 +65,53 @@ class Rig(contextlib.ExitStack):
         holder.bind(("127.0.0.1", 0))
         return holder.getsockname()[1]
 
-    def start(self, name, *command, **environment):
+    def start(self, name, *command, options=None, **environment):
+        """Starts a process that logs to NAME.log, and returns it. `options` are those of Popen."""
         with (self.folder / f"{name}.log").open("a") as log:
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                       cwd=self.folder, env={**os.environ, **environment})
+            options = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log, **(options or {})}
+            process = subprocess.Popen(command, cwd=self.folder, env={**os.environ, **environment}, **options)
+        process.leads_group = options.get("start_new_session")
         self.running[name] = process
         self.callback(process.wait)
         self.callback(process.kill)
+        return process
 
-    def start_broker(self, config, port):
+    def start_node(self, role, name, config, programs=None, prefix=(), **more):
+        """Starts an agent or a gateway, and does not wait for it. `prefix` goes before the command.
+
+        Use Node, unless the configuration comes from elsewhere or the node must not serve HTTP.
+        """
+        program = (programs or self.programs) / f"dunlin-{role}"
+        return self.start(name, *prefix, program, "run", "--config", config, **more)
+
+    def await_port(self, port):
         def listens():
             with socket.socket() as probe:
-                expect(probe.connect_ex(("127.0.0.1", port)) == 0, "the broker does not listen")
-        self.start("broker", shutil.which("mosquitto") or "/usr/sbin/mosquitto", "-c", config)
+                expect(probe.connect_ex(("127.0.0.1", port)) == 0, f"nothing listens on port {port}")
         self.eventually(listens)
 
-    def stop(self, name):
-        """Asks a process to end, and returns its exit code."""
+    def start_broker(self, config, port):
+        self.start("broker", shutil.which("mosquitto") or "/usr/sbin/mosquitto", "-c", config)
+        self.await_port(port)
+
+    def start_open_broker(self, port):
+        """Starts a broker that needs no certificate or password."""
+        (self.folder / "open.conf").write_text(
+            f"listener {port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\n")
+        self.start_broker("open.conf", port)
+
+    def stop(self, name, how=signal.SIGTERM):
+        """Signals a process, or its whole group if it has a session. Returns its exit code."""
         if process := self.running.pop(name, None):
-            process.terminate()
+            if process.poll() is None:
+                (os.killpg if process.leads_group else os.kill)(process.pid, how)
             return process.wait(TIMEOUT_SECONDS)
 
     def kill(self, name):
-        if process := self.running.pop(name, None):
-            process.kill()
-            process.wait()
+        self.stop(name, signal.SIGKILL)
 
     def run(self, program, *arguments):
-        return subprocess.run([BIN / program, *map(str, arguments)], cwd=self.folder, text=True,
+        return subprocess.run([self.programs / program, *map(str, arguments)], cwd=self.folder, text=True,
                               capture_output=True, input="", timeout=TIMEOUT_SECONDS + 60)
 
     def dunlin(self, *arguments):
@@ -186,21 +211,20 @@ class Client:
         expect(not answer.get("refused"), answer)
 
 
-class Node(Client):
-    """An agent or a gateway. Its own requests use its Unix socket, so they have all rights."""
+class Member(Client):
+    """What Node and Server share. Its own requests use its Unix socket, so they have all rights."""
 
-    def __init__(self, rig, role, name, settings=""):
-        self.rig, self.role, self.name, self.port = rig, role, name, rig.free_port()
-        self.data, self.config = rig.folder / name, rig.folder / f"{name}.toml"
-        super().__init__(f"{self.data}/dunlin.sock")
-        self.config.write_text(f'node.name = "{name}"\nnode.data_dir = "{self.data}"\n'
-                               f'http.listen = "127.0.0.1:{self.port}"\n{settings}')
+    def __init__(self, rig, name, config, data):
+        super().__init__(f"{data}/dunlin.sock")
+        self.rig, self.name, self.config, self.data = rig, name, config, data
 
-    def start(self, **environment):
-        self.rig.start(self.name, BIN / f"dunlin-{self.role}", "run", "--config", self.config,
-                       **environment)
-        self.id = self.rig.eventually(self.ask, "/v1/status")["self"]
-        return self
+    @property
+    def process(self):
+        """None while the member is stopped."""
+        return self.rig.running.get(self.name)
+
+    def stop(self):
+        return self.rig.stop(self.name)
 
     def kill(self):
         self.rig.kill(self.name)
@@ -216,3 +240,57 @@ class Node(Client):
 
     def problems(self, code):
         return [each for each in self.ask("/v1/status")["problems"] if each["code"] == code]
+
+
+class Node(Member):
+    """An agent or a gateway. `settings` add to [node] and [http] only with dotted keys."""
+
+    def __init__(self, rig, role, name, settings=""):
+        super().__init__(rig, name, rig.folder / f"{name}.toml", rig.folder / name)
+        self.role, self.port = role, rig.free_port()
+        self.configure(settings)
+
+    def configure(self, settings):
+        self.config.write_text(f'node.name = "{self.name}"\nnode.data_dir = "{self.data}"\n'
+                               f'http.listen = "127.0.0.1:{self.port}"\n{settings}')
+
+    def start(self, **more):
+        """Takes the arguments of Rig.start_node(), and waits until the node answers."""
+        self.rig.start_node(self.role, self.name, self.config, **more)
+        self.id = self.rig.eventually(self.ask, "/v1/status")["self"]
+        return self
+
+
+class Server(Member):
+    """Runs `dunlin server --dir`. `prefix` goes before the command."""
+
+    def __init__(self, rig, name="server", prefix=(), programs=None):
+        self.dir = rig.folder / name
+        super().__init__(rig, name, self.dir / "gateway.toml", self.dir / "gateway")
+        self.command = [*prefix, (programs or rig.programs) / "dunlin", "server", "--dir", self.dir]
+        self.broker_port, self.https_port = rig.free_port(), rig.free_port()
+        rig.folder.chmod(0o755)
+
+    def start(self, *options):
+        """Starts the server on free ports of the loopback interface."""
+        return self.start_with("--host", "127.0.0.1", "--broker-port", self.broker_port,
+                               "--https-port", self.https_port, *options,
+                               DUNLIN_HTTP__LISTEN="127.0.0.1:0")
+
+    def start_with(self, *options, **environment):
+        """Starts the server with only these options. Sets `said` and `setup_code`."""
+        log = self.rig.folder / f"{self.name}.log"
+        log.write_text("")
+        self.rig.start(self.name, *self.command, *map(str, options), **environment)
+        self.rig.callback(self.stop)
+        self.rig.eventually(lambda: expect("The server is ready." in log.read_text(), "not ready"))
+        self.said = log.read_text()
+        self._token = (re.findall(r"dunlin join (\S+@\S+)", self.said) or [None])[0]
+        self.setup_code = (re.findall(r"#setup=(\w+)", self.said) or [None])[-1]
+        return self
+
+    @property
+    def token(self):
+        """The join token that this start has printed, or else a new one."""
+        self._token = self._token or self.rig.dunlin("fleet", "token", "--uses", 100, "--dir", self.dir)
+        return self._token

@@ -1,7 +1,7 @@
 // Runs a broker and a gateway at the centre, and an agent for each device.
-import fs from 'node:fs';
-import { HOST, freePort, post, startLink, subscribe } from './network.mjs';
-import { launch, waitFor } from './processes.mjs';
+import { Fleet } from './fleet.mjs';
+import { post, subscribe } from './network.mjs';
+import { waitFor } from './processes.mjs';
 import { DEVICES } from './workload.mjs';
 
 function client(port) {
@@ -28,31 +28,17 @@ function client(port) {
   };
 }
 
-export async function startDunlin(folder, bin) {
-  async function startNode(role, name, brokerPort) {
-    const port = await freePort();
-    fs.writeFileSync(`${folder}/${name}.toml`, [
-      '[node]', `name = "${name}"`, `data_dir = "${name}"`,
-      '[broker]', `url = "mqtt://${HOST}:${brokerPort}"`,
-      '[http]', `listen = "${HOST}:${port}"`, 'anonymous_writes = true',
-      role === 'agent' ? '[tables]' : '',
-    ].join('\n'));
-    launch(folder, name, `${bin}/dunlin-${role}`, ['run', '--config', `${name}.toml`]);
-    return client(port);
-  }
-
-  const broker = await freePort();
-  fs.writeFileSync(`${folder}/broker.conf`,
-    `listener ${broker} ${HOST}\nallow_anonymous true\nset_tcp_nodelay true\n`);
-  launch(folder, 'broker', 'mosquitto', ['-c', 'broker.conf']);
-  const centre = await startNode('gateway', 'gateway', broker);
+export async function startDunlin(folder) {
+  const fleet = await Fleet.start({ folder });
+  const centre = client((await fleet.gateway()).port);
   await waitFor('the gateway', () =>
     centre.run('CREATE TABLE items(id TEXT PRIMARY KEY, body TEXT, device TEXT, centre TEXT)'));
   const links = [];
   const devices = [];
   for (let i = 0; i < DEVICES; i++) {
-    links.push(await startLink(broker));
-    devices.push(await startNode('agent', `agent-${i}`, links[i].port));
+    const agent = await fleet.agent(`agent-${i}`, { cuttable: true, flush: '', toml: '[tables]' });
+    links.push(agent.link);
+    devices.push(client(agent.port));
   }
   for (const device of devices) await waitFor('the table at an agent', device.read);
   const note = '9 copies; fsync; reconnects with a random back-off of up to 20 s';

@@ -1,4 +1,4 @@
-// Runs the comparison: node main.mjs BIN_DIR CUT_SECONDS
+// Runs the comparison: DUNLIN_BIN=FOLDER node main.mjs CUT_SECONDS
 // The folder `data` keeps the databases and logs until the next run.
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -9,8 +9,8 @@ import { measureOnline, measureRecovery, writeDuringCut } from './phases.mjs';
 import { startPouchdb } from './pouchdb.mjs';
 import { DEVICES, makeWorkload } from './workload.mjs';
 
-const bin = process.argv[2];
-const seconds = Number(process.argv[3]);
+const bin = process.env.DUNLIN_BIN;
+const seconds = Number(process.argv[2]);
 const work = makeWorkload(seconds);
 const version = execFileSync(`${bin}/dunlin-agent`, ['version'], { encoding: 'utf8' });
 const revision = version.match(/\((.+)\)/)?.[1] ?? 'unknown';
@@ -40,7 +40,7 @@ const systems = [
   await startEtcd(emptyFolder('etcd')),
   await startPouchdb(emptyFolder('pouchdb-stock'), 'stock'),
   await startPouchdb(emptyFolder('pouchdb-careful'), 'careful'),
-  await startDunlin(emptyFolder('dunlin'), bin),
+  await startDunlin(emptyFolder('dunlin')),
 ];
 for (const system of systems) await measureOnline(system, work, printer(system));
 console.error(`cutting the links for ${seconds} s`);
