@@ -32,7 +32,8 @@ def slow(function):
 
 def problem(node, code, about=""):
     def find():
-        problems = node.ask("/v1/status")["problems"]
+        status = node.ask("/v1/status")
+        problems = status["problems"] + status["notices"]
         found = [each for each in problems if each["code"] == code and about in str(each)]
         expect(found, f"no {code} among {problems}")
         return found[0]

@@ -57,5 +57,5 @@ scenario('the readings of two devices reach the console through an outage', asyn
     printed().map(({ n, load, free }) => ['shed', n, load, free])));
   await shows(page, '.sensor:has-text("machine") :is(b, dd)', new RegExp(`^${printed().length}$`, 'm'));
   await eventually(async () => assert.deepEqual(
-    (await ask('v1/status')).problems.filter(({ severity }) => severity !== 'notice'), []));
+    (await ask('v1/status')).problems, []));
 }, { alone: true });

@@ -25,4 +25,4 @@ def start_server(rig):
 
 def is_quiet(node):
     problems = node.ask("/v1/status")["problems"]
-    same("problems", [each["cause"] for each in problems if each["severity"] != "notice"], [])
+    same("problems", [each["cause"] for each in problems], [])

@@ -406,7 +406,7 @@ TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
   });
   DUNLIN_ASSERT_OK(agent_.reload());
   EXPECT_TRUE(
-      prints("dunlin status --config agent.toml", "warning +agent.*mqtt.* fails.*its cable"));
+      prints("dunlin status --config agent.toml", "warning +agent.*mqtt.* fails.*its source"));
   const auto other = ChildProcess::start({.program = "mosquitto", .args = {"-p", port}});
   EXPECT_TRUE(prints("dunlin status --config agent.toml", "nothing needs attention"));
 }

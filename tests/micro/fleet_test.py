@@ -66,7 +66,8 @@ def has_problems(*wanted):
     """Leaves out `time_unknown`, which comes with a delay and has its own check."""
     def find():
         problems = json.loads(rig.run("dunlin", "status", "--json", "--config", server.config).stdout)
-        return sorted(each["code"] for each in problems["problems"] if each["code"] != "time_unknown")
+        return sorted(each["code"] for each in problems["problems"] + problems["notices"]
+                      if each["code"] != "time_unknown")
     becomes("problems", find, sorted(wanted))
 
 

@@ -18,7 +18,7 @@ from rig import TIMEOUT_SECONDS, Client, Node, expect, same
 
 def is_quiet(node):
     problems = node.ask("/v1/status")["problems"]
-    same("problems", [each["cause"] for each in problems if each["severity"] != "notice"], [])
+    same("problems", [each["cause"] for each in problems], [])
 
 
 def connect(rig, address, family=socket.AF_INET):

@@ -217,8 +217,10 @@ class Checks:
         alarmed = {device for _, device in self.model.firing()}
         refused = {f'The device "{node.name}" is refused. It is revoked.'
                    for node in self.fleet.nodes if node.retired}
-        for problem in gateway.ask("/v1/status")["problems"]:
-            expect(problem["code"] in LASTING_NOTICES | ignored
+        status = gateway.ask("/v1/status")
+        for problem in status["problems"] + status["notices"]:
+            expect(problem["code"] in ignored
+                   or (problem["code"] in LASTING_NOTICES and problem["severity"] == "notice")
                    or problem["cause"] == REWRITTEN
                    or "metered: the device sends only summaries" in problem["cause"]
                    or (problem["code"] == "device_refused" and problem["cause"] in refused)

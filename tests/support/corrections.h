@@ -22,12 +22,14 @@ inline void purge(const Member& node, const std::string& id) {
   correct(node, nlohmann::json{{"id", id}}.dump(), "/purge");
 }
 
-// Returns the causes of the problems with one code, one on each line.
+// Returns the causes of the problems and notices with one code, one on each line.
 inline std::string problems_of(const Member& node, const std::string& code) {
   const nlohmann::json status = node.get_json("/v1/status");
   std::string causes;
-  for (const nlohmann::json& problem : status.value("problems", nlohmann::json::array())) {
-    if (problem["code"] == code) causes += problem["cause"].get<std::string>() + "\n";
+  for (const char* list : {"problems", "notices"}) {
+    for (const nlohmann::json& problem : status.value(list, nlohmann::json::array())) {
+      if (problem["code"] == code) causes += problem["cause"].get<std::string>() + "\n";
+    }
   }
   return causes;
 }

@@ -239,7 +239,9 @@ class Member(Client):
         return found[0]
 
     def problems(self, code):
-        return [each for each in self.ask("/v1/status")["problems"] if each["code"] == code]
+        """Returns the problems and the notices with this code."""
+        status = self.ask("/v1/status")
+        return [each for each in status["problems"] + status.get("notices", []) if each["code"] == code]
 
 
 class Node(Member):

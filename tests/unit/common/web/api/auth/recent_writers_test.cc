@@ -5,6 +5,22 @@
 namespace dunlin::api {
 namespace {
 
+TEST(RecentWriters, OnlyAClientThatKeepsTryingIsAProblem) {
+  RecentWriters writers;
+  const auto write = [&](UtcMicros second) { writers.add({}, "no token", second * 1'000'000); };
+  const auto is_problem = [&](UtcMicros second) {
+    return writers.problems(second * 1'000'000).at(0).severity == Problem::Severity::warning;
+  };
+  for (int second = 0; second < 10; ++second) write(second);  // a scanner
+  EXPECT_FALSE(is_problem(10));
+  for (const int second : {10'000, 10'300, 10'600}) {  // a sensor
+    write(second);
+    EXPECT_EQ(is_problem(second), second == 10'600);
+  }
+  EXPECT_TRUE(is_problem(11'000));
+  EXPECT_FALSE(is_problem(11'300));
+}
+
 TEST(RecentWriters, KeepsTheNewestClientsForAnHour) {
   RecentWriters writers;
   const auto from = [](char last) {

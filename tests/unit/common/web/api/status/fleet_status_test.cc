@@ -33,10 +33,9 @@ class FleetStatusTest : public testing::Test {
         .node = id, .name = "pump" + std::to_string(report_.nodes.size()), .state = state});
   }
   json status() const { return json::parse(FleetStatus(report_).to_json()); }
-  std::vector<std::string> codes() const {
+  std::vector<std::string> codes(const char* list = "problems") const {
     std::vector<std::string> out;
-    for (const json all = status(); const json& problem : all["problems"])
-      out.push_back(problem["code"]);
+    for (const json all = status(); const json& problem : all[list]) out.push_back(problem["code"]);
     return out;
   }
 
@@ -68,8 +67,8 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   add().turned_away = Instant(1min);
   add(PeerState::down).revoked = true;
   EXPECT_THAT(codes(), ElementsAre("cloned", "certificate_expired", "turned_away", "behind",
-                                   "disk_low", "clock_skew", "certificate_expiring", "offline",
-                                   "lost", "forked", "readings_refused", "stream_silent"));
+                                   "disk_low", "clock_skew", "certificate_expiring", "offline"));
+  EXPECT_THAT(codes("notices"), ElementsAre("lost", "forked", "readings_refused", "stream_silent"));
   EXPECT_EQ(status()["devices"], 11);
   EXPECT_EQ(status()["reporting"], 10);
   EXPECT_EQ(status()["attention"], 8);
@@ -85,7 +84,7 @@ TEST_F(FleetStatusTest, JudgesAMicrocontrollerByItsOwnLimits) {
   board.storage->free_bytes = 1 << 19;
   board.certified_until = report_.now.utc + 1;
   board.inputs.problems = {{"no_ack", "", false}, {"storage_failed", "", false}};
-  EXPECT_THAT(codes(), ElementsAre("certificate_expiring", "no_ack", "storage_failed"));
+  EXPECT_THAT(codes(), ElementsAre("certificate_expiring", "not_acknowledged", "storage_failed"));
   for (const std::size_t i : {0U, 1U})
     EXPECT_THAT(status()["problems"][i].dump(), HasSubstr("renew NAME.credentials"));
   board.inputs.problems.push_back({"clock_wrong", "", false});
