@@ -664,6 +664,8 @@ TEST_F(PresenceTest, TwoMachinesWithOneKeyAreAClone) {
   const auto notices = take<Notice>();
   EXPECT_TRUE(std::any_of(notices.begin(), notices.end(),
                           [](const Notice& notice) { return notice.kind == Notice::Kind::clone; }));
+  pass(std::chrono::minutes(61));
+  EXPECT_FALSE(known(peer_.node())->cloned) << "one machine has stopped";
 }
 
 }  // namespace
