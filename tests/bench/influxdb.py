@@ -54,7 +54,9 @@ def compare(name, values, unit, rival, **bound):
 class Server(contextlib.AbstractContextManager):
     def __init__(self, name, programs):
         self.name, self.rig = name, Rig(programs)
-        self.gateway = Node(self.rig, "gateway", name) if name == "dunlin" else None
+        self.gateway = None
+        if name == "dunlin":
+            self.gateway = Node(self.rig, "gateway", name)
         self.port = self.gateway.port if self.gateway else self.rig.free_port()
         self.data = self.rig.folder / name
         self.start()
