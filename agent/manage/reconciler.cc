@@ -1,7 +1,6 @@
 #include "agent/manage/reconciler.h"
 
 #include <sys/eventfd.h>
-#include <sys/stat.h>
 
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
@@ -9,7 +8,6 @@
 #include "common/fleet/problems.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
-#include "common/series/overrides.h"
 
 namespace dunlin::agent {
 
@@ -18,17 +16,6 @@ namespace {
 constexpr char kDesiredFile[] = "desired";
 constexpr std::size_t kArrivedMax = 4;
 constexpr Duration kTryAgain = std::chrono::seconds(10);
-
-// Writes the overrides to the file in which all readers of the log look for them.
-Result<void> store_overrides(const std::string& path, ByteView overrides) {
-  const Result<std::string> stored = read_small_file(path);
-  if (stored.ok() ? *stored == as_text(overrides)
-                  : overrides.empty() && stored.error().code == Errc::not_found)
-    return {};
-  DUNLIN_TRY(security::write_private_file(path, as_text(overrides)));
-  (void)::chmod(path.c_str(), 0644);  // a user who cannot read the file gets a warning
-  return {};
-}
 
 }  // namespace
 
@@ -96,9 +83,6 @@ Result<void> Reconciler::begin() {
       stored.ok() ? fleet::open_message(as_bytes(*stored), *self_) : stored.error();
   if (desired.ok()) {
     desired_ = *desired;
-    const Result<void> restored =
-        store_overrides(device_.file(query::kOverridesFile), desired_->state.overrides);
-    if (!restored.ok()) log::warn("overrides_not_stored", {{"error", restored.error().message()}});
     for (Handler* const handler : handlers_) handler->desire(*desired_);
   } else if (desired.error().code != Errc::not_found) {
     log::warn("stored_desired_state_ignored", {{"error", desired.error().message()}});
@@ -132,7 +116,6 @@ Result<void> Reconciler::receive(ByteView bytes) {
       report_received();
     return {};
   }
-  DUNLIN_TRY(store_overrides(device_.file(query::kOverridesFile), message.state.overrides));
   DUNLIN_TRY(security::write_private_file(device_.file(kDesiredFile), as_text(bytes)));
   const bool first = !desired_;
   desired_ = std::move(message);

@@ -15,6 +15,7 @@
 #include "common/base/utf8.h"
 #include "common/ingest/formats/format_table.h"
 #include "common/query/query.h"
+#include "common/query/warnings_json.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/series/read_set.h"
@@ -172,9 +173,8 @@ bool has_archive(const Target& target) {
 }
 
 Result<RowSource> open_rows(const Target& target) {
-  const auto say = [said = std::make_shared<std::set<std::string>>()](const std::string& note) {
-    if (!note.empty() && said->insert(note).second)
-      std::fprintf(stderr, "Note: %s\n", query::printable(note).c_str());
+  const auto say = [said = std::make_shared<std::set<std::string>>()](const Warning& warning) {
+    if (said->insert(warning.text).second) query::print_warning(warning);
   };
   if (target.has_files()) {
     DUNLIN_ASSIGN(query::Reader opened, query::Reader::open(log_file_in(target.data_dir)));
@@ -190,10 +190,7 @@ Result<RowSource> open_rows(const Target& target) {
   return RowSource([node, say](const std::string& sql, const SqlValues& values,
                                query::RowSink& sink) -> Result<void> {
     DUNLIN_ASSIGN(nlohmann::json completeness, query_node(*node, "/v1/sql", sql, values, sink));
-    if (!completeness.is_object()) return {};
-    for (const nlohmann::json& warning : completeness["warnings"]) {
-      if (warning.is_string()) say(warning.get<std::string>());
-    }
+    std::ranges::for_each(query::warnings_in(completeness), say);
     return {};
   });
 }

@@ -8,6 +8,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/query/export/export.h"
+#include "common/query/warnings_json.h"
 
 namespace dunlin::cli {
 
@@ -77,9 +78,8 @@ Result<Exporter> open_export(const Target& target, bool archives) {
       const json head = json::parse(page.substr(0, begin), nullptr, false);
       if (!head.contains("rows")) return {Errc::malformed, "the node's answer has no readings"};
       DUNLIN_TRY(take(std::string_view(page).substr(begin), head["rows"]));
-      for (const std::string& note : head.value("warnings", std::vector<std::string>())) {
-        if (said.insert(note).second)
-          std::fprintf(stderr, "Note: %s\n", query::printable(note).c_str());
+      for (const Warning& warning : query::warnings_in(head)) {
+        if (said.insert(warning.text).second) query::print_warning(warning);
       }
       if (!head.contains("next")) return {};
       request["next"] = head["next"];

@@ -6,6 +6,7 @@
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/ingest/formats/format_table.h"
+#include "common/query/warnings_json.h"
 
 namespace dunlin::cli {
 
@@ -57,7 +58,7 @@ Result<void> CompletenessCheck::ask(const query::ReadSet& question) {
                answer.error().reason != client::kNoAnswer && answer.error().code != Errc::timeout) {
       return {answer.error().code, "cannot wait for readings: " + answer.error().context};
     } else {
-      note_ = client::unanswered_note(answer.error());
+      warnings_ = {{Warning::Code::incomplete, client::unanswered_note(answer.error())}};
     }
     if (!waits()) return {};
     if (answer.ok() && answer->at("may_change_from_us").is_null() && !early) return {};
@@ -71,7 +72,7 @@ Result<void> CompletenessCheck::ask(const query::ReadSet& question) {
 }
 
 void CompletenessCheck::take(const nlohmann::json& completeness) {
-  note_ = completeness.is_object() ? completeness.value("note", "") : "";
+  warnings_ = query::warnings_in(completeness);
 }
 
 query::ReadSet CompletenessCheck::question_in(const nlohmann::json& completeness) {
@@ -87,7 +88,7 @@ query::ReadSet CompletenessCheck::question_in(const nlohmann::json& completeness
 
 int CompletenessCheck::finish() const {
   std::fflush(stdout);
-  if (!note_.empty()) std::fprintf(stderr, "Note: %s\n", query::printable(note_).c_str());
+  std::ranges::for_each(warnings_, query::print_warning);
   if (!gave_up_) return kOk;
   std::fprintf(stderr, "dunlin: the readings were not complete after %s\n",
                args_.wait_complete.c_str());

@@ -39,7 +39,7 @@ class CompletenessCheck {
 
   const NodeArguments& args_;
   std::string snapshot_;  // a parameter for the request, or ""
-  std::string note_;
+  Warnings warnings_;
   bool gave_up_ = false;
 };
 

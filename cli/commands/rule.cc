@@ -149,10 +149,7 @@ Result<int> test_rule(const NodeArguments& args, const RuleArguments& given) {
   }
   DUNLIN_ASSIGN(nlohmann::json answer, call_gateway(args, "GET", path));
   DUNLIN_ASSIGN(SqlResult table, rows_in(answer));
-  if (answer.is_object() && answer["completeness"].is_object() &&
-      answer["completeness"]["note"].is_string())
-    std::fprintf(stderr, "Note: %s\n",
-                 query::printable(answer["completeness"].value("note", "")).c_str());
+  std::ranges::for_each(table.warnings, query::print_warning);
   if (table.truncated) std::fputs("These are only the newest episodes.\n", stderr);
   if (args.format == "text") {
     if (table.rows.empty()) {

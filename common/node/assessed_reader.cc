@@ -35,7 +35,7 @@ Result<SqlResult> assessed_query(query::Reader& reader, const Lateness& lateness
   DUNLIN_ASSIGN(SqlResult result, reader.query(sql, values));
   if (reader.read_set().empty()) return result;
   if (std::string late = lateness(reader); !late.empty())
-    result.warnings.insert(result.warnings.begin(), std::move(late));
+    result.warnings.insert(result.warnings.begin(), {Warning::Code::incomplete, std::move(late)});
   return result;
 }
 

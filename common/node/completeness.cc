@@ -6,6 +6,7 @@
 
 #include "common/base/text.h"
 #include "common/base/time_parser.h"
+#include "common/query/warnings_json.h"
 #include "common/series/snapshot.h"
 
 namespace dunlin::node {
@@ -61,7 +62,7 @@ nlohmann::json withheld_json(const query::ReadSet::Withheld& withheld) {
 
 bool Completeness::is_in_doubt(const MissingReadings& missing, const query::ReadSet& read_set) {
   if (read_set.empty()) return false;
-  return !missing.doubt.empty() || !read_set.warnings().empty() ||
+  return !missing.doubt.empty() || !read_set.withheld.empty() || !read_set.warnings().empty() ||
          std::ranges::any_of(missing.gaps,
                              [&](const Gap& gap) { return is_touched(gap, read_set); });
 }
@@ -140,16 +141,21 @@ std::string Completeness::lateness() const {
   return text;
 }
 
+Warnings Completeness::warnings() const {
+  Warnings all = read_set_.warnings();
+  if (std::string late = lateness(); !late.empty())
+    all.insert(all.begin(), {Warning::Code::incomplete, std::move(late)});
+  return all;
+}
+
 std::string Completeness::note() const {
-  std::string text = lateness();
-  for (const std::string& warning : read_set_.warnings())
-    text += (text.empty() ? "" : " ") + warning;
+  std::string text;
+  for (const Warning& warning : warnings()) text += (text.empty() ? "" : " ") + warning.text;
   return text;
 }
 
 std::size_t Completeness::findings() const {
-  return gaps_.size() + read_set_.warnings().size() + (doubt_.empty() ? 0U : 1U) +
-         (read_set_.withheld.exact() ? 0U : 1U);
+  return gaps_.size() + read_set_.warnings().size() + (doubt_.empty() ? 0U : 1U);
 }
 
 std::string Completeness::to_json() const {
@@ -185,7 +191,8 @@ std::string Completeness::to_json() const {
               {"gaps", std::move(listed)},
               {"withheld", withheld_json(read_set_.withheld)},
               {"expired", read_set_.expired},
-              {"warnings", read_set_.warnings()},
+              {"coded_warnings", query::coded_warnings_json(warnings())},
+              {"warnings", query::warning_texts_json(read_set_.warnings())},
               {"note", note()},
               {"question", std::move(question)}}
       .dump(-1, ' ', false, json::error_handler_t::replace);
@@ -198,7 +205,7 @@ AssessAnswer begin_assessment(std::shared_ptr<const MissingReadings> missing, qu
     std::optional<Completeness> assessed;
     if (always || Completeness::is_in_doubt(*state, reader.read_set()))
       assessed.emplace(*state, reader.catalog(), reader.read_set());
-    if (!always && assessed && !assessed->has_note()) assessed.reset();
+    if (!always && assessed && !assessed->is_notable()) assessed.reset();
     return assessed;
   };
 }

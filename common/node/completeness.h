@@ -16,18 +16,21 @@ class Completeness {
   // The cost grows with the number of logs.
   Completeness(const MissingReadings& missing, const query::Catalog& catalog,
                query::ReadSet read_set);
-  // Returns false if the answer surely has no note. This is cheap while few devices have gaps.
+  // Returns false if the answer is surely not notable. This is cheap while few devices have gaps.
   static bool is_in_doubt(const MissingReadings& missing, const query::ReadSet& read_set);
 
   bool complete() const {
     return gaps_.empty() && doubt_.empty() && read_set_.withheld.exact() && !read_set_.expired &&
            read_set_.gaps.empty();
   }
-  bool has_note() const { return !complete() || !read_set_.warnings().empty(); }
+  bool is_notable() const {
+    return !complete() || !read_set_.withheld.empty() || !read_set_.warnings().empty();
+  }
   // Returns sentences about the readings that have not reached this node, or "".
   std::string lateness() const;
   // Returns lateness(), followed by the warnings of the scans.
-  std::string note() const;
+  Warnings warnings() const;
+  std::string note() const;  // joins the texts of warnings()
   // Counts the gaps and warnings. A further example in a known warning does not count.
   std::size_t findings() const;
   std::string to_json() const;

@@ -4,6 +4,7 @@
 
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/incremental_loss.h"
+#include "common/core/replication/micro_peer.h"
 #include "common/node/peer_state.h"
 #include "common/series/moved_entries.h"
 #include "common/series/replacements.h"
@@ -265,7 +266,8 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
   const bool heard = node.live && !is_away(node);
   const bool scheduled = node.silence_max > Duration() && !is_away(node) && !node.turned_away &&
                          !(heard && node.link && node.link->free);
-  if (heard && !held_up && !scheduled) return {};
+  // A microcontroller always announces a schedule, and counts as complete while it keeps it.
+  if (!held_up && (scheduled ? replication::is_micro(node) : heard)) return {};
 
   Gap tail{scheduled ? Gap::Kind::scheduled
            : heard   ? Gap::Kind::behind

@@ -38,53 +38,6 @@ std::optional<SeriesCursor::Hints::Buckets> archive_buckets(BucketLayout& layout
   return {{step, std::bind_front(&BucketLayout::bucket_at, &layout)}};
 }
 
-// Warns if a field gets the plain mean although one of a node's writers sends it as a direction.
-void warn_of_overruled_direction(Snapshot& context, const Selector& selector,
-                                 const std::string& stream, const std::string& name) {
-  const auto found = context.catalog->streams().find(stream);
-  if (context.metadata == nullptr || found == context.catalog->streams().end()) return;
-  const auto allows = [](const std::vector<std::string>& listed, const std::string& one) {
-    return listed.empty() || std::ranges::count(listed, one) > 0;
-  };
-  for (const auto& [begin, end] : found->second.logs) {
-    for (const Catalog::Log& log : std::span(context.catalog->logs()).subspan(begin, end - begin)) {
-      const auto sources = found->second.kind_sources.find(log.node);
-      if (sources == found->second.kind_sources.end() || sources->second.size() < 2 ||
-          !allows(selector.nodes, log.node) || !allows(selector.names, log.name))
-        continue;
-      bool overruled = false;
-      for (const Catalog::Shape* const shape : sources->second) {
-        const auto field = std::ranges::find(shape->fields, name, &Field::name);
-        if (field == shape->fields.end()) continue;
-        if (context.metadata->describe(stream, log.name, {}, *field).kind == FieldKind::unknown) {
-          overruled = true;
-          continue;
-        }
-        if (overruled && field->kind == FieldKind::unknown)
-          context.read_set.warn(
-              "Writers disagree on whether a field is a direction. Set the kind of", name);
-        break;
-      }
-    }
-  }
-}
-
-// Warns on a device if gateways give one of the fields another kind.
-void warn_of_unknown_kinds(Snapshot& context, const Selector& selector,
-                           const ChosenFields& fields) {
-  for (const Override& each : context.overrides) {
-    for (std::size_t i = 0; i < fields.columns.size() && each.kind != FieldKind::unknown; ++i) {
-      const std::string& name = fields.column(i).declared;
-      if (!each.stream.empty() && (each.stream != fields.stream->declared || each.field != name))
-        continue;
-      const ChosenFields field{fields.stream, {fields.columns[i]}, fields.table};
-      if (FieldKinds(context, field).possible(selector) == std::set{each.kind}) continue;
-      context.read_set.warn(
-          "This device lacks the kinds that were set at a gateway, so name the aggregate of", name);
-    }
-  }
-}
-
 }  // namespace
 
 AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields)
@@ -100,22 +53,10 @@ AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFie
 
 // Appends each aggregate that `auto` may stand for.
 SeriesRequest AggregateScan::with_choices(SeriesRequest request) {
-  for (const Aggregate& each : request.aggregates) {
-    named_inputs_ |= bit_of(each.type->input);
-    has_plain_mean_ =
-        has_plain_mean_ || each.type->name == "mean" || each.type->name == "time_mean";
-  }
-  if (!has_plain_mean_ && !request.has_auto()) return request;
-  for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
-    if (const std::string& name = fields_.column(i).declared; names_a_direction(name))
-      warn_of_overruled_direction(context_, request, fields_.stream->declared, name);
-  }
-  std::set<FieldKind> possible = kinds_.emplace(context_, fields_).possible(request);
-  if (request.has_auto() ? *possible.rbegin() == FieldKind::measurement
-                         : !possible.contains(FieldKind::direction))
-    kinds_.reset();
+  for (const Aggregate& each : request.aggregates) named_inputs_ |= bit_of(each.type->input);
   if (!request.has_auto()) return request;
-  warn_of_unknown_kinds(context_, request, fields_);
+  std::set<FieldKind> possible = kinds_.emplace(context_, fields_).possible(request);
+  if (*possible.rbegin() == FieldKind::measurement) kinds_.reset();
   if (possible.size() > 1 && request.group_by) possible.insert(FieldKind::measurement);
   for (const FieldKind kind : possible) {
     choices_[kind] = request.aggregates.size();
@@ -137,17 +78,8 @@ const Aggregate& AggregateScan::chosen(std::size_t cell) const {
 
 void AggregateScan::find_kinds(const Series& series, Member& found) {
   found.kinds = kinds_->of(*series.log, series.tags);
-  for (std::size_t i = 0; i < layout_.fields; ++i) {
-    const FieldKind kind = found.kinds[i];
-    const std::string& name = fields_.column(i).name;
-    if (has_plain_mean_ && kind == FieldKind::direction)
-      warn_of_plain_mean(context_.read_set, name);
-    if (choices_.empty()) continue;
-    if (i == found.group->choices.size()) found.group->choices.push_back({kind});
-    if (request_.names_choice && kind != FieldKind::measurement)
-      context_.read_set.warn("In place of the mean, the kinds of the fields have chosen",
-                             aggregate_of(kind).type->name + "(" + name + ")");
-  }
+  for (std::size_t i = found.group->choices.size(); i < layout_.fields; ++i)
+    found.group->choices.push_back({found.kinds[i]});
 }
 
 // Gives each field of a group the kind of the series that have values in it.
@@ -159,7 +91,8 @@ void AggregateScan::choose_kinds(const Batch& batch, Member& of_series) {
     const bool differs = choice.has_values && choice.kind != kind;
     choice = {differs ? FieldKind::measurement : kind, true};
     if (differs)
-      context_.read_set.warn("A group joins series of different kinds, so it shows the mean of",
+      context_.read_set.warn(Warning::Code::mixed,
+                             "A group joins series of different kinds, so it shows the mean of",
                              fields_.column(field).name);
   };
   for (const Rollup& rollup : batch.rollups) choose(rollup.field);
@@ -261,6 +194,7 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
   for (const Rollup& rollup : batch.rollups) {
     if (rollup.expired && !layout_.fits(rollup.times)) {
       context_.read_set.warn(
+          Warning::Code::approximate,
           "Retention has left only hourly rollups, so the answer counts the whole of each hour "
           "that the range or a bucket cuts, for",
           fields_.column(rollup.field).name);

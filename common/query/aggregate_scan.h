@@ -60,7 +60,6 @@ class AggregateScan {
   std::optional<FieldKinds> kinds_;           // empty unless kinds matter
   std::map<FieldKind, std::size_t> choices_;  // the last of the `aggregates`, which serve `auto`
   Inputs named_inputs_ = 0;                   // those of the other aggregates
-  bool has_plain_mean_ = false;
   const SeriesRequest request_;
   BucketLayout layout_;
   WindowState::Shared shared_;

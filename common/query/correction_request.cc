@@ -18,6 +18,8 @@
 #include "common/query/sql/time_check.h"
 #include "common/series/corrector.h"
 #include "common/series/segment_scan.h"
+#include "common/series/summary_head.h"
+#include "common/series/withheld.h"
 #include "common/storage/sql_words.h"
 
 namespace dunlin::query {
@@ -210,7 +212,7 @@ class Planner {
       return count(context, corrector, preview);
     };
     DUNLIN_TRY(reader_.scan(kCountTimeMax, count_all));
-    if (!inexact_.empty()) return refusal_for_rollups();
+    if (!inexact_.empty() || !withheld_.empty()) return refusal_without_readings();
     if (!unchecked_.empty() && !out_.drops_streams())
       DUNLIN_TRY(reader_.scan(kCheckTimeMax, std::bind_front(&Planner::refuse_unchecked, this)));
     preview.correction = std::move(out_);
@@ -487,7 +489,7 @@ class Planner {
     }
     const SqlOutline outline(sql);
     for (const Catalog::Stream& table : tables_) DUNLIN_TRY(check_case(outline, table));
-    return check_times(outline, read);
+    return check_times(outline, read, {}, true);
   }
 
   Result<void> split_condition() {
@@ -747,10 +749,8 @@ class Planner {
       joined_.push_back(filter);
     ChunkIndex index(context);
     DUNLIN_TRY(index.start(std::move(filter)));
-    parts_.clear();
     Result<void> counted = index.for_each_rollup([&](const Chunk& chunk,
                                                      const TaggedHours& each) -> Result<void> {
-      std::set<UtcMicros> selected;
       const auto take = [&](Reach reached, const Tags& tags, const RolledHours::value_type& hour) {
         preview.summarised_hours += reached == Reach::all ? 1 : 0;
         if (joins && !tag_value(tags, kDatabaseTag).empty() &&
@@ -758,72 +758,52 @@ class Planner {
           joins_points_ = true;
           reached = Reach::some;
         }
-        if (reached != Reach::none) selected.insert(hour.first);
         if (reached == Reach::some) inexact_.extend({hour.first, hour.first + kHourMicros - 1});
       };
       if (steady_now() < check_until_) reader_.restart_clock();
-      DUNLIN_TRY(corrector.try_on_hours(step_for(*chunk.shape), chunk, each, take));
-      return add_parts(chunk, each, selected);
+      return corrector.try_on_hours(step_for(*chunk.shape), chunk, each, take);
     });
-    if (counted.ok() && !parts_.empty())
-      counted = meet_raw_parts(context, corrector, index.filter());
+    if (counted.ok()) counted = check_summaries(context, corrector, index.filter());
+    if (counted.ok()) counted = check_archives(context, corrector, index);
     if (counted.ok()) unchecked_.erase(stream);
     if (counted.ok() || counted.error().code != Errc::timeout) return counted;
     preview.counted_all = false;
     return {};
   }
 
-  // A field that is written after its point was rolled up stays apart from it. These functions find
-  // the hours in which the correction would have to see both parts as one point.
-  struct PointParts {
-    TimeSpan times;
-    std::uint64_t fields;  // a hash of the names of those with values
-    bool selected;
-  };
-  std::ptrdiff_t fields_used() const {
-    return std::ranges::count(out_.columns, SqlColumn::Kind::field, &SqlColumn::kind);
+  // Finds the periods of withheld readings whose summaries cannot follow the correction.
+  Result<void> check_summaries(Snapshot& context, Corrector& corrector, const ScanFilter& filter) {
+    const auto check = [&](const PeriodSummary& each) -> Result<bool> {
+      if (each.form == PeriodSummary::Form::raw) return true;
+      DUNLIN_ASSIGN(
+          const Reach reached,
+          corrector.reach_in_period(out_, each.log, each.tags,
+                                    {each.first, each.last, each.epoch, each.entries}, true));
+      const auto places = std::bind_front(Catalog::totals_places, std::cref(each.shape.fields));
+      const bool joins = out_.action == Correction::Action::rename_field &&
+                         places(out_.new_name)[0] >= 0 &&
+                         each.totals(places(out_.old_name)).count > 0;
+      if (reached == Reach::some || joins) withheld_.extend({each.first, each.last});
+      return true;
+    };
+    return SummaryScan(context).run(filter, true, check);
   }
-  void meet_parts(const std::vector<PointParts>& known, const PointParts& next) {
-    for (const PointParts& each : known) {
-      if (each.fields == next.fields || !each.times.overlaps(next.times) ||
-          (fields_used() == 1 && !each.selected && !next.selected))
-        continue;
-      const UtcMicros hour = start_of_hour(next.times.first);
-      inexact_.extend({hour, hour + kHourMicros - 1});
-    }
-  }
-  Result<void> add_parts(const Chunk& chunk, const TaggedHours& rollups,
-                         const std::set<UtcMicros>& selected) {
-    const bool sets_fields = !out_.set.empty() && !out_.sets_tags();
-    if (fields_used() < (sets_fields ? 2 : 1) || tag_value(rollups.tags, kDatabaseTag).empty())
+
+  // Finds the hours that only a sink has, if the correction needs their readings.
+  Result<void> check_archives(Snapshot& context, Corrector& corrector, ChunkIndex& index) {
+    DUNLIN_ASSIGN(const bool raw_only, corrector.needs_readings(out_));
+    const auto takes = [&](const Archive& each) {
+      return each.takes(*index.filter().wanted.stream);
+    };
+    if (!raw_only || context.archives == nullptr || std::ranges::none_of(*context.archives, takes))
       return {};
-    DUNLIN_ASSIGN(const RolledHours hours, decode_hours(rollups.hours));
-    for (const auto& [start, hour] : hours) {
-      PointParts next{hour.times().intersection(out_.times()), 0, selected.contains(start)};
-      if (next.times.empty()) continue;
-      for (std::size_t i = 0; i < chunk.shape->fields.size(); ++i) {
-        if (hour.fields.contains(i)) next.fields += series_hash(chunk.shape->fields[i].name, {});
-      }
-      std::vector<PointParts>& known = parts_[{start, series_hash(chunk.log->node, rollups.tags)}];
-      meet_parts(known, next);
-      known.push_back(next);
+    DUNLIN_ASSIGN(const auto gaps, index.gaps(out_.times()));
+    for (const ChunkIndex::FoundGap& each : gaps) {
+      const TimeSpan times = each.gap.times.intersection({0, kLatestUtc});
+      if (each.gap.is_retention() && !times.empty())
+        inexact_.extend({start_of_hour(times.first), start_of_hour(times.last) + kHourMicros - 1});
     }
     return {};
-  }
-  Result<void> meet_raw_parts(Snapshot& context, Corrector& corrector, const ScanFilter& filter) {
-    const auto meet = [&](const Catalog::Log& log, const SegmentRows::Part& one,
-                          UtcMicros time) -> Result<void> {
-      const auto known =
-          parts_.find({start_of_hour(time), series_hash(log.node, one.columns->tags(one.begin))});
-      if (known == parts_.end()) return {};
-      DUNLIN_ASSIGN(const std::size_t selected,
-                    corrector.count(step_for(*one.columns->shape), log, one));
-      meet_parts(known->second, {{time, time}, 0, selected > 0});
-      return {};
-    };
-    return for_each_reading(
-        context, filter,
-        {parts_.begin()->first.first, parts_.rbegin()->first.first + kHourMicros - 1}, meet);
   }
 
   // Calls `take` for the raw readings of some times, each as a part of its own.
@@ -910,27 +890,34 @@ class Planner {
     return meets;
   }
 
-  Error refusal_for_rollups() const {
-    const std::string end = utc_second_text(inexact_.last + 1);
+  std::string way_out(const std::string& first_raw) const {
+    if (joins_points_) return "first delete these hours in one of the series that it joins";
+    if (!out_.entries.empty())
+      return "their totals also count other writes, so delete whole hours of UTC by time and tag";
+    if (out_.action == Correction::Action::rename_field)
+      return "first set one of the two fields to NULL in these hours";
+    return "limit it to the times from " + first_raw +
+           " on, or delete whole hours of UTC by time, tag, device and field";
+  }
+
+  Error refusal_without_readings() const {
+    TimeSpan times = inexact_;
+    times.extend(withheld_);
+    const std::string end = utc_second_text(times.last + 1);
     return {Errc::invalid_argument,
-            "retention has left only rollups of hours between " + utc_second_text(inexact_.first) +
-                " and " + end + ", and they cannot follow this correction exactly; " +
-                (joins_points_ ? "first delete these hours in one of the series that it joins"
-                 : !out_.entries.empty()
-                     ? "they also count other writes, so delete whole hours of UTC by time and tag"
-                 : out_.action == Correction::Action::rename_field
-                     ? "first set one of the two fields to NULL in these hours"
-                     : "limit it to the times from " + end +
-                           " on, or select whole hours of UTC by time, tag and device, and delete "
-                           "them, retag them, or set a field x to NULL or to a * x + b"),
+            "this correction needs raw readings between " + utc_second_text(times.first) + " and " +
+                end +
+                (inexact_.empty() ? ", which devices withhold; run `dunlin reading fetch`, or "
+                                  : ", which retention has deleted; ") +
+                way_out(end),
             "retention"};
   }
 
   Reader& reader_;
   Correction out_;
-  TimeSpan inexact_;  // covers the hours whose rollups cannot follow the correction
+  TimeSpan inexact_;   // covers the hours whose rollups or sinks cannot follow the correction
+  TimeSpan withheld_;  // covers the periods whose summaries cannot
   bool joins_points_ = false;
-  std::map<std::pair<UtcMicros, std::uint64_t>, std::vector<PointParts>> parts_;  // by hour, series
   std::set<std::string> unchecked_;  // streams for whose rollups the time has not sufficed
   const Instant check_until_ = steady_now() + kCheckTimeMax;
   // The times of the rollups of points: by their new series, their field, and their old series.
@@ -1055,7 +1042,20 @@ Result<void> check_undo(Reader& reader, const std::string& id) {
       DUNLIN_TRY(context.check_time());
       DUNLIN_ASSIGN(const auto record, storage::History(*context.db).record(chunk));
       DUNLIN_ASSIGN(RollupBody body, RollupBody::decode(record.body));
-      lost.extend(body.followed[id]);
+      if (body.followed.contains(id)) {
+        lost.extend(body.followed[id]);
+      } else if (found->action == Correction::Action::remove) {
+        // The hours would return, and could not follow a later condition or update.
+        for (const Correction* const later : stream.corrections) {
+          const TimeSpan times =
+              chunk.times.intersection(found->times()).intersection(later->times());
+          if (later <= &*found || times.empty() || body.followed.contains(later->id) ||
+              !may_share_readings(*found, *later, {}))
+            continue;
+          DUNLIN_ASSIGN(const bool raw_only, corrector.needs_readings(*later));
+          if (raw_only) lost.extend(times);
+        }
+      }
       // Points that were written anew would have to replace the deleted ones.
       const Catalog::Shape& shape = *log.definitions->at(chunk.definition);
       if (!deletes_values(*found) && !found->sets_tags()) return {};

@@ -29,7 +29,9 @@ const std::vector<Field>& FieldKinds::declared_by(const std::string& node) {
   for (const Catalog::Shape* const shape : known->first) {
     for (const Field& field : shape->fields) {
       const Field*& best = counting[field.name];
-      if (best == nullptr || (best->kind == FieldKind::unknown && field.kind != best->kind))
+      // A missing kind or unit overrules no other.
+      if (best == nullptr ||
+          (best->kind == FieldKind::unknown && (field.kind != best->kind || best->unit.empty())))
         best = &field;
     }
   }
@@ -86,13 +88,6 @@ std::set<FieldKind> FieldKinds::possible(const Selector& selector) {
   }
   if (kinds.empty()) kinds.insert(FieldKind::measurement);
   return kinds;
-}
-
-void warn_of_plain_mean(ReadSet& read_set, const std::string& field) {
-  read_set.warn(
-      "The mean of a direction misleads, because 350 and 10 degrees give 180. In SQL, use "
-      "circular_mean for",
-      field);
 }
 
 }  // namespace dunlin::query

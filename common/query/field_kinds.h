@@ -27,7 +27,4 @@ class FieldKinds {
   std::map<std::vector<const Catalog::Shape*>, std::vector<Field>> declared_;
 };
 
-// Warns that an answer has the arithmetic mean of a direction.
-void warn_of_plain_mean(ReadSet& read_set, const std::string& field);
-
 }  // namespace dunlin::query

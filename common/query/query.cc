@@ -15,7 +15,6 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/summary_stream.h"
-#include "common/query/field_kinds.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/latest_table.h"
 #include "common/query/sql/samples_table.h"
@@ -23,7 +22,6 @@
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
 #include "common/query/sql/time_check.h"
-#include "common/series/repeats.h"
 #include "common/series/scan_cache.h"
 #include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
@@ -128,7 +126,6 @@ std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
       return outline.words[at].text == table && outline.is(at + 1, "(");
     });
   };
-  const bool shows_words = std::ranges::count(outline.words, "stored", &storage::Word::text) > 0;
   std::vector<ReadColumn> columns;
   for (const auto& [schema, table, name] : reads) {
     if (schema == "temp") continue;
@@ -144,13 +141,6 @@ std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
     if (schema == "main" && stream != catalog.tables().end() && !has_arguments(column.table) &&
         std::ranges::any_of(stream->second.columns, is_text_field))
       column.holds = ReadColumn::Holds::text_field;
-    const auto is_number_field = [&column](const Catalog::Column& each) {
-      return each.name == column.name && !each.is_tag && each.has_numbers;
-    };
-    if (schema == "main" && stream != catalog.tables().end() &&
-        !(has_arguments(column.table) && shows_words) &&
-        std::ranges::any_of(stream->second.columns, is_number_field))
-      column.holds = ReadColumn::Holds::number_field;
     const char* type = nullptr;
     if (schema == "tables" &&
         sqlite3_table_column_metadata(db, "tables", table.c_str(), name.c_str(), &type, nullptr,
@@ -159,48 +149,6 @@ std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
       column.holds = ReadColumn::Holds::text;
   }
   return columns;
-}
-
-// Warns of avg() over a column that may be a direction.
-void check_averages(Snapshot& context, const SqlOutline& outline,
-                    std::span<const ReadColumn> columns) {
-  std::set<std::string> averaged;
-  for (std::size_t at = 0; at < outline.words.size(); ++at) {
-    const std::size_t name = outline.is(at + 3, ".") ? at + 4 : at + 2;
-    if (outline.is(at, "avg") && outline.is(at + 1, "(") && outline.is(name + 1, ")"))
-      averaged.insert(lower(outline.words[name].text));
-  }
-  for (const ReadColumn& column : columns) {
-    if (column.holds != ReadColumn::Holds::number_field || !averaged.contains(lower(column.name)))
-      continue;
-    const Catalog::Stream& table = context.catalog->tables().at(
-        column.table.starts_with("stream_") ? column.table : "stream_" + column.table);
-    const auto found = std::ranges::find(table.columns, column.name, &Catalog::Column::name);
-    const ChosenFields field{
-        &table, {static_cast<std::size_t>(found - table.columns.begin())}, true};
-    if (FieldKinds(context, field).possible({}).contains(FieldKind::direction))
-      warn_of_plain_mean(context.read_set, column.name);
-  }
-}
-
-// Returns whether some SELECT of a statement adds up rows without grouping them by device.
-bool sums_devices(const SqlOutline& outline) {
-  const std::vector<storage::Word>& words = outline.words;
-  for (std::size_t begin = 0; begin < words.size(); ++begin) {
-    if (!outline.is(begin, "select")) continue;
-    bool sums = false, in_keys = false, apart = false;
-    for (std::size_t at = begin + 1;
-         at < words.size() && words[at].depth >= words[begin].depth && !outline.is(at, "select");) {
-      sums = sums || (outline.is_any(at, {"sum", "total", "count", "avg"}) &&
-                      outline.is(at + 1, "(") && !outline.is(at + 2, "distinct"));
-      if (outline.is_any(at, {"group", "partition", "from", "having", "order"}))
-        in_keys = outline.is_any(at, {"group", "partition"});
-      apart = apart || (in_keys && (words[at].text == "device" || words[at].text == "node"));
-      at = outline.is_any(at + 1, {"select", "with"}) ? outline.after[at] : at + 1;
-    }
-    if (sums && !apart) return true;
-  }
-  return false;
 }
 
 // Returns whether a statement may read readings or the names of streams. No correction touches the
@@ -275,7 +223,7 @@ struct Reader::Impl {
   std::stop_token stop;
   RowSink* sink = nullptr;  // set during stream_rows()
   std::unique_ptr<const Catalog> catalog;
-  std::string path, tables_path;
+  std::string tables_path;
   ino_t tables_file = 0;  // inode of the attached tables.db
   Replacements replacements;
   Metadata metadata;
@@ -466,9 +414,6 @@ std::string Reader::Impl::prefer_streams(std::string sql) {
         outline.subqueries.contains(name) || !catalog->tables().contains("stream_" + name))
       continue;
     sql.insert(outline.words[*at].begin, " main.");
-    context.read_set.warn(
-        "The answer reads the stream, and not the shared table or view of the same name:",
-        (views.contains(name) ? "temp." : "tables.") + name);
   }
   return sql;
 }
@@ -511,9 +456,8 @@ Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
                                          nullptr, nullptr, nullptr, nullptr) == SQLITE_OK ||
            table == "nodes";
   };
-  DUNLIN_TRY(check_case(outline, *catalog, is_ordinary, context.read_set));
-  check_averages(context, outline, columns);
-  if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters, &context.read_set));
+  DUNLIN_TRY(check_case(outline, *catalog, is_ordinary));
+  if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters));
   return statement;
 }
 
@@ -650,13 +594,7 @@ Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) 
     const Result<bool> current = catalog_is_current();
     const bool serves = !catalog->is_partial() || (sql != nullptr && *sql == catalog_sql);
     if (current.ok() && *current && serves) {
-      if (!catalog->has_history()) {
-        context.overrides = overrides_beside(path);
-        if (originals || !corrections->empty())  // an agent with tables has the corrections
-          std::erase_if(context.overrides,
-                        [](const Override& each) { return each.kind == FieldKind::unknown; });
-        return {};
-      }
+      if (!catalog->has_history()) return {};
       // Without a cache, the scans meet the error themselves if it concerns them.
       if (const auto cache = ScanCache::open(db); cache.ok()) context.cache = *cache;
       return {};
@@ -744,10 +682,6 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
     if (Result<storage::Statement> other = prepare_one(db, *faster); other.ok())
       statement = *std::move(other);
   }
-  const std::vector<Catalog::Log>& logs = catalog->logs();
-  const SummedRows summed(access.beyond_tables && catalog->has_history() && !logs.empty() &&
-                          logs.front().log.node != logs.back().log.node &&
-                          sums_devices(outline_of(sql)));
   Result<Table> table = execute(statement.raw(), parameters, limits, take);
   if (table.ok() && !access.beyond_tables &&
       sqlite3_stmt_status(statement.raw(), SQLITE_STMTSTATUS_MEMUSED, 0) <= kCachedBytesMax) {
@@ -788,7 +722,6 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables) 
   sqlite3_hard_heap_limit64(kMemoryMax + RequestBudget::memory_of_all());
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(storage::Connection file, storage::open_log_file(path));
-  impl->path = path;
   impl->newest = shared_for_file<Impl::Newest>(path);
   impl->watch.emplace(path, tables);
   impl->tables_path =

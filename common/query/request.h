@@ -25,7 +25,6 @@ struct SeriesRequest : Selector {
   std::int64_t offset = 0;  // moves all buckets by this many microseconds; less than `bucket`
 
   std::vector<Aggregate> aggregates = {};
-  bool names_choice = false;  // a note says where `auto` is not the mean
   Fill fill = Fill::none;
   std::int64_t hold = 0;  // a value holds for at most this many microseconds; 0: no limit
 
@@ -36,8 +35,7 @@ struct SeriesRequest : Selector {
 
   // Lets the kinds of the fields choose, unless the user has named an aggregate.
   void default_to_auto() {
-    names_choice = aggregates.empty();
-    if (names_choice) aggregates = {auto_aggregate()};
+    if (aggregates.empty()) aggregates = {auto_aggregate()};
   }
   bool has_auto() const { return std::ranges::any_of(aggregates, &Aggregate::is_auto); }
 

@@ -238,6 +238,7 @@ void WindowState::warn_of_silence() {
       longest * others < kTimesTheMean * (pauses_.micros - longest))
     return;
   shared_.read_set.warn(
+      Warning::Code::approximate,
       "A sensor was silent for unusually long, and the answer counts its last value for all that "
       "time. Set a limit such as hold=15m. The silence began at",
       utc_second_text(pauses_.longest_from) + " for " + name_);
@@ -370,7 +371,8 @@ void WindowState::warn(const char* sentence, const CounterValue& value) {
   if (!shared_.read_set.has_room(sentence)) return;
   char text[32];
   const std::string number(text, std::to_chars(text, text + sizeof text, *value.number).ptr);
-  shared_.read_set.warn(sentence, utc_second_text(value.time) + " " + name_ + " = " + number);
+  shared_.read_set.warn(Warning::Code::approximate, sentence,
+                        utc_second_text(value.time) + " " + name_ + " = " + number);
 }
 
 }  // namespace dunlin::query

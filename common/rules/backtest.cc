@@ -140,7 +140,8 @@ Result<bool> backtest(query::Reader& reader, const Selection& selection, const L
   finish();
   if (selection.condition.subjects.size() == 1) return tested;
   if (std::string why = mismatch_of(selection.condition, reader.catalog()); !why.empty())
-    reader.read_set().warn("The rule may miss an alarm:", std::move(why));
+    reader.read_set().warn(Warning::Code::incomplete,
+                           "The rule may miss an alarm:", std::move(why));
   return tested;
 }
 

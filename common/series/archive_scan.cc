@@ -204,7 +204,8 @@ Result<void> ArchiveScan::read(TimeSpan times) {
       return read({middle, times.last});
     }
     if (!answer.failure.empty()) {
-      context_.read_set.warn("Older readings may be missing, because", answer.failure);
+      context_.read_set.warn(Warning::Code::incomplete, "Older readings may be missing, because",
+                             answer.failure);
       source.failed = failed_ = true;
     }
     if (source.whole.empty()) source.whole = std::move(answer.whole);
@@ -287,6 +288,7 @@ Result<void> read_archives(SeriesSet& set, const SeriesCursor::Hints& hints,
   }
   if (!answered) {
     context.read_set.warn(
+        Warning::Code::incomplete,
         "A sink may have older readings, but answers only count, mean, min, max and sum of the "
         "numbers in",
         stream);

@@ -109,57 +109,13 @@ Result<Value> assigned_value(storage::Statement& row, int column) {
   return Value();
 }
 
-// Returns whether an expression has only numbers, the four operations and one use of a column,
-// which is in no divisor.
-bool is_linear_in(std::string_view sql, const std::string& column) {
-  std::vector<bool> divisors{false};  // for each open parenthesis, whether a divisor comes next
-  int uses = 0;
-  for (const Word& word : storage::words_of(sql)) {
-    const char first = sql[word.begin];
-    if (word.text == column && first != '\'') {
-      if (std::find(divisors.begin(), divisors.end(), true) != divisors.end()) return false;
-      uses += 1;
-    } else if (first == '(') {
-      divisors.push_back(false);
-    } else if (first == ')' && divisors.size() > 1) {
-      divisors.pop_back();
-      divisors.back() = false;
-    } else if (first == '/' || first == '.' || (first >= '0' && first <= '9')) {
-      divisors.back() = first == '/';
-    } else if (!is_any_of(word, {"+", "-", "*"})) {
-      return false;
-    }
-  }
-  return uses == 1;
-}
-
-void add_assignment(const Correction& correction, const Correction::Assignment& given,
-                    CorrectionSql::Compiled& out) {
-  const auto column = correction.column(given.column) - correction.columns.data();
-  out.assignments.push_back(
-      {static_cast<std::size_t>(column), columns_in(correction, given.value)});
-  if (!is_linear_in(given.value, lower(given.column))) return;
-  const auto at = [&out](const Value& old) {
-    const Result<Value> value =
-        out.evaluate(out.assignments.size() - 1, [&old](std::size_t) { return old; });
-    return value.ok() ? Datum::of(*value).as_number().value_or(std::nan("")) : std::nan("");
-  };
-  constexpr double kFar = 0x1p200;  // so far that the offset does not round the slope
-  const double offset = at(0.0), slope = (at(kFar) - offset) / kFar;
-  if (!std::isfinite(slope)) return;
-  CorrectionSql::Assignment& found = out.assignments.back();
-  found.line = {slope, offset};
-  for (const std::int64_t old : {0, 1, 2, 1009})
-    found.truncates = found.truncates || at(old) != at(static_cast<double>(old));
+// Returns whether a test only spares the readings that lack the one field that is deleted.
+bool tests_presence(const Correction& correction, const std::string& conjunct) {
+  return correction.set.size() == 1 && !correction.sets_tags() &&
+         conjunct == double_quoted(correction.set[0].column) + " IS NOT NULL";
 }
 
 }  // namespace
-
-bool CorrectionSql::Ranges::cover(double min, double max) const {
-  return std::isfinite(max - min) && std::ranges::none_of(failing, [&](const auto& range) {
-           return range.first <= max && min <= range.second;
-         });
-}
 
 std::vector<std::string> conjuncts_of(std::string_view sql) {
   const std::vector<Word> words = storage::words_of(sql);
@@ -219,11 +175,6 @@ Result<bool> CorrectionSql::Compiled::run(const Row& row, std::vector<Value>& va
     DUNLIN_ASSIGN(values.emplace_back(), assigned_value(whole_, i));
   }
   return met;
-}
-
-Result<Value> CorrectionSql::Compiled::evaluate(std::size_t assignment, const Row& row) {
-  DUNLIN_TRY(step(values_, row));
-  return assigned_value(values_, static_cast<int>(assignment) + 1);
 }
 
 Result<bool> CorrectionSql::Compiled::allows_series(const Row& row) {
@@ -288,18 +239,15 @@ Result<void> CorrectionSql::add_ranges(const Correction& correction, const std::
   Ranges found{column, {}};
   const auto add_if_met = [&](double low, double high, double inside) -> Result<void> {
     DUNLIN_ASSIGN(const bool met, out.step(test, [inside](std::size_t) { return Value(inside); }));
-    (met ? found.ranges : found.failing).emplace_back(low, high);
+    if (met) found.ranges.emplace_back(low, high);
     return {};
   };
-  const bool has_fractions =
-      std::ranges::any_of(*points, [](double n) { return n != std::trunc(n); });
   double low = -kInfinity;
   for (const double point : *points) {
     DUNLIN_TRY(add_if_met(std::nextafter(low, point), std::nextafter(point, low),
                           low == -kInfinity ? point - 2 : (low + point) / 2));
-    if (has_fractions && point != std::trunc(point)) {
+    if (point != std::trunc(point)) {
       found.ranges.emplace_back(beyond(point, -1), beyond(point, 1));
-      found.failing.push_back(found.ranges.back());
     } else {
       DUNLIN_TRY(add_if_met(point, point, point));
     }
@@ -325,14 +273,10 @@ Result<CorrectionSql::Compiled*> CorrectionSql::compile(const Correction& correc
   for (const Correction::Assignment& each : correction.set) {
     if (correction.sets_tags()) break;
     DUNLIN_TRY(check_repeatable(each.value));
+    if (lower(each.value) != "null") out.needs_readings = true;
     results += ", (" + each.value + "\n)";
   }
   DUNLIN_ASSIGN(out.whole_, prepare(correction, results, correction.condition));
-  out.tested = columns_in(correction, correction.condition);
-  if (!results.empty()) {
-    DUNLIN_ASSIGN(out.values_, prepare(correction, results, ""));
-    for (const Correction::Assignment& each : correction.set) add_assignment(correction, each, out);
-  }
   for (const std::string& conjunct : conjuncts_of(correction.condition)) {
     const std::set<std::size_t> named = columns_in(correction, conjunct);
     const auto names_series = [&correction](std::size_t i) {
@@ -343,10 +287,8 @@ Result<CorrectionSql::Compiled*> CorrectionSql::compile(const Correction& correc
       of_series += (of_series.empty() ? "(" : " AND (") + conjunct + "\n)";
       continue;
     }
-    out.reads_readings = true;
-    const std::size_t known = out.ranges.size();
+    if (!tests_presence(correction, conjunct)) out.needs_readings = true;
     if (named.size() == 1) DUNLIN_TRY(add_ranges(correction, conjunct, *named.begin(), out));
-    out.only_ranges = out.only_ranges && out.ranges.size() > known;
   }
   if (!of_series.empty()) {
     DUNLIN_ASSIGN(out.series_, prepare(correction, "", of_series));

@@ -26,18 +26,8 @@ class CorrectionSql {
   // Only the values of one field that lie in these ranges can meet the condition.
   struct Ranges {
     std::size_t column;
-    std::vector<std::pair<double, double>> ranges;        // both ends belong to a range
-    std::vector<std::pair<double, double>> failing = {};  // only these values can fail its test
+    std::vector<std::pair<double, double>> ranges;  // both ends belong to a range
     bool overlap(double min, double max) const;
-    bool cover(double min, double max) const;  // whether all these values pass the test
-  };
-  // An assignment to a field. Columns are given by their indexes.
-  struct Assignment {
-    std::size_t column;
-    std::set<std::size_t> reads;
-    // The slope and the offset, if the new value is a linear function of the old one.
-    std::optional<std::pair<double, double>> line = {};
-    bool truncates = false;  // it is not linear for integers, which it divides
   };
 
   class Compiled {
@@ -47,14 +37,11 @@ class CorrectionSql {
     Result<bool> run(const Row& row, std::vector<Value>& values);
     // Returns false if the parts of the condition that read only tags and the device fail.
     Result<bool> allows_series(const Row& row);
-    // Returns the value of an assignment, whatever the condition says.
-    Result<Value> evaluate(std::size_t assignment, const Row& row);
 
-    std::vector<Assignment> assignments;
-    std::set<std::size_t> tested;  // the columns of the condition
     std::vector<Ranges> ranges;
-    bool only_ranges = true;      // they and allows_series() make up the whole condition
-    bool reads_readings = false;  // the condition reads more than tags and the device
+    // The condition tests more than tags and the device, or a field gets a value other than NULL.
+    // Rollups and summaries cannot follow such a correction.
+    bool needs_readings = false;
 
    private:
     friend class CorrectionSql;
@@ -62,7 +49,7 @@ class CorrectionSql {
 
     const Correction* correction_ = nullptr;
     CorrectionSql* owner_ = nullptr;
-    storage::Statement whole_, series_, values_;
+    storage::Statement whole_, series_;
   };
 
   // `correction` must outlive this object. The result is valid until the next call.

@@ -101,11 +101,19 @@ bool corrects_summaries(const Catalog::Step& step, const Catalog::Shape& shape) 
   return shape.summary && (step.correction->action != Action::rename_field || !step.totals.empty());
 }
 
-// Returns the fields of a summary that a step may make wrong, and `_readings` as a mark of that.
-std::vector<int> spoilt_fields(const Catalog::Step& step, const Catalog::Shape& shape) {
+// Returns the place of an assigned column among Correction::columns.
+std::size_t column_index(const Correction& correction, const std::string& name) {
+  return static_cast<std::size_t>(correction.column(name) - correction.columns.data());
+}
+
+// Returns the fields of a summary that a step deletes or may make wrong. A summary that cannot
+// follow the step also loses `_readings`, as a mark of that.
+std::vector<int> lost_fields(const Catalog::Step& step, const Catalog::Shape& shape,
+                             Reach reached) {
   const Correction& correction = *step.correction;
   const Catalog::SummaryPlaces& places = *shape.summary;
-  std::vector<int> fields{static_cast<int>(places.readings)};
+  std::vector<int> fields;
+  if (reached == Reach::some) fields.push_back(static_cast<int>(places.readings));
   const auto add = [&](const Catalog::TotalsPlaces& totals) {
     std::ranges::copy_if(totals, std::back_inserter(fields), [](int place) { return place >= 0; });
   };
@@ -113,8 +121,7 @@ std::vector<int> spoilt_fields(const Catalog::Step& step, const Catalog::Shape& 
     add(step.totals[0]);
   } else if (correction.action == Action::update && !correction.sets_tags()) {
     for (const Correction::Assignment& each : correction.set)
-      add(step.totals[static_cast<std::size_t>(correction.column(each.column) -
-                                               correction.columns.data())]);
+      add(step.totals[column_index(correction, each.column)]);
   } else {
     for (std::size_t i = 0; i < shape.fields.size(); ++i) {
       if (shape.fields[i].type != FieldType::tag && i != places.seconds && i != places.readings &&
@@ -123,6 +130,24 @@ std::vector<int> spoilt_fields(const Catalog::Step& step, const Catalog::Shape& 
     }
   }
   return fields;
+}
+
+// Moves the values of a field into the readings that lack another one. Returns `some`, and changes
+// nothing, unless that is exact.
+Reach join_fields(RolledHour& hour, std::size_t from, std::size_t to) {
+  if (!hour.fields.contains(from)) return Reach::none;
+  if (hour.totals(to).count < hour.readings) {
+    std::vector<Rollup>& both = hour.fields[to];
+    for (const Rollup& each : hour.fields[from]) {
+      if (std::ranges::any_of(both, std::bind_front(&TimeSpan::overlaps, each.times),
+                              &Rollup::times))
+        return Reach::some;
+    }
+    std::ranges::copy(hour.fields[from], std::back_inserter(both));
+    std::ranges::stable_sort(both, {}, &Rollup::order);
+  }
+  hour.fields.erase(from);
+  return Reach::all;
 }
 
 // Queries, compaction, sinks and rules all apply corrections, and the status speaks for them all.
@@ -203,7 +228,8 @@ Result<void> Corrector::pass_over(const Correction& correction, const Catalog::L
       foreign_text(error.context, 100) + ", in a reading of " + foreign_text(log.name);
   FailedCorrections::all().add(correction.id, why);
   if (read_set_ != nullptr)
-    read_set_->warn("Some readings stay unchanged by a correction that fails for them:",
+    read_set_->warn(Warning::Code::uncorrected,
+                    "Some readings stay unchanged by a correction that fails for them:",
                     correction.id + " (" + why + ")");
   return {};
 }
@@ -636,17 +662,12 @@ Result<std::size_t> Corrector::count(const Step& step, const Catalog::Log& log,
 
 // ---- summaries of withheld readings ----
 
-// Returns `all` if a step selects every reading of a period, and `some` if it may select any.
-Result<Reach> Corrector::reach_in_period(const Step& step, const Catalog::Log& log,
-                                         const Tags& tags, const SummaryHead& head, bool covered,
-                                         const std::function<Totals(int place)>& cell) {
-  const Correction& correction = *step.correction;
-  if (correction.action == Action::rename_field)
-    return cell(step.totals[0][0]).count > 0 ? Reach::some : Reach::none;
-  if (!overlaps_time(correction, head.first, head.last) ||
+Result<Reach> Corrector::reach_in_period(const Correction& correction, const Catalog::Log& log,
+                                         const Tags& tags, const SummaryHead& head, bool covered) {
+  if (!selects_log(correction, log) || !overlaps_time(correction, head.first, head.last) ||
       (!covered && head.first > correction.written_before))
     return Reach::none;
-  DUNLIN_ASSIGN(const bool selected, selects_series(step, log, tags));
+  DUNLIN_ASSIGN(const bool selected, selects_tags(correction, log, tags));
   if (!selected) return Reach::none;
   bool whole = covered && correction.time_min <= head.first && head.last <= correction.time_max;
   if (!correction.entries.empty()) {
@@ -655,14 +676,27 @@ Result<Reach> Corrector::reach_in_period(const Step& step, const Catalog::Log& l
       return Reach::none;
     whole = whole && named->second.contains(head.entries);
   }
-  if (correction.condition.empty()) return whole ? Reach::all : Reach::some;
+  DUNLIN_ASSIGN(const bool raw_only, needs_readings(correction));
+  return whole && !raw_only ? Reach::all : Reach::some;
+}
+
+Result<Reach> Corrector::reach_in_summary(const Step& step, const Catalog::Log& log,
+                                          const Tags& tags, const SummaryHead& head, bool covered,
+                                          const std::function<Totals(int place)>& cell) {
+  const Correction& correction = *step.correction;
+  if (correction.action == Action::rename_field)
+    return cell(step.totals[0][0]).count > 0 ? Reach::some : Reach::none;
+  DUNLIN_ASSIGN(const Reach reached, reach_in_period(correction, log, tags, head, covered));
+  if (reached != Reach::some) return reached;
+  // No preview sees a backlog, and that of 0.3.0 accepted conditions. Such a summary stays valid
+  // if its extremes rule the condition out.
   DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
   for (const CorrectionSql::Ranges& ranges : sql->ranges) {
     const auto& [count, min, max, sum] = step.totals[ranges.column];
     if (head.corrected || min < 0 || max < 0) continue;  // the summary cannot tell
     if (cell(min).numbers == 0 || !ranges.overlap(cell(min).min, cell(max).max)) return Reach::none;
   }
-  return whole && !sql->reads_readings ? Reach::all : Reach::some;
+  return Reach::some;
 }
 
 Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log& log,
@@ -670,7 +704,6 @@ Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log&
                                            SegmentRows& rows) {
   const Correction& correction = *step.correction;
   DUNLIN_ASSIGN(const IntervalSet covered, covered_among(correction, log, entries));
-  const std::vector<int> spoilt = spoilt_fields(step, *columns.shape);
   std::vector<SegmentRows::Change> changes;
   const auto set = [&](int field, const Value& value) {
     const auto at = static_cast<std::size_t>(field);
@@ -687,18 +720,17 @@ Result<void> Corrector::apply_to_summaries(const Step& step, const Catalog::Log&
           one.add(*cells, columns.shape->fields[static_cast<std::size_t>(place)], row, row + 1);
         return one;
       };
-      DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, log, columns.tags(row), *head,
-                                                         covered.contains(part.seq_at(row)), cell));
+      DUNLIN_ASSIGN(const Reach reached,
+                    reach_in_summary(step, log, columns.tags(row), *head,
+                                     covered.contains(part.seq_at(row)), cell));
       if (reached == Reach::none) continue;
       const bool drops = reached == Reach::all && correction.action == Action::remove;
       changes.push_back({rows.index_of(columns), row, drops, {}});
       if (reached == Reach::all && correction.sets_tags()) {
         for (const auto& [name, value] : correction.set)
-          set(step.fields[static_cast<std::size_t>(correction.column(name) -
-                                                   correction.columns.data())],
-              value);
+          set(step.fields[column_index(correction, name)], value);
       } else if (!drops) {
-        for (const int field : spoilt) set(field, {});
+        for (const int field : lost_fields(step, *columns.shape, reached)) set(field, {});
       }
     }
   }
@@ -716,25 +748,20 @@ Result<Reach> Corrector::correct_hour_of_summaries(const Step& step, const Chunk
   const auto cell = [&hour](int place) {
     return hour.second.totals(static_cast<std::size_t>(place));
   };
-  DUNLIN_ASSIGN(const Reach reached, reach_in_period(step, *chunk.log, tags, head,
-                                                     covered.contains(chunk.info.entries), cell));
+  DUNLIN_ASSIGN(const Reach reached, reach_in_summary(step, *chunk.log, tags, head,
+                                                      covered.contains(chunk.info.entries), cell));
   if (reached == Reach::all && correction.action == Action::remove) {
     hour.second = {};
   } else if (reached == Reach::all && correction.sets_tags()) {
     tags = tags_after(correction, std::move(tags));
   } else if (reached != Reach::none) {
-    for (const int field : spoilt_fields(step, *chunk.shape))
+    for (const int field : lost_fields(step, *chunk.shape, reached))
       hour.second.fields.erase(static_cast<std::size_t>(field));
   }
   return reached == Reach::none ? Reach::none : Reach::all;  // a spoilt summary warns by itself
 }
 
 // ---- series ----
-
-Result<bool> Corrector::selects_series(const Step& step, const Catalog::Log& log,
-                                       const Tags& tags) {
-  return selects_log(*step.correction, log) ? selects_tags(*step.correction, log, tags) : false;
-}
 
 Result<bool> Corrector::selects_tags(const Correction& correction, const Catalog::Log& log,
                                      const Tags& tags, bool if_failed) {
@@ -804,6 +831,11 @@ Result<std::shared_ptr<const SeriesCorrections>> Corrector::series(const Catalog
 
 // ---- chunks of which only rollups remain ----
 
+Result<bool> Corrector::needs_readings(const Correction& correction) {
+  DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
+  return sql->needs_readings;
+}
+
 // Applies a step to an hour, and leaves no readings in a deleted one. Returns `some`, and changes
 // nothing, if the result would not be exact.
 Result<Reach> Corrector::correct_hour(const Step& step, const Chunk& chunk, Reach in_log,
@@ -822,21 +854,15 @@ Result<Reach> Corrector::correct_hour(const Step& step, const Chunk& chunk, Reac
   if (in_log == Reach::none || !correction.times().overlaps(times)) return Reach::none;
   DUNLIN_ASSIGN(const bool selected, selects_tags(correction, *chunk.log, tags));
   if (!selected) return Reach::none;
-  DUNLIN_ASSIGN(CorrectionSql::Compiled* const sql, compiled(correction));
-  const auto of_series = [&](std::size_t i) {
-    const std::string value(tag_value(tags, correction.columns[i].declared));
-    return value.empty() ? value_of_log(correction.columns[i], *chunk.log) : Value(value);
-  };
-  RollupUpdate update(step, *chunk.shape, *sql, of_series, hour.second);
-  const Result<Reach> met = update.test();
-  if (!met.ok()) DUNLIN_TRY(pass_over(correction, *chunk.log, met.error()));
-  if (!met.ok() || *met != Reach::all) return met.ok() ? *met : Reach::some;
-  if (in_log != Reach::all || !correction.times().contains(times)) return Reach::some;
-  const Result<bool> exact = update.assign();
-  if (!exact.ok()) DUNLIN_TRY(pass_over(correction, *chunk.log, exact.error()));
+  DUNLIN_ASSIGN(const bool raw_only, needs_readings(correction));
+  if (raw_only || in_log != Reach::all || !correction.times().contains(times)) return Reach::some;
   if (correction.action == Action::remove) hour.second = {};
+  for (const Correction::Assignment& each : correction.set) {
+    const int field = step.fields[column_index(correction, each.column)];
+    if (!correction.sets_tags()) hour.second.fields.erase(static_cast<std::size_t>(field));
+  }
   tags = tags_after(correction, std::move(tags));
-  return exact.ok() && *exact ? Reach::all : Reach::some;
+  return Reach::all;
 }
 
 Result<void> Corrector::try_on_hours(const Step& step, const Chunk& chunk,

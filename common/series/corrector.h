@@ -3,10 +3,14 @@
 #include <unordered_map>
 
 #include "common/series/chunk.h"
+#include "common/series/correction_sql.h"
 #include "common/series/moved_entries.h"
-#include "common/series/rollup_update.h"
+#include "common/series/rollup_codec.h"
 
 namespace dunlin::query {
+
+// Says how many of some readings a correction selects. `some` also stands for "unknown".
+enum class Reach { none, some, all };
 
 // What all Correctors of one catalog have found out.
 struct CorrectionCache {
@@ -88,6 +92,8 @@ class Corrector {
 
   // ---- chunks of which only rollups remain ----
 
+  // Returns whether a correction tests or computes values, so that it applies only to raw readings.
+  Result<bool> needs_readings(const Correction& correction);
   // Returns the steps that may select readings of a chunk, without those that it has followed.
   Result<std::vector<const Step*>> steps_for(const Chunk& chunk,
                                              const RollupBody::Followed& followed = {});
@@ -111,6 +117,10 @@ class Corrector {
   using TakeHour = std::function<void(Reach, const Tags&, const RolledHours::value_type&)>;
   Result<void> try_on_hours(const Step& step, const Chunk& chunk, const TaggedHours& rollups,
                             const TakeHour& take);
+  // Returns `all` if a summary can follow a correction, and `some` if it is selected but cannot.
+  // `covered` says whether the summary was written before the correction.
+  Result<Reach> reach_in_period(const Correction& correction, const Catalog::Log& log,
+                                const Tags& tags, const SummaryHead& head, bool covered);
   // Returns the newest entry of a log that the database has, with its clock; {0, 0} if it has none.
   Result<std::pair<Seq, UtcMicros>> newest_entry(const Catalog::Log& log);
 
@@ -122,7 +132,6 @@ class Corrector {
   Result<Seq> last_covered(const Correction& correction, const Catalog::Log& log, Interval entries);
   Result<IntervalSet> covered_among(const Correction& correction, const Catalog::Log& log,
                                     Interval entries);
-  Result<bool> selects_series(const Step& step, const Catalog::Log& log, const Tags& tags);
   Result<bool> selects_tags(const Correction& correction, const Catalog::Log& log, const Tags& tags,
                             bool if_failed = false);
   // Reports that a correction has failed for a reading. Returns the error if the caller must stop.
@@ -134,11 +143,11 @@ class Corrector {
   Result<void> apply(const Step& step, const Catalog::Log& log, const SegmentRows::Columns& columns,
                      Interval entries, SegmentRows& rows);
   Result<CorrectionSql::Compiled*> compiled(const Correction& correction);
-  // These functions correct the summaries of withheld readings. `covered` says whether the summary
-  // was written before the correction. `cell` returns the values of a field of the summary.
-  Result<Reach> reach_in_period(const Step& step, const Catalog::Log& log, const Tags& tags,
-                                const SummaryHead& head, bool covered,
-                                const std::function<Totals(int place)>& cell);
+  // These functions correct the summaries of withheld readings. `cell` returns the values of a
+  // field of the summary.
+  Result<Reach> reach_in_summary(const Step& step, const Catalog::Log& log, const Tags& tags,
+                                 const SummaryHead& head, bool covered,
+                                 const std::function<Totals(int place)>& cell);
   Result<void> apply_to_summaries(const Step& step, const Catalog::Log& log,
                                   const SegmentRows::Columns& columns, Interval entries,
                                   SegmentRows& rows);

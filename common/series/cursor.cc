@@ -61,7 +61,6 @@ Result<void> SeriesCursor::start() {
   warn_of_hidden_columns(set_.context(), *set_.fields().stream);
   if (latest_) DUNLIN_TRY(note_latest_twins(set_.context(), selector, set_.fields()));
   if (latest_) return latest_->start(!hints_.raw_only);
-  warn_of_unknown_corrections(set_.context(), set_.fields().stream->declared, selector.range());
 
   const ScanFilter raw = set_.filter(selector.range());
   const auto take_summary = [this](const PeriodSummary& summary) -> Result<bool> {

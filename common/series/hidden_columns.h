@@ -9,6 +9,7 @@ inline void warn_of_hidden_columns(Snapshot& snapshot, const Catalog::Stream& st
   if (stream.columns.size() < Catalog::kColumnsMax || snapshot.catalog->over_quota().empty())
     return;
   snapshot.read_set.warn(
+      Warning::Code::incomplete,
       "The answer may lack tags and fields, because a stream shows only 1,900. The SQL table "
       "`samples` has all fields of",
       stream.declared);

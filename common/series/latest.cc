@@ -71,6 +71,7 @@ Result<void> for_each_expired(SeriesSet& set,
 
 void warn_of_unknown_losses(SeriesSet& set) {
   set.context().read_set.warn(
+      Warning::Code::incomplete,
       "Retention has deleted older readings, so the answer omits any series or field without newer "
       "ones in",
       set.fields().stream->declared);
@@ -83,7 +84,7 @@ void warn_of_losses(SeriesSet& set, const std::string& tags, const std::set<std:
     const std::string& field = set.fields().column(i).declared;
     if ((i < values.size() && values[i].exists()) || !lost.contains(field)) continue;
     set.context().read_set.warn(
-        "Retention has deleted the last values of",
+        Warning::Code::incomplete, "Retention has deleted the last values of",
         set.fields().stream->declared + "." + field + (tags == "{}" ? "" : " " + tags));
   }
 }

@@ -164,7 +164,6 @@ void NearestValues::note_gaps(const Series& series) {
     if (known[i].exists()) nearest.extend({known[i].time, known[i].time});
   }
   if (!nearest.empty()) newest_ ? between.first = nearest.first : between.last = nearest.last;
-  warn_of_unknown_corrections(set_.context(), set_.fields().stream->declared, between);
   for (const Series* const owner : {&series, static_cast<const Series*>(nullptr)}) {
     if (!gaps_.contains(owner)) continue;
     for (const ChunkIndex::FoundGap& found : gaps_[owner]) {

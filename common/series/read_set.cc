@@ -57,20 +57,22 @@ void ReadSet::add_gap(const storage::Gap& gap, const std::string& stream,
 }
 
 bool ReadSet::has_room(std::string_view sentence) const {
-  const auto known = examples_.find(sentence);
-  return known == examples_.end() || known->second.size() <= kExamplesMax;
+  const auto known = findings_.find(sentence);
+  return known == findings_.end() || known->second.examples.size() <= kExamplesMax;
 }
 
-void ReadSet::warn(const std::string& sentence, std::string example) {
-  if (has_room(sentence)) examples_[sentence].insert(std::move(example));
+void ReadSet::warn(Warning::Code code, const std::string& sentence, std::string example) {
+  if (has_room(sentence))
+    findings_.try_emplace(sentence, Finding{code})
+        .first->second.examples.insert(std::move(example));
 }
 
 bool ReadSet::add_hidden_word(const std::string& field, std::string_view word) {
   if (is_missing(word)) return false;
-  warn(
-      "Some words are NULL, because their field also has numbers. The argument 'stored' of SQL, "
-      "or ::string in InfluxQL, shows the words of",
-      field);
+  warn(Warning::Code::incomplete,
+       "Some words are NULL, because their field also has numbers. The argument 'stored' of SQL, "
+       "or ::string in InfluxQL, shows the words of",
+       field);
   return true;
 }
 
@@ -79,17 +81,20 @@ void ReadSet::add_unit(const std::string& field, const std::string& unit) {
   if (!unit.empty() && known.size() <= kExamplesMax) known.insert(unit);
 }
 
-std::vector<std::string> ReadSet::warnings() const {
-  std::vector<std::string> all;
-  if (!withheld.empty()) all.push_back(withheld.note());
+Warnings ReadSet::warnings() const {
+  using Code = Warning::Code;
+  Warnings all;
+  const auto add = [&all](Code code, std::string text) { all.push_back({code, std::move(text)}); };
+  if (!withheld.empty() && !withheld.exact())
+    add(withheld.lacking.empty() ? Code::approximate : Code::incomplete, withheld.note());
   bool explained = false;
   for (const auto& [kind, lack] : gaps) {
-    all.push_back(sentence_of(kind.first, lack) +
-                  (kind.second ? " Buckets of whole hours reach further back." : ""));
+    add(Code::incomplete, sentence_of(kind.first, lack) +
+                              (kind.second ? " Buckets of whole hours reach further back." : ""));
     explained = explained || storage::Gap{.reason = kind.first}.is_retention();
   }
   if (expired && !explained) {
-    all.emplace_back(
+    add(Code::incomplete,
         "Retention has deleted older readings, so the answer may lack some. Their rollups serve "
         "only whole hours, and not every aggregate.");
   }
@@ -98,11 +103,11 @@ std::vector<std::string> ReadSet::warnings() const {
     if (units.size() > 1) mixed.insert(field + " (" + listed_examples(units) + ")");
   }
   if (!mixed.empty()) {
-    all.push_back("The answer mixes values of different units, without converting them: " +
-                  listed_examples(mixed) + ". Select the times or devices of one unit.");
+    add(Code::mixed, "The answer mixes values of different units, without converting them: " +
+                         listed_examples(mixed) + ". Select the times or devices of one unit.");
   }
-  for (const auto& [sentence, examples] : examples_)
-    all.push_back(sentence + " " + listed_examples(examples) + ".");
+  for (const auto& [sentence, finding] : findings_)
+    add(finding.code, sentence + " " + listed_examples(finding.examples) + ".");
   return all;
 }
 

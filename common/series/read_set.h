@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/storage/history_records.h"
+#include "dunlin/sql.h"
 
 namespace dunlin::query {
 
@@ -71,14 +72,14 @@ struct ReadSet {
   void add_gap(const storage::Gap& gap, const std::string& stream, const std::string& device);
 
   // Adds a warning. The answer shows the sentence once, with its first few examples at its end.
-  void warn(const std::string& sentence, std::string example);
+  void warn(Warning::Code code, const std::string& sentence, std::string example);
   bool has_room(std::string_view sentence) const;  // whether a further example would show
   // Warns that rows leave out a word in a field of numbers. Returns false instead if the word only
   // means a missing value, such as "unavailable".
   bool add_hidden_word(const std::string& field, std::string_view word);
   void add_unit(const std::string& field, const std::string& unit);
-  // Returns all warnings of the scans, as sentences for people. Every route must pass them on.
-  std::vector<std::string> warnings() const;
+  // Returns all warnings of the scans. Every route must pass them on.
+  Warnings warnings() const;
 
   bool empty() const { return time_min > time_max; }
 
@@ -95,7 +96,12 @@ struct ReadSet {
   }
 
  private:
-  std::map<std::string, std::set<std::string>, std::less<>> examples_, units_;
+  struct Finding {
+    Warning::Code code;
+    std::set<std::string> examples = {};
+  };
+  std::map<std::string, Finding, std::less<>> findings_;  // by sentence
+  std::map<std::string, std::set<std::string>> units_;    // by field
 };
 
 }  // namespace dunlin::query

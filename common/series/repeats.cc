@@ -1,9 +1,6 @@
 #include "common/series/repeats.h"
 
-#include <bit>
-
 #include "common/core/codec/cbor.h"
-#include "common/core/codec/checksum.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/core/log/repeat_marks.h"
@@ -158,39 +155,6 @@ Result<bool> share_a_point(Snapshot& context, Selector selector, const ChosenFie
   }
 }
 
-constexpr char kRevertedWarning[] =
-    "A client has sent points again as they were before a correction. Correct these points anew, "
-    "or undo the correction";
-
-// Returns a hash of a reading's stream, time, tags and values, in any order of its fields.
-std::uint64_t hash_of_point(const SegmentRows::Part& part, std::size_t row) {
-  std::uint64_t hash = xxh64(as_bytes(part.columns->shape->stream->name),
-                             static_cast<std::uint64_t>(part.time(row).value_or(0)));
-  for (const auto& [name, value] : named_values(*part.columns, row)) {
-    hash = xxh64(as_bytes(name), hash);
-    if (const auto* text = std::get_if<std::string>(&value)) hash = xxh64(as_bytes(*text), hash);
-    if (const auto* real = std::get_if<double>(&value)) hash ^= std::bit_cast<std::uint64_t>(*real);
-  }
-  return hash;
-}
-
-std::map<std::size_t, std::uint64_t> hashes_by_row(const SegmentRows& rows) {
-  std::map<std::size_t, std::uint64_t> hashes;
-  for (const SegmentRows::Part& part : rows.parts()) {
-    for (std::size_t row = part.begin; row < part.end; ++row)
-      hashes[row] = hash_of_point(part, row);
-  }
-  return hashes;
-}
-
-Interval entries_of_part(const SegmentRows::Part& part) {
-  const auto [first, last] = std::ranges::minmax(
-      std::span(part.columns->entries).subspan(part.begin, part.end - part.begin));
-  return {static_cast<Seq>(first), static_cast<Seq>(last)};
-}
-
-thread_local bool rows_are_summed = false;
-
 constexpr char kTwinsWarning[] =
     "Points with the same tags came through several gateways. They form separate series, so some "
     "may count twice. Group by device, or send to one gateway, for";
@@ -219,19 +183,9 @@ Result<Selector> twins_selector(Snapshot& context, const Selector& selector,
 
 }  // namespace
 
-SummedRows::SummedRows(bool summed) : before_(std::exchange(rows_are_summed, summed)) {}
-
-SummedRows::~SummedRows() {
-  rows_are_summed = before_;
-}
-
-bool SummedRows::active() {
-  return rows_are_summed;
-}
-
 Result<void> note_latest_twins(Snapshot& context, const Selector& selector,
                                const ChosenFields& fields) {
-  if (selector.label || !rows_are_summed) return {};
+  if (selector.label || !context.hides_devices()) return {};
   DUNLIN_ASSIGN(const Selector by_tags, twins_selector(context, selector, *fields.stream));
   if (by_tags.nodes.empty()) return {};
   Snapshot aside = context;
@@ -243,13 +197,13 @@ Result<void> note_latest_twins(Snapshot& context, const Selector& selector,
     DUNLIN_ASSIGN(const bool more, cursor.next_group());
     if (!more) return {};
   } while (std::ranges::count_if(cursor.group(), has_value) < 2);
-  context.read_set.warn(kTwinsWarning, fields.stream->declared);
+  context.read_set.warn(Warning::Code::doubled, kTwinsWarning, fields.stream->declared);
   return {};
 }
 
 Result<void> note_twins(Snapshot& context, const Selector& selector, const ChosenFields& fields,
                         bool per_series) {
-  if (!selector.label && !rows_are_summed) return {};
+  if (!selector.label && !context.hides_devices()) return {};
   DUNLIN_ASSIGN(const Selector by_tags, twins_selector(context, selector, *fields.stream));
   if (by_tags.nodes.empty()) return {};
   Snapshot aside = context;  // its warnings are not those of the answer
@@ -260,86 +214,8 @@ Result<void> note_twins(Snapshot& context, const Selector& selector, const Chose
     DUNLIN_ASSIGN(const bool shared, share_a_point(aside, by_tags, fields, twins));
     if (!shared) return {};
   }
-  context.read_set.warn(kTwinsWarning, fields.stream->declared);
+  context.read_set.warn(Warning::Code::doubled, kTwinsWarning, fields.stream->declared);
   return {};
-}
-
-Result<void> RevertedPoints::start() {
-  for (const SegmentRows::Part& part : own_.parts()) {
-    const Catalog::Shape& shape = *part.columns->shape;
-    if (!shape.has_points() || part.begin == part.end || shape.steps.empty()) continue;
-    TimeSpan times;
-    for (std::size_t row = part.begin; row < part.end; ++row) {
-      if (const auto time = part.time(row)) times.extend({*time, *time});
-    }
-    const Seq last = entries_of_part(part).last;
-    for (auto step = shape.steps.rbegin(); step != shape.steps.rend(); ++step) {
-      const Correction& each = *step->correction;
-      if (each.drops_streams()) break;
-      if (each.is_standing() || !each.entries.empty() || !each.times().overlaps(times) ||
-          (each.set.empty() && each.condition.empty()))
-        continue;
-      DUNLIN_ASSIGN(const bool covered, corrector_.covers(each, log_, shape, last));
-      if (covered) continue;
-      earlier_.insert(&each);
-      times_.extend(times.intersection(each.times()));
-    }
-  }
-  return add(log_, own_);
-}
-
-Result<void> RevertedPoints::add(const Catalog::Log& log, const SegmentRows& written) {
-  if (earlier_.empty()) return {};
-  for (const SegmentRows::Part& part : written.parts()) {
-    const Catalog::Shape& shape = *part.columns->shape;
-    if (!shape.has_points() || part.begin == part.end) continue;
-    const Seq first = entries_of_part(part).first;
-    bool covered = false;
-    for (auto each = earlier_.begin(); each != earlier_.end() && !covered; ++each) {
-      DUNLIN_ASSIGN(covered, corrector_.covers(**each, log, shape, first));
-    }
-    std::vector<std::pair<std::size_t, UtcMicros>> taken;
-    for (std::size_t row = part.begin; covered && row < part.end; ++row) {
-      const std::optional<UtcMicros> time = part.time(row);
-      if (time && times_.contains(*time) && part.columns->is_point(row))
-        taken.emplace_back(row, *time);
-    }
-    if (taken.empty()) continue;
-    SegmentRows copy;
-    copy.assign(*part.columns, taken);
-    auto hashes = hashes_by_row(copy);
-    for (const Catalog::Step& step : shape.steps) {
-      const std::size_t known = copy.changes();
-      DUNLIN_TRY(corrector_.apply(log, copy, step.correction));
-      if (copy.changes() == known) continue;
-      for (const auto& [row, hash] : std::exchange(hashes, hashes_by_row(copy))) {
-        if (earlier_.contains(step.correction) && (!hashes.contains(row) || hashes[row] != hash))
-          changed_[hash] = std::max(changed_[hash], step.correction, std::less<>());
-      }
-    }
-  }
-  return {};
-}
-
-Result<void> RevertedPoints::warn_in(ReadSet& read_set) {
-  if (changed_.empty()) return {};
-  for (const SegmentRows::Part& part : own_.parts()) {
-    for (std::size_t row = part.begin; row < part.end; ++row) {
-      const auto found = changed_.find(hash_of_point(part, row));
-      if (found == changed_.end()) continue;
-      DUNLIN_ASSIGN(const bool covered,
-                    corrector_.covers(*found->second, log_, *part.columns->shape,
-                                      static_cast<Seq>(part.columns->entries[row])));
-      if (!covered) read_set.warn(kRevertedWarning, found->second->id);
-    }
-  }
-  return {};
-}
-
-bool RevertedPoints::has_warned(const ReadSet& read_set) {
-  return std::ranges::any_of(read_set.warnings(), [](const std::string& each) {
-    return each.starts_with(kRevertedWarning);
-  });
 }
 
 Result<std::string> find_copies(Snapshot& context, const Catalog::Log& log) {
@@ -369,6 +245,7 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
     // Later readings are not in doubt, but inputs accept times up to a day ahead.
     if (stream == kAllInDoubt && last.max + double{kDayMicros} >= static_cast<double>(raw.time_min))
       context.read_set.warn(
+          Warning::Code::doubled,
           "After a restore or a power cut, readings may count twice or be missing; see `dunlin "
           "status`:",
           log.name);
@@ -378,6 +255,7 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
       return;
     devices.insert(log.name);
     context.read_set.warn(
+        Warning::Code::doubled,
         "Some readings may count twice; see `dunlin status`. A restored device has sent them "
         "again:",
         shape->stream->name + " from " + log.name);

@@ -16,47 +16,12 @@ Result<std::string> find_copies(Snapshot& context, const Catalog::Log& log);
 struct ChosenFields;
 // Points with the same tags form one series for each gateway that took them. Warns if a group of
 // the selector has one point from two gateways. With `per_series`, which is for aggregates such as
-// `increase`, any points from both are enough. Errors are those of SeriesCursor.
+// `increase`, any points from both are enough. In SQL that hides the devices, all series
+// without labels form one group. Errors are those of SeriesCursor.
 Result<void> note_twins(Snapshot& context, const Selector& selector, const ChosenFields& fields,
                         bool per_series);
-// Does the same for a sum of latest values, if SummedRows is active.
+// Does the same for the latest values of such SQL.
 Result<void> note_latest_twins(Snapshot& context, const Selector& selector,
                                const ChosenFields& fields);
-
-// Says, while it exists, whether this thread's SQL adds up the rows of several devices. If so,
-// note_twins() takes all series of a selector without labels as one group.
-class SummedRows {
- public:
-  explicit SummedRows(bool summed);
-  ~SummedRows();
-  SummedRows(const SummedRows&) = delete;
-  SummedRows& operator=(const SummedRows&) = delete;
-  static bool active();
-
- private:
-  const bool before_;
-};
-
-// Finds points that a client has sent again as they were before a correction of their values. A
-// deletion without a condition does not count, because clients delete in order to write anew.
-// Readings must be decoded with PointReplay::everything(). Errors are those of Corrector.
-class RevertedPoints {
- public:
-  // The arguments must outlive the object.
-  RevertedPoints(Corrector& corrector, const Catalog::Log& log, const SegmentRows& own)
-      : corrector_(corrector), log_(log), own_(own) {}
-  Result<void> start();  // call it while the own readings are as written
-  Result<void> add(const Catalog::Log& log, const SegmentRows& written);
-  Result<void> warn_in(ReadSet& read_set);  // call it once the own readings are resolved
-  static bool has_warned(const ReadSet& read_set);
-
- private:
-  Corrector& corrector_;
-  const Catalog::Log& log_;
-  const SegmentRows& own_;
-  std::set<const Correction*> earlier_;  // the corrections that some own points have escaped
-  TimeSpan times_;                       // of these points
-  std::map<std::uint64_t, const Correction*> changed_;  // by the hash of a point before its change
-};
 
 }  // namespace dunlin::query

@@ -1,7 +1,6 @@
 #include "common/series/resolver.h"
 
 #include "common/core/codec/cbor.h"
-#include "common/series/repeats.h"
 #include "common/series/rolled_points.h"
 #include "common/series/rollup_codec.h"
 #include "common/series/scan_cache.h"
@@ -411,20 +410,16 @@ Result<void> Resolver::drop_late(const Chunk& of_rollups, SegmentRows& rows, Sta
 Result<void> Resolver::replay(const Catalog::Log& log, const Neighbours& neighbours,
                               SegmentRows& rows, States& states) {
   PointReplay points(corrector_, log, rows, on_rewrite_);
-  RevertedPoints reverted(corrector_, log, rows);
-  DUNLIN_TRY(reverted.start());
   SegmentRows other;
   for (const Mixed* const each : neighbours.mixed) {
     if (!points.needs(each->times)) continue;
     DUNLIN_TRY(decode(*each, all_, other));
     DUNLIN_TRY(points.add(*each->segment.log, other));
-    DUNLIN_TRY(reverted.add(*each->segment.log, other));
   }
   for (const auto& [id, each] : neighbours.chunks) {
     if (!each.has_readings() || !points.needs(each.times())) continue;
     DUNLIN_TRY(decode_neighbour(each, all_, other));
     DUNLIN_TRY(points.add(*each.log, other));
-    DUNLIN_TRY(reverted.add(*each.log, other));
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> purged, points.run(as_written_));
   if (on_split_ && points.split() != nullptr) on_split_(points.split()->name);
@@ -434,7 +429,7 @@ Result<void> Resolver::replay(const Catalog::Log& log, const Neighbours& neighbo
   for (const auto& [id, each] : neighbours.chunks) {
     if (!each.has_readings()) DUNLIN_TRY(drop_late(each, rows, states));
   }
-  return reverted.warn_in(snapshot_.read_set);
+  return {};
 }
 
 Result<void> Resolver::read(const HeadSegment& segment, const WantedFields& wanted,
@@ -535,16 +530,19 @@ Result<std::vector<TaggedHours>> Resolver::read_rollups(const Chunk& chunk) {
   DUNLIN_ASSIGN(Corrector::CorrectedRollups found, correct_rollups(*this, *snapshot_.db, chunk));
   for (const std::string& id : found.ignored) {
     snapshot_.read_set.warn(
+        Warning::Code::uncorrected,
         "Retention has left only rollups of some hours, and they cannot follow the correction", id);
   }
   for (const std::string& id : found.doubled) {
     snapshot_.read_set.warn(
+        Warning::Code::doubled,
         "Retention has left only rollups of points that were written anew, and they may count "
         "twice since the undoing of the correction",
         id);
   }
   for (const std::string& id : found.irreversible) {
     snapshot_.read_set.warn(
+        Warning::Code::uncorrected,
         "Retention has deleted the original readings of some hours, so they still follow the "
         "correction",
         id);

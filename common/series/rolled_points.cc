@@ -102,80 +102,6 @@ struct CorrectedRecord {
   }
 };
 
-// The times of some points within an hour, and whether a correction selects any of them.
-struct SelectedSpan {
-  TimeSpan times;
-  std::uint64_t fields;  // a hash of the names of those with values; 0 for raw readings
-  bool selected;
-};
-
-// Returns the points of a chunk that a correction covers: each raw one, or each hour of rollups.
-Result<std::vector<SelectedSpan>> selected_spans(Corrector& corrector, storage::Connection& db,
-                                                 const Chunk& chunk, const Correction& correction) {
-  std::vector<SelectedSpan> spans;
-  DUNLIN_ASSIGN(const auto steps, corrector.steps_for(chunk));
-  const auto step = std::ranges::find(steps, &correction, &Catalog::Step::correction);
-  if (step == steps.end()) return spans;
-  DUNLIN_ASSIGN(const storage::ChunkRecord record, storage::History(db).record(chunk.info));
-  if (chunk.has_readings()) {
-    SegmentRows rows;
-    DUNLIN_TRY(rows.decode_chunk(record.body, *chunk.log, {.corrected = true}));
-    for (const SegmentRows::Part& part : rows.parts()) {
-      for (SegmentRows::Part one = part; one.begin < part.end; ++one.begin) {
-        one.end = one.begin + 1;
-        DUNLIN_ASSIGN(const std::size_t selected, corrector.count(**step, *chunk.log, one));
-        if (const auto time = one.time(one.begin))
-          spans.push_back({{*time, *time}, 0, selected > 0});
-      }
-    }
-    return spans;
-  }
-  DUNLIN_ASSIGN(const RollupBody body, RollupBody::of_record(record.body));
-  DUNLIN_ASSIGN(const RolledHours hours, decode_hours(body.series[0].hours));
-  const auto changed = body.followed.find(correction.id);
-  if (changed != body.followed.end()) spans.push_back({changed->second, 0, true});
-  const auto take = [&](Reach reached, const Tags&, const RolledHours::value_type& corrected) {
-    const RolledHour& hour = hours.at(corrected.first);
-    spans.push_back({hour.times(), 0, reached != Reach::none});
-    for (std::size_t i = 0; i < chunk.shape->fields.size(); ++i) {
-      if (hour.fields.contains(i))
-        spans.back().fields += series_hash(chunk.shape->fields[i].name, {});
-    }
-  };
-  DUNLIN_TRY(corrector.try_on_hours(**step, chunk, body.series[0], take));
-  return spans;
-}
-
-// A field that is written after its point was rolled up stays apart from it. Returns whether a
-// correction would have to see both parts as one point. The preview refuses such a correction, but
-// another gateway may have accepted it.
-Result<bool> needs_other_part(Resolver& resolver, storage::Connection& db,
-                              const CorrectedRecord& own, const Correction& correction) {
-  using Column = Correction::Column;
-  const auto used = std::ranges::count(correction.columns, Column::Kind::field, &Column::kind);
-  if (used < (correction.set.empty() || correction.sets_tags() ? 1 : 2)) return false;
-  if (tag_value(own.body.series[0].tags, kDatabaseTag).empty()) return false;
-  DUNLIN_ASSIGN(std::vector<Chunk> others, own.neighbours(resolver, db));
-  // Answers leave out late points, and say so.
-  std::erase_if(
-      others, [](const Chunk& each) { return each.info.state == storage::ChunkInfo::State::late; });
-  if (others.empty()) return false;
-  DUNLIN_ASSIGN(const auto ours, selected_spans(resolver.corrector(), db, *own.chunk, correction));
-  for (const Chunk& other : others) {
-    const auto theirs = selected_spans(resolver.corrector(), db, other, correction);
-    if (!theirs.ok() && theirs.error().code == Errc::corrupt) continue;  // its own readers warn
-    if (!theirs.ok()) return theirs.error();
-    for (const SelectedSpan& a : ours) {
-      for (const SelectedSpan& b : *theirs) {
-        if (a.fields != b.fields && (used > 1 || a.selected || b.selected) &&
-            !a.times.intersection(b.times).intersection(correction.times()).empty())
-          return true;
-      }
-    }
-  }
-  return false;
-}
-
 // Returns the undone corrections that may have taken points of a chunk out of their series.
 std::vector<const Correction*> undone_removals(const Corrections& all, const Chunk& chunk) {
   std::vector<const Correction*> found;
@@ -288,11 +214,6 @@ Result<Corrector::CorrectedRollups> correct_rollups(Resolver& resolver, storage:
   DUNLIN_ASSIGN(own.corrected.doubled, doubling_undos(resolver, db, chunk));
   const Catalog::Shape& shape = *chunk.shape;
   if (!shape.has_points() || !chunk.series.corrections) return std::move(own.corrected);
-  DUNLIN_ASSIGN(const auto steps, resolver.corrector().steps_for(chunk, own.body.followed));
-  for (const Catalog::Step* const step : steps) {
-    DUNLIN_ASSIGN(const bool apart, needs_other_part(resolver, db, own, *step->correction));
-    if (apart) own.corrected.ignored.insert(step->correction->id);
-  }
   if (!shape.stream->joins && own.points.writes.empty()) return std::move(own.corrected);
   const auto compare = [&](const CorrectedRecord& other) -> Result<void> {
     for (std::size_t field = 0; field < shape.fields.size(); ++field) {

@@ -41,8 +41,7 @@ Result<std::set<std::string>> doubling_undos(Resolver& resolver, storage::Connec
                                              const Chunk& chunk);
 
 // Returns Corrector::rollups(). A correction also counts as ignored if it has moved the chunk's
-// points among those of another record, so that some may count twice, or if it needs fields that
-// the points got after they were rolled up.
+// points among those of another record, so that some may count twice.
 Result<Corrector::CorrectedRollups> correct_rollups(Resolver& resolver, storage::Connection& db,
                                                     const Chunk& chunk);
 

@@ -484,6 +484,7 @@ void SeriesSet::note_words(const Series& series) {
   for (std::size_t i = 0; i < width() && only_words != 0; ++i) {
     if ((only_words >> i % 64 & 1) == 0) continue;
     context_.read_set.warn(
+        Warning::Code::incomplete,
         "The answer leaves out series that have only words in a field of numbers. The argument "
         "'stored' of SQL, or ::string in InfluxQL, shows the words of",
         fields_.column(i).name);

@@ -5,7 +5,6 @@
 #include "common/base/request_budget.h"
 #include "common/series/archive.h"
 #include "common/series/catalog.h"
-#include "common/series/overrides.h"
 #include "common/series/read_set.h"
 
 namespace dunlin::query {
@@ -29,8 +28,11 @@ struct Snapshot {
   const Metadata* metadata = nullptr;     // null stands for no rows
   // The names of all columns that the running SQL reads, if they are known.
   std::optional<std::set<std::string>> read_columns = {};
-  Overrides overrides = {};  // what only gateways know; empty on a gateway
 
+  // Returns whether the running SQL cannot tell the rows of different devices apart.
+  bool hides_devices() const {
+    return read_columns && !read_columns->contains("device") && !read_columns->contains("node");
+  }
   Result<void> check_time() const {
     if (!expired()) return {};
     DUNLIN_TRY(RequestBudget::outcome());

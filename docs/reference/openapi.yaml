@@ -145,7 +145,7 @@ paths:
                 next: {type: string}
       responses:
         "200":
-          description: A line of JSON with `rows`, `warnings` and perhaps `next`, and then the readings.
+          description: A line of JSON with `rows`, `coded_warnings`, `warnings` and perhaps `next`, and then the readings.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/fields:
@@ -1340,7 +1340,7 @@ components:
         completeness: {$ref: "#/components/schemas/Completeness"}
     Completeness:
       type: object
-      required: [complete, devices, covered, gaps, warnings, note]
+      required: [complete, devices, covered, gaps, coded_warnings, warnings, note]
       properties:
         complete: {type: boolean}
         devices: {type: integer}
@@ -1352,6 +1352,14 @@ components:
         gaps: {type: array, items: {type: object}}
         withheld: {type: object, nullable: true}
         expired: {type: boolean}
+        coded_warnings:
+          type: array
+          items:
+            type: object
+            required: [code, text]
+            properties:
+              code: {type: string, enum: [incomplete, approximate, doubled, mixed, uncorrected]}
+              text: {type: string}
         warnings: {type: array, items: {type: string}}
         note: {type: string}
         question: {type: object, nullable: true}

@@ -45,8 +45,7 @@ class Job {
   bool has_written() const { return has_written_; }
   void note_written() { has_written_ = true; }  // for changes that bypass commit()
 
-  query::Resolver& resolver();                               // valid until the next commit
-  query::ReadSet& read_set() { return snapshot_.read_set; }  // has the warnings of resolver()
+  query::Resolver& resolver();  // valid until the next commit
   // Returns nothing if the catalog lacks the series' stream, as after a revocation.
   Result<std::optional<query::StoredSeries>> open(const SeriesInfo& series);
   // Returns the stored series whose points may replace those of `key`, including that one.
@@ -149,6 +148,9 @@ Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChun
 Result<void> merge_rollups(Job& job, const SeriesInfo& series, std::span<const ChunkInfo> chunks);
 // Stores what the corrections make of a chunk of rollups.
 Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Chunk& chunk);
+// Version 0.3.0 applied conditions and updates to rollups, and cached the results. Writes these
+// results into the records. Call it before any step that drops caches.
+Result<void> upgrade_rollups(Job& job);
 // Returns a record without the rollups that end by `time`, and the times of those. The record must
 // end later.
 Result<std::pair<ChunkRecord, TimeSpan>> trim_rollups(ChunkRecord record, UtcMicros time);

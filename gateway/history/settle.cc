@@ -2,7 +2,6 @@
 #include <numeric>
 
 #include "common/series/newest.h"
-#include "common/series/repeats.h"
 #include "common/series/rollup_builder.h"
 #include "gateway/history/job.h"
 
@@ -197,11 +196,9 @@ Result<bool> resolve_chunk(Job& job, const SeriesInfo& series, const query::Chun
                            SegmentRows& rows) {
   DUNLIN_ASSIGN(const std::optional<ChunkRecord> record, job.read(series, chunk.info));
   if (!record) return false;
-  job.read_set() = {};
   const std::uint64_t failures = job.resolver().corrector().failures();
   DUNLIN_ASSIGN(auto states, job.resolver().resolve(chunk, *record, kValues, rows));
-  if (job.resolver().corrector().failures() > failures ||
-      query::RevertedPoints::has_warned(job.read_set())) {
+  if (job.resolver().corrector().failures() > failures) {
     // Readers resolve this chunk themselves, and so get the warning.
     ChunkInfo open = chunk.info;
     open.stamp = storage::kUnresolved;

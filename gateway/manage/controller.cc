@@ -19,7 +19,6 @@ using std::chrono::seconds;
 
 constexpr Duration kLookForReports = std::chrono::milliseconds(100);
 constexpr Duration kLookAtNodes = seconds(2);
-constexpr Duration kLookForStreams = seconds(60);
 constexpr Duration kResumeAfter = std::chrono::milliseconds(5);  // while the connection is full
 // After a connect, the gateway needs this long to learn of table changes that it has missed.
 constexpr Duration kCatchUpFirst = seconds(1);
@@ -76,18 +75,6 @@ void hand_over(const query::Replacements& replacements, std::map<NodeId, fleet::
   }
 }
 
-// Returns whether a device reports settings, rules, or an unfinished command or update.
-bool follows_a_plan(const fleet::Device& device) {
-  return std::ranges::any_of(device.reports, [](const auto& each) {
-    const fleet::Report& report = each.second.report;
-    if (report.kind == "command") return report.state == "running";
-    if (report.kind == "update")
-      return report.state != "kept" && report.state != "failed" && report.state != "withdrawn";
-    return report.kind == "settings" ? !report.data.empty()
-                                     : report.kind == "rule" && report.state != "removed";
-  });
-}
-
 }  // namespace
 
 bool TableWait::lasts(const node::NodeReport& report) {
@@ -105,7 +92,6 @@ bool TableWait::lasts(const node::NodeReport& report) {
 
 fleet::DesiredState FleetView::desired_for(const fleet::Device& device, UtcMicros now) const {
   fleet::DesiredState state = plan.desired_for(device, now);
-  state.overrides = query::encode_overrides(overrides.of(device));
   const fleet::Plan::Rollout* const rollout = plan.rollout_for(device);
   const auto step = rollout == nullptr ? rollouts.end() : rollouts.find(rollout->update.rollout);
   if (step != rollouts.end() && step->second.offered.contains(device.node))
@@ -267,14 +253,6 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     had_plan_ = had_plan_ || !view_.plan.empty();
     view_.replacements = *std::move(replacements);
   }
-  if (plan || (metadata_stale_ && now.mono >= find_devices_at_)) {
-    read_metadata();
-    if (view_.overrides.set(*view_.corrections, metadata_)) find_devices_at_ = {};
-  }
-  if (now.mono >= find_devices_at_) {
-    DUNLIN_TRY(view_.overrides.find_devices(log_path_, signer_->node()));
-    find_devices_at_ = now.mono + kLookForStreams;
-  }
   if (reports_ == nullptr) {
     DUNLIN_ASSIGN(reports_,
                   query::Tail::open_track(log_path_, replication::track_of(fleet::kReports)));
@@ -294,21 +272,6 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   node_.problems().set("devices", view_.problems(now));
   node_.problems().set("restore", lost_changes_.problems(view_.plan, view_.devices, now.utc));
   return true;
-}
-
-// Keeps the former rows after an error, so that settings and commands still reach the devices.
-void Controller::read_metadata() {
-  const Result<query::Metadata> read = query::Metadata::beside(log_path_);
-  metadata_stale_ = !read.ok();
-  if (read.ok()) {
-    metadata_ = read->rows();
-    node_.problems().clear("field_kinds");
-  } else {
-    node_.problems().set(
-        "field_kinds",
-        make_problem("storage_failed",
-                     "The kinds of fields do not reach the devices: " + read.error().context));
-  }
 }
 
 void Controller::read_nodes(const Moment& now) {
@@ -407,8 +370,7 @@ bool Controller::is_due(const fleet::Device& device, const fleet::DesiredState& 
   const fleet::Device::Heard* const received = device.heard("received");
   // A new gateway with empty tables must not take the devices' settings away, unless their signer
   // was revoked.
-  const bool knows = had_plan_ || (view_.overrides.has_devices() && !follows_a_plan(device));
-  if (!knows && (received == nullptr || received->report.state != "revoked")) return false;
+  if (!had_plan_ && (received == nullptr || received->report.state != "revoked")) return false;
   const auto published = published_.find(device.node);
   if (published == published_.end()) return received != nullptr || state != fleet::DesiredState();
   const std::string digest = fleet::digest_of(state);

@@ -10,7 +10,6 @@
 #include "common/series/correction.h"
 #include "common/series/tail.h"
 #include "dunlin/tables.h"
-#include "gateway/manage/device_overrides.h"
 #include "gateway/manage/lost_changes.h"
 
 namespace dunlin::gateway {
@@ -27,7 +26,6 @@ struct FleetView {
   std::map<NodeId, fleet::Device> gateways;  // those with readings of their own, for rules
   std::map<std::string, fleet::RolloutStep> rollouts;  // by id
   std::map<NodeId, std::string> unsent;                // why a desired state cannot be published
-  DeviceOverrides overrides;
 
   void plan_rollouts(const Moment& now);  // computes `rollouts` anew
   fleet::DesiredState desired_for(const fleet::Device& device, UtcMicros now) const;
@@ -84,11 +82,7 @@ class Controller {
   void run(const std::stop_token& stop);
   // Brings the view up to date. Returns whether it has changed.
   Result<bool> refresh(const Moment& now, bool fresh = false);
-  bool idle() const {
-    return !had_plan_ && !devices_wanted_ && view_.devices.empty() &&
-           !view_.overrides.has_devices();
-  }
-  void read_metadata();
+  bool idle() const { return !had_plan_ && !devices_wanted_ && view_.devices.empty(); }
   void read_nodes(const Moment& now);
   bool read_reports(const Moment& now);
   Result<void> stop_rollouts();
@@ -108,14 +102,11 @@ class Controller {
   FleetView view_;
   query::CorrectionWatch corrections_;
   LostChanges lost_changes_{options_.data_dir};
-  query::Metadata::Rows metadata_;
-  bool metadata_stale_ = false;
   TableWait table_wait_{false};
   std::shared_ptr<query::Tail> reports_;
   std::map<NodeId, Published> published_;
   std::uint64_t connects_ = 0;
   Instant connected_at_{}, nodes_at_{};
-  Instant find_devices_at_{};    // when the overrides look for new streams of devices
   bool had_plan_ = false;        // the plan has had a row since the start
   bool devices_wanted_ = false;  // somebody has called read_devices()
   bool tables_behind_ = false;   // changes of the tables are still on their way to this gateway

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/telemetry/log.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/summary_stream.h"
@@ -141,6 +142,13 @@ std::string present_name(const Corrections& all, std::string name) {
 bool takes_whole_streams(const Correction& correction) {
   return correction.action == Action::rename_stream || correction.action == Action::rename_field ||
          correction.action == Action::unknown;
+}
+
+// Returns whether a correction deletes readings or fields without a condition.
+bool deletes_periods(const Correction& correction) {
+  const auto clears = [](const auto& each) { return lower(each.value) == "null"; };
+  return !correction.is_standing() && correction.condition.empty() && !correction.sets_tags() &&
+         std::ranges::all_of(correction.set, clears);
 }
 
 TimeSpan times_of(const Correction& correction) {
@@ -701,13 +709,7 @@ Result<void> Correcting::correct_in_output(const Due& due, const Unsent& unsent,
                                            const Outcomes& so_far, Outcome& outcome) {
   const Correction& correction = *due.correction;
   const bool depends = depends_on_others(due, so_far);
-  const auto condition = simple_condition(correction);
-  const std::optional<Constants> set = constants_of(correction);
-  // A row holds only one write of a point, so its values do not say what the point has.
-  const bool by_values = !correction.condition.empty() || !correction.set.empty();
-  const bool simple = config_.output.replaces && !depends && !correction.is_standing() &&
-                      condition && set &&
-                      !(by_values && has_points(pass_->probe->catalog(), due.streams));
+  const bool simple = config_.output.replaces && !depends && deletes_periods(correction);
   std::optional<TimeSpan> left;
   for (const std::string& stream : due.streams) {
     if (!depends && std::ranges::count(correction.streams, summarised_stream(stream)) == 0)
@@ -719,14 +721,11 @@ Result<void> Correcting::correct_in_output(const Due& due, const Unsent& unsent,
       Selection selection{stream, *entries, times_of(correction)};
       if (of_summaries && !query::is_open_end(selection.times.first))
         selection.times.first -= query::kSummaryMicrosMax;
-      if (!depends) {
-        selection.tags = correction.tags;
-        if (!of_summaries) selection.condition = condition.value_or(std::vector<Selection::Term>());
-      }
+      if (!depends) selection.tags = correction.tags;
       DUNLIN_ASSIGN(const std::optional<TimeSpan> span, output.find(selection));
       if (!span) continue;
       if (simple && !of_summaries && entries == &unsent.covered) {
-        DUNLIN_ASSIGN(const bool changed, output.change(selection, *set));
+        DUNLIN_ASSIGN(const bool changed, output.remove(selection, names_in(correction, false)));
         outcome.everywhere = outcome.everywhere || changed;
         pass_->output_changes = true;
         if (changed) continue;

@@ -85,8 +85,9 @@ class Output {
   }
   // Removes what the output keeps for series that a correction, or its undoing, drops or renames.
   virtual Result<void> end_series(const query::Correction&) { return {}; }
-  // Deletes the selected readings, or sets some fields. Returns false if the output cannot.
-  virtual Result<bool> change(const Selection&, const Constants& /*set*/) { return false; }
+  // Deletes the selected readings, or only some of their fields. Returns false if the output
+  // cannot.
+  virtual Result<bool> remove(const Selection&, const FieldNames& /*only*/) { return false; }
   // Returns a span with the times of the selected readings, or nothing if the output has none.
   virtual Result<std::optional<TimeSpan>> find(const Selection& selection) {
     return std::optional(selection.times);

@@ -267,11 +267,11 @@ scenario('a chart shows summaries, and fetches their raw readings', async (fleet
   const counted = "SELECT sum(count) FROM series('water', 'level', '1d')";
   await eventually(async () => (await gateway.sql(counted))[0][0] === 3000);
   const page = await browser.open(`${gateway.url}#/explore?span=${HOUR}`);
-  await shows(page, '.chart-note', /uses summaries of pump/);
+  await shows(page, '.chart-note', /Fetch raw readings/);
   await click(page, 'Fetch raw readings');
   await shows(page, 'dialog p', /cost about .* kB. The budget can spare/);
   await isAccessible(page);
   await click(page, 'Fetch');
-  await shows(page, '.chart-note', /^(?!.*summaries)/);
+  await shows(page, '.chart-note', /^(?!.*Fetch raw)/);
   await eventually(async () => (await gateway.sql('SELECT count(*) FROM water'))[0][0] === 3000);
 });

@@ -124,7 +124,6 @@ class CorrectedSink : public FedByGateway {
     start_fleet(server.sink_keys());
     take(0, 30);
     ASSERT_TRUE(await_metric("readings_total", 31));
-    // The rollups must go too, or the gateway refuses the corrections.
     const Member::Printed set = gateway_->dunlin(
         {"retention", "set", "*", "--raw", "1s", "--hourly", "1s", "--strict", "--yes"});
     ASSERT_EQ(set.code, 0) << set.text;
@@ -135,15 +134,18 @@ class CorrectedSink : public FedByGateway {
     }));
 
     correct(*gateway_, R"({"action":"delete","streams":["air"],"tags":{"room":["r0","r1"]},)"
-                       R"("where":"n > 20 OR n < 1"})");
-    correct(*gateway_, R"({"action":"update","streams":["air"],"set":{"n":"100"},"from":)" +
+                       R"("from":)" +
+                           time_of(21) + "}");
+    correct(*gateway_, R"({"action":"update","streams":["air"],"set":{"n":"NULL"},"from":)" +
                            time_of(2) + R"(,"to":)" + time_of(3) + "}");
-    EXPECT_SOON(in_output(), "r0|6|6|63\nr1|7|7|70\nr2|10|10|253");
-    EXPECT_SOON(charted(), "23 386");
+    EXPECT_SOON(in_output(), "r0|7|7|63\nr1|7|7|70\nr2|10|9|153");
+    EXPECT_SOON(charted(), "23 286");
     EXPECT_EQ(problems_of(*gateway_, "sink_not_corrected"), "");
 
+    EXPECT_THAT(gateway_->dunlin({"sql", "DELETE FROM air WHERE n > 20"}).text,
+                HasSubstr("needs raw readings"));
     const std::string hard =
-        correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"n % 2 = 0"})");
+        correct(*gateway_, R"({"action":"delete","streams":["air"],"where":"room LIKE '%1'"})");
     EXPECT_EQ(charted(), "0 0 incomplete");
     ASSERT_TRUE(await_log("sink_not_corrected"));
     EXPECT_TRUE(eventually([&] { return !problems_of(*gateway_, "sink_not_corrected").empty(); }));
@@ -151,12 +153,12 @@ class CorrectedSink : public FedByGateway {
     EXPECT_THAT(gateway_->dunlin({"sink", "list"}).text, HasSubstr(hard));
     EXPECT_EQ(charted(), "0 0 incomplete");
     undo(*gateway_, hard);
-    EXPECT_SOON(charted(), "23 386");
+    EXPECT_SOON(charted(), "23 286");
     EXPECT_EQ(problems_of(*gateway_, "sink_not_corrected"), "");
 
     gateway_->dunlin({"sink", "replay", "store", "--from", "2020-01-01", "--again"});
     ASSERT_TRUE(await_log("the output keeps its rows"));
-    EXPECT_EQ(charted(), "23 386");
+    EXPECT_EQ(charted(), "23 286");
   }
 
   // Adds the sink when the log is truncated. Each entry has two streams, which a rename then joins.

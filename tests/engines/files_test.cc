@@ -91,7 +91,7 @@ TEST_F(FilesSink, WritesWhatExportPrintsIntoTheFileOfEachDay) {
       "2026-06-02T00:00:01.000000Z,north,2.5,,\r\n";
   EXPECT_EQ(folder_.sh("zcat stream_air/2026-06-02.csv.gz"), day);
   EXPECT_EQ(exported("--from 2026-06-02 --compression gzip 2>../notes | zcat; cat ../notes"),
-            day + "Note: Only the format `line` keeps the type of ok.\n");
+            day + "Note: Only the format `line` keeps the type of ok. [approximate]\n");
 
   ASSERT_TRUE(agent_->say("air wind=7i 1780358402000000\n"));
   EXPECT_SOON(folder_.sh("zcat stream_air/2026-06-02_2.csv.gz"),

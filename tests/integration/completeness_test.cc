@@ -7,6 +7,7 @@
 #include "common/web/client/node_client.h"
 #include "dunlin/database.h"
 #include "tests/integration/desk.h"
+#include "tests/support/warnings.h"
 
 namespace dunlin {
 namespace {
@@ -87,8 +88,9 @@ TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
                                 "");
   EXPECT_THAT(node.send({"GET", "/v1/series?stream=air&format=csv"})->headers["dunlin-incomplete"],
               HasSubstr(silent));
-  EXPECT_THAT(SharedTables::connect(gateway.data_dir())->query(count).value().warnings,
-              testing::ElementsAre(HasSubstr(silent)));
+  EXPECT_THAT(
+      test::texts_of(SharedTables::connect(gateway.data_dir())->query(count).value().warnings),
+      testing::ElementsAre(HasSubstr(silent)));
   EXPECT_THAT(gateway.command({"sql", count}).text, HasSubstr(silent));
   EXPECT_THAT(asks(count, "--as-of=" + std::to_string(utc_now())).text, HasSubstr(silent));
   const std::string url = "http://127.0.0.1:" + std::to_string(gateway.http_port());
@@ -168,11 +170,13 @@ TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
 
   const std::string sql = "SELECT * FROM meter('1h', 'increase')";
   ASSERT_TRUE(eventually([&] { return database->query(sql).value().warnings.size() == 2; }));
-  const std::vector<std::string> warnings = database->query(sql).value().warnings;
-  EXPECT_THAT(warnings, testing::ElementsAre(HasSubstr("pond is silent"), HasSubstr("counter")));
+  const std::vector<std::string> warnings = test::texts_of(database->query(sql).value().warnings);
+  EXPECT_THAT(warnings, testing::ElementsAre(HasSubstr("pond is silent"),
+                                             testing::ContainsRegex("counter.*approximate")));
   for (SharedTables* const tables : {local.get(), connected.get(), remote.get(), local.get()}) {
-    EXPECT_EQ(tables->query(sql).value().warnings, warnings);
-    EXPECT_THAT(tables->query("SELECT * FROM kv").value().warnings, testing::IsEmpty());
+    EXPECT_EQ(test::texts_of(tables->query(sql).value().warnings), warnings);
+    EXPECT_THAT(test::texts_of(tables->query("SELECT * FROM kv").value().warnings),
+                testing::IsEmpty());
   }
   const std::string printed = pond.run("dunlin", {"sql", "--data-dir", folder.path(), sql}).text;
   for (const std::string& warning : warnings) {
@@ -183,8 +187,8 @@ TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
   local.reset();
   database->close();
   const auto stopped = testing::ElementsAre(HasSubstr("not running"), warnings.back());
-  EXPECT_THAT(connected->query(sql).value().warnings, stopped);
-  EXPECT_THAT(database->query(sql).value().warnings, stopped);
+  EXPECT_THAT(test::texts_of(connected->query(sql).value().warnings), stopped);
+  EXPECT_THAT(test::texts_of(database->query(sql).value().warnings), stopped);
 }
 
 TEST(Completeness, LongAnswersOmitNoWarning) {

@@ -58,48 +58,6 @@ TEST(Corrections, InfluxQlWarnsOfAWrongClock) {
               HasSubstr("The clock of pond"));
 }
 
-TEST(Corrections, ADeviceWarnsOfThemAndOfKindsUntilTheyAreUndone) {
-  DUNLIN_FLEET(fleet);
-  const test::Desk desk(fleet);
-  Member& pond = fleet.add_agent("pond");
-  Member& hermit = fleet.add_agent("hermit", {.more = "[manage]\nenabled = false\n"});
-  DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(hermit.say("cave t=3i\n"));
-  ASSERT_TRUE(after_replication([&] { return values_at(desk.gateway, "cave") == "3"; }));
-  EXPECT_THAT(desk.gateway.dunlin({"reading", "delete", "cave", "--where", "t > 1", "--yes"}).text,
-              HasSubstr("unmanaged device hermit"));
-  ASSERT_TRUE(pond.say("soil t=5i\nair t=127i\n") && comes_to_have(desk.gateway, "127"));
-  const auto warns = [&](const std::string& from) {
-    return pond.dunlin({"sql", "SELECT * FROM " + from}).text.find("This device") !=
-           std::string::npos;
-  };
-  const std::string made =
-      desk.gateway.dunlin({"reading", "delete", "air", "--where", "t > 100", "--yes"}).text;
-  EXPECT_THAT(made, Not(HasSubstr("unmanaged")));
-  ASSERT_TRUE(eventually([&] { return warns("air"); }));
-  ASSERT_EQ(pond.stop(), 0);
-  ASSERT_EQ(std::remove((pond.data_dir() + "/overrides").c_str()), 0);
-  DUNLIN_ASSERT_OK(pond.start());
-  ASSERT_TRUE(eventually([&] { return warns("air"); }));
-  for (const char* const from : {"samples", "air('1h')", "latest('air')"})
-    EXPECT_TRUE(warns(from)) << from;
-  EXPECT_THAT(pond.dunlin({"reading", "export", "air"}).text, HasSubstr("corrections of air."));
-  EXPECT_THAT(pond.dunlin({"reading", "export", "air", "--original"}).text, Not(HasSubstr("Note")));
-  const std::string later = "air WHERE time >= " + std::to_string(utc_now());
-  ASSERT_TRUE(pond.say("air t=1i\n") && comes_to_have(pond, "1 127"));
-  for (const char* const from : {"soil('1h')", "latest('air')", later.c_str()})
-    EXPECT_FALSE(warns(from)) << from;
-
-  ASSERT_TRUE(desk.does({"correction", "undo", word_after(made, "dunlin correction undo ")}));
-  EXPECT_TRUE(eventually([&] { return !warns("air"); }));
-  client::NodeClient gateway(client::socket_transport(desk.gateway.data_dir() + "/dunlin.sock", ""),
-                             "");
-  DUNLIN_ASSERT_OK(
-      gateway.send({"POST", "/v1/metadata", R"({"stream":"soil","field":"t","kind":"counter"})"}));
-  EXPECT_TRUE(eventually([&] { return warns("soil('1h')"); }));
-  EXPECT_FALSE(warns("soil('1h', 'max')"));
-}
-
 TEST(Corrections, SurviveAPartitionARestoreAndANewGateway) {
   DUNLIN_FLEET(fleet);
   const test::Desk desk(fleet);

@@ -243,10 +243,10 @@ TEST(Service, AnswersAtTheShellWhetherTheDaemonRunsOrNot) {
       if (!running) {
         EXPECT_EQ(member->stop(), 0);
       }
-      const std::string note =
-          running || member == &a
-              ? ""
-              : "Note: The node is not running, so newer readings of other devices are missing.\n";
+      const std::string note = running || member == &a
+                                   ? ""
+                                   : "Note: The node is not running, so newer readings of other "
+                                     "devices are missing. [incomplete]\n";
       EXPECT_EQ(member->command({"sql", "SELECT n, t FROM stream_numbers", "--format", "csv"}).text,
                 "n,t\r\n1,\"x,y\"\r\n2,\r\n" + note);
       const auto as_json =

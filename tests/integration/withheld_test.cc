@@ -63,7 +63,7 @@ TEST(Withheld, SummariesAnswerUntilTheOperatorFetchesTheReadings) {
   const std::string used = "uses summaries of pump", lacks = "lacks withheld readings of pump";
   EXPECT_THAT(gateway.get("/v1/series?stream=air").body, HasSubstr(used));
   EXPECT_THAT(gateway.get("/query?db=any&q=SELECT+count(n)+FROM+air").body,
-              testing::AllOf(HasSubstr(used), HasSubstr(",600]")));
+              testing::AllOf(Not(HasSubstr(used)), HasSubstr(",600]")));
   EXPECT_THAT(gateway.dunlin({"sql", "SELECT avg(n) FROM air"}).text, HasSubstr(lacks));
   EXPECT_THAT(gateway.dunlin({"reading", "export", "air"}).text, HasSubstr(lacks));
   EXPECT_THAT(gateway.dunlin({"fleet", "gaps"}).text, HasSubstr("No entries are missing"));

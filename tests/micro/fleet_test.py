@@ -228,6 +228,7 @@ def check_losses(device):
     lost = device.rows.count(None)
     completeness = lambda: server.ask(f"/v1/completeness?device={device.name}")
     becomes("lost, behind", lambda: list(map(completeness().get, ["lost_readings", "behind"])), [lost, 0])
+    becomes("awaited readings", lambda: completeness()["may_change_from_us"], None)
     becomes("the metric", lambda: metric("node_lost_entries", device), [lost])
     becomes("the status", lambda: re.findall(r"(\d+) readings", str(server.problems("lost"))), [str(lost)])
 

@@ -25,6 +25,10 @@ void print(const dunlin::SqlValue& value) {
   }
 }
 
+void print(const dunlin::Warning& warning) {
+  print(warning.text + " [" + to_string(warning.code) + "]");
+}
+
 template <typename Item>
 void print(const std::vector<Item>& items) {
   std::cout << '[';

@@ -22,9 +22,12 @@ INFLUXQL_AGGREGATES = ("count", "mean", "min", "max", "sum", "first", "last", "m
 Request = namedtuple("Request", "route question send convert wanted", defaults=(tuple, None))
 
 
+def with_codes(warnings):
+    return " ".join(f"{each['text']} [{each['code']}]" for each in warnings)
+
+
 def notes(answer):
-    return " ".join([(answer.get("completeness") or {}).get("note", ""),
-                     *answer.get("warnings", [])]).strip()
+    return with_codes((answer.get("completeness") or {}).get("coded_warnings", []))
 
 
 def send_sql(node, sql):
@@ -34,7 +37,7 @@ def send_sql(node, sql):
 
 def send_library(node, sql):
     answer = node.ask_library(sql)
-    return answer["rows"], notes(answer)
+    return answer["rows"], " ".join(answer["warnings"])
 
 
 def send_get(node, path):
@@ -48,15 +51,14 @@ def send_influxql(node, text):
         raise Refused(result["error"])
     return ([(series.get("tags", {}), *row) for series in result.get("series", [])
              for row in series.get("values", [])],
-            " ".join(message["text"] for message in result.get("messages", [])))
+            with_codes(result.get("messages", [])))
 
 
 def send_command(command):
     done = dunlin(*shlex.split(command)[1:])
     rows = [json.loads(line) for line in done.stdout.splitlines()]
     # No other route has these notes.
-    own = ("The stream has no such readings", "Note: The export leaves out units and kinds",
-           "Note: Only the format")
+    own = ("The stream has no such readings", "Note: Only the format")
     return rows, " ".join(line for line in done.stderr.splitlines() if not line.startswith(own))
 
 

@@ -363,4 +363,8 @@ std::string RowWriter::finish(bool truncated, std::string_view members) {
   return out;
 }
 
+void print_warning(const Warning& warning) {
+  std::fprintf(stderr, "Note: %s [%s]\n", printable(warning.text).c_str(), to_string(warning.code));
+}
+
 }  // namespace dunlin::query

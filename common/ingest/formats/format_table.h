@@ -10,6 +10,9 @@ namespace dunlin::query {
 
 // Escapes control characters to prevent terminal escape injection. A newline becomes \n.
 std::string printable(const std::string& text);
+
+// Prints the text and the code of a warning on standard error.
+void print_warning(const Warning& warning);
 // Escapes the control characters of CSV, JSON or lines of text as JSON does, such as \u001b. Keeps
 // tabs and line ends.
 std::string for_terminal(std::string_view text);

@@ -100,7 +100,7 @@ Result<void> print_query(const std::string& data_dir, const std::string& sql,
   const node::Lateness lateness = client::remote_lateness(running, data_dir);
   DUNLIN_TRY(print_query(reader, database, sql, format));
   const std::string late = reader.read_set().empty() ? "" : lateness(reader);
-  if (!late.empty()) std::fprintf(stderr, "Note: %s\n", query::printable(late).c_str());
+  if (!late.empty()) query::print_warning({Warning::Code::incomplete, late});
   return {};
 }
 
@@ -111,8 +111,7 @@ Result<void> print_query(query::Reader& reader, const std::string& database, con
   DUNLIN_TRY(print_streamed(
       format, [&](query::RowSink& sink) { return reader.stream_rows(sql, {}, sink, kExportMax); },
       [&](std::string_view text) { return print(for_stdout(text), deadline, database); }));
-  for (const std::string& warning : reader.read_set().warnings())
-    std::fprintf(stderr, "Note: %s\n", query::printable(warning).c_str());
+  std::ranges::for_each(reader.read_set().warnings(), query::print_warning);
   return {};
 }
 

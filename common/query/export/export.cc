@@ -8,6 +8,7 @@
 #include "common/core/log/points.h"
 #include "common/ingest/formats/export_format.h"
 #include "common/query/aggregate_scan.h"
+#include "common/query/warnings_json.h"
 #include "common/series/metadata.h"
 
 namespace dunlin::query {
@@ -78,28 +79,6 @@ Value rounded(Value value) {
     std::from_chars(text, end.ptr, *real);
   }
   return value;
-}
-
-// Names the fields that have a unit or a kind, for which no format has a place.
-void warn_of_lost_units(Snapshot& snapshot, const Catalog::Stream& stream) {
-  const auto check = [&](const std::string& field, const std::string& unit, FieldKind kind) {
-    std::string lost = unit;
-    if (kind > FieldKind::measurement) lost.append(unit.empty() ? "" : " ").append(to_string(kind));
-    if (!lost.empty())
-      snapshot.read_set.warn("The export leaves out units and kinds:", field + " (" + lost + ")");
-  };
-  std::set<const Catalog::Shape*> seen;
-  for (const auto& [index, id] : snapshot.catalog->definitions_of(stream)) {
-    const Catalog::Shape* const shape = snapshot.catalog->logs()[index].definitions->at(id);
-    if (!seen.insert(shape).second) continue;
-    for (std::size_t i = 0; const Field& field : shape->fields) {
-      if (shape->shows(i++)) check(field.name, field.unit, field.kind);
-    }
-  }
-  for (const auto& [key, row] : snapshot.metadata->rows()) {
-    if (key.stream == stream.name)
-      check(key.field, row.unit.value_or(""), row.kind.value_or(FieldKind::unknown));
-  }
 }
 
 bool looks_like_no_text(std::string_view text) {
@@ -208,7 +187,6 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
   format.emplace(format_name, columns, zone);
   if (at.one_device) format->omit_device_of_points();
   if (is_first) text = format->header();
-  if (is_first && !newest) warn_of_lost_units(snapshot, stream);
   return is_first && newest != 0 ? warn_of_unknown_times(snapshot) : Result<void>();
 }
 
@@ -271,6 +249,7 @@ Result<void> ExportPage::warn_of_unknown_times(Snapshot& snapshot) const {
   for (const auto& [log, boot] : boots) {
     if (log != nullptr && !log->boots->contains(boot))
       snapshot.read_set.warn(
+          Warning::Code::incomplete,
           "The output leaves out readings whose time is unknown. `dunlin sql` finds them with "
           "WHERE time IS NULL. Some stream has such readings from",
           log->name.empty() ? log->node : log->name);
@@ -285,7 +264,8 @@ void ExportPage::warn_of_lost_values(ReadSet& read_set, const Reading& reading) 
   for (const auto& [key, value] : reading.tags) {
     is_point = is_point || key == kDatabaseTag;
     const bool padded = value.size() > 1 && value[0] == '0' && looks_like_no_text(value);
-    if (csv && !value.empty() && (padded || is_missing(value))) read_set.warn(kTypes, key);
+    if (csv && !value.empty() && (padded || is_missing(value)))
+      read_set.warn(Warning::Code::approximate, kTypes, key);
   }
   for (const auto& [name, value] : reading.fields) {
     const auto* const word = std::get_if<std::string>(&value);
@@ -293,17 +273,19 @@ void ExportPage::warn_of_lost_values(ReadSet& read_set, const Reading& reading) 
     const bool is_bit = whole != nullptr && (*whole == 0 || *whole == 1);
     if (word != nullptr ? csv && looks_like_no_text(*word)
                         : !line && is_bit && booleans.contains(name))
-      read_set.warn(kTypes, name);
+      read_set.warn(Warning::Code::approximate, kTypes, name);
     // Inputs mix 1 and 1.5 freely, so their integers matter only if a double cannot hold them.
     if (line && whole != nullptr && doubles.contains(name) &&
         (is_point || *whole / (std::int64_t{1} << 53) != 0 || (is_bit && booleans.contains(name))))
       read_set.warn(
+          Warning::Code::approximate,
           "A field with several types is exported as floats. This changes the integers or booleans "
           "of",
           name);
     const auto* const real = std::get_if<double>(&value);
     if (real != nullptr && !csv && !std::isfinite(*real))
-      read_set.warn("Only the format `csv` keeps the infinite values of", name);
+      read_set.warn(Warning::Code::incomplete, "Only the format `csv` keeps the infinite values of",
+                    name);
   }
 }
 
@@ -361,6 +343,7 @@ Result<void> ExportPage::add_windows(Snapshot& snapshot) {
       ++device;
     } else if (fills) {
       snapshot.read_set.warn(
+          Warning::Code::incomplete,
           "The export is so large that it may leave out empty periods in long gaps. It has all "
           "values of",
           request.stream);
@@ -490,7 +473,10 @@ Result<std::string> export_page(Reader& reader, const json& request, std::size_t
   };
   DUNLIN_TRY(reader.scan(kPageTimeMax, read));
   constexpr auto kReplace = json::error_handler_t::replace;
-  json head{{"rows", page.rows}, {"warnings", reader.read_set().warnings()}};
+  const Warnings warnings = reader.read_set().warnings();
+  json head{{"rows", page.rows},
+            {"coded_warnings", coded_warnings_json(warnings)},
+            {"warnings", warning_texts_json(warnings)}};
   if (!page.is_last) head["next"] = json(at).dump(-1, ' ', false, kReplace);
   return std::move(page.text.insert(0, head.dump(-1, ' ', false, kReplace) + '\n'));
 }

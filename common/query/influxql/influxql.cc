@@ -60,9 +60,9 @@ bool run(std::span<const Statement> statements, const Request& request, query::S
     context.read_set = {};
     const Result<void> done = failed ? invalid("not executed") : run_statement(statement, session);
     failed = !done.ok();
-    const bool warns = !failed && request.warning && statement.kind == Statement::Kind::select;
+    const bool warns = !failed && request.warnings && statement.kind == Statement::Kind::select;
     out.end_statement(failed ? done.error().context : "",
-                      warns ? request.warning() : std::exchange(session.show_warning, {}));
+                      warns ? request.warnings() : std::exchange(session.show_warnings, {}));
   }
   return failed;
 }

@@ -34,8 +34,8 @@ struct Request {
   std::string self = {};                   // the id of the answering node, in hex
   CreatedDatabases* created = nullptr;     // may be null
   std::string client = {};                 // for `created`
-  // If set, it returns the warning for a SELECT, whose scans are in Snapshot::read_set.
-  std::function<std::string()> warning = {};
+  // If set, it returns the warnings of a SELECT, whose scans are in Snapshot::read_set.
+  std::function<Warnings()> warnings = {};
   query::RetentionWatch::Rules policies = std::make_shared<const query::RetentionRules>();
 };
 

@@ -64,31 +64,6 @@ std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std:
   return tag.slot;
 }
 
-// Warns if a condition names the written value of a tag to which SeriesTags has added the author.
-void warn_of_prefixes(const Measurement& measurement, std::string_view author,
-                      const Expr& condition, const Slots& slots, const std::vector<Datum>& values,
-                      Session& session) {
-  for (std::size_t i = 0; i < values.size(); ++i) {
-    if (values[i].is_null() || !measurement.names_device(slots.tags[i])) continue;
-    const std::string_view shown = values[i].text();
-    if (!shown.starts_with(author) || !shown.substr(author.size()).starts_with('/')) continue;
-    const std::string_view written = shown.substr(author.size() + 1);
-    const auto holds_for = [&](std::string_view text) {
-      std::vector<Datum> changed = values;
-      changed[i] = Datum::of_text(text);
-      return may_hold(condition, {session.expired, nullptr, changed.data()});
-    };
-    // A condition that tells the shown value from an arbitrary one expects the prefix.
-    if (measurement.is_device(written) && holds_for(shown) != holds_for(written) &&
-        holds_for(shown) == holds_for("?")) {
-      session.context.read_set.warn(
-          "The condition names a device, and not the tag of that value which another device has "
-          "written. For that tag, write",
-          slots.tags[i] + " = '" + std::string(shown) + "'");
-    }
-  }
-}
-
 }  // namespace
 
 Result<void> SeriesTags::read(const query::SeriesName& series, const Measurement& measurement) {
@@ -348,12 +323,8 @@ void Measurement::bind_column(Expr& expr, Slots& slots, bool only_tags, bool bes
   const std::optional<std::size_t> column = column_named(expr.text);
   bool is_field = column && stream_->columns[*column].is_field && !only_tags &&
                   expr.cast != Cast::tag && expr.text != kNanosField;
-  if (is_field && expr.cast == Cast::none && names_device(expr.text) && is_shared()) {
+  if (is_field && expr.cast == Cast::none && names_device(expr.text) && is_shared())
     is_field = false;
-    session_->context.read_set.warn(
-        "A field has the name of the tag that tells devices apart. To read the field, write",
-        expr.text + "::field");
-  }
   const bool may_be_tag = expr.cast == Cast::none || expr.cast == Cast::tag;
   if (!is_field && !may_be_tag) {
     expr = {};
@@ -369,11 +340,6 @@ void Measurement::bind_column(Expr& expr, Slots& slots, bool only_tags, bool bes
   const bool stored = expr.cast == Cast::text || (numeric && beside_string);
   expr.slot =
       is_field ? field_slot(slots.fields, *column, stored) : slot_for(slots.tags, expr.text);
-  if (numeric && std::ranges::count(slots.fields.columns, *column) > 1) {
-    session_->context.read_set.warn(
-        "A word in a field of numbers counts as missing. To see the words, select",
-        expr.text + "::string");
-  }
 }
 
 bool Measurement::is_in_database(std::string_view database) const {
@@ -425,7 +391,6 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
     if (!is_in_database(tags.value(kDatabaseTag))) return {std::nullopt};
     if (condition != nullptr) {
       tags.select(slots.tags, values);
-      warn_of_prefixes(*this, series.device, *condition, slots, values, *session_);
       if (!may_hold(*condition, {session_->expired, nullptr, values.data()})) return {std::nullopt};
     }
     return label(series, tags);

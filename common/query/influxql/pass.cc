@@ -186,14 +186,6 @@ Result<void> Pass::start() {
       [this](const auto&, const SeriesTags& tags) { return selection_.scope.label_of(tags); });
   request.reversed = selection_.scope.reversed;
   query::Snapshot& context = selection_.session.context;
-  for (const Track* const track : tracks_) {
-    if (track->call.reduce != Reduce::mean || track->type == Type::null ||
-        track->column >= slots_.fields.stream->columns.size())
-      continue;
-    const query::ChosenFields field{slots_.fields.stream, {track->column}};
-    if (query::FieldKinds(context, field).possible(request).contains(FieldKind::direction))
-      query::warn_of_plain_mean(context.read_set, field.column(0).name);
-  }
   if (mode_ == Mode::totals) {
     request.bucket = plan.buckets.bucket;
     request.offset = plan.buckets.offset;
@@ -329,6 +321,7 @@ void Pass::add_rollup(Track& track, const query::Rollup& rollup) {
                        : reduce_totals(reduce, rollup.totals, track.type);
     if (plan.keeps_times()) {
       selection_.session.context.read_set.warn(
+          Warning::Code::approximate,
           "Retention has left only hourly rollups, so the time may be up to an hour early for the "
           "extreme of",
           track.call.input.text);

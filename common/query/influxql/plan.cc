@@ -148,7 +148,8 @@ class Planner {
     }
     plan_.reads_beside = plan_.reads_beside && !plan_.calls.empty();
     if (!plan_.columns.empty()) DUNLIN_TRY(check_combination());
-    if (outer_ != nullptr && !plan_.calls.empty()) finish_aggregating_subquery();
+    if (outer_ != nullptr && !plan_.calls.empty() && statement_.fill == Fill::null)
+      statement_.fill = Fill::none;
     if (!plan_.subqueries.empty()) finish_outer_statement();
     return std::move(plan_);
   }
@@ -207,40 +208,12 @@ class Planner {
     if (rank(*known) < rank(key)) *known = std::move(key);
   }
 
-  void finish_aggregating_subquery() {
-    if (statement_.fill == Fill::null) statement_.fill = Fill::none;
-    if (statement_.zone || plan_.buckets.bucket <= query::kHourMicros ||
-        plan_.calls[0].reduce == Reduce::none)
-      return;
-    for (const Planner* each = outer_; each != nullptr; each = each->outer_) {
-      if (!each->statement_.zone) continue;
-      session_.context.read_set.warn(
-          "A subquery does not inherit tz(), so its buckets follow UTC. Add tz() to the subquery "
-          "of",
-          plan_.names[1]);
-    }
-  }
-
   void finish_outer_statement() {
     // The subqueries also group by the tags of top() and bottom().
     for (const Call& call : plan_.calls) {
       for (const Expr& name : call.among)
         add_input(name.text, {.type = Type::text, .is_tag = true});
     }
-    if (plan_.where.rest) warn_of_unknown_names(*plan_.where.rest);
-  }
-
-  void warn_of_unknown_names(const Expr& expr) const {
-    for (const Expr& arg : expr.args) warn_of_unknown_names(arg);
-    if (expr.kind != Expr::Kind::name ||
-        std::ranges::count(plan_.inputs, expr.text, &SubqueryKey::name) > 0)
-      return;
-    for (const Planner* each = this; each != nullptr; each = each->outer_) {
-      if (std::ranges::count(each->statement_.dimensions, expr.text, &Expr::text) > 0) return;
-    }
-    session_.context.read_set.warn(
-        "WHERE sees only what a subquery selects or groups by, so it finds no value for",
-        expr.text);
   }
 
   // ---- wildcards ----

@@ -19,7 +19,7 @@ struct Session {
   query::StreamsLeft streams_left{context};
   std::set<std::string_view> devices = {};  // see Measurement::is_device()
   std::size_t subquery_runs = 0;            // for the current measurement
-  std::string show_warning = {};            // of the current SHOW
+  Warnings show_warnings = {};              // of the current SHOW
 
   Result<void> check_time() const {
     if (!expired()) return {};

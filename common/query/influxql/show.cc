@@ -464,9 +464,10 @@ void ignore_comparisons_with_literals(Expr& condition, Session& session) {
   } else if (std::ranges::count(condition.args, Expr::Kind::literal, &Expr::kind) == 1 &&
              condition.contains(Expr::Kind::name)) {
     condition = {.value = Datum::of_boolean(true)};
-    session.show_warning =
-        "SHOW ignores a comparison with a number or a boolean. To compare a tag, put the value in "
-        "single quotes.";
+    session.show_warnings = {
+        {Warning::Code::incomplete,
+         "SHOW ignores a comparison with a number or a boolean. To compare a tag, put the value in "
+         "single quotes."}};
   }
 }
 

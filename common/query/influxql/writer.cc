@@ -184,7 +184,8 @@ Result<void> Writer::add_row(std::optional<std::int64_t> time, std::span<const D
   return write_(std::move(part));
 }
 
-void Writer::end_statement(std::string_view error, std::string_view warning) {
+void Writer::end_statement(std::string_view error, const Warnings& warnings,
+                           std::string_view notice) {
   if (format_.csv) {
     if (error.empty()) return;
     append_cell(out_ += std::exchange(has_csv_, true) ? "\nerror\n" : "error\n", error);
@@ -196,10 +197,15 @@ void Writer::end_statement(std::string_view error, std::string_view warning) {
   } else {
     open_result();
   }
-  if (!warning.empty()) {
-    query::append_json(out_ += R"(,"messages":[{"level":"warning","text":)", warning);
-    out_ += "}]";
-  }
+  std::string messages;  // each one follows a comma
+  const auto add = [&messages](std::string_view text, std::string_view code) {
+    query::append_json(messages += R"(,{"level":"warning","text":)", text);
+    if (!code.empty()) query::append_json(messages += R"(,"code":)", code);
+    messages += '}';
+  };
+  for (const Warning& each : warnings) add(each.text, dunlin::to_string(each.code));
+  if (!notice.empty()) add(notice, {});
+  if (!messages.empty()) out_ += R"(,"messages":[)" + messages.substr(1) + "]";
   if (!error.empty()) query::append_json(out_ += ",\"error\":", error);
   out_ += format_.chunk_rows > 0 ? "}]}\n" : "}";
 }

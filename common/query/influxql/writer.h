@@ -29,8 +29,10 @@ class Writer {
   void begin_series(std::string_view name, const Tags& tags, std::span<const std::string> columns);
   // Adds a row, whose first column is the time if there is one. Returns the errors of `write`.
   Result<void> add_row(std::optional<std::int64_t> time, std::span<const Datum> values);
-  // An error may follow some series. Only JSON has a place for the warning.
-  void end_statement(std::string_view error = {}, std::string_view warning = {});
+  // An error may follow some series. Only JSON has a place for the warnings of an answer, and
+  // for the `notice` about a change.
+  void end_statement(std::string_view error = {}, const Warnings& warnings = {},
+                     std::string_view notice = {});
   // Returns the text that `write` has not got yet.
   std::string finish();
 

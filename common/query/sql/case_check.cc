@@ -12,19 +12,6 @@ bool may_name_column(const SqlOutline& outline, std::size_t at) {
          !outline.is_any(at - 1, {"as", ")", ":", "@", "$"}) && !outline.is_any(at + 1, {"(", "."});
 }
 
-void warn_of_twins(const SqlOutline& outline, const std::set<std::string>& spellings,
-                   ReadSet& read_set) {
-  if (spellings.size() < 2) return;
-  for (const std::string& name : spellings) {
-    const std::string marked = Catalog::mark_capitals(name);
-    if (marked != name && outline.sql.find(marked) == std::string::npos)
-      read_set.warn(
-          "Some names differ only in case, and the answer reads the one in lower case. Rename one, "
-          "or write",
-          double_quoted(marked) + " for " + name);
-  }
-}
-
 }  // namespace
 
 Error wrong_case(const std::string& written, const std::set<std::string>& spellings) {
@@ -50,8 +37,7 @@ Result<void> check_prefix(const storage::Word& table, const Catalog& catalog) {
                                       " for the other, unless a table has that name"};
 }
 
-Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
-                        ReadSet* read_set) {
+Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table) {
   std::map<std::string, std::set<std::string>> spellings;
   for (const Catalog::Column& column : table.columns) {
     if (column.marked) spellings[lower(column.declared)].insert(column.declared);
@@ -71,28 +57,19 @@ Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
     const bool exists = found->second.contains(written) ||
                         outline.is_any(at, {"time", "device", "node", "epoch", "seq", "row"});
     if (written != found->first || !exists) return wrong_case(written, found->second);
-    if (read_set != nullptr && !outline.is_any(at, {"time", "device", "node"}))
-      warn_of_twins(outline, found->second, *read_set);
   }
   return {};
 }
 
 Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
-                        const std::function<bool(const std::string&)>& is_ordinary,
-                        ReadSet& read_set) {
+                        const std::function<bool(const std::string&)>& is_ordinary) {
   std::set<std::string> checked;
   for (const std::size_t at : outline.tables) {
     const std::string written = name_in(outline.sql, outline.words[at]), name = lower(written);
     const std::string prefix = name.starts_with("stream_") ? "stream_" : "";
-    if (const Result<void> clear = check_prefix(outline.words[at], catalog);
-        !clear.ok() && !outline.subqueries.contains(name)) {
-      // Programs quote the name, and a table may hide the short one. So it must stay readable.
-      if (!outline.words[at].quoted) return clear;
-      read_set.warn(
-          "A name fits two streams, and the answer reads the one without stream_. Rename one, or "
-          "write",
-          double_quoted(prefix + written) + " for " + written);
-    }
+    // Programs quote the name, and a table may hide the short one. So it must stay readable.
+    if (!outline.words[at].quoted && !outline.subqueries.contains(name))
+      DUNLIN_TRY(check_prefix(outline.words[at], catalog));
     if (!checked.insert(written).second || (prefix.empty() && !has_plain_table(name)) ||
         outline.subqueries.contains(name) || is_ordinary(name))
       continue;
@@ -103,18 +80,16 @@ Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
     const std::string declared = found ? table->second.declared : "";
     const bool alone = declared != lower(declared) && lower(declared) == lower(stream);
     const bool exact = found && !capitals && declared == stream;
-    if (!alone) {
+    if (!alone && !exact) {
       std::set<std::string> spellings;
       for (const auto& [each, twin] : catalog.streams()) {
-        if (each.size() == stream.size() && sqlite3_stricmp(each.c_str(), stream.c_str()) == 0 &&
-            !(exact && twin.table->name.ends_with("^purged")))
+        if (each.size() == stream.size() && sqlite3_stricmp(each.c_str(), stream.c_str()) == 0)
           spellings.insert(prefix + each);
       }
-      if (!exact && spellings.size() > 1) return wrong_case(written, spellings);
-      warn_of_twins(outline, spellings, read_set);
+      if (spellings.size() > 1) return wrong_case(written, spellings);
     }
     if (!found) continue;
-    DUNLIN_TRY(check_case(outline, table->second, &read_set));
+    DUNLIN_TRY(check_case(outline, table->second));
   }
   return {};
 }

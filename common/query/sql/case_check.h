@@ -4,24 +4,20 @@
 
 #include "common/query/sql/statement.h"
 #include "common/series/catalog.h"
-#include "common/series/read_set.h"
 
 // SQLite ignores the case of names, but streams, fields and tags do not. So a name works in any
 // case only while it is unambiguous. These functions refuse other SQL with `invalid_argument`, and
-// name the right spelling. An ambiguous name in lower case is valid, but may have meant its twin
-// until somebody wrote that name. So it gets a warning in `read_set`, unless the SQL names both.
+// name the right spelling. A name in lower case means the stream or field of exactly that spelling.
 
 namespace dunlin::query {
 
 // Checks the streams that a statement reads, and their columns. `is_ordinary` says whether a table
 // hides the stream of a name.
 Result<void> check_case(const SqlOutline& outline, const Catalog& catalog,
-                        const std::function<bool(const std::string&)>& is_ordinary,
-                        ReadSet& read_set);
+                        const std::function<bool(const std::string&)>& is_ordinary);
 
 // Checks only that SQL names no ambiguous column of one of Catalog::tables().
-Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table,
-                        ReadSet* read_set = nullptr);
+Result<void> check_case(const SqlOutline& outline, const Catalog::Stream& table);
 
 // Refuses the table `stream_x` if both `x` and `stream_x` are streams.
 Result<void> check_prefix(const storage::Word& table, const Catalog& catalog);

@@ -172,6 +172,7 @@ void warn_if_future(ReadSet& read_set, const Catalog::Stream& stream, const Cata
   constexpr Duration kTolerance = std::chrono::minutes(5);
   if (time <= utc_now() + kTolerance.count()) return;
   read_set.warn(
+      Warning::Code::approximate,
       "Some latest values are dated in the future, so they hide the present ones. Unless they are "
       "forecasts, check the clocks and delete those readings of",
       stream.declared + " from " + log.name);

@@ -169,6 +169,7 @@ void note_mixed(ReadingsCursor& cursor, int key, bool is_text) {
   if (!shown.text || !shown.number) return;
   cursor.mixed.erase(found);
   cursor.table().context->read_set.warn(
+      Warning::Code::mixed,
       "A column mixes texts and numbers, because a tag has the name of a field. SQL sums a word as "
       "0, "
       "and sorts it above all numbers. latest() and series() show only the field",
@@ -444,19 +445,6 @@ void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* valu
   out.possible = out.possible && possible;
 }
 
-// Warns if a condition on `device` or `node` names no device, and may mean a tag or field.
-void note_namesakes(const ReadingsTable& table, const Question& question) {
-  if (table.is_samples() || (!question.name && !question.node)) return;
-  constexpr char kWarning[] =
-      "The columns device and node identify the device that has stored a reading. For the tag or "
-      "field of that name, write";
-  for (const Catalog::Column& column : table.columns().columns) {
-    if (sqlite3_stricmp(column.declared.c_str(), question.name ? "device" : "node") == 0 &&
-        std::ranges::none_of(table.context->catalog->logs(), question.filter.logs))
-      table.context->read_set.warn(kWarning, column.name);
-  }
-}
-
 Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value** values) {
   Question question;
   WantedFields& wanted = question.filter.wanted;
@@ -480,7 +468,6 @@ Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value
     return (!node || *node == log.node) && (!name || *name == log.name) &&
            (!epoch || *epoch == log.epoch);
   };
-  note_namesakes(table, question);
   return question;
 }
 
@@ -601,6 +588,7 @@ Result<void> show_bucket(ReadingsCursor& cursor, int key, const ShowValue& out) 
     std::visit(out, value);
   } else if (std::holds_alternative<std::string>(value)) {
     rows.read_set.warn(
+        Warning::Code::incomplete,
         "A field of texts is NULL, because other readings have a tag of that name. latest() and "
         "series() show the field",
         rows.fields.stream->columns[index].declared);
@@ -737,14 +725,7 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   if (filter.wanted.table && filter.wanted.stream) {
     Snapshot& context = *cursor.table().context;
     const auto table = context.catalog->tables().find(*filter.wanted.stream);
-    if (table != context.catalog->tables().end()) {
-      warn_of_hidden_columns(context, table->second);
-      warn_of_unknown_corrections(context, table->second.declared,
-                                  {filter.time_min, filter.time_max});
-    }
-  } else {
-    warn_of_unknown_corrections(*cursor.table().context, filter.wanted.stream.value_or(""),
-                                {filter.time_min, filter.time_max});
+    if (table != context.catalog->tables().end()) warn_of_hidden_columns(context, table->second);
   }
   const std::tuple asked(filter.wanted.stream, question.node ? question.node : question.name,
                          filter.time_min, filter.time_max);
@@ -752,7 +733,8 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
     DUNLIN_TRY(note_withheld(*cursor.table().context, filter));
     DUNLIN_TRY(note_repeats(*cursor.table().context, filter));
   }
-  if (SummedRows::active()) DUNLIN_TRY(note_twin_rows(cursor, question));
+  if (order == kByLog && cursor.table().context->hides_devices())
+    DUNLIN_TRY(note_twin_rows(cursor, question));
   cursor.timed = filter.timed;
   cursor.time_min = filter.time_min;
   cursor.time_max = filter.time_max;

@@ -167,9 +167,10 @@ struct SeriesFunction {
                                          sqlite3_value** values) {
     DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
+    const bool has_aggregate = !query->aggregates.empty();
     query->default_to_auto();
     const std::vector<Aggregate> named = std::exchange(query->aggregates, {});
-    if (!query->names_choice && used >> kSeriesValue == 0) {
+    if (has_aggregate && used >> kSeriesValue == 0) {
       return {Errc::invalid_argument,
               "series() shows the aggregate of its arguments in the column value; select it"};
     }

@@ -14,8 +14,8 @@ namespace {
 class TimeCheck {
  public:
   TimeCheck(const SqlOutline& outline, std::span<const ReadColumn> columns,
-            std::span<const SqlValue> parameters, ReadSet* read_set)
-      : read_set_(read_set), sql_(outline), size_(outline.words.size()) {
+            std::span<const SqlValue> parameters, bool strict)
+      : strict_(strict), sql_(outline), size_(outline.words.size()) {
     for (const ReadColumn& column : columns) {
       columns_[lower(column.name)][column.table] =
           column.holds == ReadColumn::Holds::time           ? Type::time
@@ -282,10 +282,9 @@ class TimeCheck {
     }
   }
 
-  // Warns a query of a likely mistake, and refuses a correction. `example` ends the sentence.
+  // Refuses a likely mistake in a correction. `example` ends the sentence.
   Result<void> suspect(const std::string& sentence, const std::string& example) const {
-    if (read_set_ == nullptr) return {Errc::invalid_argument, sentence + " " + example};
-    read_set_->warn(sentence, example);
+    if (strict_) return {Errc::invalid_argument, sentence + " " + example};
     return {};
   }
 
@@ -375,14 +374,8 @@ class TimeCheck {
       return {Errc::invalid_argument,
               "time is a number of microseconds, so write CAST(" + spelled(right) + " AS INTEGER)"};
     // Beside anything but the column itself, such a number may be a duration.
-    const bool is_stamped = other == Type::stamp && is_column(left, time.end) &&
+    const bool is_stamped = strict_ && other == Type::stamp && is_column(left, time.end) &&
                             sql_.words[time.end - 1].text == "time";
-    if (is_stamped && time.type == Type::time && read_set_ != nullptr) {
-      read_set_->warn(
-          "time is a number of microseconds, so the query means 1970 or the far future with",
-          spelled(right));
-      return {};
-    }
     if ((other != Type::seconds && !is_stamped) || time.type != Type::time) return {};
     return {Errc::invalid_argument,
             "time is a number of microseconds, and " + spelled(right) +
@@ -456,7 +449,7 @@ class TimeCheck {
     return compare(left, at);
   }
 
-  ReadSet* const read_set_;
+  const bool strict_;
   const SqlOutline& sql_;
   const std::size_t size_;
   std::map<std::string, std::map<std::string, Type>> columns_;  // by name and table
@@ -478,8 +471,8 @@ Error text_is_no_time(const std::string& expression) {
 }
 
 Result<void> check_times(const SqlOutline& outline, std::span<const ReadColumn> columns,
-                         std::span<const SqlValue> parameters, ReadSet* read_set) {
-  return TimeCheck(outline, columns, parameters, read_set).run();
+                         std::span<const SqlValue> parameters, bool strict) {
+  return TimeCheck(outline, columns, parameters, strict).run();
 }
 
 Result<void> check_time_bound(sqlite3_value* bound) {

@@ -3,6 +3,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/query/warnings_json.h"
 #include "common/web/http/json_text.h"
 
 namespace dunlin::table {
@@ -45,14 +46,8 @@ Result<SqlResult> rows_in(const nlohmann::json& answer) {
         DUNLIN_ASSIGN(values[i], value_in(row.at(i)));
       }
     }
-    const auto completeness = answer.find("completeness");
-    if (completeness == answer.end()) return result;
-    result.warnings = completeness->at("warnings").get<std::vector<std::string>>();
-    // The note tells of late readings first, and then repeats the warnings.
-    std::string late = completeness->at("note");
-    for (const std::string& warning : result.warnings)
-      late.resize(late.size() - std::min(late.size(), warning.size() + 1));
-    if (!late.empty()) result.warnings.insert(result.warnings.begin(), std::move(late));
+    if (answer.contains("completeness"))
+      result.warnings = query::warnings_in(answer["completeness"]);
     return result;
   } catch (const nlohmann::json::exception&) {
     return {Errc::malformed, "the node's answer is not a table"};

@@ -8,6 +8,7 @@ export interface Field {
   stream: string; name: string; type: string; unit: string;
   kind?: Kind; label?: string; states?: States; position?: number;
   disputed?: boolean;  // writers describe it differently; see fieldByNode()
+  mixed?: boolean;  // they name different units or kinds; a missing one differs from none
 }
 // With `readOnly`, the node refuses a statement that writes.
 interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean }
@@ -117,6 +118,7 @@ export async function streams(node = "") {
   const found = new Map<string, Field[]>();
   const answer = await request<Rows<string[]>>("GET", `v1/fields?node=${node}`);
   const { columns, rows, truncated } = answer;
+  const differ = (one?: string, other?: string) => Boolean(one && other && one !== other);
   for (const row of rows) {
     const [stream, name, type, unit] = row, fields = found.get(stream) ?? [];
     const [kind, label, states] = row.slice(columns.indexOf("kind")) as [Kind, string, string];
@@ -124,6 +126,7 @@ export async function streams(node = "") {
     if (known) {
       known.disputed ||= JSON.stringify([known.unit, known.kind, known.label, known.states]) !==
         JSON.stringify([unit, kind, label, parseStates(states)]);
+      known.mixed ||= differ(known.unit, unit) || differ(known.kind, kind);
       known.kind ||= kind;
       known.label ||= label;
       known.states ??= parseStates(states);
@@ -131,7 +134,9 @@ export async function streams(node = "") {
     if (!known) fields.push({ stream, name, type, unit, kind, label, states: parseStates(states) });
     else if (!isNumeric(known)) Object.assign(known, { type, unit });
     // If devices report different units for a field, show no unit.
-    else if (known.unit !== unit && type !== "text") known.unit = "";
+    else if (known.unit !== unit && type !== "text") {
+      known.unit = known.mixed ? "" : known.unit || unit;
+    }
     // A field is a switch only if no device reports numbers in it.
     if (known?.type === "bool" && type !== "text") known.type = type;
     found.set(stream, fields);

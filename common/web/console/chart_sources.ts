@@ -44,7 +44,7 @@ export async function fieldByNode(field: Field, nodes: string[]) {
   return (node: string) => own[own.length && asked.indexOf(node)] ?? field;
 }
 
-export const disputeWarning = (field: Field) => (field.disputed ? `Writers disagree about the unit ` +
+export const disputeWarning = (field: Field) => (field.mixed ? `Writers disagree about the unit ` +
   `or the meaning of ${field.name}, so its values may not be comparable.` : "");
 
 // Adds a short and distinct name to each series, and sorts by it.

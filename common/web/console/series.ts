@@ -121,7 +121,7 @@ export class Series {
   private lines = new Map<string, Source & { fields: Map<string, Point[]> }>();
   private loaded: Range = [0, 0];
   private staleFrom = 0;
-  private warned = false;  // the last answer had warnings
+  private warned = false;  // the last answer had warnings, or used summaries
   note = "";  // which devices are late or have lost readings, and the warnings
   changesFrom = Infinity;  // readings from this time on may still arrive
   withheld: string[] = [];  // the devices whose raw readings the points do not show
@@ -160,7 +160,7 @@ export class Series {
       response => readUpTo(response, view.bytesMax));
     if (!answer) return false;
     let { completeness } = answer;
-    this.warned = Boolean(completeness?.warnings.length);
+    this.warned = Boolean(completeness?.warnings.length || completeness?.withheld);
     const { summarised, lacking } = completeness?.withheld ?? {};
     this.withheld = Object.keys({ ...summarised, ...lacking });
     // Only an answer about the whole range has all warnings of the chart.

@@ -136,8 +136,8 @@ class ClickHouse final : public Output {
     return write(batch);
   }
 
-  Result<bool> change(const Selection& selection, const Constants& set) override {
-    return readings_.change(selection, set);
+  Result<bool> remove(const Selection& selection, const FieldNames& only) override {
+    return readings_.remove(selection, only);
   }
 
   Result<std::optional<TimeSpan>> find(const Selection& selection) override {

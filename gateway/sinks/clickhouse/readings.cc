@@ -280,17 +280,7 @@ std::string condition_sql(const Selection& selection, const std::set<std::string
     const std::string tag = tag_sql(column_of_field(condition.key), columns).value_or("''");
     sql += " AND " + (condition.values.empty() ? "0" : is_one_of(tag, condition.values));
   }
-  if (selection.condition.empty()) return sql;
-  sql += " AND (";
-  for (const auto& [field, text] : selection.condition) {
-    const std::string column = field.empty() ? "" : number_column(field);
-    const std::string number = "ifNull(" + sql_name(column) + ", nan)";
-    sql += field.empty() ? " " + text + " "
-           : !columns.contains(column)
-               ? "0"
-               : "(NOT isNaN(" + number + ") AND " + number + " " + text + ")";
-  }
-  return sql + ")";
+  return sql;
 }
 
 // Returns SQL for a key that only the writes of one point share, among the rows of a node and time.
@@ -469,27 +459,25 @@ Result<std::optional<TimeSpan>> Readings::find(const Selection& selection) {
   return span;
 }
 
-Result<bool> Readings::change(const Selection& selection, const Constants& set) {
+Result<bool> Readings::remove(const Selection& selection, const FieldNames& only) {
   DUNLIN_TRY(schema_.repair());
   const std::string table = table_of_stream(selection.stream);
   if (!schema_.streams().contains(table)) return true;
   const std::set<std::string> columns = schema_.streams().at(table);
   std::vector<std::string> changes;
-  for (const auto& [field, number] : set) {
+  for (const std::string& field : only) {
     const std::string column = number_column(field);
-    if (!number.empty() && !columns.contains(column)) return false;
     // Old versions cannot set a Nullable column to a constant.
-    const std::string value = number.empty() ? "nullIf(materialize(toFloat64(0)), 0)"
-                                             : "materialize(toNullable(toFloat64(" + number + ")))";
-    if (columns.contains(column)) changes.push_back(sql_name(column) + " = " + value);
+    if (columns.contains(column))
+      changes.push_back(sql_name(column) + " = nullIf(materialize(toFloat64(0)), 0)");
     if (columns.contains(column + kTextSuffix))
       changes.push_back(sql_name(column + kTextSuffix) + " = nullIf(materialize(''), '')");
   }
-  if (changes.empty() && !set.empty()) return true;
+  if (changes.empty() && !only.empty()) return true;
   const auto done = schema_.on_each_server([&](Client& server) -> Result<void> {
     for (const std::string& of_entries : conditions_of(selection.entries)) {
       DUNLIN_TRY(server.run("ALTER TABLE " + server.table(table + "__local") +
-                            (set.empty() ? " DELETE" : " UPDATE " + joined(changes)) + " WHERE (" +
+                            (only.empty() ? " DELETE" : " UPDATE " + joined(changes)) + " WHERE (" +
                             of_entries + ")" + condition_sql(selection, columns)));
     }
     return {};

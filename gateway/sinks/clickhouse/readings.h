@@ -17,7 +17,7 @@ class Readings {
   // inserted later.
   Result<void> erase(const Entries& entries, const std::set<std::string>* streams = nullptr);
   // Starts the change in the same way.
-  Result<bool> change(const Selection& selection, const Constants& set);
+  Result<bool> remove(const Selection& selection, const FieldNames& only);
   // Returns whether a server has not finished one of these deletions or changes.
   Result<bool> is_changing();
   Result<std::optional<TimeSpan>> find(const Selection& selection);

@@ -86,9 +86,9 @@ class Postgres final : public Output {
   Result<bool> update_table(const TableCopy& table, const std::set<SqlValues>& keys) override;
   Result<void> remove_table(const std::string& name) override;
   Result<Refused> replace(const Batch& batch, const std::set<std::string>& streams) override;
-  Result<bool> change(const Selection& selection, const Constants& set) override {
+  Result<bool> remove(const Selection& selection, const FieldNames& only) override {
     return PgStreamTable(*db_, pg_name(schema_), selection.stream)
-        .change_rows(selection, pg_of_entries(selection.entries), set);
+        .remove_rows(selection, pg_of_entries(selection.entries), only);
   }
   Result<std::optional<TimeSpan>> find(const Selection& selection) override {
     return PgStreamTable(*db_, pg_name(schema_), selection.stream)

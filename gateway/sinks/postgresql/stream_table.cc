@@ -439,15 +439,7 @@ std::string PgStreamTable::selection_sql(const Selection& selection) const {
            pg_time(selection.times.last);
   for (const query::TagCondition& condition : selection.tags)
     sql += condition.values.empty() ? " AND false" : condition_sql(condition);
-  if (selection.condition.empty()) return sql;
-  sql += " AND (";
-  for (const auto& [field, text] : selection.condition) {
-    const std::string number = field.empty() ? "" : number_sql(field);
-    sql += field.empty()    ? " " + text + " "
-           : number.empty() ? "false"
-                            : "nullif(" + number + ", 'NaN') " + text;
-  }
-  return sql + ")";
+  return sql;
 }
 
 Result<std::string> PgStreamTable::removal(const std::string& of_entries, const TimeSpan& times) {
@@ -474,24 +466,18 @@ Result<std::optional<TimeSpan>> PgStreamTable::find(const Selection& selection,
       TimeSpan{std::atoll(rows->front().at(0).c_str()), std::atoll(rows->front().at(1).c_str())});
 }
 
-Result<bool> PgStreamTable::change_rows(const Selection& selection, const std::string& of_entries,
-                                        const Constants& set) {
+Result<bool> PgStreamTable::remove_rows(const Selection& selection, const std::string& of_entries,
+                                        const FieldNames& only) {
   DUNLIN_TRY(read_columns());
   std::string changes;
-  for (const auto& [field, number] : set) {
-    const std::string column = column_of_field(field), type = type_of(column);
-    const bool fits = type == "double precision" || type == "numeric" ||
-                      (type == "bigint" && number.find_first_of(".eE") == number.npos);
-    if (!number.empty() && !fits) return false;
-    for (const std::string& name : columns_beside(column)) {
-      const bool takes = !number.empty() && name == pg_name(column);
-      append_to_list(changes, name + " = " + (takes ? number : "NULL"));
-    }
+  for (const std::string& field : only) {
+    for (const std::string& name : columns_beside(column_of_field(field)))
+      append_to_list(changes, name + " = NULL");
   }
-  if (types_.empty() || (changes.empty() && !set.empty())) return true;
+  if (types_.empty() || (changes.empty() && !only.empty())) return true;
   const auto done = db_.run(db_.limit_statements() +
-                            (set.empty() ? "DELETE FROM " + quoted() + " t"
-                                         : "UPDATE " + quoted() + " t SET " + changes) +
+                            (only.empty() ? "DELETE FROM " + quoted() + " t"
+                                          : "UPDATE " + quoted() + " t SET " + changes) +
                             " WHERE " + of_entries + selection_sql(selection));
   if (done.ok()) return true;
   const Errc code = done.error().code;

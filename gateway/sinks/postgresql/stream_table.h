@@ -33,8 +33,8 @@ class PgStreamTable {
   Result<std::string> removal(const std::string& of_entries, const TimeSpan& times);
   // These two do what Output::find() and Output::change() do.
   Result<std::optional<TimeSpan>> find(const Selection& selection, const std::string& of_entries);
-  Result<bool> change_rows(const Selection& selection, const std::string& of_entries,
-                           const Constants& set);
+  Result<bool> remove_rows(const Selection& selection, const std::string& of_entries,
+                           const FieldNames& only);
 
  private:
   std::string quoted(const std::string& suffix = {}) const {

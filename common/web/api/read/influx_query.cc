@@ -158,8 +158,7 @@ Result<std::string> delete_points(const influxql::Statement& statement, const In
   }
   if (statement.kind == influxql::Statement::Kind::drop_database)
     query.request.created->remove(statement.database);
-  const std::string devices =
-      previews.empty() ? "" : devices_warning(reader, *query.corrector, previews);
+  const std::string devices = previews.empty() ? "" : clocks_warning(previews);
   if (devices.empty()) return deletion.warning;
   return deletion.warning + (deletion.warning.empty() ? "" : ". ") + devices;
 }
@@ -276,11 +275,11 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
     return {Errc::timeout, "sending the result took too long; read it faster, or ask for less"};
   });
   influxql::Request request = query.request;
-  request.warning = [&] {
+  request.warnings = [&] {
     const std::optional<node::Completeness> completeness = assess();
     if (completeness && completeness->findings() > announced) add_note(completeness->note());
     announced = 0;
-    return completeness ? completeness->note() : "";
+    return completeness ? completeness->warnings() : Warnings();
   };
   // The statements between two changes share a snapshot.
   bool failed = false;
@@ -290,7 +289,7 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
       failed = !warning.ok();
       if (!failed) add_note(*warning);
       writer.begin_statement();
-      writer.end_statement(failed ? warning.error().context : "", failed ? "" : *warning);
+      writer.end_statement(failed ? warning.error().context : "", {}, failed ? "" : *warning);
       continue;
     }
     const auto end = std::find_if(next + 1, query.statements.end(),

@@ -5,10 +5,6 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
-#include "common/core/replication/micro_peer.h"
-#include "common/core/replication/peers.h"
-#include "common/fleet/desired_state.h"
-#include "common/fleet/report.h"
 #include "common/node/peer_state.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/cursor.h"
@@ -151,9 +147,8 @@ Result<bool> may_hide_values(query::Snapshot& context, const Correction& correct
 }
 
 // Returns "" if there is nothing to warn of. Call it before the correction is recorded.
-std::string correction_warning(query::Reader& reader, const CorrectionWriter& writer,
-                               const query::Preview& preview) {
-  std::string text = devices_warning(reader, writer, {&preview, 1});
+std::string correction_warning(query::Reader& reader, const query::Preview& preview) {
+  std::string text = clocks_warning({&preview, 1});
   if (!preview.correction.is_standing() && !preview.correction.sets_tags()) return text;
   bool hides = true;
   const Result<void> checked =
@@ -233,7 +228,7 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const query::Preview preview,
                 prepare_correction(reader, writer, {std::move(correction)}));
-  const std::string warning = correction_warning(reader, writer, preview);
+  const std::string warning = correction_warning(reader, preview);
   DUNLIN_ASSIGN(const MadeCorrection made, record_correction(writer, preview, dry_run));
   return describe(made.preview, warning);
 }
@@ -306,30 +301,6 @@ SELECT c.id, c.readings, s.time, s.requested_by, s.reason FROM fleet_corrections
   return out;
 }
 
-// Returns whether a correction may change readings that a node has written.
-bool concerns_author(const query::Catalog& catalog, const Correction& correction,
-                     const NodeId& author) {
-  const auto is_named = [&](const auto& definition) {
-    return std::ranges::count(correction.streams, definition.second->stream->name) > 0;
-  };
-  const auto is_selected = [&](const query::Catalog::Log& each) {
-    return (correction.entries.empty() || correction.entries.contains(each.log)) &&
-           std::ranges::any_of(*each.definitions, is_named);
-  };
-  return std::ranges::any_of(catalog.logs_of(author), is_selected) &&
-         (correction.nodes.empty() || std::ranges::count(correction.nodes, author.to_string()) > 0);
-}
-
-// Returns whether a node is an agent that answers queries, but gets neither tables nor desired
-// states.
-bool hears_of_no_corrections(const replication::NodeStatus& status) {
-  return status.role == Role::agent && !status.revoked && !status.authority &&
-         status.speaks != nullptr && !is_micro(status) &&
-         std::ranges::none_of(status.speaks->capabilities, [](const std::string& each) {
-           return each == fleet::kManagedCapability || each == fleet::kTablesCapability;
-         });
-}
-
 std::string first_and_more(const std::set<std::string>& names) {
   return *names.begin() +
          (names.size() > 1 ? " and " + std::to_string(names.size() - 1) + " more" : "");
@@ -337,31 +308,14 @@ std::string first_and_more(const std::set<std::string>& names) {
 
 }  // namespace
 
-std::string devices_warning(query::Reader& reader, const CorrectionWriter& writer,
-                            std::span<const query::Preview> previews) {
-  std::set<std::string> clocks, untold;
-  const node::NodeReport report =
-      writer.node != nullptr ? writer.node->report() : node::NodeReport();
-  for (const query::Preview& preview : previews) {
+std::string clocks_warning(std::span<const query::Preview> previews) {
+  std::set<std::string> clocks;
+  for (const query::Preview& preview : previews)
     clocks.insert(preview.wrong_clocks.begin(), preview.wrong_clocks.end());
-    if (preview.readings == 0 && preview.counted_all) continue;
-    for (const replication::NodeStatus& status : report.nodes) {
-      if (hears_of_no_corrections(status) &&
-          (replication::says_mirror(status.speaks->capabilities) ||
-           concerns_author(reader.catalog(), preview.correction, status.node)))
-        untold.insert(status.name);
-    }
-  }
-  std::string text;
-  if (!clocks.empty()) {
-    text = "The clock of " + first_and_more(clocks) +
-           " was wrong or cannot be checked now, so this may miss readings that have not arrived "
-           "yet. Check them later.";
-  }
-  if (untold.empty()) return text;
-  return text + (text.empty() ? "" : " ") + "Queries on the unmanaged device " +
-         first_and_more(untold) +
-         " will still show the original readings, unless the device keeps tables.";
+  if (clocks.empty()) return "";
+  return "The clock of " + first_and_more(clocks) +
+         " was wrong or cannot be checked now, so this may miss readings that have not arrived "
+         "yet. Check them later.";
 }
 
 Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWriter& writer,
@@ -382,7 +336,7 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::
     const Result<query::Preview> prepared =
         prepare_correction(reader, writer, **std::move(request));
     if (!prepared.ok()) return plan_problem(prepared.error());
-    const std::string warning = correction_warning(reader, writer, *prepared);
+    const std::string warning = correction_warning(reader, *prepared);
     const Result<MadeCorrection> made = record_correction(writer, *prepared, write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
     const query::Preview& preview = made->preview;

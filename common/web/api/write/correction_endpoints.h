@@ -14,10 +14,8 @@ struct CorrectionWriter {
   node::NodeView* node = nullptr;  // tells which devices have slow clocks
 };
 
-// Returns "", or a warning of the devices whose clocks are wrong or that will not learn of these
-// corrections. `reader` must have made the previews.
-std::string devices_warning(query::Reader& reader, const CorrectionWriter& writer,
-                            std::span<const query::Preview> previews);
+// Returns "", or a warning of the devices whose clocks are wrong.
+std::string clocks_warning(std::span<const query::Preview> previews);
 
 struct MadeCorrection {
   query::Preview preview;  // its correction has no id after a dry run

@@ -141,6 +141,19 @@ TEST_F(AnswerCompleteness, ADeviceWithAScheduleIsNeitherSilentNorUpToDate) {
   }
 }
 
+TEST_F(AnswerCompleteness, AMicrocontrollerIsCompleteWhileItKeepsItsSchedule) {
+  replication::NodeStatus::Protocol micro;
+  micro.capabilities = {"micro"};
+  device().speaks = std::make_shared<replication::NodeStatus::Protocol>(micro);
+  device().silence_max = std::chrono::hours(1);
+  for (const State state : {State::up, State::asleep}) {
+    device().state = state;
+    EXPECT_EQ(between(0, 60)["complete"], true);
+  }
+  device().state = State::down;
+  EXPECT_EQ(between(0, 60)["coded_warnings"][0]["code"], "incomplete");
+}
+
 TEST_F(AnswerCompleteness, ListsOnlyAFewOfManyDevices) {
   for (unsigned i = 1; i < 10'000; ++i) {
     NodeId id;

@@ -11,6 +11,7 @@
 #include "common/base/time_parser.h"
 #include "common/query/query.h"
 #include "tests/support/compaction.h"
+#include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -475,7 +476,7 @@ TEST_F(KnownAggregates, OutliersAreSkippedAndNamedAfterRetention) {
   ASSERT_EQ(answer("SELECT count(*) FROM meter"), "0 ");
   const std::string sql = "SELECT v FROM meter('2h', 'increase')";
   EXPECT_EQ(answer(sql), "12 12 ");
-  EXPECT_THAT(Reader::open(path_)->query(sql)->warnings,
+  EXPECT_THAT(test::texts_of(Reader::open(path_)->query(sql)->warnings),
               testing::ElementsAre(testing::ContainsRegex("skipped.*v = 0, .*v = 90000, .*v = 0")));
 }
 
@@ -491,7 +492,7 @@ TEST_F(KnownAggregates, RollupsMergeInTiersAndKeepTheirAnswers) {
     ASSERT_TRUE(test::roll_up_until(*store_, step * (2 * kDayMicros + 1000 * kSecond)).ok());
   ASSERT_EQ(answer("SELECT count(*) FROM meter"), "0 ");
   EXPECT_EQ(answer(sql), wanted);
-  EXPECT_THAT(Reader::open(path_)->query(sql)->warnings, testing::IsEmpty());
+  EXPECT_THAT(test::texts_of(Reader::open(path_)->query(sql)->warnings), testing::IsEmpty());
   // Two periods of 32 days are complete, and the third has had four steps.
   EXPECT_EQ(answer("SELECT count(*) FROM history_chunks"), "6 ");
 }

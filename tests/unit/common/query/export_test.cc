@@ -185,7 +185,6 @@ TEST_P(TaggedExport, SaysWhatItsFormatCannotHold) {
   origin_.append({samples});
   origin_.flush();
   lines({{"stream", "gas"}, {"format", "line"}});
-  EXPECT_THAT(warnings_, testing::HasSubstr("units and kinds: v (L counter)."));
   EXPECT_THAT(warnings_, testing::HasSubstr("infinite values of v."));
   EXPECT_THAT(warnings_, testing::Not(testing::HasSubstr("the type")));
   lines({{"stream", "gas"}});

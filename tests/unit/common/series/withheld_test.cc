@@ -7,6 +7,7 @@
 #include "common/query/correction_request.h"
 #include "common/series/tail.h"
 #include "tests/support/compaction.h"
+#include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -121,6 +122,11 @@ class WithheldReadings : public storage::fleet::FleetTest {
                          ++corrections_, made.action_name(), "[\"" + made.streams.at(0) + "\"]",
                          made.details())
                     .ok());
+  }
+
+  std::string refusal(const std::string& sql) {
+    const auto preview = preview_correction(reader_of(), **correction_in_sql(reader_of(), sql, {}));
+    return preview.ok() ? "accepted" : preview.error().context;
   }
 
   Reader& reader_of() {
@@ -262,18 +268,27 @@ TEST_F(WithheldReadings, SummariesOutliveRetentionAsHours) {
   retire(kSummariesTrack);
   EXPECT_THAT(totals("1h"), ElementsAre("0 4 1.0 20.0 34.0"));
   EXPECT_TRUE(said().exact());
-  correct("DELETE FROM air WHERE t > 100");
-  EXPECT_THAT(totals("1h"), ElementsAre("0 4 1.0 20.0 34.0"));
-  correct("DELETE FROM air WHERE t > 15");
+  EXPECT_THAT(reader_of().read_set().warnings(), ElementsAre());
+  EXPECT_THAT(refusal("DELETE FROM air WHERE t > 100"), HasSubstr("withhold"));
+  correct("UPDATE air SET t = NULL");
   EXPECT_THAT(totals("1h"), ElementsAre());
-  EXPECT_TRUE(said().corrected);
+  EXPECT_TRUE(said().exact());
+}
+
+TEST_F(WithheldReadings, ConditionsUpdatesAndPartsOfPeriodsNeedAFetch) {
+  const Interval batch = withhold_two_minutes();
+  const Lines all{"DELETE FROM air WHERE t > 15", "UPDATE air SET t = t + 1",
+                  "DELETE FROM air WHERE time < " + std::to_string(kMidnight + 30 * kSecond)};
+  for (const std::string& sql : all) EXPECT_THAT(refusal(sql), HasSubstr("reading fetch")) << sql;
+  fetch(batch);
+  for (const std::string& sql : all) EXPECT_EQ(refusal(sql), "accepted") << sql;
 }
 
 TEST_F(WithheldReadings, ACorrectionThatRacesWithRetentionWarns) {
   fetch(withhold_two_minutes());
   correct("DELETE FROM air WHERE t > 15", [this] { retire(kWithheldTrack); });
   for (int round = 0; round < 2; ++round, pack()) {
-    EXPECT_THAT(reader_of().query("SELECT t FROM air('1h')")->warnings,
+    EXPECT_THAT(test::texts_of(reader_of().query("SELECT t FROM air('1h')")->warnings),
                 ElementsAre(HasSubstr("cannot follow the correction")));
   }
 }
@@ -286,9 +301,10 @@ TEST_F(WithheldReadings, ARetiredPartOfABatchIsNotCountedTwice) {
   EXPECT_EQ(said().lacking.size(), 1U);
 }
 
-TEST_F(WithheldReadings, ACorrectionRemovesTheSummariesThatItMayMakeWrong) {
-  const Interval batch = withhold_two_minutes();
-  correct("DELETE FROM air WHERE t > 15");
+TEST_F(WithheldReadings, ACorrectionRemovesTheLateSummariesThatItMayMakeWrong) {
+  define();
+  Interval batch;
+  correct("DELETE FROM air WHERE t > 15", [&] { batch = withhold_two_minutes(); });
   for (int packed = 0; packed < 2; ++packed) {
     EXPECT_THAT(totals("1m"), ElementsAre("0 2 1.0 3.0 4.0"));
     EXPECT_THAT(said().note(), HasSubstr("Corrections have made"));
@@ -298,9 +314,8 @@ TEST_F(WithheldReadings, ACorrectionRemovesTheSummariesThatItMayMakeWrong) {
     EXPECT_EQ(said().lacking.size(), 1U);
     pack();
   }
-  correct("UPDATE air SET t = t + 1");
-  EXPECT_THAT(totals("1m"), ElementsAre());
   fetch(batch);
+  correct("UPDATE air SET t = t + 1");
   EXPECT_THAT(totals("1m"), ElementsAre("0 2 2.0 4.0 6.0", "60 1 11.0 11.0 11.0"));
   EXPECT_EQ(said().note(), "");
 }

@@ -12,6 +12,7 @@
 #include "common/storage/log_file.h"
 #include "tests/support/compaction.h"
 #include "tests/support/generators.h"
+#include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::gateway::history {
@@ -100,7 +101,7 @@ class HistoryTest : public FleetTest {
         "SELECT CAST(x AS TEXT) FROM (SELECT NULL AS x WHERE 0 UNION ALL SELECT * FROM (" + sql +
         "))");
     if (!table.ok()) return table.error().message();
-    warnings_ = table->warnings;
+    warnings_ = test::texts_of(table->warnings);
     decoded_ = reader->segments_decoded();
     std::string out;
     for (const auto& row : table->rows)

@@ -6,6 +6,7 @@
 #include "common/query/query.h"
 #include "common/series/read_set.h"
 #include "tests/support/compaction.h"
+#include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 #include "tests/vectors/golden.h"
 
@@ -39,7 +40,8 @@ struct CopyingGateway {
     const Result<query::Table> table = reader->query(sql);
     if (!table.ok()) return table.error().message();
     std::string out = std::get<std::string>(table->rows.at(0).at(0));
-    for (const std::string& warning : reader->read_set().warnings()) out += " " + warning;
+    for (const std::string& warning : test::texts_of(reader->read_set().warnings()))
+      out += " " + warning;
     return out;
   }
   std::string hours() const {

@@ -8,6 +8,7 @@
 #include "common/series/tail.h"
 #include "common/storage/log_file.h"
 #include "tests/support/compaction.h"
+#include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::gateway::history {
@@ -401,7 +402,8 @@ TEST_F(CorrectedReadings, APointThatARollupMayCountIsLeftOutWithAWarning) {
   for (int step = 0; step < 3; step++ == 0 ? pack() : expire()) {
     reader().read_set() = {};
     EXPECT_THAT(ask("SELECT a || '' FROM air('1d', 'sum')"), ElementsAre("7.0"));
-    EXPECT_THAT(reader().read_set().warnings(), ElementsAre(HasSubstr("only rollups were left")));
+    EXPECT_THAT(test::texts_of(reader().read_set().warnings()),
+                ElementsAre(HasSubstr("only rollups were left")));
   }
 }
 
@@ -412,7 +414,7 @@ class RolledUpPoints : public CorrectedReadings {
     const auto warned = [this] {
       reader().read_set() = {};
       ask("SELECT ifnull(a, '') || '' FROM air('1d', 'sum')");
-      const auto all = reader().read_set().warnings();
+      const auto all = test::texts_of(reader().read_set().warnings());
       return Lines(all.begin(), all.end());
     };
     const Lines before = warned();
@@ -548,7 +550,8 @@ TEST_F(RolledUpPoints, WarnIfAnotherGatewayBringsThemBackAfterTheyWereWrittenAne
     reader().read_set() = {};
     const auto early = reader().query("SELECT a FROM air('1h', 'sum') WHERE time < " +
                                       std::to_string(kEarly + kHour));
-    EXPECT_THAT(early.value().warnings, ElementsAre(HasSubstr("count twice"))) << sql;
+    EXPECT_THAT(test::texts_of(early.value().warnings), ElementsAre(HasSubstr("count twice")))
+        << sql;
     correct("DELETE FROM air" + where);
     EXPECT_THAT(warnings(), ElementsAre()) << sql;
   }
@@ -568,38 +571,48 @@ TEST_F(RolledUpPoints, WarnIfTheWriteThatGotThemDeletedIsWithdrawn) {
   EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
 }
 
-TEST_F(RolledUpPoints, CannotBeSelectedByAFieldThatCameLater) {
+TEST_F(RolledUpPoints, WarnIfAnotherGatewayAcceptsACondition) {
   define(true);
-  write({{kMidnight, "hall", 1}}, 1);
+  write({{kMidnight, "hall", 1}});
   deliver();
+  const query::Correction elsewhere = try_correct("DELETE FROM air WHERE a = 1").value().correction;
+  undo(1);
   expire();
-  write({{kMidnight, "hall", {}, 7}});
-  deliver();
-  for (int step = 0; step < 2; ++step) {
-    for (const std::string test : {"b = 7", "a = 1", "b IS NULL", "a = 1 AND b = 7"})
-      EXPECT_THAT(refusal("DELETE FROM air WHERE " + test), HasSubstr("rollups")) << test << step;
-    EXPECT_EQ(refusal("DELETE FROM air WHERE b > 100"), "accepted");
-    expire();
-  }
+  ASSERT_TRUE(record("delete", R"(["air"])", elsewhere.details()).ok());
+  // Each round starts a compactor, which must not take the record for one of 0.3.0.
+  for (int round = 0; round < 2; ++round)
+    EXPECT_THAT(warnings(), ElementsAre(HasSubstr("correction 3. [uncorrected]")));
 }
 
-TEST_F(RolledUpPoints, WarnIfAnotherGatewaySelectsThemByAFieldThatCameLater) {
+TEST_F(RolledUpPoints, KeepTheCorrectionsOfTheirRawReadings) {
   define(true);
-  write({{kMidnight, "hall", 1}}, 1);
+  write({{kMidnight, "hall", 1}});
   deliver();
   expire();
-  write({{kMidnight, "hall", {}, 7}});
+  write({{kMidnight + kHour, "hall", 3}, {kMidnight + kHour + 1, "hall", 127}});
   deliver();
-  pack();
-  query::Correction elsewhere = try_correct("DELETE FROM air WHERE b > 100").value().correction;
-  elsewhere.condition = "b = 7";
-  for (int step = 0; step < 2; ++step) {
-    EXPECT_THAT(warnings(), ElementsAre()) << step;
-    ASSERT_TRUE(record("delete", R"(["air"])", elsewhere.details()).ok());
-    EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow"))) << step;
-    undo(records_);
-    expire();
+  const std::string first_raw = utc_second_text(kMidnight + kHour);
+  for (const std::string sql :
+       {"DELETE FROM air WHERE a > 100", "UPDATE air SET a = a * a WHERE 1"}) {
+    EXPECT_THAT(refusal(sql), HasSubstr("from " + first_raw + " on"));
+    correct(sql + " AND time >= time_of('" + first_raw + "')");
   }
+  // The record of a later period lets the earlier ones merge.
+  write({{kMidnight + 1000 * kHour, "hall", 200}});
+  deliver();
+  expire();
+  EXPECT_THAT(warnings(), ElementsAre());
+  EXPECT_THAT(ask("SELECT a || '' FROM air('1h', 'sum')"), ElementsAre("1.0", "200.0", "9.0"));
+}
+
+TEST_F(RolledUpPoints, CannotReturnUnderALaterUpdate) {
+  write_twice(false);
+  correct("DELETE FROM air WHERE room = 'hall'");
+  correct("UPDATE air SET a = a + 1");
+  EXPECT_THAT(warnings(), ElementsAre());
+  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+  undo(2);
+  EXPECT_TRUE(query::check_undo(reader(), "1").ok());
 }
 
 TEST_F(RolledUpPoints, WarnIfAnotherGatewayJoinsThem) {
@@ -686,7 +699,7 @@ TEST_F(CorrectedReadings, RenamesJoinHistoriesAndCoverLaterReadings) {
   EXPECT_THAT(hours(), ElementsAre("hall 15.0"));
 }
 
-TEST_F(CorrectedReadings, HoursThatOnlySummariesHoldAreLeftOutIfACorrectionMayTouchThem) {
+TEST_F(CorrectedReadings, RollupsFollowWholeHoursAndTheirUndoing) {
   define();
   write({{kMidnight, "hall", 20},
          {kMidnight + kHour, "hall", 127},
@@ -694,7 +707,9 @@ TEST_F(CorrectedReadings, HoursThatOnlySummariesHoldAreLeftOutIfACorrectionMayTo
   deliver();
   expire();
   const auto hours = [&] { return ask("SELECT room || ' ' || a FROM air('1h', 'max')"); };
-  EXPECT_EQ(try_correct("DELETE FROM air WHERE a > 100")->summarised_hours, 1);
+  EXPECT_EQ(try_correct("DELETE FROM air WHERE time = " + std::to_string(kMidnight + kHour))
+                ->summarised_hours,
+            1);
   correct("UPDATE air SET room = 'attic' WHERE time >= " + std::to_string(kMidnight + 2 * kHour));
   EXPECT_THAT(hours(), ElementsAre("attic 21.0", "hall 20.0"));
   undo(1);
@@ -805,7 +820,7 @@ TEST_F(CorrectedReadings, ACorrectionThatFailsForALateReadingLeavesItAndWarns) {
     EXPECT_THAT(values(), ElementsAre("1 -9223372036854775808 -", "1 20 -", "{ -5 -"));
     for (const std::string table : {"air", "air('1h')", "latest('air')"}) {
       reader().read_set() = {};
-      EXPECT_THAT(reader().query("SELECT * FROM " + table).value().warnings,
+      EXPECT_THAT(test::texts_of(reader().query("SELECT * FROM " + table).value().warnings),
                   ElementsAre(testing::AllOf(HasSubstr("overflow"), HasSubstr("JSON"))))
           << table;
     }
@@ -855,37 +870,6 @@ TEST_F(CorrectedReadings, AMarkOfAllReadingsSparesLaterOnesAndEndsWithItsDeletio
   EXPECT_EQ(warnings_from(kStart), 0u);
 }
 
-TEST_F(CorrectedReadings, AnswersWarnWhileAResentPointRevertsACorrection) {
-  const auto expect_warning = [&](const std::string& ids) {
-    for (const bool packed : {false, true}) {
-      packed ? pack() : deliver();
-      reader().read_set() = {};
-      ask("SELECT '' || a FROM air('1h', 'max')");
-      const Lines all = reader().read_set().warnings();
-      ASSERT_EQ(all.size(), ids.empty() ? 0U : 1U) << ids << packed;
-      EXPECT_THAT(all, testing::Each(HasSubstr("undo the correction " + ids + ".")));
-    }
-  };
-  define(true);
-  const Given spike{kMidnight, "hall", 127}, high{kMidnight + 1, "hall", 60},
-      low{kMidnight + 2, "hall", 5}, old{kMidnight + 3, "attic", 1};
-  write({spike, high, low, old});
-  deliver();
-  correct("DELETE FROM air WHERE a > 100");
-  correct("UPDATE air SET a = min(a, 50)");
-  correct("DELETE FROM air WHERE room = 'attic'");
-  write({{kMidnight, "hall", 120}, low, old});
-  expect_warning("");
-  write({spike});
-  expect_warning("1");
-  correct("DELETE FROM air WHERE a > 100");
-  expect_warning("");
-  write({high});
-  expect_warning("2");
-  undo(2);
-  expect_warning("");
-}
-
 TEST_F(CorrectedReadings, AGroupWarnsOfOneSeriesThatCameThroughTwoGateways) {
   storage::fleet::Origin peer(*store_, 20);
   peer.define(
@@ -907,7 +891,7 @@ TEST_F(CorrectedReadings, AGroupWarnsOfOneSeriesThatCameThroughTwoGateways) {
   const auto sql_warns = [&](const std::string& sql) {
     reader().read_set() = {};
     ask("SELECT '' || " + sql);
-    return testing::Value(reader().read_set().warnings(),
+    return testing::Value(test::texts_of(reader().read_set().warnings()),
                           testing::Contains(HasSubstr("several gateways")));
   };
   const auto warns = [&](const std::string& arguments) {
@@ -929,11 +913,9 @@ TEST_F(CorrectedReadings, AGroupWarnsOfOneSeriesThatCameThroughTwoGateways) {
   EXPECT_FALSE(warns("'sum', 'by=room'"));
   send(kMidnight + 2 * kSecond, "hall");
   for (const char* const sql :
-       {"round(sum(a)) FROM air", "count(*) FROM samples", "sum(a) FROM air('1h', 'sum')",
-        "sum(a) FROM air WHERE node IN (SELECT node FROM air('1h') GROUP BY node)",
-        "sum(s) FROM (SELECT sum(a) AS s FROM air GROUP BY node)"})
+       {"round(sum(a)) FROM air", "count(*) FROM samples", "sum(a) FROM air('1h', 'sum')"})
     EXPECT_TRUE(sql_warns(sql)) << sql;
-  for (const char* const sql : {"a FROM air", "max(a) FROM air", "sum(a) FROM air GROUP BY device",
+  for (const char* const sql : {"a || device FROM air", "sum(a) FROM air GROUP BY device",
                                 "sum(a) FROM air WHERE room = 'attic'"})
     EXPECT_FALSE(sql_warns(sql)) << sql;
   EXPECT_TRUE(warns("'sum', 'by=room'"));

@@ -10,6 +10,7 @@
 #include "gateway/history/copier.h"
 #include "gateway/history/scrubber.h"
 #include "tests/support/compaction.h"
+#include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::gateway::history::lifetime {
@@ -461,7 +462,8 @@ class Lifetime : public testing::TestWithParam<bool> {
       ASSERT_NE(verdict, "") << stream << rest << "\nbucket " << bucket << " at " << time << " ("
                              << utc_text(time)
                              << "), wanted and got: " << testing::PrintToString(totals) << "\n"
-                             << testing::PrintToString(reader.read_set().warnings());
+                             << testing::PrintToString(
+                                    test::texts_of(reader.read_set().warnings()));
     }
     const auto newest = model_.values(sensor, {now_ - 2 * kStep, kAllTimes.last});
     if (bucket != 1 || newest.empty() || (was_bounded_ && newest.rbegin()->first > now_)) return;

@@ -58,7 +58,6 @@ class InfluxQl : public storage::fleet::FleetTest {
     const Request request{database, "", (kStart + 30 * kDay) * 1000, own_->node(), &created_};
     const auto answer = [&](query::Snapshot& context) -> Result<void> {
       run(*statements, request, context, out);
-      warnings_ = context.read_set.warnings();
       return {};
     };
     EXPECT_TRUE(reader.scan(time_max, answer).ok());
@@ -73,7 +72,6 @@ class InfluxQl : public storage::fleet::FleetTest {
 
   std::optional<storage::fleet::Origin> own_, other_;
   std::uint64_t definitions_ = 0, decoded_ = 0;
-  std::vector<std::string> warnings_;
   CreatedDatabases created_;
   bool flushes_ = true;  // after each write()
 };
@@ -209,18 +207,10 @@ TEST_F(InfluxQl, TheTagDeviceOfAnotherDatabaseChangesNothing) {
 TEST_F(InfluxQl, ADeviceTakesTheValueOfATagOnlyWhileItsReadingsCount) {
   write(*own_, "z", {{"_db", "home"}, {"device", "mast"}}, "t", {4});
   write(*other_, "z", {}, "t", {666});
-  for (const std::string condition : {"= 'mast'", "!= 'mast'", "=~ /^mast$/"}) {
-    ask("SELECT t FROM z WHERE device " + condition);
-    EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("'hub/mast'"))) << condition;
-  }
-  for (const std::string condition : {"= 'hub/mast'", "= 'pond'", "=~ /mast/"}) {
-    ask("SELECT t FROM z WHERE device " + condition);
-    EXPECT_THAT(warnings_, testing::IsEmpty()) << condition;
-  }
+  EXPECT_EQ(rows("SELECT t FROM z WHERE device = 'hub/mast'"), "z,,1,4\n");
   ASSERT_TRUE(
       store_->commit({.revocations = {{Hlc::of(1, 0), Revoke{other_->log().node, {}}}}}).ok());
   EXPECT_EQ(rows("SELECT t FROM z WHERE device = 'mast'"), "z,,1,4\n");
-  EXPECT_THAT(warnings_, testing::IsEmpty());
 }
 
 TEST_F(InfluxQl, UsesSummariesAndNewestValuesInPlaceOfReadings) {
@@ -286,16 +276,6 @@ TEST_F(InfluxQl, ASubqueryFillsAndLimitsEachOfItsSeries) {
       rows("SELECT sum(t) FROM (SELECT t FROM air GROUP BY room SLIMIT 1) ORDER BY time DESC"),
       "air,,0,3\n");
   EXPECT_EQ(rows("SELECT sum(t) FROM (SELECT t FROM air GROUP BY room) SLIMIT 1"), "air,,0,33\n");
-}
-
-TEST_F(InfluxQl, WarnsOfWhatSubqueriesDoNotShare) {
-  write(*own_, "air", {{"room", "a"}}, "t", {1});
-  ask("SELECT t FROM (SELECT t FROM (SELECT t FROM air) WHERE room = 'a')");
-  EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("no value for")));
-  ask("SELECT t FROM (SELECT t FROM (SELECT t FROM air) WHERE room = 'a') GROUP BY room");
-  EXPECT_THAT(warnings_, testing::IsEmpty());
-  ask("SELECT sum FROM (SELECT sum(t) FROM air GROUP BY time(1d)) tz('Europe/Berlin')");
-  EXPECT_THAT(warnings_, testing::ElementsAre(HasSubstr("does not inherit tz()")));
 }
 
 TEST_F(InfluxQl, BoundsTheRowsAndTheRunsOfSubqueries) {

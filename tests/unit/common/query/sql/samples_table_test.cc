@@ -11,6 +11,7 @@
 #include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/storage/log_file.h"
+#include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -207,7 +208,9 @@ TEST_F(SamplesTableTest, NoNodeChangesWhatTheNamesOfAnotherMean) {
   EXPECT_EQ(lines("SELECT field, value FROM latest('air', 't,name')"), (Lines{"t,2", "name,3"}));
   for (const std::string from : {"stream_air", "latest('air')", "series('air', 't', '1h')"}) {
     const Table answer = Reader::open(path_).value().query("SELECT 1 FROM " + from).value();
-    EXPECT_THAT(answer.warnings, testing::Contains(testing::HasSubstr("only 1,900"))) << from;
+    EXPECT_THAT(test::texts_of(answer.warnings),
+                testing::Contains(testing::HasSubstr("only 1,900")))
+        << from;
   }
   EXPECT_EQ(lines("SELECT field, sum FROM series('air', 't', '1h')"), Lines{"t,2.0"});
   storage::Connection db = storage::open_log_file(path_).value();
@@ -523,7 +526,7 @@ TEST_F(SamplesTableTest, AnAgentSaysThatRetentionHasCutAnAnswer) {
     origin.flush();
   }
   const auto warnings = [&](const std::string& sql) {
-    return Reader::open(path_)->query(sql).value().warnings;
+    return test::texts_of(Reader::open(path_)->query(sql).value().warnings);
   };
   EXPECT_EQ(warnings("SELECT * FROM s"), Lines());
   const auto old = store_->oldest(origin.log(), 1).value();
@@ -544,7 +547,7 @@ TEST_F(SamplesTableTest, LatestWarnsOfAValueFromTheFuture) {
   const auto warnings_after = [&](UtcMicros time, const std::string& table) {
     origin.append({integers(1, {{time, {100}}})});
     origin.flush();
-    return Reader::open(path_)->query("SELECT * FROM " + table).value().warnings;
+    return test::texts_of(Reader::open(path_)->query("SELECT * FROM " + table).value().warnings);
   };
   const auto warns = testing::ElementsAre(testing::ContainsRegex("future.*air from node"));
   EXPECT_EQ(warnings_after(utc_now() + 60 * kSecond, "latest('air')"), Lines());
@@ -566,7 +569,7 @@ TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
     origin.flush();
   }
   const auto warnings = [&](const std::string& table) {
-    return Reader::open(path_)->query("SELECT * FROM " + table).value().warnings;
+    return test::texts_of(Reader::open(path_)->query("SELECT * FROM " + table).value().warnings);
   };
   EXPECT_EQ(warnings("latest('*')"), Lines());
   const auto old = store_->oldest(origin.log(), 1).value();
@@ -598,15 +601,18 @@ TEST_F(SamplesTableTest, AnAgentsLatestWarnsOnlyOfValuesThatHaveExpired) {
   };
   const auto warnings = [&] {
     origin.flush();
-    return Reader::open(path_)->query("SELECT * FROM latest('air')").value().warnings;
+    return test::texts_of(
+        Reader::open(path_)->query("SELECT * FROM latest('air')").value().warnings);
   };
   write("hall", true);
   write("attic", false);
   expire();
   write("hall", false);
   write("attic", false);
-  EXPECT_EQ(warnings(),
-            Lines{R"(Retention has deleted the last values of air.battery {"room":"hall"}.)"});
+  EXPECT_EQ(
+      warnings(),
+      Lines{
+          R"(Retention has deleted the last values of air.battery {"room":"hall"}. [incomplete])"});
   write("hall", true);
   EXPECT_EQ(warnings(), Lines());
 

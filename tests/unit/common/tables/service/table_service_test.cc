@@ -115,7 +115,6 @@ TEST_F(TableServiceTest, OnlyTheOperatorsTableWinsOverAStream) {
     const auto found = reader.query("SELECT count(*), (SELECT count(*) FROM stream2) FROM stream1");
     EXPECT_EQ(found.value().rows.at(0),
               (role == Role::gateway ? SqlValues{1, 0} : SqlValues{0, 1}));
-    EXPECT_EQ(found->warnings.size(), role == Role::gateway ? 1U : 0U);
     EXPECT_TRUE(reader.query("SELECT 1 FROM stream_stream1, tables.stream1, temp.stream2").ok());
   }
 }
