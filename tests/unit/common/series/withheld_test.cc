@@ -303,6 +303,7 @@ TEST_F(WithheldReadings, ARetiredPartOfABatchIsNotCountedTwice) {
 
 TEST_F(WithheldReadings, ACorrectionRemovesTheLateSummariesThatItMayMakeWrong) {
   define();
+  fetch(withhold({{kMidnight - kHour, "a", 999}}));
   Interval batch;
   correct("DELETE FROM air WHERE t > 15", [&] { batch = withhold_two_minutes(); });
   for (int packed = 0; packed < 2; ++packed) {
