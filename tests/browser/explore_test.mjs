@@ -275,3 +275,26 @@ scenario('a chart shows summaries, and fetches their raw readings', async (fleet
   await shows(page, '.chart-note', /^(?!.*Fetch raw)/);
   await eventually(async () => (await gateway.sql('SELECT count(*) FROM water'))[0][0] === 3000);
 });
+
+scenario('a missing unit disagrees with no other unit', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const write = async (stream, type) => {
+    const token = await fleet.dunlin('token', 'add', `${stream}-${type.length}`, '--write',
+      '--config', 'gateway.toml');
+    const answer = await fetch(`${gateway.url}v1/readings`, {
+      method: 'POST',
+      headers: { 'Content-Type': 'application/json', Authorization: `Bearer ${token.trim()}` },
+      body: JSON.stringify({ stream, columns: ['t'], types: [type], rows: [[20]] }),
+    });
+    assert.ok(answer.ok, await answer.text());
+  };
+  for (const [stream, type] of [['air', 'double'], ['oven', 'double:K']]) {
+    await write(stream, type);
+    await write(stream, 'double:Cel');
+  }
+  const page = await browser.open(`${gateway.url}#/explore?stream=oven&field=t&span=${HOUR}`);
+  await shows(page, '.chart-note', /units|disagree/);
+  await page.goto(`${gateway.url}#/explore?stream=air&field=t&span=${HOUR}`);
+  await shows(page, '.legend li', /°C/);
+  await shows(page, '.chart-note', /^$/);
+});
