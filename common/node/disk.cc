@@ -13,7 +13,6 @@
 #include "common/base/check.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/core/codec/entry_codec.h"
 
 namespace dunlin::node {
 
@@ -232,13 +231,12 @@ void Disk::run() {
 
 void Disk::handle(std::deque<DiskQueue::Request> round) {
   std::vector<Write> batch;
-  std::optional<DiskShares::Room> room;
   const auto finish_batch = [&] {
     if (!batch.empty()) write(std::exchange(batch, {}));
   };
   for (DiskQueue::Request& request : round) {
     if (auto* item = std::get_if<Write>(&request)) {
-      if (const Result<void> admitted = admit(*item, room); admitted.ok()) {
+      if (const Result<void> admitted = admit(*item); admitted.ok()) {
         batch.push_back(std::move(*item));
       } else {
         reply_(replication::WriteFinished{item->token, admitted.error()});
@@ -284,78 +282,41 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
   return outcomes;
 }
 
-std::optional<DiskShares::Room> Disk::ample_room(std::uint64_t free) const {
-  constexpr std::uint64_t kMarginBytes = 256 << 20;  // more than the WAL may still take
-  const std::uint64_t used = state().database_bytes, bound = options_.retain_bytes;
-  if (free < options_.free_min + kMarginBytes + used / 15 || (bound > 0 && used > bound))
-    return std::nullopt;
-  return DiskShares::Room{used, free - options_.free_min, bound};
-}
-
-Result<DiskShares::Room> Disk::measure_room() {
-  DUNLIN_ASSIGN(const std::uint64_t free, free_bytes(folder_));
-  if (const auto ample = ample_room(free)) return *ample;
-  DUNLIN_ASSIGN(const replication::StorageUsed used, measure());
-  DiskShares::Room room{used.bytes, used.room(options_.free_min), options_.retain_bytes};
+// A file that is too large for another reason than fresh segments stalls no write, since waiting
+// would not help.
+Result<void> Disk::check_stall() {
+  const std::uint64_t bound = options_.retain_bytes;
+  if (bound == 0 || state().database_bytes <= bound) return {};
+  const std::uint64_t slack = std::max<std::uint64_t>(bound / 4, 2 << 20);
+  std::uint64_t logged = 0;
   for (const auto& [track, bytes] : store_->track_bytes())
-    room.logged += is_kept_whole(track) ? 0 : bytes;
-  return room;
+    logged += is_kept_whole(track) ? 0 : bytes;
+  const Result<std::uint64_t> used = store_->used_bytes();  // commit() deals with a disk that fails
+  if (logged <= slack || !used.ok() || *used <= bound + slack) return {};
+  return Error{Errc::backpressure, "readings arrive faster than max_bytes can make room; try again",
+               kWriteStall};
 }
 
-Result<void> Disk::admit(const Writer& writer, DiskShares::Kind kind,
-                         const DiskShares::Room& room) {
-  const Result<void> admitted = shares_.admit(writer, kind, room, steady_now());
-  if (admitted.ok() || admitted.error().reason != kDiskShare) return admitted;
-  // Clients without a token are the machine's own users.
-  if (writer == Writer{options_.node}) return {};
-  if (options_.problems != nullptr)
-    options_.problems->share_exceeded(excess_of_writer(writer, options_.node, "the disk"));
-  return admitted;
-}
-
-// Other nodes keep their entries until we acknowledge them, so a refusal loses nothing. Changes of
-// tables have their own quota. `room` is shared by the writes of one round.
-Result<void> Disk::admit(const Write& item, std::optional<DiskShares::Room>& room) {
-  using enum DiskShares::Kind;
-  if (options_.role != Role::gateway || !store_) return {};
-  std::map<std::pair<NodeId, DiskShares::Kind>, std::uint64_t> wanted;
-  for (const SegmentRecord& segment : item.segments) {
-    const LogId& id = segment.info.log;
-    if (id.node == options_.node || holds_tables(id.track)) continue;
-    std::uint64_t& bytes = wanted[{id.node, is_kept_whole(id.track) ? metadata : readings}];
-    bytes += segment.bytes->size();
-    // The store also keeps metadata uncompressed.
-    for (const Entry& entry : segment.control) bytes += encode_entry(entry).size();
-  }
-  if (wanted.empty()) return {};
-  if (!room) {
-    // commit() deals with a disk that fails, or is full for everybody.
-    const Result<DiskShares::Room> measured = measure_room();
-    if (!measured.ok() || measured->free < kRoomLeast) return {};
-    room = *measured;
-  }
-  for (const auto& [key, bytes] : wanted) DUNLIN_TRY(admit(Writer{key.first}, key.second, *room));
-  for (const auto& [key, bytes] : wanted) {
-    shares_.charge({key.first}, key.second, bytes, steady_now());
-    room->used += bytes;
-    room->logged += bytes;
-    room->free -= std::min(room->free, bytes);
-  }
-  return {};
+// Other nodes keep their entries until we acknowledge them, so a refusal loses nothing.
+Result<void> Disk::admit(const Write& item) {
+  const auto has_foreign_readings = [this](const SegmentRecord& segment) {
+    return segment.info.log.node != options_.node && !is_kept_whole(segment.info.log.track);
+  };
+  if (options_.role != Role::gateway || !store_ ||
+      std::ranges::none_of(item.segments, has_foreign_readings))
+    return {};
+  return check_stall();
 }
 
 // An append cannot be taken back, and the last measurement may be ten seconds old.
-Result<void> Disk::admit_client(const std::string& token, std::uint64_t bytes) {
-  const Writer writer{options_.node, token};
-  const auto check = [&](storage::LogStore&) -> Result<void> {
-    DUNLIN_ASSIGN(const DiskShares::Room room, measure_room());
-    return admit(writer, DiskShares::Kind::readings, room);
-  };
+Result<void> Disk::admit_client() {
+  constexpr std::uint64_t kMarginBytes = 256 << 20;  // more than the WAL may still take
   std::error_code unknown;
   const std::uint64_t free = std::filesystem::space(file_.path, unknown).available;
-  if (unknown || !ample_room(free)) DUNLIN_TRY(use_store(check, /*grows=*/true));
-  shares_.charge(writer, DiskShares::Kind::readings, bytes, steady_now());
-  return {};
+  const bool within_bound =
+      options_.retain_bytes == 0 || state().database_bytes <= options_.retain_bytes;
+  if (!unknown && free >= options_.free_min + kMarginBytes && within_bound) return {};
+  return use_store([this](storage::LogStore&) { return check_stall(); }, /*grows=*/true);
 }
 
 // Checks the file system first, because measuring the database takes five SQL statements.

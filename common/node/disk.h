@@ -16,11 +16,15 @@
 #include "common/base/stop_event.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/node/disk_queue.h"
-#include "common/node/disk_shares.h"
 #include "common/node/node_view.h"
 #include "common/storage/log_store.h"
 
 namespace dunlin::node {
+
+// The reason of the error `backpressure` while a gateway's writes wait for max_bytes to make room.
+inline constexpr char kWriteStall[] = "write_stall";
+
+class Quotas;
 
 struct DiskOptions {
   NodeId node;
@@ -32,8 +36,8 @@ struct DiskOptions {
   std::uint64_t retain_bytes = 0;
   std::map<Track, Duration> retain_age;
   std::uint64_t check_bytes = 512 * 1024;  // bytes written between two checks of the space
-  ProblemList* problems = nullptr;         // learns of writers that exceed their share
   std::set<NodeId> former_nodes = {};      // their readings count as the node's own
+  std::shared_ptr<Quotas> quotas = {};     // the node sets them; only a gateway charges them
 };
 
 // Runs the I/O of one LogStore on a dedicated thread, so that no other thread blocks on fsync.
@@ -58,11 +62,9 @@ class Disk {
   using Task = std::function<Result<void>(storage::LogStore&)>;
   Result<void> use_store(const Task& task, bool grows);
 
-  // Asks whether a client of a gateway may append about `bytes`, and charges them to its token.
-  // Returns the errors of use_store() and of DiskShares::admit().
-  Result<void> admit_client(const std::string& token, std::uint64_t bytes);
-  // Names the writer whose readings a gateway refuses while it exceeds its size limit.
-  void refuse(std::optional<Writer> writer) { shares_.refuse(std::move(writer)); }
+  // Asks whether a client of a gateway may append now. Returns the errors of use_store(), and
+  // `backpressure` with the reason kWriteStall.
+  Result<void> admit_client();
 
   // Asks the replica to release segments that history has taken in, and does not wait for that.
   Result<void> truncate(std::vector<OldSegment> segments);
@@ -76,11 +78,8 @@ class Disk {
   void write(std::vector<replication::Write> batch);
   Result<std::vector<WriteOutcome>> commit(const std::vector<replication::Write>& batch);
   Result<bool> has_room();
-  // Returns the last measured room if it is ample. Runs on any thread.
-  std::optional<DiskShares::Room> ample_room(std::uint64_t free) const;
-  Result<DiskShares::Room> measure_room();
-  Result<void> admit(const Writer& writer, DiskShares::Kind kind, const DiskShares::Room& room);
-  Result<void> admit(const replication::Write& item, std::optional<DiskShares::Room>& room);
+  Result<void> check_stall();
+  Result<void> admit(const replication::Write& item);
   Result<replication::StorageUsed> measure();
   Duration arrival_spacing() const;
   void reopen_after(const Error& error);
@@ -105,7 +104,6 @@ class Disk {
   bool last_write_ok_ = true;
   bool full_ = false;  // a write did not fit, and no room has been made since
   RateLimit warnings_;
-  DiskShares shares_;
   std::size_t logs_ = 0;  // as of the last check of the space
   std::uint64_t written_since_check_ = 0;
   std::chrono::steady_clock::time_point checked_at_{};

@@ -8,6 +8,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/replication/envelope.h"
 #include "common/node/link_problems.h"
+#include "common/node/quotas.h"
 #include "common/node/replica_start.h"
 #include "common/node/topics.h"
 #include "common/security/keys.h"
@@ -119,10 +120,15 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
   options.disk.node = signer.node();
   options.disk.role = options.replica.role;
   options.disk.former_nodes = options.replica.former_nodes;
+  const auto quotas = options.disk.quotas = std::make_shared<Quotas>();
+  if (options.replica.role == Role::gateway) {
+    options.replica.receiver.quota = {
+        [quotas](const NodeId& device) { return quotas->admits({device}); },
+        [quotas](const NodeId& device, std::uint64_t bytes) { quotas->charge({device}, bytes); }};
+  }
 
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
-  node->options_.disk.problems = &node->problems_;
   node->disk_ = std::make_unique<Disk>(
       node->options_.disk, std::move(store), verifier, [n = node.get()](Input input) {
         n->post([n, input = std::move(input)](const Moment& now) { n->step(now, input); });

@@ -4,7 +4,6 @@
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/segment_codec.h"
-#include "common/core/log/points.h"
 #include "common/storage/log_store.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
@@ -16,7 +15,7 @@ namespace {
 
 // Adds the latest definition of each stream that only former epochs of a node have, with the id 0.
 // Takes the fields from unused definitions, except from the latest one of a stream with readings.
-// Of tokens and points, it also adds the earlier versions that readings use, which take quota.
+// Also adds the earlier versions that readings use, for the quota and for sparse streams.
 Result<void> review_own_streams(Connection& db, const NodeId& node, Contents& contents) {
   struct Latest {
     std::uint64_t version = 0;
@@ -36,8 +35,7 @@ Result<void> review_own_streams(Connection& db, const NodeId& node, Contents& co
     Latest& known = latest[{std::string(select.text(0)), token}];
     if (!has_definition(unused, Epoch{loaded(select.integer(3))}, loaded(select.integer(4)))) {
       known.used = true;
-      if (!token.empty() || as_text(bytes).find(kDatabaseTag) != std::string_view::npos)
-        known.former.try_emplace(loaded(select.integer(1)), bytes.begin(), bytes.end());
+      known.former.try_emplace(loaded(select.integer(1)), bytes.begin(), bytes.end());
     }
     if (!known.definition.empty() && loaded(select.integer(1)) <= known.version) continue;
     known.version = loaded(select.integer(1));

@@ -11,7 +11,6 @@ dunlin_library(gateway_history
     job.cc
     peer_link.cc
     ranges.cc
-    refill.cc
     rollups.cc
     scrubber.cc
     settle.cc

@@ -58,7 +58,7 @@ class Sorter {
   std::uint32_t group_of(Shaped& shaped, const Rows& rows, std::size_t row);
   Result<void> add_series(const Shaped& shaped, const std::string& tags,
                           std::span<std::uint32_t> order, std::span<const SeriesInfo> related);
-  static std::string widest_tag(const Shaped& shaped);
+  static Appended::Crowded widest_tag(const Shaped& shaped);
 
   Job& job_;
   const Catalog::Log& log_;
@@ -166,8 +166,8 @@ Result<void> Sorter::add_series(const Shaped& shaped, const std::string& tags,
   return {};
 }
 
-std::string Sorter::widest_tag(const Shaped& shaped) {
-  std::pair<std::size_t, std::string> most;
+Appended::Crowded Sorter::widest_tag(const Shaped& shaped) {
+  Appended::Crowded most{.stream = shaped.schema->written};
   for (const std::size_t tag : shaped.tags) {
     const ChunkRows::Column& column = shaped.rows.columns[tag];
     std::unordered_set<std::string_view> values;
@@ -175,15 +175,16 @@ std::string Sorter::widest_tag(const Shaped& shaped) {
       if (column.tags[i] == CellTag::text)
         values.insert(shaped.rows.texts[static_cast<std::size_t>(column.values[i])]);
     }
-    most = std::max(most, {values.size(), shaped.schema->as_written()[tag].name});
+    most = std::max(most, {values.size(), most.stream, shaped.schema->as_written()[tag].name});
   }
-  return most.second;
+  return most;
 }
 
 Result<void> Sorter::finish(Appended& out) {
   for (; !shapes_.empty(); shapes_.erase(shapes_.begin())) {
     Shaped& shaped = shapes_.begin()->second;
     std::vector<std::uint32_t> mixed;
+    bool crowded = false;
     for (Group& group : shaped.groups) {
       auto& [tags, series] = *group.series;
       if (shaped.started && tags.size() <= kIndexedTagsBytesMax) {
@@ -194,16 +195,17 @@ Result<void> Sorter::finish(Appended& out) {
         if (!related.ok()) related = std::vector<SeriesInfo>();
         if (std::ranges::count(*related, key, &SeriesInfo::key) > 0) series.indexed = true;
         if (!series.indexed) {
-          DUNLIN_ASSIGN(series.indexed, room_.take(key.stream, shapes_.begin()->first.stream));
+          DUNLIN_ASSIGN(series.indexed, room_.take(shapes_.begin()->first.stream));
         }
         if (*series.indexed) {
           DUNLIN_TRY(add_series(shaped, tags, group.rows, *related));
           continue;
         }
-        if (!out.crowded.contains(key.stream)) out.crowded[key.stream] = widest_tag(shaped);
+        crowded = true;
       }
       mixed.insert(mixed.end(), group.rows.begin(), group.rows.end());
     }
+    if (crowded) out.crowded = std::max(out.crowded, std::optional(widest_tag(shaped)));
     DUNLIN_TRY(
         add_series(shaped, shaped.started ? SeriesKey::kOverflow : SeriesKey::kUntimed, mixed, {}));
   }

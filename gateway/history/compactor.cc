@@ -9,8 +9,8 @@
 #include "common/series/repeats.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
+#include "gateway/history/definitions.h"
 #include "gateway/history/scrubber.h"
-#include "gateway/history/shares.h"
 
 namespace dunlin::gateway::history {
 
@@ -49,19 +49,15 @@ Result<void> mark_for_merging(Job& job, const NodeId& node) {
   return {};
 }
 
-Problem problem_of(const ExemptDefinitions& exempt) {
-  Problem out =
-      make_notice("max_bytes_near",
-                  "The database exceeds max_bytes by up to " + std::to_string(exempt.bytes / 1000) +
-                      " kB of stream definitions. No readings are deleted for them.");
-  if (!exempt.writer) return out;
-  const std::string& token = exempt.writer->token;
-  out.severity = Problem::Severity::warning;
-  out.cause += (token.empty() ? std::string(" This device") : " The token " + foreign_text(token)) +
-               " has defined more than its share.";
-  out.advice =
-      "If its streams are junk, revoke it, and delete and purge them. Otherwise raise max_bytes.";
-  out.node = exempt.writer->node;
+Problem problem_of(const Appended::Crowded& crowded, std::uint64_t quota, const NodeId& node) {
+  Problem out = make_problem(
+      "over_quota",
+      "A writer of the stream " + foreign_text(crowded.stream) + " has reached its quota of " +
+          std::to_string(quota) +
+          " series. Its new series are stored, but are slow to query and get no rollups.",
+      {.node = node, .advice = "Raise `series` in the gateway's `[quota]`."});
+  if (crowded.values > 1)
+    out.advice += " Or make the tag " + foreign_text(crowded.tag) + " a field, or leave it out.";
   return out;
 }
 
@@ -79,13 +75,7 @@ bool Compactor::Log::wants_tidying(Instant now) const {
 }
 
 Compactor::Compactor(const std::string& path, query::Follower follower, Options options)
-    : path_(path), follower_(std::move(follower)), watch_(path), options_(std::move(options)) {
-  if (options_.bytes_max == 0) return;
-  // Chunks must be long enough to pay for their rows, and the index must stay small.
-  options_.stream_series =
-      std::min(options_.stream_series, std::max<std::uint64_t>(options_.bytes_max >> 14, 100));
-  options_.all_series = std::min(options_.all_series, options_.bytes_max >> 12);
-}
+    : path_(path), follower_(std::move(follower)), watch_(path), options_(std::move(options)) {}
 
 Result<Compactor> Compactor::open(const std::string& path, Options options) {
   DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
@@ -195,16 +185,10 @@ Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log) {
           "Dunlin cannot compact some readings of this device: " + done.failure->context,
           {.node = known.log.node});
     }
-    for (const auto& [stream, tag] : done.crowded) {
-      constexpr std::size_t kNamedMax = 5;  // leaves room in the status for other devices
-      if (log.crowded.size() >= kNamedMax && !log.crowded.contains(stream)) continue;
-      log.crowded[stream] = {
-          now_, make_problem(
-                    "too_many_series",
-                    "The stream " + foreign_text(stream) +
-                        " has too many series, most of all through its tag " + foreign_text(tag) +
-                        ". Its new series are stored, but are slow to query and get no rollups.",
-                    {.node = known.log.node})};
+    if (done.crowded) {
+      if (!log.crowded)
+        log.crowded = problem_of(*done.crowded, options_.writer_series, known.log.node);
+      log.crowded_at = now_;
     }
     log.resume = done.next.value_or(1);
     if (!done.next) return job.commit_if_large();
@@ -223,8 +207,7 @@ Result<void> Compactor::compact(Job& job, Haste haste) {
     const auto found = logs_.find(known.id);
     if (found == logs_.end() || holds_tables(known.log.track)) continue;
     Log& log = found->second;
-    std::erase_if(log.crowded,
-                  [this](const auto& each) { return each.second.first + kDay < now_; });
+    if (log.crowded_at + kTidyAgain < now_) log.crowded.reset();
     const bool tidy = haste == Haste::all_and_merge ||
                       (log.head_readings > 0 && log.oldest <= overdue) ||
                       (log.wants_tidying(now_) && log.arrived + kQuiet <= now_);
@@ -325,11 +308,9 @@ Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
 
 // Segments that came during this job do not count, because compaction will make them smaller.
 Result<std::uint64_t> Compactor::excess_bytes() {
-  std::uint64_t used = 0, logged = 0;
+  std::uint64_t used = 0;
   const auto measure = [&](LogStore& store) -> Result<void> {
     DUNLIN_ASSIGN(used, store.used_bytes());
-    for (const auto& [track, bytes] : store.track_bytes())
-      logged += track == kControlTrack ? bytes : 0;
     if (used <= options_.bytes_max) return {};
     DUNLIN_ASSIGN(Statement fresh,
                   follower_.db().prepare("SELECT sum(length(body)) FROM segments WHERE id > ?1",
@@ -339,16 +320,7 @@ Result<std::uint64_t> Compactor::excess_bytes() {
     return {};
   };
   DUNLIN_TRY(options_.use_store(measure));
-  exceeds_bound_ = used > options_.bytes_max;
-  // Definitions may have come during this job, too. The forecast needs the count before the bound.
-  const bool recount = used > options_.bytes_max / 4 * 3 &&
-                       (exempt_for_.lock() != catalog_ || logged != exempt_logged_);
-  if (recount) {
-    DUNLIN_ASSIGN(exempt_, find_exempt_definitions(follower_.db(), *catalog_, options_.bytes_max));
-    exempt_for_ = catalog_;
-    exempt_logged_ = logged;
-  }
-  return used - std::min(used, options_.bytes_max + exempt_.bytes);
+  return used - std::min(used, options_.bytes_max);
 }
 
 // Gives up the oldest segments that cannot be compacted, such as those without definitions, so
@@ -382,16 +354,7 @@ ORDER BY s.id DESC)sql",
 Result<void> Compactor::keep_bound(Job& job) {
   DUNLIN_ASSIGN(std::uint64_t excess, excess_bytes());
   over_bound_ = over_bound_ && excess > 0;
-  if (excess == 0) {
-    tolerated_ = 0;
-    options_.on_burst(std::nullopt);
-    return {};
-  }
-  // A burst may stay for a day, and each look at it reads the index of all chunks.
-  if (tolerated_ > 0 && now_ < tolerated_at_ + seconds(60) &&
-      std::max(excess, tolerated_) - std::min(excess, tolerated_) < options_.bytes_max / 64)
-    return {};
-  tolerated_ = 0;
+  if (excess == 0) return {};
   DUNLIN_TRY(compact_head(job, Haste::all));
   DUNLIN_TRY(discard_stuck(job));
   DUNLIN_ASSIGN(const std::int64_t of_ranges,
@@ -408,27 +371,13 @@ Result<void> Compactor::keep_bound(Job& job) {
     // If other things fill the file, the last readings would go in vain.
     const std::uint64_t least = options_.bytes_max / 16;
     over_bound_ = excess > 0 && (!took || loaded(of_chunks) <= least);
-    if (excess == 0 || over_bound_) {
-      options_.on_burst(std::nullopt);
-      return {};
-    }
+    if (excess == 0 || over_bound_) return {};
     if (!paused_until_) paused_until_ = now_ + options_.warning_time;
-    if (now_ < *paused_until_) {
-      // Only deletion waits. Otherwise each restart would readmit a refused token for the pause.
-      DUNLIN_ASSIGN(const std::optional<HeavyWriter> heavy, find_heavy_writer(job));
-      if (heavy && heavy->floods && !heavy->dominates && heavy->writer.node == options_.self &&
-          !heavy->writer.token.empty())
-        options_.on_burst(Burst{heavy->writer, Burst::Response::refuse});
-      return {};
-    }
-    DUNLIN_ASSIGN(const SizeExpiry done, expire_by_size(job, excess, loaded(of_chunks) / 2));
-    options_.on_burst(done.burst);
-    took = done.took;
-    if (!took && done.burst) {
-      tolerated_ = excess;
-      tolerated_at_ = now_;
-      return {};
-    }
+    if (now_ < *paused_until_) return {};
+    // Chunks take more room than their bytes, so half of the excess at a time avoids taking too
+    // much.
+    const std::uint64_t step = excess / 2 + options_.bytes_max / 32;
+    DUNLIN_ASSIGN(took, expire_by_size(job, std::min(step, loaded(of_chunks) / 2)));
     DUNLIN_TRY(settle(job));
   }
 }
@@ -482,7 +431,7 @@ void Compactor::check_copies(query::Snapshot& snapshot) {
 Result<void> Compactor::tick(Instant now, UtcMicros utc, const std::stop_token& stop) {
   now_ = now;
   stop_ = stop;
-  // Without compaction, heavy writers stall, so the file does not grow much meanwhile.
+  // Without compaction, writes stall, so the file does not grow much meanwhile.
   if (paused_until_ && now < *paused_until_) return {};
   const auto work = [this](Job& job) -> Result<void> {
     for (; !newest_.empty() && newest_.front().first + kSettle <= now_; newest_.pop_front())
@@ -554,7 +503,6 @@ std::vector<Problem> Compactor::problems() const {
                      "The database is larger than max_bytes, although few readings are left. "
                      "Definitions, tables and indexes take the room."));
   }
-  if (exceeds_bound_ && exempt_.bytes > 0) all.push_back(problem_of(exempt_));
   for (const std::string& device : repeating_) {
     all.push_back(make_problem(
         "readings_repeated",
@@ -576,7 +524,7 @@ std::vector<Problem> Compactor::problems() const {
   }
   for (const auto& [id, log] : logs_) {
     if (log.failure) all.push_back(*log.failure);
-    for (const auto& [stream, crowded] : log.crowded) all.push_back(crowded.second);
+    if (log.crowded) all.push_back(*log.crowded);
   }
   if (all.size() > kProblemsMax) all.resize(kProblemsMax, all.front());
   return all;

@@ -2,7 +2,6 @@
 
 #include "common/base/problem.h"
 #include "common/series/follower.h"
-#include "gateway/history/definitions.h"
 #include "gateway/history/job.h"
 
 namespace dunlin::gateway::history {
@@ -28,8 +27,7 @@ class Compactor {
   bool is_behind() const { return behind_; }
   // Returns the number of logs that tick() will work on, even if they get no more readings.
   std::size_t pending() const;
-  std::size_t logs() const { return logs_.size(); }             // each tick() visits that many logs
-  std::uint64_t exempt_bytes() const { return exempt_.bytes; }  // max_bytes does not count them
+  std::size_t logs() const { return logs_.size(); }  // each tick() visits that many logs
   std::vector<Problem> problems() const;
 
  private:
@@ -42,7 +40,8 @@ class Compactor {
     Instant arrived{}, not_before{};  // when the last segment was seen, and the earliest next pass
     std::optional<Instant> tidied = {};
     std::optional<Problem> failure = {};
-    std::map<std::string, std::pair<Instant, Problem>> crowded = {};  // by stream
+    std::optional<Problem> crowded = {};
+    Instant crowded_at{};  // when readings last exceeded the quota of series
 
     std::uint64_t threshold() const;
     bool wants_tidying(Instant now) const;
@@ -88,12 +87,6 @@ class Compactor {
   std::optional<Instant> limited_, marked_;
   std::ptrdiff_t marked_purges_ = 0;     // the number of purges at `marked_`
   std::optional<Instant> paused_until_;  // see Options::warning_time
-  std::uint64_t tolerated_ = 0;          // the bytes by which a burst exceeds the bound
-  Instant tolerated_at_{};
-  ExemptDefinitions exempt_;
-  std::weak_ptr<const Catalog> exempt_for_;
-  std::uint64_t exempt_logged_ = 0;  // the bytes of all logs of metadata at that count
-  bool exceeds_bound_ = false;       // with the exempt definitions
   std::optional<Instant> repeats_read_;
   std::set<std::string> repeating_;  // the devices that may have sent readings twice
   struct CopyCheck {

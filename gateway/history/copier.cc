@@ -107,7 +107,6 @@ void Copier::set_peers(const std::vector<Gateway>& gateways) {
     peer.listed = 0;
     peer.period = {};
     retry_at_.clear();
-    refill_at_ = {};
   }
 }
 
@@ -286,38 +285,6 @@ Result<void> Copier::plan_filling(Job& job, const Gap& gap) {
   return {};
 }
 
-void Copier::plan_refill(const Refill& refill, const Gap& gap) {
-  constexpr std::size_t kQueuedMax = 2000;
-  expired_.insert(gap.series.stream);
-  if (refill.fetches.empty()) return;
-  bool planned = queue_.size() >= kQueuedMax;
-  for (const auto& [node, peer] : peers_) {
-    Transfer transfer = Transfer::refilling(node, refill, gap);
-    // Only a peer that has declined gets a long pause.
-    const auto retry = retry_at_.find(key_of(transfer));
-    if (retry != retry_at_.end() && retry->second > now_ + seconds(60)) continue;
-    unasked_.insert(peer.gateway.name);
-    planned = planned || (peer.gateway.up && peer.manages && enqueue(std::move(transfer)));
-  }
-}
-
-Result<void> Copier::plan_refills(Job& job) {
-  if (!retention_.keep || now_ < refill_at_) return {};
-  DUNLIN_ASSIGN(const auto gaps,
-                job.history.select<Gap>("SELECT record, id FROM history_gaps WHERE reason <= ?1",
-                                        Gap::Reason::size));
-  refill_at_ = now_ + milliseconds(100) * std::ssize(gaps);
-  expired_.clear();
-  unasked_.clear();
-  for (const Gap& gap : gaps) {
-    const Result<std::optional<Refill>> refill = Refill::plan(job, retention_, gap);
-    // The status reports a correction that cannot be applied.
-    if (!refill.ok() && refill.error().code != Errc::invalid_argument) return refill.error();
-    if (refill.ok() && *refill) plan_refill(**refill, gap);
-  }
-  return {};
-}
-
 Result<void> Copier::review(Job& job) {
   DUNLIN_ASSIGN(const auto gaps,
                 job.history.select<Gap>("SELECT record, id FROM history_gaps WHERE reason >= ?1",
@@ -343,10 +310,8 @@ Result<void> Copier::review(Job& job) {
     return gap.reason == Gap::Reason::missing && stuck_.contains(gap.series.node) &&
            std::chrono::abs(Duration(job.now.utc - gap.at)) < kWarnOfMissing;
   });
-  DUNLIN_TRY(plan_refills(job));
   for (auto& [node, peer] : peers_) {
-    if (peer.failed_log && expired_.empty() &&
-        std::ranges::count(gaps, peer.failed_log, &Gap::log) == 0)
+    if (peer.failed_log && std::ranges::count(gaps, peer.failed_log, &Gap::log) == 0)
       peer.failure.clear();
   }
   std::erase_if(lacks_, [&logs](const auto& each) { return !logs.contains(each.first); });
@@ -361,7 +326,7 @@ Result<void> Copier::take_page(Job& job, Peer& peer, RecordPage page) {
   Transfer transfer = *std::exchange(transfer_, std::nullopt);
   const LogId log = transfer.request().log;
   fetching_ = {};
-  review_at_ = refill_at_ = now_;
+  review_at_ = now_;
   Instant& retry_at = retry_at_[transfer_key_] = now_ + std::chrono::hours(24);
   if (transfer.is_done()) {
     DUNLIN_ASSIGN(const LocalLog local, LocalLog::read(job, log));
@@ -398,7 +363,6 @@ Result<void> Copier::take_page(Job& job, Peer& peer, RecordPage page) {
     return {};
   }
   peer.failure.clear();
-  if (transfer.is_declined()) return {};
   // A peer that has passed the new chunks would find neither them nor the gap.
   if (transfer.fills_gap()) generation_ += 1;
   if (!transfer.fills_gap() || !transfer.leaves_gaps()) retry_at_.erase(transfer_key_);
@@ -428,8 +392,7 @@ Result<void> Copier::receive(Job& job, const PeerMessage& message) {
     out_.push_back({message.peer, encode_copy_message({id, std::move(page)})});
   } else if (const auto* const list = std::get_if<LogList>(&decoded->body)) {
     if (id == 0 || id != peer.listing.id) return {};
-    if (std::exchange(peer.manages, message.manages) != message.manages)
-      review_at_ = refill_at_ = now_;
+    if (std::exchange(peer.manages, message.manages) != message.manages) review_at_ = now_;
     if (retry_at_.empty() || !peer.failed_log) peer.failure.clear();
     return take_list(job, peer, *list);
   } else if (transfer_ && transfer_->peer() == message.peer && id != 0 && id == fetching_.id) {
@@ -511,21 +474,6 @@ std::vector<Problem> Copier::problems() const {
                          ", such as " + stuck_.begin()->to_string() +
                          ", and cannot copy them. Answers name what they lack.",
                      {.advice = advice})));
-  }
-  if (!expired_.empty()) {
-    all.push_back(
-        {unasked_.empty() ? Problem::Severity::notice : Problem::Severity::warning,
-         "history_expired",
-         "The copied history of " + count_of(expired_.size(), "stream") + ", such as " +
-             foreign_text(*expired_.begin()) +
-             ", has less than this gateway's rules keep, because other rules of retention have "
-             "applied to it.",
-         unasked_.empty()
-             ? "It cannot fetch the rest. Compare `dunlin fleet gaps` on the gateways before you "
-               "retire "
-               "one. A shorter rule ends this notice."
-             : "Keep " + foreign_text(*unasked_.begin()) +
-                   " running, with the right to manage, so that it can send what it has."});
   }
   return all;
 }

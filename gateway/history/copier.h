@@ -21,10 +21,9 @@ class Copier {
   };
   // Names all other gateways that are not revoked.
   void set_peers(const std::vector<Gateway>& gateways);
+  bool is_peer(const NodeId& node) const { return peers_.contains(node); }
   // Without room on the disk, it fetches no records.
   void set_room(bool has_room) { has_room_ = has_room; }
-  // Once it knows the rules, it fetches what they keep and the sender of a copy had let expire.
-  void set_retention(Retention retention) { retention_ = std::move(retention); }
 
   // Handles authenticated messages, does the work that is due, and returns the messages to send.
   // Call it when messages have come, and about once a second. An error loses only messages.
@@ -70,15 +69,12 @@ class Copier {
   Result<void> review(Job& job);
   Result<void> plan_copy(Job& job, const LogId& log);
   Result<void> plan_filling(Job& job, const Gap& gap);
-  Result<void> plan_refills(Job& job);
-  void plan_refill(const Refill& refill, const Gap& gap);
   bool enqueue(Transfer transfer);
   void send(Request& request, const NodeId& peer, CopyMessage message);
 
   Random random_;
   std::uint64_t generation_;
-  Instant now_{}, review_at_{}, refill_at_{};
-  Retention retention_;
+  Instant now_{}, review_at_{};
   bool has_room_ = true, started_ = false;
   std::map<NodeId, Peer> peers_;
   std::map<NodeId, Revoke> revoked_;
@@ -88,8 +84,6 @@ class Copier {
   std::set<NodeId> coming_, stuck_;  // the authors of missing readings
   bool newly_stuck_ = false;
   std::optional<LogId> last_copied_;  // followers have yet to learn of it
-  std::set<std::string> expired_;     // streams with less than the rules keep
-  std::set<std::string> unasked_;     // peers that may have more of them
   std::deque<Transfer> queue_;
   std::optional<Transfer> transfer_;
   Request fetching_;

@@ -63,22 +63,6 @@ Result<void> append_head(Job& job, const Catalog::Log& log);
 Result<LogList> list_logs(Job& job, const ListLogs& request);
 Result<RecordPage> read_page(Job& job, const FetchRecords& fetch);
 
-// ---- refill.cc ----
-
-// The newest part of a gap of retention, for which a peer may still have the raw readings.
-struct Refill {
-  // Returns nothing unless the gap lies in copied history, and our own rules would keep more than
-  // it has left.
-  static Result<std::optional<Refill>> plan(Job& job, const Retention& retention, const Gap& gap);
-  // Removes the rollups and that part of the gap, but does not commit. Returns false if either has
-  // changed since the plan.
-  Result<bool> make_way(Job& job, const Gap& gap) const;
-
-  TimeSpan times;
-  std::vector<ChunkInfo> rollups = {};     // all that the series has at these times
-  std::vector<FetchRecords> fetches = {};  // one for each log; none if no peer can help
-};
-
 // ---- transfer.cc ----
 
 // Replaces the gaps of the entries that await a copy. Does not commit.
@@ -93,15 +77,12 @@ class Transfer {
   // Copies whole entries, or with `gap` only the readings of that gap.
   Transfer(const NodeId& peer, FetchRecords fetch, std::optional<Gap> gap)
       : peer_(peer), fetch_(std::move(fetch)), gap_(std::move(gap)) {}
-  // Replaces rollups with readings in one transaction, and only if the peer has them all.
-  static Transfer refilling(const NodeId& peer, Refill refill, const Gap& gap);
 
   const NodeId& peer() const { return peer_; }
   const FetchRecords& request() const { return fetch_; }  // for the next page
   bool is_done() const { return fetch_.cursor.stage >= CopyCursor::kEnd; }
   bool leaves_gaps() const { return !gaps_.empty() || !left_out_.empty(); }
   bool fills_gap() const { return gap_.has_value(); }
-  bool is_declined() const { return declined_; }  // the peer lacks readings of a refill
 
   // Stores and commits the answer to request(). Any error ends the transfer. `malformed` blames the
   // peer, and `backpressure` means that either history has changed too much meanwhile. `not_found`
@@ -122,16 +103,15 @@ class Transfer {
   Result<TimeSpan> erased_times(Job& job, const ChunkRecord& record) const;
   Result<void> take_readings(Job& job, const ChunkRecord& record, bool is_new);
   Result<HeldHours> held_hours(Job& job, const ChunkRecord& record, const Neighbours& stored) const;
-  Result<void> note_incomplete(const RecordPage::Chunk& chunk, const HeldHours& held);
+  Result<std::set<UtcMicros>> find_holes(const RecordPage::Chunk& chunk, const HeldHours& held);
+  Result<void> clear_holes(Job& job, const ChunkRecord& record, const Neighbours& stored,
+                           const HeldHours& held, const std::set<UtcMicros>& holes);
   Result<void> merge_rollup(Job& job, RecordPage::Chunk chunk);
-  Result<void> replace_copies(Job& job, ChunkRecord record, bool exhaustive);
   Result<void> store(Job& job, ChunkRecord record);
   Gap gap_for(const ChunkRecord& record, TimeSpan times) const;
   void leave_out(const ChunkRecord& record, TimeSpan times);
   void take_gap(Gap gap);
   Result<void> finish(Job& job);
-  Result<void> take_refill(Job& job, RecordPage page);
-  Result<void> finish_refill(Job& job);
 
   NodeId peer_;
   FetchRecords fetch_;
@@ -142,9 +122,6 @@ class Transfer {
   TimeSpan times_;         // of the ranges and chunks that it has stored
   std::vector<Gap> gaps_;  // the peer's, and the hours that stay incomplete
   std::map<storage::SeriesKey, Gap> left_out_;  // what might have counted twice
-  std::optional<Refill> refill_;
-  std::vector<ChunkRecord> refilled_;  // they wait for the last page
-  bool declined_ = false;
   // These members hold during take().
   const Catalog::Log* log_ = nullptr;
   LocalLog local_;

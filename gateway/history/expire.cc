@@ -3,7 +3,7 @@
 
 #include "common/core/log/points.h"
 #include "common/storage/row_values.h"
-#include "gateway/history/shares.h"
+#include "gateway/history/job.h"
 
 namespace dunlin::gateway::history {
 
@@ -20,7 +20,6 @@ struct Expiry {
   Gap::Reason reason;
   // Returns the entries of a chunk that must stay. May be empty.
   std::function<Result<IntervalSet>(const ChunkInfo&)> held = {};
-  bool names_tags = true;  // gaps stay for good, so those of a flood name only their stream
 };
 
 // Takes the readings of some times from a series and its related ones. All writes of one time go in
@@ -235,10 +234,7 @@ Result<bool> Expirer::run(const SeriesInfo& series) {
   while (!slice_.empty()) {
     DUNLIN_ASSIGN(const std::vector<SeriesInfo> related, job_.related(series.key));
     DUNLIN_TRY(take_slice(related));
-    for (Gap& gap : std::exchange(gaps_, {})) {
-      if (!expiry_.names_tags && !gap.series.is_mixed()) gap.series.tags.clear();
-      job_.add(gap);
-    }
+    for (const Gap& gap : std::exchange(gaps_, {})) job_.add(gap);
     const UtcMicros reached = std::exchange(slice_, {}).last;
     if (reached < expiry_.times.last) {
       DUNLIN_ASSIGN(slice_, next_slice(series, {reached + 1, expiry_.times.last}));
@@ -303,6 +299,33 @@ IntervalSet all_of(Interval entries) {
   return all;
 }
 
+// Returns how long a series stays, for each track of its node.
+Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
+                                       const SeriesInfo& series) {
+  DUNLIN_ASSIGN(const auto stored, job.open(series));
+  // A correction that moves points to another database does not shorten their life.
+  std::set<std::optional<std::string>> databases{std::nullopt};
+  if (!series.key.is_mixed()) {
+    DUNLIN_ASSIGN(const Tags written, tags_from_json(series.key.tags));
+    databases = {std::string(tag_value(written, kDatabaseTag))};
+    if (stored && stored->corrections) {
+      for (const Tags& each : stored->corrections->outcomes)
+        databases.emplace(tag_value(each, kDatabaseTag));
+    }
+  }
+  const std::string& stream = stored ? stored->shape->stream->name : series.key.stream;
+  std::map<Track, Keep> keeps;
+  for (const Catalog::Log& log : job.catalog.logs_of(series.key.node)) {
+    if (holds_tables(log.log.track) || keeps.contains(log.log.track)) continue;
+    for (const std::optional<std::string>& database : databases) {
+      const Keep one = retention.keep(stream, database, log.log.track);
+      Keep& all = keeps.try_emplace(log.log.track, one).first->second;
+      all = all.at_least(one);
+    }
+  }
+  return keeps;
+}
+
 // `limit` is Keep::raw or Keep::hourly.
 Result<void> expire_series(Job& job, const Retention& retention, Duration Keep::*limit, Ages& ages,
                            const SeriesInfo& series) {
@@ -333,12 +356,10 @@ Result<void> expire_series(Job& job, const Retention& retention, Duration Keep::
 // The oldest of some chunks.
 class Oldest {
  public:
-  static Result<Oldest> find(Job& job,
-                             const std::function<Result<bool>(const ChunkInfo&)>& counts) {
+  static Result<Oldest> find(Job& job, const std::function<bool(const ChunkInfo&)>& counts) {
     Oldest out;
     const auto take = [&](const ChunkInfo& chunk) -> Result<void> {
-      DUNLIN_ASSIGN(const bool wanted, counts(chunk));
-      return wanted ? out.add(job, chunk) : Result<void>();
+      return counts(chunk) ? out.add(job, chunk) : Result<void>();
     };
     DUNLIN_TRY(job.history.for_each<ChunkInfo>(take, "SELECT record FROM history_index"));
     return out;
@@ -361,7 +382,7 @@ class Oldest {
           DUNLIN_ASSIGN(const std::optional<SeriesInfo> series, job.history.series(id));
           if (!series) continue;
           const Result<bool> took =
-              Expirer(job, {times, like.how, like.reason, like.held, like.names_tags}).run(*series);
+              Expirer(job, {times, like.how, like.reason, like.held}).run(*series);
           if (!took.ok() && took.error().code != Errc::invalid_argument) return took;
           changed = changed || (took.ok() && *took);
         }
@@ -427,65 +448,7 @@ class Oldest {
   std::uint64_t bytes_ = 0;
 };
 
-// Frees about `bytes` in the series of a writer, or of all. The newest raw readings keep an eighth
-// of the room, or half of that in a flood. Beyond that the oldest rollups go.
-Result<bool> take_oldest(Job& job, std::uint64_t bytes, const std::optional<HeavyWriter>& heavy) {
-  WriterLookup writers(job.db);
-  const auto counts = [&](const ChunkInfo& chunk) -> Result<bool> {
-    if (!heavy || chunk.log.node != heavy->writer.node) return !heavy;
-    DUNLIN_ASSIGN(const Writer writer, writers.of(chunk.log, chunk.definition));
-    return heavy->includes(writer);
-  };
-  const auto may_shrink = [&](const ChunkInfo& chunk) {
-    return chunk.has_readings() && !chunk.sparse ? counts(chunk) : Result<bool>(false);
-  };
-  Expiry expiry{{}, Expiry::How::roll_up_if_smaller, Gap::Reason::size};
-  if (heavy) {
-    expiry.held = [&](const ChunkInfo& chunk) -> Result<IntervalSet> {
-      DUNLIN_ASSIGN(const bool own, counts(chunk));
-      return own ? IntervalSet() : all_of(chunk.entries);
-    };
-  }
-  const bool floods = heavy && heavy->floods;
-  DUNLIN_ASSIGN(const Oldest raw, Oldest::find(job, may_shrink));
-  if (const std::uint64_t reserve = job.options.bytes_max / (floods ? 16 : 8);
-      raw.bytes() > reserve + reserve / 8) {
-    DUNLIN_ASSIGN(const bool took, raw.take(job, std::min(bytes, raw.bytes() - reserve), expiry));
-    if (took) return true;
-  }
-  DUNLIN_ASSIGN(const Oldest all, Oldest::find(job, counts));
-  expiry.how = Expiry::How::erase;
-  expiry.names_tags = !floods;
-  return all.take(job, std::min(bytes, all.bytes() / 2), expiry);
-}
-
 }  // namespace
-
-Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
-                                       const SeriesInfo& series) {
-  DUNLIN_ASSIGN(const auto stored, job.open(series));
-  // A correction that moves points to another database does not shorten their life.
-  std::set<std::optional<std::string>> databases{std::nullopt};
-  if (!series.key.is_mixed()) {
-    DUNLIN_ASSIGN(const Tags written, tags_from_json(series.key.tags));
-    databases = {std::string(tag_value(written, kDatabaseTag))};
-    if (stored && stored->corrections) {
-      for (const Tags& each : stored->corrections->outcomes)
-        databases.emplace(tag_value(each, kDatabaseTag));
-    }
-  }
-  const std::string& stream = stored ? stored->shape->stream->name : series.key.stream;
-  std::map<Track, Keep> keeps;
-  for (const Catalog::Log& log : job.catalog.logs_of(series.key.node)) {
-    if (holds_tables(log.log.track) || keeps.contains(log.log.track)) continue;
-    for (const std::optional<std::string>& database : databases) {
-      const Keep one = retention.keep(stream, database, log.log.track);
-      Keep& all = keeps.try_emplace(log.log.track, one).first->second;
-      all = all.at_least(one);
-    }
-  }
-  return keeps;
-}
 
 Duration expiry_step(Duration age) {
   constexpr int kSteps = 16;
@@ -515,33 +478,21 @@ Result<void> expire_by_age(Job& job, const Retention& retention) {
   return {};
 }
 
-Result<SizeExpiry> expire_by_size(Job& job, std::uint64_t excess, std::uint64_t bytes_max) {
-  using enum Burst::Response;
-  // Chunks take more room than their bytes, so half of the excess at a time avoids taking too much.
-  const auto step = [&] { return std::min(excess / 2 + job.options.bytes_max / 32, bytes_max); };
-  const std::optional<NodeId>& self = job.options.self;
-  DUNLIN_ASSIGN(const std::optional<HeavyWriter> heavy, find_heavy_writer(job));
-  SizeExpiry out;
-  if (heavy) {
-    const Writer& writer = heavy->writer;
-    // Refusing a node would hold up its alerts, and its other tokens.
-    const bool is_own_token = writer.node == self && !writer.token.empty();
-    if (heavy->dominates || (heavy->floods && !is_own_token)) {
-      // This takes nothing where the writer's points lie among those of others.
-      DUNLIN_ASSIGN(out.took, take_oldest(job, step(), heavy));
-      if (out.took && heavy->floods) out.burst = Burst{writer, take_own};
-      if (out.took) return out;
-    }
-    const bool can_refuse = is_own_token || writer.node != self;
-    if (self && heavy->burst_bytes > 0 && (can_refuse || !heavy->floods)) {
-      out.burst = Burst{writer, heavy->floods ? refuse : tolerate};
-      // The pages of the file are not full, and the log keeps a tail.
-      excess -= std::min(excess, heavy->burst_bytes + heavy->burst_bytes / 2);
-      if (excess == 0) return out;
-    }
+// The newest raw readings keep an eighth of the room. Beyond that the oldest rollups go.
+Result<bool> expire_by_size(Job& job, std::uint64_t bytes) {
+  const auto may_shrink = [](const ChunkInfo& chunk) {
+    return chunk.has_readings() && !chunk.sparse;
+  };
+  Expiry expiry{{}, Expiry::How::roll_up_if_smaller, Gap::Reason::size};
+  DUNLIN_ASSIGN(const Oldest raw, Oldest::find(job, may_shrink));
+  if (const std::uint64_t reserve = job.options.bytes_max / 8;
+      raw.bytes() > reserve + reserve / 8) {
+    DUNLIN_ASSIGN(const bool took, raw.take(job, std::min(bytes, raw.bytes() - reserve), expiry));
+    if (took) return true;
   }
-  DUNLIN_ASSIGN(out.took, take_oldest(job, step(), std::nullopt));
-  return out;
+  DUNLIN_ASSIGN(const Oldest all, Oldest::find(job, [](const ChunkInfo&) { return true; }));
+  expiry.how = Expiry::How::erase;
+  return all.take(job, std::min(bytes, all.bytes() / 2), expiry);
 }
 
 Result<void> limit_raw_bytes(Job& job, Track track, std::uint64_t bytes_max) {

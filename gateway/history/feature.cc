@@ -14,7 +14,7 @@
 #include "gateway/history/compactor.h"
 #include "gateway/history/peer_link.h"
 #include "gateway/history/scrubber.h"
-#include "gateway/retention/room.h"
+#include "gateway/retention/quota_keeper.h"
 #include "gateway/retention/rules.h"
 
 namespace dunlin::gateway {
@@ -34,7 +34,7 @@ class Compaction {
       : context_(context),
         on_rewrite_(std::move(on_rewrite)),
         rules_(*context.find<retention::Rules>()),
-        exempt_(*context.find<retention::ExemptRoom>()),
+        series_quota_(context.find<retention::QuotaKeeper>()->series()),
         thread_(start()) {}
   std::size_t pending() const { return pending_; }
 
@@ -49,6 +49,7 @@ class Compaction {
   Result<void> open() {
     node::Disk& disk = context_.disk();
     history::Options options{.bytes_max = disk.options().retain_bytes,
+                             .writer_series = series_quota_,
                              .merges = test_pack_file() == nullptr};
     for (const TrackOptions& track : context_.config().database.tracks) {
       if (track.bytes_max > 0)
@@ -63,37 +64,22 @@ class Compaction {
     options.release = std::bind_front(&node::Disk::truncate, &disk);
     options.may_expire = context_.config().database.may_expire;
     options.on_rewrite = on_rewrite_;
-    options.self = disk.options().node;
-    options.on_burst = std::bind_front(&Compaction::respond_to, this);
+    options.is_gateway = [this, self = disk.options().node](const NodeId& node) {
+      return node == self || peers_->copier().is_peer(node);
+    };
     // A stalled request waits twice as long, so none fails for this.
     if (test_pack_file() == nullptr) options.warning_time = std::chrono::seconds(10);
     options.on_split = [this](const std::string& stream) {
       context_.problems().set(
           "points",
-          Problem{Problem::Severity::warning, "points_split",
-                  "Some points of " + foreign_text(stream) +
-                      " show as several rows, because separate writes have brought their fields.",
-                  "Write all their fields again in one line. A restart ends this warning."});
+          make_notice(
+              "readings_repeated",
+              "Some points of " + foreign_text(stream) +
+                  " show as several rows, because separate writes have brought their fields.",
+              {.advice = "Write all their fields again in one line."}));
     };
     DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
     return {};
-  }
-
-  void respond_to(const std::optional<history::Burst>& burst) {
-    using enum history::Burst::Response;
-    node::Disk& disk = context_.disk();
-    const NodeId& self = disk.options().node;
-    std::optional<Writer> refused;
-    if (burst && burst->response == refuse)
-      refused = burst->writer.node == self ? burst->writer : Writer{burst->writer.node};
-    disk.refuse(refused);
-    if (!burst) return;
-    context_.problems().share_exceeded(node::excess_of_writer(
-        burst->writer, self,
-        burst->response == take_own
-            ? std::string("max_bytes, so its own oldest readings go first")
-            : std::string(refused ? "max_bytes, so its writes are refused" : "max_bytes") +
-                  ". Within a day, the oldest readings of all writers will make room"));
   }
 
   // A failed step is repeated, and must not hold up compaction.
@@ -138,7 +124,6 @@ class Compaction {
       const Result<void> done = tick(stop);
       if (stop.stop_requested()) return;
       std::vector<Problem> problems = compactor_ ? compactor_->problems() : std::vector<Problem>();
-      if (compactor_) exempt_.bytes = compactor_->exempt_bytes();
       retries = done.ok() ? 0 : retries + 1;
       const bool fails =
           !done.ok() && (done.error().code != Errc::backpressure || retries > kRetriesMax);
@@ -169,7 +154,7 @@ class Compaction {
                                 return context_.disk().use_store(task, false);
                               }};
   retention::Rules& rules_;
-  retention::ExemptRoom& exempt_;
+  const std::uint64_t series_quota_;
   query::RetentionRules followed_;
   std::optional<history::Compactor> compactor_;
   std::atomic<std::size_t> pending_ = 1;

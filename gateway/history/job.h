@@ -94,8 +94,14 @@ std::optional<UtcMicros> started_of(const ChunkRecord& record, const ChunkRows& 
 
 struct Appended {
   std::optional<Seq> next = {};  // where to go on; nothing if no segments are left
-  std::map<std::string, std::string> crowded = {};  // by stream, the tag with the most values
-  std::optional<Error> failure = {};                // why some segments stay in the head
+  // Among the streams with series beyond the quota, the tag with the most values.
+  struct Crowded {
+    std::size_t values = 0;
+    std::string stream, tag;
+    auto operator<=>(const Crowded&) const = default;
+  };
+  std::optional<Crowded> crowded = {};
+  std::optional<Error> failure = {};  // why some segments stay in the head
 };
 struct HeadRange {
   Seq from = 1;
@@ -117,19 +123,11 @@ Result<void> settle(Job& job, const std::set<NodeId>& quiet = {});
 
 // ---- expire.cc ----
 
-// Returns how long a series stays, for each track of its node.
-Result<std::map<Track, Keep>> keeps_of(Job& job, const Retention& retention,
-                                       const SeriesInfo& series);
 Result<void> expire_by_age(Job& job, const Retention& retention);
 // Returns how often that is worth doing for readings that stay this long.
 Duration expiry_step(Duration age);
-struct SizeExpiry {
-  bool took = false;  // if not, nothing is left to take, or the burst explains the excess
-  std::optional<Burst> burst = {};
-};
-// Frees a part of the file's `excess`, up to about `bytes_max`, oldest raw readings first. It takes
-// nothing from others for a burst (docs/internals/history.md#shares).
-Result<SizeExpiry> expire_by_size(Job& job, std::uint64_t excess, std::uint64_t bytes_max);
+// Frees about `bytes`, oldest raw readings first. Returns false if nothing is left to take.
+Result<bool> expire_by_size(Job& job, std::uint64_t bytes);
 Result<void> limit_raw_bytes(Job& job, Track track, std::uint64_t bytes_max);
 
 // ---- rollups.cc ----

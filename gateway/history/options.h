@@ -3,7 +3,6 @@
 #include <functional>
 #include <map>
 
-#include "common/core/log/writer.h"
 #include "common/series/retention.h"
 #include "common/series/rewrite.h"
 #include "common/storage/log_store.h"
@@ -22,20 +21,12 @@ struct Retention {
   std::function<bool()> is_current = [] { return true; };
 };
 
-// A writer that stores far more than before, and what a full bound does about it.
-struct Burst {
-  enum class Response { tolerate, refuse, take_own };
-  Writer writer;
-  Response response;
-  bool operator==(const Burst&) const = default;
-};
-
 struct Options {
   std::uint64_t bytes_max = 0;  // of the used pages of the file; 0: no limit
   std::map<Track, std::uint64_t> raw_bytes_max = {};
-  // The most series in the index: for one stream of a writer, and for the gateway. Beyond the
-  // second limit, a writer above its share gets a hundredth of the first. `bytes_max` lowers both.
-  std::uint64_t stream_series = 100'000, all_series = 1'000'000;
+  std::uint64_t writer_series = UINT64_MAX;  // the most series of a token or device in the index
+  // Returns whether a node is a gateway, this one included. Each of its tokens is then a writer.
+  std::function<bool(const NodeId&)> is_gateway = [](const NodeId&) { return false; };
   bool merges = true;  // tests turn this off to keep chunks apart
 
   // Runs a task on the thread that owns the store.
@@ -48,10 +39,6 @@ struct Options {
   // Retention by age keeps entries while this function returns false. May be empty.
   std::function<bool(const LogId&, const Interval&)> may_expire = {};
 
-  // The gateway's own id. With it, `bytes_max` refuses floods and deletes nothing for a burst.
-  std::optional<NodeId> self = {};
-  // Learns of the burst that exceeds `bytes_max`, at least once a minute, or that there is none.
-  std::function<void(const std::optional<Burst>&)> on_burst = [](const auto&) {};
   // All work pauses this long before `bytes_max` first deletes, so that the status warns before.
   Duration warning_time = {};
   // Learns of a stream in which the writes of a point remain several rows. May be empty.

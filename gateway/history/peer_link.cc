@@ -85,7 +85,6 @@ Result<void> PeerLink::step(Compactor& compactor, const std::vector<PeerMessage>
   // Unlike compaction, a copy must not use the reserve of the disk.
   copier_.set_room(!has_peers_ ||
                    context_.disk().use_store([](auto&) { return Result<void>(); }, true).ok());
-  copier_.set_retention(compactor.retention());
   const auto work = [&](Job& job) -> Result<void> {
     DUNLIN_ASSIGN(replies, copier_.step(job, steady_now(), received));
     return {};

@@ -119,6 +119,11 @@ struct Transfer::Decoded {
     return started ? TimeSpan{utc, utc} : kAllTimes;
   }
   const std::string& tags_of(std::size_t row) const { return tags[tags_at[row]]; }
+  // Returns whether a record of rollups, made of these entries, may count a row.
+  bool is_within(std::size_t row, const ChunkRecord& rollups, const IntervalSet& entries) const {
+    return entries.contains(entry(row)) && rollups.times.overlaps(time(row)) &&
+           tags_of(row) == rollups.tags;
+  }
   using Identity = std::tuple<Seq, std::int64_t, std::size_t>;
   Identity identity(std::size_t row) const {
     return {entry(row), rows.ranks[row], std::hash<std::string>()(tags_of(row))};
@@ -252,7 +257,7 @@ Result<Transfer::Neighbours> Transfer::neighbours(Job& job, const ChunkRecord& r
 // so it records that part of the record as expired.
 Result<TimeSpan> Transfer::erased_times(Job& job, const ChunkRecord& record) const {
   TimeSpan times;
-  if (!gap_ || refill_) return times;
+  if (!gap_) return times;
   DUNLIN_ASSIGN(const auto gaps, gaps_of(job.history, record.log.node, record.stream));
   for (const Gap& gap : gaps) {
     // Expiry has passed over the damaged times without noticing them.
@@ -324,7 +329,7 @@ Result<void> Transfer::take_readings(Job& job, const ChunkRecord& record, bool i
       return !each.second.has_readings() && may_share(each.second, one) &&
              each.first.key.tags == given.tags_of(row);
     };
-    if (!refill_ && std::ranges::any_of(stored, may_count)) {
+    if (std::ranges::any_of(stored, may_count)) {
       leave_out(record, one.times);
     } else {
       order.push_back(row);
@@ -334,17 +339,15 @@ Result<void> Transfer::take_readings(Job& job, const ChunkRecord& record, bool i
   ChunkRecord taken = order.size() == record.readings
                           ? record
                           : storage::record_of(record, given.rows, order, given.started);
-  if (!refill_) return store(job, std::move(taken));
-  refilled_.push_back(std::move(taken));
-  return {};
+  return store(job, std::move(taken));
 }
 
 // What we have of the readings that a peer's rollups may count. Hours are given by their starts.
 struct Transfer::HeldHours {
   std::map<UtcMicros, std::uint64_t> readings;
-  std::set<UtcMicros> unsure;     // their numbers may include other readings
-  std::set<UtcMicros> authentic;  // some of their readings came with the device's signature
-  bool untimed = false;           // some readings may belong to any hour
+  std::set<UtcMicros> unsure;                            // their numbers may include other readings
+  std::map<std::int64_t, std::set<UtcMicros>> of_chunk;  // by the id of a chunk
+  bool untimed = false;                                  // some readings may belong to any hour
 };
 
 Result<Transfer::HeldHours> Transfer::held_hours(Job& job, const ChunkRecord& record,
@@ -356,7 +359,7 @@ Result<Transfer::HeldHours> Transfer::held_hours(Job& job, const ChunkRecord& re
     if (!own) continue;
     const auto add = [&](UtcMicros start, std::uint64_t readings) {
       held.readings[start] += readings;
-      if (own->senders.empty()) held.authentic.insert(start);
+      held.of_chunk[each.second.id].insert(start);
     };
     if (own->rollup) {
       const bool within = ((local_.coverage.entries & to_set(own->entries)) - counted).empty();
@@ -372,9 +375,7 @@ Result<Transfer::HeldHours> Transfer::held_hours(Job& job, const ChunkRecord& re
     }
     DUNLIN_ASSIGN(const Decoded rows, decode(*own));
     for (std::size_t row = 0; row < own->readings; ++row) {
-      if (!counted.contains(rows.entry(row)) || !record.times.overlaps(rows.time(row)) ||
-          rows.tags_of(row) != record.tags)
-        continue;
+      if (!rows.is_within(row, record, counted)) continue;
       if (!rows.started) {
         held.untimed = true;
       } else if (!query::is_open_end(rows.time(row).first)) {
@@ -385,8 +386,10 @@ Result<Transfer::HeldHours> Transfer::held_hours(Job& job, const ChunkRecord& re
   return held;
 }
 
-// Leaves a gap in each authentic hour of which the peer's rollups may know more.
-Result<void> Transfer::note_incomplete(const RecordPage::Chunk& chunk, const HeldHours& held) {
+// Returns the hours that we hold in part, and the peer's rollups whole. Leaves a gap in each hour
+// of which either side may have readings that the other lacks.
+Result<std::set<UtcMicros>> Transfer::find_holes(const RecordPage::Chunk& chunk,
+                                                 const HeldHours& held) {
   constexpr std::size_t kSeparateGapsMax = 10'000;
   const ChunkRecord& record = chunk.record;
   DUNLIN_ASSIGN(const auto body, query::RollupBody::of_record(record.body));
@@ -396,23 +399,61 @@ Result<void> Transfer::note_incomplete(const RecordPage::Chunk& chunk, const Hel
   TimeSpan changed = points.merged;
   for (const auto& [id, times] : body.followed) changed.extend(times);
   std::vector<TimeSpan> spans;
-  for (const UtcMicros start : held.authentic) {
+  std::set<UtcMicros> holes;
+  for (const auto& [start, ours] : held.readings) {
     const TimeSpan times = hour_from(start).intersection(gap_ ? fetch_.times : times_);
-    const bool complete =
-        !hours.contains(start) || (chunk.exhaustive && !held.unsure.contains(start) &&
-                                   hours.at(start).readings == held.readings.at(start));
-    if (times.empty() || (complete && !changed.overlaps(hour_from(start)))) continue;
+    const std::uint64_t theirs = hours.contains(start) ? hours.at(start).readings : 0;
+    const bool covers_ours = chunk.exhaustive && !held.unsure.contains(start);
+    const bool is_changed = changed.overlaps(hour_from(start));
+    const bool adds_nothing = !is_changed && (theirs == 0 || (covers_ours && theirs == ours));
+    if (times.empty() || adds_nothing) continue;
+    if (covers_ours && (is_changed || theirs > ours)) {
+      holes.insert(start);
+      continue;
+    }
     if (spans.empty() || spans.back().last + 1 != times.first) spans.emplace_back();
     spans.back().extend(times);
   }
   for (const TimeSpan& times : spans)
     gaps_.size() < kSeparateGapsMax ? gaps_.push_back(gap_for(record, times))
                                     : leave_out(record, times);
+  return holes;
+}
+
+// Removes our part of the hours that the peer's `record` is about to fill. Does not commit.
+Result<void> Transfer::clear_holes(Job& job, const ChunkRecord& record, const Neighbours& stored,
+                                   const HeldHours& held, const std::set<UtcMicros>& holes) {
+  const IntervalSet counted = theirs_ & to_set(record.entries);
+  for (const auto& [series, chunk] : stored) {
+    if (!held.of_chunk.contains(chunk.id)) continue;
+    std::set<UtcMicros> hours = held.of_chunk.at(chunk.id);
+    std::erase_if(hours, [&holes](UtcMicros start) { return !holes.contains(start); });
+    if (hours.empty()) continue;
+    DUNLIN_ASSIGN(const std::optional<ChunkRecord> own, job.read(series, chunk));
+    if (!own) continue;
+    std::vector<ChunkRecord> rest;
+    if (own->rollup) {
+      DUNLIN_ASSIGN(rest, split_rollups(*own, hours));
+    } else {
+      DUNLIN_ASSIGN(const Decoded rows, decode(*own));
+      std::vector<std::uint32_t> staying;
+      for (std::uint32_t row = 0; row < own->readings; ++row) {
+        const UtcMicros time = rows.time(row).first;
+        if (!rows.is_within(row, record, counted) || query::is_open_end(time) ||
+            !hours.contains(query::start_of_hour(time)))
+          staying.push_back(row);
+      }
+      if (!staying.empty())
+        rest.push_back(storage::record_of(*own, rows.rows, staying, rows.started));
+    }
+    job.remove(chunk);
+    for (ChunkRecord& each : rest) job.add(std::move(each));
+  }
   return {};
 }
 
-// Rollups can be split by hour, but not by entry. They have no signature of the device, so they
-// never replace an hour in which this gateway holds signed readings.
+// Rollups can be split by hour, but not by entry. So they fill the hours that we lack, and replace
+// those that we hold in part.
 Result<void> Transfer::merge_rollup(Job& job, RecordPage::Chunk chunk) {
   ChunkRecord& record = chunk.record;
   DUNLIN_ASSIGN(const TimeSpan erased, erased_times(job, record));
@@ -430,60 +471,22 @@ Result<void> Transfer::merge_rollup(Job& job, RecordPage::Chunk chunk) {
     leave_out(record, record.times);
     return {};
   }
-  if (held.authentic.empty()) return replace_copies(job, std::move(record), chunk.exhaustive);
-  DUNLIN_TRY(note_incomplete(chunk, held));
-  DUNLIN_ASSIGN(auto parts, split_rollups(std::move(record), held.authentic));
+  DUNLIN_ASSIGN(const std::set<UtcMicros> holes, find_holes(chunk, held));
+  std::set<UtcMicros> kept;
+  TimeSpan wanted = fetch_.times;
+  for (const auto& [start, readings] : held.readings) {
+    if (!holes.contains(start)) kept.insert(start);
+  }
+  for (const UtcMicros start : holes) wanted.extend(hour_from(start));
+  DUNLIN_ASSIGN(std::vector<ChunkRecord> parts, split_rollups(record, kept));
+  DUNLIN_TRY(clear_holes(job, record, stored, held, holes));
   for (ChunkRecord& part : parts) {
-    if (part.times.overlaps(fetch_.times))
-      DUNLIN_TRY(replace_copies(job, std::move(part), chunk.exhaustive));
+    if (!part.times.overlaps(wanted)) continue;
+    if (gap_ || !holes.empty())
+      add_unless_known(job, {.series = part.key(), .times = part.times, .rolled_up = true});
+    DUNLIN_TRY(store(job, std::move(part)));
   }
   return {};
-}
-
-// Lets rollups replace all that we have copied of their readings, or leaves them out.
-Result<void> Transfer::replace_copies(Job& job, ChunkRecord record, bool exhaustive) {
-  const IntervalSet counted = theirs_ & to_set(record.entries);
-  DUNLIN_ASSIGN(const Neighbours stored, neighbours(job, record));
-  std::vector<std::pair<ChunkInfo, std::optional<ChunkRecord>>> replaced;  // with what stays
-  std::uint64_t readings = 0;
-  bool superset = exhaustive;
-  for (const auto& [series, own] : stored) {
-    if (own.senders.empty()) continue;  // it has none of these hours
-    if (is_same_rollup(own, record)) return {};
-    if (!own.has_readings()) {
-      superset = superset && record.times.contains(own.times) &&
-                 ((local_.coverage.entries & to_set(own.entries)) - counted).empty();
-      readings += own.readings;
-      replaced.emplace_back(own, std::nullopt);
-      continue;
-    }
-    DUNLIN_ASSIGN(const std::optional<ChunkRecord> whole, job.read(series, own));
-    if (!whole) continue;
-    DUNLIN_ASSIGN(const Decoded rows, decode(*whole));
-    std::vector<std::uint32_t> rest;
-    for (std::uint32_t row = 0; row < own.readings; ++row) {
-      if (!counted.contains(rows.entry(row)) || !record.times.overlaps(rows.time(row)) ||
-          rows.tags_of(row) != record.tags)
-        rest.push_back(row);
-    }
-    if (rest.size() == own.readings) continue;
-    if (own.state == ChunkInfo::State::visible) readings += own.readings - rest.size();
-    replaced.emplace_back(own, std::nullopt);
-    if (!rest.empty())
-      replaced.back().second = storage::record_of(*whole, rows.rows, rest, rows.started);
-  }
-  if (!replaced.empty() && !superset) {
-    leave_out(record, record.times);
-    return {};
-  }
-  if (gap_ && readings == record.readings) return {};
-  for (const auto& [own, rest] : replaced) {
-    job.remove(own);
-    if (rest) job.add(*rest);
-  }
-  if (gap_ || !replaced.empty())
-    add_unless_known(job, {.series = record.key(), .times = record.times, .rolled_up = true});
-  return store(job, std::move(record));
 }
 
 Result<void> Transfer::take_chunk(Job& job, RecordPage::Chunk chunk) {
@@ -518,7 +521,7 @@ void Transfer::take_gap(Gap gap) {
   if (awaits_copy(gap) || !may_match(gap.series, fetch_) ||
       gap.log.value_or(fetch_.log) != fetch_.log)
     return;
-  // Where we have taken rollups, replace_copies() has said so.
+  // Where we have taken rollups, merge_rollup() has said so.
   if (gap_ && gap.rolled_up) return;
   gap.series.node = fetch_.log.node;
   const bool untimed = gap.series.tags == SeriesKey::kUntimed;
@@ -553,56 +556,6 @@ Result<void> Transfer::finish(Job& job) {
   return {};
 }
 
-Transfer Transfer::refilling(const NodeId& peer, Refill refill, const Gap& gap) {
-  Transfer out(peer, refill.fetches.back(), gap);
-  out.refill_ = std::move(refill);
-  return out;
-}
-
-Result<void> Transfer::take_refill(Job& job, RecordPage page) {
-  constexpr std::size_t kBytesMax = 64 << 20;
-  std::size_t bytes = 0;
-  for (const ChunkRecord& each : refilled_) bytes += each.body.size() + sizeof(each);
-  const auto concerns = [this](const Gap& gap) { return gap.times.overlaps(fetch_.times); };
-  const auto is_rollup = [](const RecordPage::Chunk& chunk) { return chunk.record.rollup; };
-  declined_ = bytes > kBytesMax || std::ranges::any_of(page.gaps, concerns) ||
-              std::ranges::any_of(page.chunks, is_rollup);
-  fetch_.cursor = declined_ ? CopyCursor{CopyCursor::kEnd} : page.next;
-  if (declined_) return {};
-  for (RecordPage::Chunk& chunk : page.chunks) {
-    if (chunk.rewritten) return history_changed();  // it may repeat readings that wait
-    DUNLIN_TRY(take_chunk(job, std::move(chunk)));
-  }
-  DUNLIN_TRY(job.commit());
-  if (!is_done()) return {};
-  refill_->fetches.pop_back();
-  if (refill_->fetches.empty()) return finish_refill(job);
-  fetch_ = refill_->fetches.back();
-  log_ = job.catalog.find(fetch_.log);
-  return log_ != nullptr ? begin(job) : history_changed();
-}
-
-Result<void> Transfer::finish_refill(Job& job) {
-  std::uint64_t counted = 0, received = 0;
-  for (const ChunkInfo& each : refill_->rollups) counted += each.readings;
-  for (const ChunkRecord& each : refilled_) {
-    const Catalog::Log* const log = job.catalog.find(each.log);
-    if (log == nullptr || !log->definitions->contains(each.definition)) return history_changed();
-    received += each.readings;
-  }
-  declined_ = received < counted;
-  if (declined_) return {};
-  DUNLIN_ASSIGN(const bool unchanged, refill_->make_way(job, *gap_));
-  if (!unchanged) return history_changed();
-  for (ChunkRecord& each : refilled_) {
-    log_ = job.catalog.find(each.log);
-    // The caller commits after some errors, and that would lose the rollups.
-    if (const Result<void> stored = store(job, std::move(each)); !stored.ok())
-      return {Errc::io, stored.error().context};
-  }
-  return job.commit();
-}
-
 // Nobody knows how far an interrupted copy has come, so it starts over.
 Result<void> Transfer::begin(Job& job) {
   DUNLIN_ASSIGN(local_, LocalLog::read(job, fetch_.log));
@@ -627,7 +580,6 @@ Result<void> Transfer::take(Job& job, RecordPage page) {
   if (fetch_.entries.empty()) return history_changed();
   DUNLIN_ASSIGN(const bool recalled, recall_definitions(job, *log_, page));
   if (recalled) return job.commit();  // the next request asks for the same page
-  if (refill_) return take_refill(job, std::move(page));
   for (const RecordPage::Range& range : page.ranges) DUNLIN_TRY(take_range(job, range));
   for (RecordPage::Chunk& chunk : page.chunks) DUNLIN_TRY(take_chunk(job, std::move(chunk)));
   for (Gap& gap : page.gaps) take_gap(std::move(gap));

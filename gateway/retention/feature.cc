@@ -12,6 +12,7 @@
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
 #include "gateway/retention/endpoints.h"
+#include "gateway/retention/quota_keeper.h"
 #include "gateway/retention/room.h"
 #include "gateway/retention/usage.h"
 
@@ -92,7 +93,7 @@ class Monitor {
   Monitor(Context& context, Rules& rules)
       : context_(context),
         rules_(rules),
-        exempt_(*context.find<ExemptRoom>()),
+        quota_(*context.find<QuotaKeeper>()),
         thread_(std::bind_front(&Monitor::run, this)) {}
 
   void add_status(feature::Status& status) {
@@ -107,6 +108,8 @@ class Monitor {
         nlohmann::json{{"limit", now.bound_comes_first() ? "max_bytes" : "disk"},
                        {"bytes_per_day", known(room_.bytes_per_day())},
                        {"days_left", known(room_.days_left(now))},
+                       {"quota_bytes_per_day", quota_.bytes_per_day(now.room())},
+                       {"quota_series", quota_.series()},
                        {"raw_from_us", known(room_.taken().raw_from)},
                        {"rollups_from_us", known(room_.taken().rollups_from)}}
             .dump();
@@ -126,8 +129,8 @@ class Monitor {
   Room::Use use() const {
     const node::DiskState disk = context_.node().disk_state();
     const node::DiskOptions& options = context_.disk().options();
-    return {disk.database_bytes - std::min(disk.database_bytes, exempt_.bytes.load()),
-            options.retain_bytes, disk.disk_free - std::min(disk.disk_free, options.free_min)};
+    return {disk.database_bytes, options.retain_bytes,
+            disk.disk_free - std::min(disk.disk_free, options.free_min)};
   }
 
   Result<void> read_gaps(storage::Connection& db) {
@@ -168,6 +171,7 @@ class Monitor {
     constexpr int kRestsPerPass = 100;
     std::condition_variable_any wake;
     for (Instant next{}; !stop.stop_requested();) {
+      if (const Room::Use now = use(); now.used > 0) quota_.tick(now.room());
       rules_.tick();
       if (const Instant began = steady_now(); began >= next) {
         std::vector<Problem> problems;
@@ -189,7 +193,7 @@ class Monitor {
 
   Context& context_;
   Rules& rules_;
-  const ExemptRoom& exempt_;
+  QuotaKeeper& quota_;
   std::optional<storage::Connection> db_;
   std::mutex mutex_;
   Room room_;
@@ -200,17 +204,19 @@ class Monitor {
 }  // namespace
 }  // namespace retention
 
-// Lets users set and see how long readings stay. The feature `history` deletes them.
-Feature retention_feature(config::Table&) {
+// Lets users set and see how long readings stay, and the quotas. The feature `history` deletes
+// readings.
+Feature retention_feature(config::Table& root) {
   using retention::Monitor;
+  const auto quota = retention::QuotaConfig::read(root.table("quota"));
   const auto prepare = [](Setup& setup) {
     // This tells Database::open() that the program enforces the limits.
     setup.database.may_expire = [](const LogId&, const Interval&) { return true; };
   };
-  return {.prepare = prepare, .start = [](Context& context) -> Result<void> {
+  return {.prepare = prepare, .start = [quota](Context& context) -> Result<void> {
             retention::Rules& rules = context.keep(std::make_unique<retention::Rules>(context));
             retention::add_endpoints(context, rules);
-            context.keep(std::make_unique<retention::ExemptRoom>());
+            context.keep(std::make_unique<retention::QuotaKeeper>(context, quota));
             Monitor& monitor = context.keep(std::make_unique<Monitor>(context, rules));
             context.on_status(std::bind_front(&Monitor::add_status, &monitor));
             context.on_metrics(std::bind_front(&Monitor::add_metrics, &monitor));

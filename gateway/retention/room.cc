@@ -68,10 +68,11 @@ std::vector<Problem> Room::problems(Instant now, UtcMicros utc, const Use& use) 
   std::vector<Problem> all;
   const std::optional<double> days = days_left(use);
   const bool soon = days && *days < kWarningDays;
-  const bool deletes = taken_.raw_from && taken_.at > utc - (30 * kOneDay).count();
+  // A deletion frees a few percent. With more room than that, somebody has ended the deletions.
+  const bool at_bound = use.bound > 0 && use.used >= use.bound / 10 * 9;
+  const bool deletes = at_bound && taken_.raw_from && taken_.at > utc - (30 * kOneDay).count();
   if (deletes) {
-    const bool rollups_next =
-        !taken_.rollups_from && use.bound > 0 && taken_.rollup_bytes > use.bound / 2;
+    const bool rollups_next = !taken_.rollups_from && taken_.rollup_bytes > use.bound / 2;
     all.push_back(notice_unless(
         rollups_next || (began_ && now < *began_ + kOneDay && taken_.at > utc - kOneDay.count()),
         make_problem(

@@ -1,17 +1,11 @@
 #pragma once
 
-#include <atomic>
 #include <deque>
 
 #include "common/base/problem.h"
 #include "common/storage/history_records.h"
 
 namespace dunlin::gateway::retention {
-
-// The bytes of the file that do not count against max_bytes. Compaction sets them.
-struct ExemptRoom {
-  std::atomic<std::uint64_t> bytes = 0;
-};
 
 // Forecasts when the disk or max_bytes will be full, and says what max_bytes has deleted. It does
 // no I/O. Not thread-safe.
@@ -22,6 +16,7 @@ class Room {
     std::uint64_t bound = 0;  // 0: none
     std::uint64_t free = 0;   // on the disk, above min_free_bytes
     bool bound_comes_first() const { return bound > 0 && bound <= used + free; }
+    std::uint64_t room() const { return bound_comes_first() ? bound : used + free; }
   };
   // What a bound on the size has deleted.
   struct Taken {

@@ -12,7 +12,8 @@ from pathlib import Path
 from rig import BIN, Client, Node, Refused, Rig, expect, same
 
 MEMORY_BYTES = 256 * 10**6
-DISK_BYTES = 8 << 20
+DISK_BYTES = 32 << 20
+DAILY_BYTES = DISK_BYTES // 100  # the default quota, without its minimum
 PASSWORD = "correct horse"
 
 
@@ -42,6 +43,7 @@ class Fleet(Rig):
             https.listen = "{https}"
             authority.socket = "authority.sock"
             storage.max_bytes = {DISK_BYTES}
+            quota.bytes_per_day = {DAILY_BYTES}
             channel = [{{name = "ops", type = "webhook", url = "{url}", group_wait = "1s"}}]""")
         self.spare = self.admit("gateway", "spare")
         # The device deletes its readings as soon as two gateways have acknowledged them.
@@ -202,8 +204,8 @@ class Fleet(Rig):
             self.eventually(self.check_rest, gateway)
         self.eventually(self.check_webhook)
 
-    def expect_blamed(self, name):
+    def expect_blamed(self, name, code):
         def blamed():
-            problems = self.gate.problems("share_exceeded")
+            problems = self.gate.problems(code)
             expect(name in str(problems), f"the status does not name {name}: {problems}")
         self.eventually(blamed)

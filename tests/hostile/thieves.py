@@ -13,7 +13,7 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 from forger import CONTROL_TRACK, SAMPLES_TRACK, Connection, Forger, definition_id
-from honest import DISK_BYTES, PASSWORD, influxql
+from honest import DAILY_BYTES, DISK_BYTES, PASSWORD, influxql
 from joiner import Joiner
 from rig import Client, Refused, expect, same
 
@@ -113,7 +113,7 @@ def hold_query_slots(fleet, me):
                     held.enter_context(me.client.open(path))
         fleet.retry(fleet.grafana.sql, "SELECT 1")
         with fleet.grafana.open("/v1/stream"):
-            fleet.expect_blamed(me.name)
+            fleet.expect_blamed(me.name, "share_exceeded")
 
 
 # ---- attacks of a writer ----
@@ -159,10 +159,15 @@ def exhaust_names(_, me):
 
 
 def fill_the_disk(fleet, me):
+    """Sends more than max_bytes, of which the gateway may store only the saved quota."""
     for _ in range(DISK_BYTES // 450_000):
         texts = (base64.b64encode(random.randbytes(3000)).decode() for _ in range(170))
-        me.client.status_of("/v1/readings", "\n".join(f'junk text="{each}"' for each in texts))
-    fleet.expect_blamed(me.name)
+        me.client.status_of("/v1/readings", "\n".join(f'flood text="{each}"' for each in texts))
+    fleet.expect_blamed(me.name, "over_quota")
+    [[texts]] = fleet.retry(fleet.gate.sql, "SELECT count(*) FROM flood")
+    last_writes = 1 << 20  # they were on their way to the disk when the quota ran out
+    expect(0 < 3000 * texts <= 14 * DAILY_BYTES + last_writes, f"the gateway has {texts} texts")
+    same("deleted by max_bytes", fleet.gate.ask("/v1/status")["storage"]["raw_from_us"], None)
 
 
 # ---- attacks of a member, whose `client` is its node ----
@@ -415,11 +420,11 @@ class WriteToken(Token):
     """Comes last, because its many definitions slow all later queries down."""
     name, right = "garden", "--write"
     attacks = [manage_the_fleet, pose_as_others, flood_alerts, crowd_the_list_of_alerts,
-               fill_the_disk, expand_bodies, exhaust_names]
+               expand_bodies, exhaust_names, fill_the_disk]
 
     def __init__(self, fleet):
         super().__init__(fleet)
-        self.client.write("weeds v=1")
+        self.client.write('weeds v=1\nflood text=""')  # before it runs out of names
 
     def recover(self, fleet):
         super().recover(fleet)

@@ -136,8 +136,7 @@ TEST(OneProcess, RetentionDeletesItsOldestReadingsAndCallsNoneLost) {
     return gateway.sql_integer("SELECT max(n) FROM climate") == 39'999 &&
            gateway.sql_integer("SELECT min(n) FROM climate") > 0;
   })) << gateway.log();
-  EXPECT_TRUE(eventually([&] { return problem_codes(gateway) == "max_bytes_reached "; }))
-      << problem_codes(gateway);
+  EXPECT_TRUE(eventually([&] { return problem_codes(gateway).empty(); })) << problem_codes(gateway);
 }
 
 TEST(OneProcess, ReadsAnMqttInputAndShowsAFailingOneOnce) {

@@ -120,6 +120,34 @@ def each_input_of_messages_takes_a_burst(rig):
     is_quiet(node)
 
 
+@test
+def two_hundred_zigbee_models_fit_into_one_stream(rig):
+    url = start_broker(rig)
+    keys = f"broker.url = '{url}'\n[[input]]\ntype = 'mqtt'\nurl = '{url}'\npreset = 'zigbee2mqtt'"
+    gate, pond = Node(rig, "gateway", "gate", keys), Node(rig, "agent", "pond", keys)
+
+    def listen(run):
+        publish(f"{url}/zigbee2mqtt/probe", json.dumps({"run": run}))
+        same("inputs", gate.sql(f"SELECT count(DISTINCT device) FROM zigbee2mqtt WHERE run = {run}"),
+             [[2]])
+
+    for run in 1, 2:
+        for node in gate, pond:
+            node.kill()
+            node.start()
+        rig.eventually(listen, run)
+        for model in range(200):
+            values = {f"detail_{model}_{n}": 1 for n in range(5)} | {"battery": 1}
+            subprocess.run(["mosquitto_pub", "-L", f"{url}/zigbee2mqtt/model{model}", "-m",
+                            json.dumps(values)], check=True, timeout=TIMEOUT_SECONDS)
+        publish(f"{url}/zigbee2mqtt/cellar", json.dumps({"water_leak": True}))
+        await_rows(gate, "SELECT count(water_leak), sum(battery), sum(detail_199_4 * battery) "
+                   "FROM zigbee2mqtt GROUP BY device", 2 * [[run, 200 * run, run]])
+    await_rows(gate, "SELECT count(DISTINCT field), sum(value) FROM samples "
+               "WHERE field GLOB 'detail_*'", [[1000, 4000]])
+    same("refusals", gate.problems("readings_refused"), [])
+
+
 def hangs_up_on_mqtt_5(rig, port):
     """Relays other clients to a port, and returns its own. Many older brokers act like this."""
     def relay(client, *_):

@@ -278,6 +278,75 @@ def the_table_quota_bounds_a_device(rig):
         same(quota, all(pond.status_of("/v1/sql", {"sql": row}) == 200 for row in rows), fits)
 
 
+def token_of(gate, name):
+    secret = gate.dunlin("token", "add", name, "--write")
+    return Client(gate.port, {"Authorization": f"Token {secret}"})
+
+
+def random_note():
+    """Returns a line with 4 kB of text."""
+    return f'notes text="{base64.b64encode(os.urandom(3000)).decode()}"\n'
+
+
+def await_over_quota(gate, text):
+    gate.rig.eventually(lambda: expect(text in str(gate.problems("over_quota")), f"no {text!r}"))
+
+
+@test
+def a_token_is_warned_and_then_refused(rig):
+    gate = Node(rig, "gateway", "gate", "quota.bytes_per_day = '10kB'").start()
+    garden, house = token_of(gate, "garden"), token_of(gate, "house")
+    gate.write("".join(random_note() for _ in range(50)))  # the administrator has no quota
+    for _ in range(30):
+        garden.write(random_note())
+    await_over_quota(gate, "garden has used 85 %")
+    same("statuses", [garden.status_of("/v1/readings", random_note()) for _ in range(6)],
+         5 * [200] + [507])
+    await_over_quota(gate, "garden has used 100 %")
+    gate.kill()
+    await_over_quota(gate.start(), "garden has used 100 %")
+    same("after a crash", garden.status_of("/v1/readings", random_note()), 507)
+    house.write(random_note())
+    await_rows(gate, "SELECT count(*) FROM notes", [[86]])
+    gate.dunlin("token", "revoke", "garden")
+    rig.eventually(lambda: same("problems", gate.problems("over_quota"), []))
+
+
+@test
+def a_device_over_its_quota_keeps_its_readings(rig):
+    broker = f"broker.url = '{start_broker(rig)}'\n"
+    gate = Node(rig, "gateway", "gate", broker).start(DUNLIN_QUOTA__BYTES_PER_DAY="2kB")
+    pond, spare = Node(rig, "agent", "pond", broker), Node(rig, "gateway", "spare", broker)
+    for node in pond, spare:
+        node.start().write("".join(random_note() for _ in range(10)))
+    await_rows(gate, "SELECT count(*) FROM notes", [[20]])
+    await_over_quota(gate, "pond")
+    for node in pond, spare:
+        node.write(random_note())
+    await_rows(spare, "SELECT count(*) FROM notes", [[22]])
+    await_rows(gate, "SELECT count(*) FROM notes GROUP BY device ORDER BY device", [[10], [11]])
+    rig.eventually(lambda: expect(any(log["missing_entries"] for log in gate.knows(pond)["logs"]),
+                                  "the gateway does not know that it lacks readings"))
+    spare.kill()
+    gate.kill()
+    await_rows(gate.start(), "SELECT count(*) FROM notes", [[22]])
+    same("problems", gate.problems("over_quota"), [])
+    expect(gate.ask("/v1/status")["storage"]["quota_bytes_per_day"] >= 50e6, "a low default")
+
+
+@test
+def repeated_texts_take_little_quota(rig):
+    gate = Node(rig, "gateway", "gate", "quota = {bytes_per_day = '10kB', series = 90}\n"
+                "storage.max_bytes = '1GiB'").start()  # so compaction needs no idle processor
+    house = token_of(gate, "house")
+    for n in range(30):
+        house.write("".join(f'W,entity_id=plug_{plug} value={n},name="{plug:0200}"\n'
+                            for plug in range(100)))
+    await_over_quota(gate, "quota of 90 series")
+    same("problems", len(gate.problems("over_quota")), 1)
+    await_rows(gate, "SELECT count(*) FROM W", [[3000]])
+
+
 @test
 def http_admits_the_configured_clients(rig):
     for name, keys, statuses in [

@@ -18,7 +18,7 @@ inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // size of an encod
 // one.
 inline constexpr std::uint64_t kSeqMax = 1ULL << 62;
 
-inline constexpr std::size_t kFieldsMax = 256;     // maximum number of fields in a stream
+inline constexpr std::size_t kFieldsMax = 256;     // tags and fields of a reading or a definition
 inline constexpr std::size_t kNameBytesMax = 128;  // longest name of a node, stream, field or unit
 inline constexpr std::size_t kEntryReadingsMax = 1000;
 inline constexpr std::size_t kRevokeEndsMax = 256;  // ends in one part of a revocation

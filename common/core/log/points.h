@@ -25,7 +25,7 @@ inline std::string_view written_field_name(std::string_view stored) {
   return stored;
 }
 
-// A stream of points with more tags and fields may become sparse (replication/sparse_stream.h).
+// A stream with more tags and fields may become sparse (replication/sparse_stream.h).
 inline constexpr std::size_t kNarrowFieldsMax = 64;
 
 // Returns whether readings of this schema can be points. Their summaries are none.

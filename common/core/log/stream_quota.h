@@ -10,6 +10,8 @@
 // definitions that no stored reading uses do not count (storage/unused_definitions.h).
 namespace dunlin {
 
+// The most tags and fields that a writer may give a stream. That leaves some columns to others.
+inline constexpr std::size_t kWriterFieldsMax = 1500;
 // An input defines no more than this in one run, so that one sensor leaves room for the others.
 inline constexpr std::size_t kInputDefinitionsMax = 4 << 20;
 // A node refuses readings that need further definitions in its own log.

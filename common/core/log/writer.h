@@ -6,8 +6,8 @@
 
 namespace dunlin {
 
-// The party that has a share of a gateway's room (docs/internals/history.md#shares). A node can
-// invent tokens, so they may only divide the share of their node.
+// The party that has a quota at a gateway (docs/internals/history.md#quotas). A device can invent
+// tokens, so only those of gateways have quotas of their own.
 struct Writer {
   NodeId node;
   std::string token = {};  // "" stands for the node's inputs and its clients without a token

@@ -91,7 +91,8 @@ bool Context::receives(const LogId& log) const {
 }
 
 bool Context::has_room_for(const LogId& log) const {
-  if (!holds_tables(log.track) || log.node == self()) return true;
+  if (log.node == self()) return true;
+  if (!holds_tables(log.track)) return quota.admits(log.node);
   if (table_logs.exceeded_by(log.node, members)) return false;
   // Other tables must not stop the management of the fleet, in which devices have no say.
   if (log.track == kManagementTrack)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <set>
 
 #include "common/base/random.h"
@@ -17,6 +18,12 @@
 #include "common/core/replication/timers.h"
 
 namespace dunlin::replication {
+
+// A gateway's daily quota for the logs of each device. Changes of tables have their own quota.
+struct DeviceQuota {
+  std::function<bool(const NodeId&)> admits = [](const NodeId&) { return true; };
+  std::function<void(const NodeId&, std::uint64_t bytes)> charge = {};  // may be empty
+};
 
 // The longest random delay before sending to a newly seen peer, in microseconds.
 inline constexpr std::uint64_t kGreetingSpread = 2'000'000;
@@ -64,6 +71,7 @@ struct Context {
   InputStats inputs = {};                       // statistics of this node's sensor inputs
   std::set<LogId> running_out = {};  // our logs that will soon drop entries for lack of space
   TableLogQuota table_logs = {};
+  DeviceQuota quota = {};
   Budget budget = Budget();
   Schedule schedule = {};
   std::set<NodeId> former_nodes = {};  // see ReplicaOptions
@@ -117,7 +125,7 @@ struct Context {
     if (log.track == kControlTrack) return first == 1;
     return holds_tables(log.track) && (answer || first == 1) && members.manages(log.node);
   }
-  // Returns false if `log` has changes of tables, and storing more would exceed a quota.
+  // Returns false if storing more of `log` would exceed a quota.
   bool has_room_for(const LogId& log) const;
   // Returns a report (Vector) of which entries we store of the logs that the node `origin` wrote.
   // If `only` is given, the report covers just those logs.

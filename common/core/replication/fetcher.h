@@ -29,6 +29,7 @@ struct ReceiverOptions {
   std::int64_t quarantine_per_second = 16 * 1024;
   std::int64_t quarantine_burst = 1024 * 1024;
   TableLogLimits tables = {};
+  DeviceQuota quota = {};
 };
 
 // Fetches missing entries of other nodes' logs, from their author or from a peer that offers them.

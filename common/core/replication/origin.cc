@@ -77,7 +77,7 @@ std::pair<std::size_t, std::size_t> count_shared_columns(
     sum += end->second.latest.schema.fields.size();
     shared = shared || end->first.second != append.token;
   }
-  if (!shared || sum <= SparseStream::kNamesMax) return {};
+  if (!shared || sum <= kWriterFieldsMax) return {};
   std::set<std::string_view> names;
   for (auto at = first; at != end; ++at) {
     for (const Field& field : at->second.latest.schema.fields) names.insert(field.name);
@@ -104,33 +104,22 @@ bool has_bulk(const auto& tracks, const std::vector<Define>& defines) {
 }
 
 // Adds the payload {"no_room":"010"} to the refusal of a stream's next version. It has a 1 for each
-// incoming field that is new or changes its type or unit, unless the stream has room for it.
-// Tags get the room first. `mapped` is null if the mapping itself has failed.
+// incoming field that is new or changes its type or unit. `mapped` may be null.
 Error with_unfit_fields(Error error, const StreamSchema& incoming, const StreamSchema& stored,
                         const StreamMapping* mapped) {
-  const auto find = [&](const Field& field) {
-    return std::ranges::find(stored.fields, field.name, &Field::name);
-  };
-  const bool too_wide = error.code == Errc::invalid_argument;
-  std::size_t room = too_wide ? kFieldsMax - std::min(kFieldsMax, stored.fields.size()) : 0;
+  if (error.code != Errc::too_large || stored.fields.empty()) return error;
   std::string unfit(incoming.fields.size(), '0');
-  for (const bool tags : {true, false}) {
-    for (std::size_t i = 0; i < unfit.size(); ++i) {
-      if ((incoming.fields[i].type == FieldType::tag) != tags) continue;
-      const auto old = find(incoming.fields[i]);
-      if (old == stored.fields.end() && room > 0) {
-        --room;
-      } else if (old == stored.fields.end()) {
+  for (std::size_t i = 0; i < unfit.size(); ++i) {
+    const auto old = std::ranges::find(stored.fields, incoming.fields[i].name, &Field::name);
+    if (old == stored.fields.end()) {
+      unfit[i] = '1';
+    } else if (mapped != nullptr) {
+      const Field& next = mapped->latest.schema.fields[mapped->positions[i]];
+      if (next.type != old->type || next.decimals != old->decimals || next.unit != old->unit)
         unfit[i] = '1';
-      } else if (mapped != nullptr) {
-        const Field& next = mapped->latest.schema.fields[mapped->positions[i]];
-        if (next.type != old->type || next.decimals != old->decimals || next.unit != old->unit)
-          unfit[i] = '1';
-      }
     }
   }
-  if (too_wide ? unfit.find('1') != unfit.npos : !stored.fields.empty())
-    error.payload = R"({"no_room":")" + unfit + "\"}";
+  error.payload = R"({"no_room":")" + unfit + "\"}";
   return error;
 }
 
@@ -255,10 +244,8 @@ Origin::OwnTrack& Origin::track_for(const std::string& stream) {
 
 Samples& Origin::pending_samples(OwnTrack& track, const Define& define,
                                  std::optional<std::uint64_t> boot) {
-  // The last write of a point wins, so it must not overtake one with another definition.
-  const bool joins =
-      !defines_points(define.schema) ||
-      std::exchange(track.pending_points[define.schema.name], define.id) == define.id;
+  // A reading must not overtake one with another definition, because rules and points go by order.
+  const bool joins = std::exchange(track.pending_ids[define.schema.name], define.id) == define.id;
   for (auto it = track.pending.rbegin(); joins && it != track.pending.rend(); ++it) {
     if (it->stream == define.id && it->boot == boot) return *it;
   }
@@ -289,7 +276,7 @@ bool Origin::admits(const std::string& stream, bool may_be_new) const {
          (may_be_new && is_within_share(own, defines_cost_));
 }
 
-Result<void> Origin::check_quota(const Append& append, std::size_t cost) {
+Result<void> Origin::check_quota(const Append& append, std::size_t cost, bool sparse) {
   const bool in_share = is_within_share(token_costs_[append.token] + cost, defines_cost_ + cost);
   if (!append.token.empty() && !in_share)
     return Error{Errc::too_large,
@@ -297,19 +284,20 @@ Result<void> Origin::check_quota(const Append& append, std::size_t cost) {
                      " has used up its share of streams and fields, so it cannot add to " +
                      append.schema.name,
                  kDefinitionsShare};
-  // Points without a token leave room for the streams that the configuration names.
-  if (defines_points(append.schema) ? !in_share : defines_cost_ + cost > kOwnDefinitionsMax)
+  // Points and sparse streams leave room for the streams that the configuration names.
+  if (sparse || defines_points(append.schema) ? !in_share
+                                              : defines_cost_ + cost > kOwnDefinitionsMax)
     return {Errc::too_large,
             "this node has used up its quota of streams and fields, so it cannot add to " +
                 append.schema.name +
                 (c_.role == Role::gateway
                      ? "; delete and purge unwanted streams, then restart the gateway"
                      : "")};
-  // Queries show 1,900 columns. Those beyond kNamesMax are a reserve, of which a writer gets a
+  // Queries show 1,900 columns. Those beyond 1,500 are a reserve, of which a writer gets a
   // quarter of what the others have left. Its account for that has the key "token\nstream".
   constexpr std::size_t kShownMax = 1900;
   const auto [before, after] = count_shared_columns(streams_, append);
-  const std::size_t settled = std::max(before, SparseStream::kNamesMax);
+  const std::size_t settled = std::max(before, kWriterFieldsMax);
   if (after <= settled) return {};
   std::size_t& taken = token_costs_[append.token + '\n' + append.schema.name];
   if (after + 3 * (taken + after - settled) > kShownMax)
@@ -410,7 +398,7 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   if (known == streams_.end() || known->second.incoming != append.schema ||
       !holds(known->second, rows)) {
     Define latest = known == streams_.end() ? Define{0, 1, {}, append.token} : known->second.latest;
-    if (SparseStream::outgrows(latest, append.schema)) {
+    if (!rows.empty() && SparseStream::outgrows(latest, append.schema)) {
       SparseStream sparse;
       for (const Define& each : defines_) {
         if (each.schema.name == key.first && each.token == key.second) sparse.add(each);
@@ -436,7 +424,8 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
                 row_sizes(fresh ? *fresh : known->second, rows));
   if (fresh && fresh->defines) {
-    const Result<void> afforded = check_quota(append, quota_taken_by(fresh->latest));
+    const Result<void> afforded =
+        check_quota(append, quota_taken_by(fresh->latest), /*sparse=*/false);
     if (!afforded.ok() && known != streams_.end())
       return with_unfit_fields(afforded.error(), append.schema, known->second.latest.schema,
                                &*fresh);
@@ -462,11 +451,16 @@ Result<void> Origin::buffer(const Moment& now, const Append& append, OwnTrack& h
 
 Result<void> Origin::buffer_sparse(const Moment& now, const Append& append, SparseStream& stream,
                                    OwnTrack& home, std::optional<std::uint64_t> boot) {
-  const auto afford = [&](std::size_t cost) { return check_quota(append, cost); };
-  DUNLIN_ASSIGN(const SparseStream::Mapped mapped,
-                stream.map(append.schema, append.rows, last_stream_id_, afford));
+  const auto afford = [&](std::size_t cost) { return check_quota(append, cost, /*sparse=*/true); };
+  const Result<SparseStream::Mapped> mapped =
+      stream.map(append.schema, append.rows, last_stream_id_, afford);
+  if (!mapped.ok()) {
+    const auto known = streams_.find({append.schema.name, append.token});
+    if (known == streams_.end()) return mapped.error();
+    return with_unfit_fields(mapped.error(), append.schema, known->second.latest.schema, nullptr);
+  }
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
-  for (const SparseStream::Batch& batch : mapped.batches) {
+  for (const SparseStream::Batch& batch : mapped->batches) {
     if (batch.mapping.labels_dropped)
       c_.notice(Notice::Kind::labels_dropped, c_.self(), append.schema.name);
     if (batch.mapping.latest.id <= last_stream_id_) continue;
@@ -474,9 +468,9 @@ Result<void> Origin::buffer_sparse(const Moment& now, const Append& append, Spar
     list_sparse_fields(batch.mapping.latest, streams_[{append.schema.name, append.token}]);
   }
   last_ticket_ = std::max(last_ticket_, append.ticket);
-  for (std::size_t i = 0; i < mapped.places.size(); ++i) {
-    const auto [index, row] = mapped.places[i];
-    const SparseStream::Batch& batch = mapped.batches[index];
+  for (std::size_t i = 0; i < mapped->places.size(); ++i) {
+    const auto [index, row] = mapped->places[i];
+    const SparseStream::Batch& batch = mapped->batches[index];
     add_rows(now, append, {batch.mapping, batch.rows, batch.sizes, row, row + 1, i}, home, boot);
   }
   return {};
@@ -564,7 +558,7 @@ void Origin::cut_pending(const Moment& now, OwnTrack& track) {
   std::vector<Op> ops;
   for (Samples& samples : track.pending) ops.emplace_back(std::move(samples));
   track.pending.clear();
-  track.pending_points.clear();
+  track.pending_ids.clear();
   unwritten_bytes_ -= track.pending_bytes;
   track.pending_readings = 0;
   track.pending_bytes = 0;

@@ -112,11 +112,11 @@ class Origin {
     TrackPolicy policy;
     LogId log;
     Seq next_seq = 1;
-    Hash hash{};                   // chain hash of the newest entry
-    std::vector<Samples> pending;  // buffered readings that are in no entry yet
-    std::int64_t import = 0;       // as in the Append of the buffered readings
-    std::string imported_stream;   // their stream, if `import` is not 0
-    std::map<std::string, std::uint64_t> pending_points;  // the last definition of each such stream
+    Hash hash{};                                       // chain hash of the newest entry
+    std::vector<Samples> pending;                      // buffered readings that are in no entry yet
+    std::int64_t import = 0;                           // as in the Append of the buffered readings
+    std::string imported_stream;                       // their stream, if `import` is not 0
+    std::map<std::string, std::uint64_t> pending_ids;  // the last definition of each stream
     std::size_t pending_readings = 0;
     std::size_t pending_bytes = 0;  // upper bound of the buffered readings' encoded size
     // For each input source, such as a file, the read position after the last buffered reading.
@@ -168,7 +168,7 @@ class Origin {
                 std::optional<std::uint64_t> boot);
   void add_definition(const Moment& now, const StreamMapping& mapping);
   void resume_sparse(const std::vector<Define>& streams);
-  Result<void> check_quota(const Append& append, std::size_t cost);
+  Result<void> check_quota(const Append& append, std::size_t cost, bool sparse);
   void charge(const Define& define);
   OwnTrack& track_for(const std::string& stream);
   bool withholds(const Append& append, const OwnTrack& home, const Define& define);

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/text.h"
+#include "common/core/codec/entry_codec.h"
 #include "common/core/codec/table_ops.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
@@ -59,6 +60,19 @@ bool is_ready_for_ack(Context& c, const NodeId& origin) {
     return false;
   const auto [begin, end] = c.table.of(origin);
   return std::all_of(begin, end, [](const auto& log) { return log.second.writing().empty(); });
+}
+
+// Charges a stored segment to its device. Gateways have no quota, because their logs hold imports
+// and the readings of many tokens.
+void charge_device(Context& c, const SegmentRecord& segment) {
+  const NodeId& node = segment.info.log.node;
+  if (!c.quota.charge || holds_tables(segment.info.log.track) || node == c.self() ||
+      c.members.is_authority(node) || c.members.is_gateway(node) || c.peers.is_gateway(node))
+    return;
+  std::uint64_t bytes = segment.bytes->size();
+  // The store also keeps metadata uncompressed.
+  for (const Entry& entry : segment.control) bytes += encode_entry(entry).size();
+  c.quota.charge(node, bytes);
 }
 
 Imported imported(const WriteFinished& finished) {
@@ -182,8 +196,9 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   if (spans_end && valid_news(header, *end).empty()) return {};
   if (!own && !spans_end) DUNLIN_TRY(c_.members.check(id, header.last));
   if (!own && lacks_control(header)) return wait();
-  if (!c_.has_room_for(id))
-    return {Errc::backpressure, "there is no room for more changes of tables in " + id.to_string()};
+  const bool exempt = batch.imported && !holds_tables(id.track);
+  if (!exempt && !c_.has_room_for(id))
+    return {Errc::backpressure, "a quota leaves no room for more of " + id.to_string()};
 
   const Prepared::Segment* const ahead = prepared.find(bytes);
   Result<DecodedSegment> read = ahead != nullptr ? ahead->decoded : decode_segment(header);
@@ -533,6 +548,7 @@ std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& b
     if (won || outcome.kind == WriteOutcome::Kind::fork) on_branch(segment.info, outcome);
     if (outcome.kind == WriteOutcome::Kind::stored || won || unheard) {
       admit(now, segment);
+      if (!batch.imported) charge_device(c_, segment);
       if (!outcome.name.empty()) c_.table.nodes[segment.info.log.node].name = outcome.name;
       news.push_back(segment);
     } else if (duplicate) {

@@ -37,6 +37,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
     if (policy.urgent) context_.schedule.urgent.insert(policy.track);
   }
   context_.table_logs.limits = options_.receiver.tables;
+  context_.quota = options_.receiver.quota;
   if (context_.peers.backbone()) anti_entropy_.keep(*context_.peers.backbone());
   if (options_.interest.keeps_cell()) anti_entropy_.keep(0);
 }

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/core/codec/checksum.h"
+#include "common/core/log/internal_stream.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
 #include "common/core/log/stream_quota.h"
@@ -28,7 +29,7 @@ std::pair<std::string, bool> name_and_role(const Field& field) {
 }  // namespace
 
 bool SparseStream::outgrows(const Define& latest, const StreamSchema& incoming) {
-  if (!defines_points(incoming) || incoming.fields.size() > kFieldsMax) return false;
+  if (is_internal_stream(incoming.name)) return false;
   std::set<std::string_view> names;
   add_own_names(latest, names);
   for (const Field& field : incoming.fields) names.insert(field.name);
@@ -37,14 +38,13 @@ bool SparseStream::outgrows(const Define& latest, const StreamSchema& incoming) 
 
 bool SparseStream::is_sparse(std::span<const Define* const> versions) {
   std::set<std::string_view> names;
-  bool dropped = false, points = false;
+  bool dropped = false;
   for (const Define* const each : versions) {
-    if (each->schema.fields.empty()) continue;
+    if (each->schema.fields.empty() || is_internal_stream(each->schema.name)) continue;
     add_own_names(*each, names);
     dropped = dropped || names.size() > each->schema.fields.size();
-    points = points || defines_points(each->schema);
   }
-  return dropped && points && names.size() > kNarrowFieldsMax;
+  return dropped && names.size() > kNarrowFieldsMax;
 }
 
 void SparseStream::add(const Define& define) {
@@ -129,7 +129,11 @@ std::vector<std::size_t> SparseStream::assign(const StreamSchema& incoming, cons
                                               SeriesByHash& changed) {
   std::vector<std::optional<std::uint32_t>> indexes(rows.fields());
   std::vector<std::uint64_t> hashes(rows.size());
-  std::map<std::pair<std::uint64_t, std::int64_t>, FieldSet> points;  // by series and time
+  // The writes of a point, which have the same series and time, merge. Other readings stay apart.
+  const auto key_of = [&, merge = defines_points(incoming)](std::size_t row) {
+    return std::pair<std::uint64_t, std::int64_t>(merge ? hashes[row] : row, rows.time(row));
+  };
+  std::map<std::pair<std::uint64_t, std::int64_t>, FieldSet> points;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     FieldSet own;
     for (std::size_t i = 0; i < rows.fields(); ++i) {
@@ -141,7 +145,7 @@ std::vector<std::size_t> SparseStream::assign(const StreamSchema& incoming, cons
         hashes[row] += xxh64(as_bytes(rows.text(cell)), *indexes[i]);
     }
     if (own.empty()) own.push_back(index_of(incoming.fields.front()));
-    FieldSet& all = points[{hashes[row], rows.time(row)}];
+    FieldSet& all = points[key_of(row)];
     all.insert(all.end(), own.begin(), own.end());
     std::ranges::sort(all);
     all.erase(std::unique(all.begin(), all.end()), all.end());
@@ -154,7 +158,7 @@ std::vector<std::size_t> SparseStream::assign(const StreamSchema& incoming, cons
     std::optional<Series> series;
     if (const auto found = known.find(hash); found != known.end()) series = found->second;
     layouts.push_back(
-        choose(points.at({hash, time}), time, series || row > 0 ? series : continued_));
+        choose(points.at(key_of(row)), time, series || row > 0 ? series : continued_));
     changed[hash] = {layouts.back(), series ? std::max(series->newest, time) : time};
   }
   return layouts;
@@ -230,8 +234,8 @@ Result<SparseStream::Mapped> SparseStream::map(
   SeriesByHash changed;
   Result<Mapped> mapped = [&]() -> Result<Mapped> {
     const std::vector<std::size_t> assigned = assign(incoming, rows, changed);
-    if (fields_.size() > std::max(fields, kNamesMax)) {
-      return Error{Errc::too_large, "a measurement has at most 1,500 tags and fields, so " +
+    if (fields_.size() > std::max(fields, kWriterFieldsMax)) {
+      return Error{Errc::too_large, "a stream has at most 1,500 tags and fields, so " +
                                         incoming.name + " cannot get " +
                                         fields_.back().latest.name};
     }

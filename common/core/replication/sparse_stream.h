@@ -9,13 +9,10 @@
 
 namespace dunlin::replication {
 
-// Maps one writer's points of a stream that has too many fields for one definition. Each point gets
+// Maps one writer's readings of a stream that has too many fields for one definition. Each gets
 // a definition with about its own fields (docs/internals/history.md, "Sparse streams").
 class SparseStream {
  public:
-  // The most tags and fields. It leaves some of the catalog's columns to other writers.
-  static constexpr std::size_t kNamesMax = 1500;
-
   // Returns whether a stream must become sparse to take `incoming`.
   static bool outgrows(const Define& latest, const StreamSchema& incoming);
   // Returns whether a stream with these versions, the oldest first, has become sparse.
@@ -37,7 +34,8 @@ class SparseStream {
     std::vector<std::pair<std::size_t, std::size_t>> places;  // batch and row of each incoming row
   };
   // `afford` may refuse the definition_cost() of the new versions. The other errors are those of
-  // map_stream() and row_sizes(), and `too_large` beyond kNamesMax. An error changes nothing.
+  // map_stream() and row_sizes(), and `too_large` beyond kWriterFieldsMax. An error changes
+  // nothing.
   Result<Mapped> map(const StreamSchema& incoming, const Rows& rows, std::uint64_t last_id,
                      const std::function<Result<void>(std::size_t)>& afford);
 

@@ -122,10 +122,7 @@ Result<void> append_what_fits(
     if (const auto count = std::ranges::count(unfit, '1'); count > 1)
       what += " and " + std::to_string(count - 1) + " more";
     if (kept.size() < rows.size()) what += ", with the readings that depend on that";
-    const std::string why = refusal.code == Errc::invalid_argument
-                                ? "there are already 256 tags and fields"
-                                : refusal.context;
-    dropped = Error{Errc::too_large, "dropped " + what + ": " + why, "fields_dropped",
+    dropped = Error{Errc::too_large, "dropped " + what + ": " + refusal.context, "fields_dropped",
                     std::string(kStart) + unfit + "\"}"};
     if (kept.empty()) return dropped;
     result = append(rest, std::move(kept));

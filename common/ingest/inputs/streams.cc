@@ -75,14 +75,15 @@ bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& rea
     positions_.push_back(at++);
     text_bytes += value.text.size();
   }
-  return text_bytes <= kTextBytesMax && !reading.values.empty() && !reading.values.back().is_tag();
+  return text_bytes <= kTextBytesMax && positions_.size() <= kFieldsMax &&
+         !reading.values.empty() && !reading.values.back().is_tag();
 }
 
 // Looks up the stream's field for each value of a reading. Stores the field's index in positions_,
 // or kNowhere if the value is unusable. The stream itself does not change.
 Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, Changes& changes) {
   positions_.assign(reading.values.size(), kNowhere);
-  std::size_t text_bytes = 0, fields = 0;
+  std::size_t text_bytes = 0, values = 0, fields = 0;
   for (const bool tags : {true, false}) {
     for (std::size_t i = 0; i < reading.values.size(); ++i) {
       const NamedValue& value = reading.values[i];
@@ -90,6 +91,9 @@ Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, 
       const Result<std::size_t> at =
           text_bytes + value.text.size() > kTextBytesMax
               ? Error{Errc::too_large, value.field.name + ": more than 16 KiB of text"}
+          : values == kFieldsMax
+              ? Error{Errc::too_large, "a reading has at most 256 tags and fields, so " +
+                                           value.field.name + " is dropped"}
               : place(stream,
                       tags ? value.field : renamed_beside_tags(stream, reading, value.field),
                       changes);
@@ -103,6 +107,7 @@ Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, 
       }
       positions_[i] = *at;
       text_bytes += value.text.size();
+      values += 1;
       fields += tags ? 0 : 1;
     }
   }
@@ -120,7 +125,7 @@ bool SelfDefiningStreams::overflows(const Stream& stream, const Reading& reading
                      (stream.schema.fields[known->second].type == FieldType::tag) == value.is_tag();
     fields += has ? 0 : 1;
   }
-  return fields > kFieldsMax && !stream.index.empty();
+  return fields > (is_point(reading) ? kFieldsMax : kWriterFieldsMax) && !stream.index.empty();
 }
 
 // Returns whether a field of the reading is a tag of the stream, but not of the reading.
@@ -167,9 +172,9 @@ Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Field
   const std::size_t at = fields.size() + static_cast<std::size_t>(twin - added.begin());
   if (twin != added.end()) return at;
   DUNLIN_TRY(check_field_name(field.name));
-  if (at >= kFieldsMax)
+  if (at >= kWriterFieldsMax)
     return {Errc::too_large,
-            "there are already 256 tags and fields, so " + field.name + " is dropped"};
+            "the stream already has 1,500 tags and fields, so " + field.name + " is dropped"};
   added.push_back(check_metadata(field).ok() ? field : without_metadata(field));
   return at;
 }
@@ -178,9 +183,10 @@ Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Field
 Result<void> SelfDefiningStreams::charge(const Stream& stream, const Changes& changes) {
   StreamSchema next = stream.schema;
   next.fields.insert(next.fields.end(), changes.added.begin(), changes.added.end());
-  // The log does not repeat all fields of wide points, and bounds their definitions itself.
+  // The log does not repeat all fields of a wide stream, and bounds their definitions itself.
   if (stream.sparse && defines_points(next)) return {};
-  const bool wide = stream.schema.fields.size() > kNarrowFieldsMax && defines_points(stream.schema);
+  const bool wide =
+      stream.schema.fields.size() > (defines_points(stream.schema) ? kNarrowFieldsMax : kFieldsMax);
   const std::size_t cost = definition_cost(next) - (wide ? definition_cost(stream.schema) : 0);
   if (defined_ + cost > kInputDefinitionsMax)
     return {Errc::too_large,
@@ -344,7 +350,9 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   }
 
   const bool since_boot = !reading.time_us && stamp.since_boot;
-  const bool full = stream.rows.size() >= kBatchRowsMax || stream.text_bytes >= kBatchTextBytesMax;
+  // Each row has a cell for every field, so a wide stream gets short batches.
+  const std::size_t rows_max = stream.rows.fields() > kFieldsMax ? 32 : kBatchRowsMax;
+  const bool full = stream.rows.size() >= rows_max || stream.text_bytes >= kBatchTextBytesMax;
   if ((!changes.empty() && !joins) || full || since_boot != stream.since_boot) {
     const std::size_t placed_among = stream.schema.fields.size();
     DUNLIN_TRY(flush(stream, sink));

@@ -4,30 +4,51 @@
 #include <mutex>
 
 #include "common/base/openssl_sha256.h"
+#include "common/core/codec/checksum.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/stream_quota.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
+#include "common/node/quotas.h"
 
 namespace dunlin::feature {
 
 namespace {
 
-// Estimates what readings take on the disk. A text that repeats the one before takes little.
-std::uint64_t stored_bytes_of(const Rows& rows) {
-  std::uint64_t bytes = 0;
-  for (std::size_t field = 0; field < rows.fields(); ++field) {
-    std::string_view before;
+// Estimates what readings take on the disk. Most readings repeat the tags and texts of their
+// series, and those take little.
+class SizeEstimate {
+ public:
+  std::uint64_t of(const StreamSchema& schema, const Rows& rows) {
+    constexpr std::size_t kSeriesSlots = 1 << 16, kRepeatedBytesMax = 1024;
+    constexpr std::uint64_t kTimeBytes = 4, kNumberBytes = 8;
+    last_texts_.resize(kSeriesSlots);
+    const std::uint64_t stream = xxh64(as_bytes(schema.name));
+    std::uint64_t bytes = rows.size() * kTimeBytes;
     for (std::size_t row = 0; row < rows.size(); ++row) {
-      const Cell& cell = rows.cell(row, field);
-      if (cell.kind != Cell::Kind::missing) bytes += 4;
-      if (cell.kind != Cell::Kind::text || rows.text(cell) == before) continue;
-      before = rows.text(cell);
-      bytes += before.size();
+      std::uint64_t series = stream, texts = stream, text_bytes = 0;
+      for (std::size_t field = 0; field < rows.fields(); ++field) {
+        const Cell& cell = rows.cell(row, field);
+        if (cell.kind == Cell::Kind::missing) continue;
+        bytes += cell.kind == Cell::Kind::text ? 1 : kNumberBytes;
+        if (cell.kind != Cell::Kind::text) continue;
+        // A sum of hashes does not depend on the order of the fields, which varies between
+        // requests.
+        const std::uint64_t hash =
+            xxh64(as_bytes(rows.text(cell)), xxh64(as_bytes(schema.fields[field].name)));
+        if (schema.fields[field].type == FieldType::tag) series += hash;
+        texts += hash;
+        text_bytes += rows.text(cell).size();
+      }
+      const bool repeats = std::exchange(last_texts_[series % kSeriesSlots], texts) == texts;
+      if (!repeats || text_bytes > kRepeatedBytesMax) bytes += text_bytes;
     }
+    return bytes;
   }
-  return bytes;
-}
+
+ private:
+  std::vector<std::uint64_t> last_texts_;  // a hash of a series' last texts, by a hash of its tags
+};
 
 class OwnLog final : public Appender {
  public:
@@ -62,19 +83,30 @@ class OwnLog final : public Appender {
   Result<std::size_t> append(PostedReadings posted) override {
     if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
       return {Errc::invalid_argument, "a row has too few or too many values"};
-    if (options_.role == Role::gateway) DUNLIN_TRY(await_room(posted));
+    if (options_.role == Role::gateway) DUNLIN_TRY(await_room());
     // An append waits for the disk. So only one thread of a server may get stuck here.
     const auto deadline = std::chrono::system_clock::now() + std::chrono::seconds(3);
     const std::unique_lock turn(append_mutex_, deadline);
     if (!turn.owns_lock())
       return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
+    const Writer writer{node_.disk().options().node, posted.token};
+    const bool has_quota = options_.role == Role::gateway && !writer.token.empty();
+    if (has_quota && !node_.disk().options().quotas->admits(writer))
+      return {Errc::storage_full,
+              "this token has used up its quota; the gateway sets it with quota.bytes_per_day"};
+    const std::uint64_t bytes = has_quota ? size_.of(posted.schema, posted.rows) : 0;
     if (on_readings_)
       on_readings_(posted.schema, posted.rows, posted.since_boot, posted.import != 0);
-    const Writer writer{node_.disk().options().node, posted.token};
     const Result<std::size_t> stored = store(std::move(posted));
-    if (!stored.ok() && stored.error().reason == kDefinitionsShare)
+    if (has_quota && stored.ok() && *stored > 0)
+      node_.disk().options().quotas->charge(writer, bytes);
+    if (!stored.ok() && stored.error().reason == kDefinitionsShare) {
       node_.problems().share_exceeded(
-          node::excess_of_writer(writer, writer.node, "the streams and fields"));
+          {writer.token.empty() ? "this node" : "the token " + writer.token,
+           "the streams and fields",
+           "If the readings are junk, revoke their writer. Then delete and purge them with "
+           "`dunlin reading delete --token`."});
+    }
     return stored;
   }
 
@@ -143,12 +175,11 @@ class OwnLog final : public Appender {
   }
 
   // Waits before it refuses, because a client would have to send its whole request again.
-  Result<void> await_room(const PostedReadings& posted) const {
+  Result<void> await_room() const {
     constexpr int kTries = 400;
-    const std::uint64_t bytes = stored_bytes_of(posted.rows);
     for (int tries = 1;; ++tries) {
       if (!writable()) return no_room();
-      const Result<void> done = node_.disk().admit_client(posted.token, bytes);
+      const Result<void> done = node_.disk().admit_client();
       if (done.ok() || done.error().reason != node::kWriteStall || tries == kTries ||
           stop_.stop_requested())
         return done;
@@ -167,6 +198,7 @@ class OwnLog final : public Appender {
   const OnPosted on_readings_;
   const std::stop_token stop_;
   std::timed_mutex append_mutex_;
+  SizeEstimate size_;  // guarded by append_mutex_
   std::mutex clock_mutex_;
   std::int64_t last_us_ = 0;
 };

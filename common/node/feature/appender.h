@@ -20,7 +20,7 @@ struct PostedReadings {
   std::vector<std::uint32_t> copies = {};
   std::int64_t import = 0;  // if not 0, the id with which the log marks them (log/import_marks.h)
   std::uint64_t* uncertain = nullptr;  // for `skip_known`; see new_rows()
-  std::string token = {};  // the name of the client's access token, whose shares they take
+  std::string token = {};  // the name of the client's access token, whose quota they take
 };
 
 // Stores the readings that clients post in the node's own log. This is an interface because the
@@ -40,7 +40,8 @@ class Appender {
   // Returns `storage_full` if an import could push out readings that no gateway has yet.
   virtual Result<void> check_room() = 0;
   // Returns how many readings were new. They are not durable yet. Errors: those of
-  // Database::append(), and `backpressure` while another append is stuck.
+  // Database::append(), `storage_full` at the token's quota, and `backpressure` while another
+  // append is stuck.
   virtual Result<std::size_t> append(PostedReadings posted) = 0;
   // Waits until all appended readings are durable. Errors: `storage_full`, `timeout` after 20 s,
   // and `closed`. The readings may still reach the disk then.

@@ -24,7 +24,10 @@ export interface Status {
   self: string; time_us: number; devices: number; reporting: number; attention: number;
   has_broker: boolean; problems: Problem[]; problems_total: number; notices: Problem[];
   sinks: Sink[];
-  storage?: { limit: "disk" | "max_bytes"; days_left: number | null };
+  storage?: {
+    limit: "disk" | "max_bytes"; days_left: number | null;
+    quota_bytes_per_day: number; quota_series: number;
+  };
   complete: boolean; nodes: [string, string, string, string, Condition, number, number?][];
 }
 export interface Events {

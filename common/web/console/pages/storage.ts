@@ -73,6 +73,12 @@ function forecast() {
     `${room.limit === "disk" ? "the disk" : "max_bytes"} has room for ${count(room.days_left, "more day")}.`);
 }
 
+function quota() {
+  const room = status.storage;
+  return room != null && h("p", {}, `Each token and device may send ${bytes(room.quota_bytes_per_day)} ` +
+    `a day, in ${number(room.quota_series)} series. [quota] in the gateway's configuration changes that.`);
+}
+
 // Tells when the nightly backup last ran, or how to turn it on.
 async function backupState(): Promise<Child> {
   const response = await fetch("metrics", { headers: requestHeaders() });
@@ -114,7 +120,7 @@ export function storage(page: Page) {
   }
 
   function show() {
-    update(content, forecast(), h("h2", {}, "Retention"),
+    update(content, forecast(), quota(), h("h2", {}, "Retention"),
       rules.length ? table("Rules of retention", ["Streams", "Database", "Raw", "Hourly", "Edit"],
         rules.map(rule => [rule.streams, rule.database || "all",
           rule.raw + (rule.strict ? " (strict)" : ""), rule.hourly, controls(rule)]))

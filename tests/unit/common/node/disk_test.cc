@@ -530,9 +530,7 @@ TEST_F(DiskTest, AGatewayStallsOthersWhileItsLogsAreFarBeyondItsBound) {
   EXPECT_TRUE(disk_->state().writable);
   EXPECT_TRUE(replies_.of<Retire>().empty());
   EXPECT_TRUE(finished(write({other.open(), maker_.samples(1, 10)})).ok());
-  EXPECT_TRUE(finished(write({test::SegmentMaker().samples(1, 10)})).ok())
-      << "a quiet node goes on";
-  EXPECT_TRUE(disk_->admit_client("house", 100).ok());
+  EXPECT_EQ(disk_->admit_client().error().reason, kWriteStall);
   ASSERT_TRUE(finished(write({}, stored)).ok());
   EXPECT_TRUE(finished(write({next})).ok());
 }

@@ -313,7 +313,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
 
   Random random_{static_cast<std::uint64_t>(GetParam())};
   // With every third seed, the index has room for only a few of the series.
-  Options limits_{.stream_series = GetParam() % 3 == 0 ? 4U : 1000U};
+  Options limits_{.writer_series = GetParam() % 3 == 0 ? 4U : 1000U};
   storage::Connection plain_;
   std::deque<Device> devices_;
   std::optional<query::Reader> reader_;

@@ -326,17 +326,6 @@ TEST_F(HistoryTest, ABoundTakesTheOldestRawReadingsAndLittleMore) {
 
 class HistorySharesTest : public HistoryTest {
  protected:
-  // Lowers the bound below the file's size, and returns the writers that flood it.
-  std::set<Writer> squeeze() {
-    pack({.bytes_max = 1'000'000});
-    std::set<Writer> floods;
-    const std::uint64_t bound = *store_->used_bytes() - 40'000;
-    pack({.bytes_max = bound, .on_burst = [&](const std::optional<Burst>& burst) {
-            if (burst) floods.insert(burst->writer);
-          }});
-    EXPECT_LE(*store_->used_bytes(), bound);
-    return floods;
-  }
   // Stores nine old days, and returns a bound that they just fit.
   std::uint64_t fill_hall() {
     for (int day = 1; day <= 9; ++day) write_noise(day, "hall", 4000);
@@ -345,57 +334,16 @@ class HistorySharesTest : public HistoryTest {
     define_for_token(origin_, 2);
     return *store_->used_bytes();
   }
-  std::optional<Burst::Response> response_of(const NodeId& self, std::uint64_t bound) {
-    std::optional<Burst::Response> response;
-    const auto note = [&](const std::optional<Burst>& burst) {
-      response = burst ? std::optional(burst->response) : std::nullopt;
-    };
-    pack({.bytes_max = bound, .self = self, .on_burst = note});
-    return response;
-  }
   std::string in_hall() { return answer("SELECT count(*) FROM air WHERE room = 'hall'"); }
 };
 
-TEST_F(HistorySharesTest, AFloodOfATokenPushesOutOnlyItsOwnReadings) {
-  for (int day = 1; day <= 9; ++day) write_noise(day, "hall", 4000);
-  pack();
-  ASSERT_TRUE(store_->pass(2 * kDay, {}).ok());
-  define_for_token(origin_, 2);
-  for (int day = 10; day < 17; ++day) write_noise(origin_, 2, day, "junk", 4000);
-  EXPECT_TRUE(squeeze().contains({origin_.log().node, "token2"}));
-  EXPECT_EQ(in_hall(), "36000");
-}
-
-TEST_F(HistorySharesTest, AFullBoundRefusesAFloodAndDeletesNothingForADay) {
+TEST_F(HistorySharesTest, ABoundTakesTheOldestReadingsWhoeverWroteThem) {
   const std::uint64_t bound = fill_hall();
-  const NodeId self = origin_.log().node;
-  write_noise(origin_, 2, 10, "junk", 4000);
-  pack({.bytes_max = bound, .self = self});
-  EXPECT_EQ(response_of(self, *store_->used_bytes() - 10'000), Burst::Response::tolerate);
-  for (int day = 11; day < 15; ++day) write_noise(origin_, 2, day, "junk", 4000);
-  EXPECT_EQ(response_of(self, bound), Burst::Response::refuse);
-  EXPECT_EQ(answer("SELECT count(*) FROM air"), "56000");
-
-  bool refused = false;
-  Options restarted{.bytes_max = bound, .self = self};
-  restarted.warning_time = kDay;
-  restarted.on_burst = [&](const std::optional<Burst>& burst) {
-    refused = burst && burst->response == Burst::Response::refuse;
-  };
-  pack(restarted);
-  EXPECT_TRUE(refused);
-
-  ASSERT_TRUE(store_->pass(2 * kDay, {}).ok());
-  EXPECT_EQ(response_of(self, bound), std::nullopt);
+  for (int day = 10; day < 13; ++day) write_noise(origin_, 2, day, "boat", 4000);
+  pack({.bytes_max = bound});
   EXPECT_LE(*store_->used_bytes(), bound);
-  EXPECT_EQ(answer("SELECT count(*) FROM air WHERE room = 'junk'"), "20000");
-}
-
-TEST_F(HistorySharesTest, AFloodAmongTheReadingsOfAnotherTakesNoneAlong) {
-  const std::uint64_t bound = fill_hall();
-  for (int day = 1; day <= 6; ++day) write_noise(origin_, 2, day, "hall", 4000);
-  EXPECT_EQ(response_of(NodeId{}, bound), Burst::Response::refuse);
-  EXPECT_EQ(in_hall(), "60000");
+  EXPECT_EQ(answer("SELECT count(*) FROM air WHERE room = 'boat'"), "12000");
+  EXPECT_NE(in_hall(), "36000");
 }
 
 TEST_F(HistorySharesTest, TheFirstDeletionWaitsForTheWarning) {
@@ -421,38 +369,22 @@ TEST_F(HistorySharesTest, ReportsAPointThatRemainsTwoRows) {
   EXPECT_EQ(split, "tank");
 }
 
-TEST_F(HistorySharesTest, ADeviceGainsNothingByInventingTokens) {
-  write_noise(1, "hall", 4000);
-  Origin other(*store_, 8);
-  for (unsigned id = 2; id < 12; ++id) {
-    define_for_token(other, id);
-    write_noise(other, id, id, "junk", 4000);
+TEST_F(HistorySharesTest, OnlyTheTokensOfAGatewayHaveTheirOwnQuotaOfSeries) {
+  const Options small{.writer_series = 10, .is_gateway = [this](const NodeId& node) {
+                        return node == origin_.log().node;
+                      }};
+  Origin device(*store_, 8);
+  for (Origin* const origin : {&origin_, &device}) {
+    for (unsigned id = 2; id < 5; ++id) {
+      define_for_token(*origin, id);
+      for (const std::string& room : numbered(std::to_string(id), 0, 12))
+        write_noise(*origin, id, 1, room, 1);
+      pack(small);
+    }
+    EXPECT_EQ(answer("SELECT count(*) FROM history_series WHERE NOT mixed"),
+              origin == &device ? "40" : "30");
   }
-  EXPECT_TRUE(squeeze().contains({other.log().node}));
-  EXPECT_EQ(in_hall(), "4000");
-}
-
-TEST_F(HistorySharesTest, ABacklogPushesOutTheOldestReadingsOfAll) {
-  Origin other(*store_, 8);
-  define_for_token(other, 1);
-  for (int day = 1; day <= 5; ++day) write_noise(day, "hall", 4000);
-  for (int day = 6; day <= 9; ++day) write_noise(other, 1, day, "boat", 4000);
-  pack();
-  ASSERT_TRUE(store_->pass(3 * kDay, {}).ok());
-  for (int day = 12; day > 9; --day) write_noise(other, 1, day, "boat", 4000);
-  EXPECT_TRUE(squeeze().empty());
-  EXPECT_EQ(answer("SELECT count(*) FROM air WHERE room = 'boat'"), "28000");
-}
-
-TEST_F(HistorySharesTest, AFullIndexStillTakesTheSeriesOfAnotherWriter) {
-  const Options small{.stream_series = 10, .all_series = 10};
-  append(kDayMicros, 5, numbered("junk", 0, 300));
-  origin_.flush();
-  pack(small);
-  define_for_token(origin_, 2);
-  for (const std::string& room : numbered("room", 0, 8)) write_noise(origin_, 2, 1, room, 1);
-  pack(small);
-  EXPECT_EQ(answer("SELECT count(*) FROM history_series WHERE NOT mixed"), "15");
+  EXPECT_EQ(answer("SELECT count(*) FROM air"), "72");
 }
 
 TEST_F(HistoryTest, AFewLateReadingsRewriteOnlyTheirChunks) {
@@ -501,7 +433,7 @@ TEST_F(HistoryTest, ALongTextStaysOutOfTheIndex) {
 
 TEST_F(HistoryTest, TooManySeriesAreStoredAndNamed) {
   write_chunks(1, 1);
-  Compactor compactor = *test::open_compactor(*store_, {.stream_series = 10});
+  Compactor compactor = *test::open_compactor(*store_, {.writer_series = 10});
   append(2 * kDayMicros, 5, numbered("car", 0, 300));
   append(2 * kDayMicros, 6, {"hall", "cellar"});
   origin_.flush();
@@ -510,15 +442,18 @@ TEST_F(HistoryTest, TooManySeriesAreStoredAndNamed) {
   EXPECT_EQ(answer("SELECT count(*) FROM air('latest')"), "302");
   EXPECT_EQ(answer("SELECT t FROM air('latest') WHERE room IN ('hall', 'cellar')"), "0.6 0.6");
   ASSERT_EQ(compactor.problems().size(), 1U);
-  EXPECT_EQ(compactor.problems()[0].code, "too_many_series");
-  EXPECT_THAT(compactor.problems()[0].cause, testing::AllOf(HasSubstr("air"), HasSubstr("room")));
+  EXPECT_EQ(compactor.problems()[0].code, "over_quota");
+  EXPECT_THAT(compactor.problems()[0].cause, HasSubstr("air"));
+  EXPECT_THAT(compactor.problems()[0].advice, HasSubstr("room"));
+  ASSERT_TRUE(compactor.tick(Instant() + std::chrono::hours(2), kStart).ok());
+  EXPECT_THAT(compactor.problems(), testing::IsEmpty());
 }
 
 TEST_F(HistoryTest, ManySeriesDoNotOutgrowASizeLimit) {
   constexpr std::uint64_t kBound = 1 << 20;
   for (int car = 0; car < 10'000; car += 1000) append(car, 5, numbered("car", car, 1000));
   origin_.flush();
-  pack({.bytes_max = kBound});
+  pack({.bytes_max = kBound, .writer_series = kBound / 8192});
   EXPECT_LT(*store_->used_bytes(), kBound / 3);
   EXPECT_EQ(answer("SELECT count(*) FROM air('latest')"), "10000");
   query::Reader reader = *query::Reader::open(path_);

@@ -299,21 +299,35 @@ TEST_F(CopierTest, RollupsFillOnlyTheHoursThatARestoredGatewayLacks) {
   EXPECT_THAT(new_.hours(), testing::StartsWith("6000.0 "));
 }
 
-TEST_F(CopierTest, AnHourThatARollupCannotCompleteKeepsItsReadingsAndWarns) {
+TEST_F(CopierTest, ARollupFillsAnHourThatIsHeldInPart) {
   write(kEntries);  // the last hour gets a second entry
   replicate(old_, {kEntries + 1, kEntries + 1});
   must(test::roll_up_until(old_.store));
+  replicate(new_, {kEntries - 1, kEntries - 1});
   replicate(new_, {kEntries + 1, kEntries + 1});
   pass(60);
-  EXPECT_THAT(new_.ask(), testing::StartsWith("1000 "));
-  EXPECT_THAT(new_.hours(),
-              testing::AllOf(testing::StartsWith(hours_), HasSubstr("lacks readings")));
-  EXPECT_EQ(new_.ask("SELECT '' || total(n) FROM air('1h', 'count') WHERE time <= " +
-                     std::to_string(end_of_hour(47))),
-            "47000.0");
+  EXPECT_THAT(new_.hours() + new_.problems(),
+              testing::AllOf(old_.hours(), testing::StartsWith("49000.0 ")));
+  EXPECT_THAT(new_.ask(), testing::StartsWith("1000 ")) << "the whole hour before stays raw";
   pages_ = 0;
   pass(100);
   EXPECT_EQ(pages_, 0);
+  new_.revoke({old_.id, {}});
+  pass();
+  EXPECT_THAT(new_.hours(),
+              testing::AllOf(testing::StartsWith("1000.0 "), HasSubstr("lacks readings")));
+}
+
+TEST_F(CopierTest, ARollupReplacesOurRollupOfAPartOfItsHour) {
+  write(kEntries);
+  replicate(old_, {kEntries + 1, kEntries + 1});
+  replicate(new_, {kEntries - 1, kEntries - 1});
+  replicate(new_, {kEntries + 1, kEntries + 1});
+  must(test::roll_up_until(old_.store));
+  must(test::roll_up_until(new_.store));
+  pass(60);
+  EXPECT_THAT(new_.hours() + new_.problems(),
+              testing::AllOf(old_.hours(), testing::StartsWith("49000.0 ")));
 }
 
 TEST_F(CopierTest, RollupsThatOverlapInPartNeverCountTwice) {
@@ -330,56 +344,6 @@ TEST_F(CopierTest, RollupsThatOverlapInPartNeverCountTwice) {
   });
   pass(100);
   EXPECT_THAT(new_.hours(), testing::AllOf(testing::StartsWith(hours_), HasSubstr("Damage")));
-}
-
-TEST_F(CopierTest, ReadingsReplaceCopiedRollupsIfTheRulesKeepThem) {
-  must(test::roll_up_until(old_.store, end_of_hour(30)));
-  join();
-  new_.copier.set_retention({[](auto&&...) { return Keep{.raw = std::chrono::hours(1)}; }});
-  pass();
-  EXPECT_EQ(new_.problems(), "");
-  new_.copier.set_retention({[](auto&&...) { return Keep(); }});
-  pass();
-  ASSERT_EQ(new_.problems(), "history_expired");
-  EXPECT_EQ(new_.copier.problems()[0].severity, Problem::Severity::notice);
-  old_.up = false;
-  restart(new_);
-  new_.copier.set_retention({[](auto&&...) { return Keep(); }});
-  pass(1);
-  EXPECT_EQ(new_.copier.problems().at(0).severity, Problem::Severity::warning);
-
-  CopyingGateway damaged(3), full(4);
-  for (CopyingGateway* const peer : {&damaged, &full}) {
-    EXPECT_THAT(new_.ask(), HasSubstr("Retention has deleted"));
-    replicate(*peer, {1, kEntries});
-    peer->compact();
-    if (peer == &damaged) peer->damage(1);
-    for (int i = 0; i < 30; ++i, now_ += std::chrono::seconds(1)) {
-      step(*peer, new_);
-      step(new_, *peer);
-      ASSERT_EQ(new_.hours(), hours_);
-    }
-  }
-  new_.compact();
-  EXPECT_EQ(new_.ask() + new_.problems(), whole_);
-}
-
-TEST_F(CopierTest, ReadingsThatTheSenderHadErasedComeFromAnotherPeer) {
-  join();
-  constexpr Duration kAge = std::chrono::seconds(1);
-  must(old_.store.pass(std::chrono::hours(1), {}));
-  old_.compactor.set_retention({[kAge](auto&&...) { return Keep{kAge, kAge}; }, kAge});
-  old_.compact();
-  new_.copier.set_retention({[](auto&&...) { return Keep(); }});
-  pass();
-  EXPECT_EQ(new_.problems(), "history_expired");
-  CopyingGateway full(3);
-  replicate(full, {1, kEntries});
-  for (int i = 0; i < 30; ++i, now_ += std::chrono::seconds(1)) {
-    step(full, new_);
-    step(new_, full);
-  }
-  EXPECT_EQ(new_.ask() + new_.problems(), whole_);
 }
 
 TEST_F(CopierTest, FollowersLearnOfACopy) {

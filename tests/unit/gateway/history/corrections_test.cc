@@ -262,7 +262,7 @@ class RandomCorrections : public CorrectedReadings, public testing::WithParamInt
 
 TEST_P(RandomCorrections, MatchPlainSqliteThroughCompactionAndRetention) {
   define(has_points());
-  const Options limits{.stream_series = is_indexed() ? 1000U : 2U, .merges = GetParam() % 2 == 1};
+  const Options limits{.writer_series = is_indexed() ? 1000U : 2U, .merges = GetParam() % 2 == 1};
   write_some(has_points() ? 2 : 1);
   deliver();
   for (int round = 0; round < 6 && !HasFailure(); ++round) {
@@ -345,19 +345,8 @@ TEST_F(CorrectedReadings, APurgeTakesItsReadingsWithThoseTheyReplacedAndNoOthers
   EXPECT_THAT(values(), ElementsAre("hall -99 -", "hall 21 -"));
 }
 
-TEST_F(CorrectedReadings, JunkDefinitionsCostNoReadingsAndAPurgeUnloadsThem) {
+TEST_F(CorrectedReadings, APurgeUnloadsJunkDefinitions) {
   define();
-  Random random(1);
-  for (std::int64_t entry = 0; entry < 40; ++entry) {
-    std::vector<Given> some;
-    for (std::int64_t i = 0; i < 500; ++i)
-      some.push_back(
-          {kStart + entry * 500 + i, "hall", static_cast<std::int64_t>(random.below(1ULL << 40))});
-    write(some);
-  }
-  deliver();
-  pack();
-  const std::uint64_t bound = *store_->used_bytes() + 100'000;
   for (std::uint64_t id = 3; id < 200; ++id) {
     StreamSchema junk{"junk", {}};
     for (int i = 0; i < 40; ++i)
@@ -371,21 +360,12 @@ TEST_F(CorrectedReadings, JunkDefinitionsCostNoReadingsAndAPurgeUnloadsThem) {
         origin_.append({storage::fleet::integers(9, {{kStart, std::vector<std::int64_t>(40)}})});
     deliver();
   };
-  const auto expect_problem = [&](Problem::Severity severity) {
-    Compactor compactor = *test::open_compactor(*store_, {.bytes_max = bound});
-    ASSERT_TRUE(compactor.compact_all(kStart).ok());
-    EXPECT_THAT(ask("SELECT count(*) || '' FROM air"), ElementsAre("20000"));
-    ASSERT_EQ(compactor.problems().size(), 1U);
-    EXPECT_EQ(compactor.problems()[0].code, "max_bytes_exceeded");
-    EXPECT_EQ(compactor.problems()[0].severity, severity);
-  };
   write_junk();
-  expect_problem(Problem::Severity::warning);
+  pack();
 
   correct("DELETE FROM junk");
   ASSERT_TRUE(record("purge", "[]", "1").ok());
   pack();
-  expect_problem(Problem::Severity::notice);
   storage::Connection db = storage::open_log_file(path_).value();
   EXPECT_FALSE(Catalog::load(db).value()->streams().contains("junk"));
   write_junk();

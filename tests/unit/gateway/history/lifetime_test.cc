@@ -245,7 +245,6 @@ class Lifetime : public testing::TestWithParam<bool> {
           if (&other != &gateway) peers.push_back({other.id});
         }
         gateway.copier->set_peers(peers);
-        gateway.copier->set_retention(gateway.compactor->retention());
         must(gateway.compactor->with_job(now_, [&](Job& job) -> Result<void> {
           DUNLIN_ASSIGN(const auto sent,
                         gateway.copier->step(job, steady_, std::exchange(gateway.inbox, {})));

@@ -90,7 +90,7 @@ class ReplacedPoints : public storage::fleet::FleetTest, public testing::WithPar
       if (stored_ && below(4) == 0) check_hours();
       return done;
     };
-    const Options options{.stream_series = is_irregular() ? 2U : 1000U,
+    const Options options{.writer_series = is_irregular() ? 2U : 1000U,
                           .merges = GetParam() % 4 >= 2,
                           .use_store = use_store};
     ASSERT_TRUE((expired ? test::roll_up_until(*store_, *expired, options)

@@ -47,6 +47,7 @@ TEST_F(RoomTest, WarnsOfANearBoundUntilTheSizeProvesSteady) {
 }
 
 TEST_F(RoomTest, SaysHowFarBackTheHistoryReaches) {
+  used_ = 960;
   Room::Taken taken;
   room_.note(now_, taken);
   const auto take = [&](int days_ago, bool rolled_up) {
@@ -66,6 +67,9 @@ TEST_F(RoomTest, SaysHowFarBackTheHistoryReaches) {
   EXPECT_THAT(said(1000), AllOf(StartsWith("!"), HasSubstr("will go next")));
   take(31, false);
   EXPECT_THAT(said(1000), AllOf(StartsWith("!"), HasSubstr("rollups to 2025-12-01")));
+  EXPECT_EQ(said(2000) + said(0), "") << "the bound was raised, or removed";
+  used_ = 500;
+  EXPECT_EQ(said(1000), "") << "retention has made room";
 }
 
 }  // namespace

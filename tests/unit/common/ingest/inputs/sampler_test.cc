@@ -160,6 +160,16 @@ class SamplerWithoutRoom : public SamplerTest {
 TEST_F(SamplerWithoutRoom, StoresTheKnownFieldsOfAFullStream) {
   ASSERT_TRUE(define("full", 256).ok());
   EXPECT_EQ(define("full", 257).error().code, Errc::invalid_argument);
+  for (int first = 250; first < 1500; first += 250) {
+    StreamSchema schema{"full", {}};
+    Rows rows(250);
+    rows.begin_row(first);
+    for (int i = first; i < first + 250; ++i) {
+      schema.fields.push_back({"f" + std::to_string(i), FieldType::int64});
+      rows.add_integer(0);
+    }
+    ASSERT_TRUE(database_->append(schema, rows).ok());
+  }
   expect_known_fields();
 }
 
