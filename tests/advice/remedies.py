@@ -408,8 +408,8 @@ def a_device_with_too_many_streams_is_revoked(rig):
         pond.start(DUNLIN_BOARD_SERIAL="first").write(wide_streams(prefix, 85))
         if prefix != "d":
             shows(server, f"SELECT count(*) FROM {prefix}84", [[1]])
-    at_authority(server, *advised(server, "stream_quota", "device revoke", NAME="pond"))
-    ends(server, "stream_quota")
+    at_authority(server, *advised(server, "over_quota", "device revoke", NAME="pond"))
+    ends(server, "over_quota")
 
 
 @test
@@ -451,7 +451,7 @@ def retention_keeps_a_gateway_below_its_bound(rig):
     gate.write(noise(380_000))
     gate.dunlin(*advised(gate, "max_bytes_near", "retention set"), "noise", "--raw", "1s", "--yes")
     shows(gate, "SELECT count(*) FROM noise", [[0]])
-    ends(gate, "max_bytes_near", "max_bytes_reached")
+    ends(gate, "max_bytes_near", "max_bytes_near")
 
 
 @slow

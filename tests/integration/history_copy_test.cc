@@ -137,7 +137,7 @@ TEST(HistoryCopy, FillsNewGatewaysOnlyFromOneThatManages) {
   Member& third = fleet.add_gateway({.name = "third"});
   DUNLIN_ASSERT_OK(third.start());
   const auto complains = [&] {
-    return third.get("/v1/status").body.find("history_missing") != std::string::npos;
+    return third.get("/v1/status").body.find("gateway_missing") != std::string::npos;
   };
   ASSERT_TRUE(eventually([&] { return complains() && lags(third); }, kLong)) << third.log();
   EXPECT_THAT(third.dunlin({"sql", "SELECT count(*) FROM stream_air"}).text,

@@ -481,15 +481,15 @@ TEST_F(Membership, ADeviceRunsNoCommandOfARevokedGatewayAndGetsANewState) {
   };
   ASSERT_TRUE(test::eventually(stores_command));
   ASSERT_EQ(dunlin({"device", "revoke", "thief", "--invalidate-all"}), 0);
-  ASSERT_TRUE(test::eventually([&] { return shows(a, "signer_revoked"); })) << a.log();
+  ASSERT_TRUE(test::eventually([&] { return shows(a, "not_managed"); })) << a.log();
   a.stop();
   ASSERT_TRUE(a.start().ok() && watch.start().ok());
-  EXPECT_TRUE(test::eventually([&] { return shows(watch, "signer_revoked"); })) << watch.log();
+  EXPECT_TRUE(test::eventually([&] { return shows(watch, "not_managed"); })) << watch.log();
 
   ASSERT_TRUE(heir.start().ok());  // its plan is empty
   EXPECT_TRUE(test::eventually([&] { return !stores_command(); })) << heir.log();
-  EXPECT_TRUE(test::eventually(
-      [&] { return !shows(a, "signer_revoked") && !shows(watch, "signer_revoked"); }));
+  EXPECT_TRUE(
+      test::eventually([&] { return !shows(a, "not_managed") && !shows(watch, "not_managed"); }));
   EXPECT_TRUE(test::eventually([&] {
     return heir.dunlin({"command", "run", "a", "flush"}).code == 0;
   }));

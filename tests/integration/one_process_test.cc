@@ -243,7 +243,7 @@ TEST(OneProcess, NamingABrokerMakesItTheGatewayOfAFleet) {
 
   home.configure([&](Member::Options& options) { options.broker_url.clear(); });
   DUNLIN_ASSERT_OK(home.reload());
-  EXPECT_THAT(problem_codes(home), HasSubstr("no_broker"));
+  EXPECT_THAT(problem_codes(home), HasSubstr("bad_configuration"));
 }
 
 TEST(OneProcess, AFleetWithCertificatesCertifiesItsKey) {

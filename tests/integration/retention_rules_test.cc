@@ -147,15 +147,15 @@ TEST(RetentionPolicies, TheStatusNamesRulesThatMissTheirReadings) {
   DUNLIN_ASSERT_OK(gateway.start());
   ASSERT_EQ(write_points(gateway, "tank v=1 0"), 204);
   ASSERT_EQ(gateway.dunlin({"retention", "set", "volts", "--raw", "1s", "--yes"}).code, 0);
-  EXPECT_TRUE(comes_to_answer(gateway, "/v1/status", "retention_unmatched"));
+  EXPECT_TRUE(comes_to_answer(gateway, "/v1/status", "bad_configuration"));
 
   ask_influxql(gateway, "CREATE RETENTION POLICY month ON home DURATION 30d REPLICATION 1 DEFAULT");
-  EXPECT_THAT(gateway.get("/v1/status").body, testing::Not(HasSubstr("policy_bypassed")));
+  EXPECT_THAT(gateway.get("/v1/status").body, testing::Not(HasSubstr("no_effect")));
   // Points of the policy's first minute do not count.
   ASSERT_TRUE(gateway.say("volts,_db=home v=2 " + std::to_string(utc_now() + 120'000'000) + "\n"));
-  EXPECT_TRUE(comes_to_answer(gateway, "/v1/status", "policy_bypassed"));
+  EXPECT_TRUE(comes_to_answer(gateway, "/v1/status", "no_effect"));
   EXPECT_TRUE(eventually([&] {
-    return gateway.get("/v1/status").body.find("retention_unmatched") == std::string::npos;
+    return gateway.get("/v1/status").body.find("bad_configuration") == std::string::npos;
   }));
 }
 

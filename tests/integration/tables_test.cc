@@ -442,7 +442,7 @@ TEST(SharedTables, ViewsReplicateAndWritesReadReadings) {
   EXPECT_THAT(run(gateway, "SELECT * FROM calibrated"), HasSubstr("calibrated"));
   ASSERT_EQ(van.dunlin({"reading", "append", "soil", "celsius=20.5"}).code, 0);
   ASSERT_TRUE(after_replication([&] {
-    return gateway.get_json("/v1/status").dump().find("table_name_taken") != std::string::npos &&
+    return gateway.get_json("/v1/status").dump().find("table_problem") != std::string::npos &&
            run(gateway, "SELECT * FROM soil").find("20.5") != std::string::npos;
   }));
   EXPECT_NE(gateway.dunlin({"sql", "DELETE FROM soil"}).code, 0);

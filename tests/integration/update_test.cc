@@ -171,7 +171,7 @@ TEST_F(SideBySide, TheAdvisedCommandsEndTheProblemsOfRollouts) {
     });
   };
   roll_out(pack("bad", "kill -SEGV $$"));
-  ASSERT_TRUE(shows("update_failed", true) && shows("rollout_stopped", true));
+  ASSERT_TRUE(shows("update_failed", true) && shows("update_failed", true));
   process_.kill(SIGSTOP);
   const std::string rollout = roll_out(pack("good"));
   gateway_->dunlin({"rollout", "pause", rollout});

@@ -76,7 +76,7 @@ def the_first_account_closes_loopback(rig):
     (gate.data / "users.json").write_text("{")
     gate.start()
     same("a damaged file", [rights(ada), rights(local)], [NOTHING, NOTHING])
-    expect(gate.problems("users_damaged"), "the status is silent")
+    expect(gate.problems("file_damaged"), "the status is silent")
     gate.kill()
     shutil.rmtree(gate.data)
     gate.dunlin("snapshot", "restore", "copy")

@@ -195,7 +195,7 @@ def corrections_cover_withheld_readings():
     boot(device).write("flow v=2i")
     boot(device)
     await_values(query, [2])
-    expect("budget_uncounted" not in str(device.ask("/v1/status")), "a restart counts as a restore")
+    expect("budget_low" not in str(device.ask("/v1/status")), "a restart counts as a restore")
     epoch = server.sql("SELECT epoch FROM stream_flow WHERE v = 1")[0][0]
     # The broker hides, because restarting the device would summarise the readings before they move.
     device.kill()
@@ -212,7 +212,7 @@ def corrections_cover_withheld_readings():
     device.write("door v=1i")  # an alarm connects at once
     moved = f"SELECT count(*) FROM stream_flow WHERE epoch != '{epoch}'"
     rig.eventually(lambda: same("moved readings", device.sql(moved), [[4000]]))
-    expect("budget_uncounted" in str(device.ask("/v1/status")), "the budget seems exact")
+    expect("budget_low" in str(device.ask("/v1/status")), "the budget seems exact")
     device.config.write_text(device.config.read_text().replace(budget, ""))
     boot(device)  # releases the raw readings
     await_values(query + " WHERE v = 0", [4001])

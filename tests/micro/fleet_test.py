@@ -63,11 +63,11 @@ def shows(query, wanted):
 
 
 def has_problems(*wanted):
-    """Leaves out `time_unknown`, which comes with a delay and has its own check."""
+    """Leaves out `times_uncertain`, which comes with a delay and has its own check."""
     def find():
         problems = json.loads(rig.run("dunlin", "status", "--json", "--config", server.config).stdout)
         return sorted(each["code"] for each in problems["problems"] + problems["notices"]
-                      if each["code"] != "time_unknown")
+                      if each["code"] != "times_uncertain")
     becomes("problems", find, sorted(wanted))
 
 
@@ -239,7 +239,7 @@ def two_overflows_count_exactly():
         overflow(tiny)
         check_losses(tiny)
     has_problems("lost")
-    becomes("no time", lambda: [each["name"] for each in server.problems("time_unknown")], ["shed"])
+    becomes("no time", lambda: [each["name"] for each in server.problems("times_uncertain")], ["shed"])
 
 
 def a_deletion_spares_later_readings_without_a_time():

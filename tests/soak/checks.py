@@ -13,8 +13,8 @@ from support import TIMEOUT_SECONDS, Unavailable, eventually, expect, say
 
 HOUR_US = 3600 * 10**6
 # Notices that rightly outlast their cause.
-LASTING_NOTICES = {"sending_summaries", "budget_uncounted", "purged", "forked", "readings_refused",
-                   "table_changes_revoked"}
+LASTING_NOTICES = {"sending_summaries", "budget_low", "purged", "forked", "readings_refused",
+                   "tables_merged"}
 # The workload rewrites these points, and ClickHouse keeps a row for each write.
 REWRITTEN = ("The sink clickhouse may keep earlier values of points that were written again, "
              'as in the stream "power".')

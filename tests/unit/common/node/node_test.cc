@@ -677,7 +677,7 @@ TEST_F(NodeTest, SaysThatAStreamHasNoRoomForItsLabels) {
   for (int i = 0; i < 200; ++i) schema.fields.emplace_back(field).name = std::to_string(i);
   ASSERT_TRUE(node_->append(schema, Rows(200), false, {}).ok());
   ASSERT_TRUE(eventually([&] { return node_->report().problems.size() == 1; }));
-  EXPECT_EQ(node_->report().problems[0].code, "labels_dropped");
+  EXPECT_EQ(node_->report().problems[0].code, "readings_refused");
 }
 
 TEST_F(NodeTest, RefusesAPeerOfAnOlderProtocolAndListsItWhileItIsOnline) {
@@ -696,7 +696,7 @@ TEST_F(NodeTest, RefusesAPeerOfAnOlderProtocolAndListsItWhileItIsOnline) {
     wire_->deliver(topic, older(peer.hello()));
     ASSERT_TRUE(eventually([&] { return node_->report().problems.size() == 1; }));
     const NodeReport report = node_->report();
-    EXPECT_EQ(report.problems[0].code, "other_protocol");
+    EXPECT_EQ(report.problems[0].code, "version_mismatch");
     EXPECT_NE(report.problems[0].cause.find("pond"), std::string::npos);
     EXPECT_TRUE(report.stats.refused.contains("unsupported"));
     EXPECT_EQ(report.nodes.size(), 1U);

@@ -370,14 +370,14 @@ TEST_F(CopierTest, WithoutAManagingPeerAnswersNameTheLackForEver) {
   pass();
   EXPECT_THAT(new_.ask(),
               testing::AllOf(testing::StartsWith("3000 "), HasSubstr("lacks readings")));
-  EXPECT_EQ(new_.problems(), "history_missing");
+  EXPECT_EQ(new_.problems(), "gateway_missing");
   EXPECT_EQ(new_.store.state(log())->missing(), to_set({1, kEntries - 3}));
 
   for (const int days : {6, 8}) {
     new_.ahead = std::chrono::days(days);
     restart(new_);
     pass();
-    ASSERT_EQ(new_.problems(), "history_missing");
+    ASSERT_EQ(new_.problems(), "gateway_missing");
     EXPECT_EQ(new_.copier.problems()[0].severity == Problem::Severity::notice, days == 8);
     EXPECT_THAT(new_.ask(), HasSubstr("lacks readings"));
   }
@@ -385,7 +385,7 @@ TEST_F(CopierTest, WithoutAManagingPeerAnswersNameTheLackForEver) {
 
 TEST_F(CopierTest, ALogThatNeverArrivesIsMissing) {
   pass(60);
-  EXPECT_EQ(new_.problems(), "history_missing");
+  EXPECT_EQ(new_.problems(), "gateway_missing");
   replicate(new_, {1, kEntries});
   pass();
   EXPECT_EQ(new_.ask() + new_.problems(), whole_);
@@ -519,7 +519,7 @@ TEST_F(CopierTest, RefusesChunksThatContradictTheirDescription) {
     forge_ = each;
     restart(new_);
     pass_pages(1);
-    EXPECT_THAT(new_.problems(), HasSubstr("history_peer_failed")) << &each - forgeries.data();
+    EXPECT_THAT(new_.problems(), HasSubstr("gateway_missing")) << &each - forgeries.data();
     EXPECT_THAT(new_.ask(), testing::AllOf(testing::StartsWith("3000 "), HasSubstr("lacks")));
   }
 }
@@ -528,13 +528,13 @@ TEST_F(CopierTest, AFailureEndsWithTheRevocationOfThePeerOrOfTheDevice) {
   join();
   forge_ = [](ChunkRecord& chunk) { chunk.readings += 1; };
   pass_pages(1);
-  ASSERT_THAT(new_.problems(), HasSubstr("history_peer_failed"));
+  ASSERT_THAT(new_.problems(), HasSubstr("gateway_missing"));
   new_.revoke({log().node, {}});
   pass(15);
   EXPECT_EQ(new_.problems(), "");
   new_.inbox = {{old_.id, {0xff}}};
   step(new_, old_);
-  ASSERT_EQ(new_.problems(), "history_peer_failed");
+  ASSERT_EQ(new_.problems(), "gateway_missing");
   new_.revoke({old_.id, {}});
   step(new_, old_);
   EXPECT_EQ(new_.problems(), "");

@@ -36,7 +36,7 @@ TEST_F(RoomTest, WarnsTwoWeeksAheadAndIgnoresAnImport) {
   EXPECT_NEAR(room_.bytes_per_day().value(), 24'000, 1);
   EXPECT_EQ(said(used_ + 15 * 24'000) + said(0, 15 * 24'000), "");
   EXPECT_THAT(said(used_ + 240'000), AllOf(StartsWith("!max_bytes_near"), HasSubstr("10 days")));
-  EXPECT_THAT(said(used_ + 240'000, 72'000), AllOf(StartsWith("!disk_fills"), HasSubstr("3 days")));
+  EXPECT_THAT(said(used_ + 240'000, 72'000), AllOf(StartsWith("!disk_low"), HasSubstr("3 days")));
 }
 
 TEST_F(RoomTest, WarnsOfANearBoundUntilTheSizeProvesSteady) {
@@ -58,10 +58,10 @@ TEST_F(RoomTest, SaysHowFarBackTheHistoryReaches) {
     room_.note(now_, taken);
   };
   take(2, true);
-  EXPECT_THAT(said(1000), AllOf(StartsWith("!max_bytes_reached"), HasSubstr("back to 2025-12-30")));
+  EXPECT_THAT(said(1000), AllOf(StartsWith("!max_bytes_near"), HasSubstr("back to 2025-12-30")));
   EXPECT_THAT(said(1000), HasSubstr("Earlier ones may remain"));
   grow(25, 0);
-  EXPECT_THAT(said(1000), StartsWith("max_bytes_reached"));
+  EXPECT_THAT(said(1000), StartsWith("max_bytes_near"));
   taken.rollup_bytes = 600;
   take(1, true);
   EXPECT_THAT(said(1000), AllOf(StartsWith("!"), HasSubstr("will go next")));

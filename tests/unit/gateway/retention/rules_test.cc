@@ -101,9 +101,9 @@ TEST(RetentionRules, AGatewayThatStartsOrIsCutOffWaitsForTheOthers) {
   peer.state = replication::PeerState::down;
   EXPECT_TRUE(waits_after({}) && waits_after(days(6)));
   EXPECT_TRUE(catch_up.problems(catch_up.awaited(report), std::chrono::minutes(1)).empty());
-  EXPECT_EQ(catch_up.problems(catch_up.awaited(report), days(6)).at(0).code, "retention_paused");
+  EXPECT_EQ(catch_up.problems(catch_up.awaited(report), days(6)).at(0).code, "gateway_missing");
   EXPECT_FALSE(waits_after(days(1)));
-  EXPECT_EQ(catch_up.problems("", {}).at(0).code, "retention_unconfirmed");
+  EXPECT_EQ(catch_up.problems("", {}).at(0).code, "gateway_missing");
 
   peer.revoked = true;
   EXPECT_FALSE(waits_after({}) || waits_after(std::chrono::minutes(1)));

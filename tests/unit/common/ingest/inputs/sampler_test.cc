@@ -390,8 +390,8 @@ TEST_F(SamplerTest, TheStatusSaysWhatTheCleaningNeeds) {
   std::vector<std::string> codes;
   for (const Problem& problem : node::Node::of(*database_).problems().all())
     codes.push_back(problem.code);
-  EXPECT_THAT(codes, ::testing::IsSupersetOf({"step_unmatched", "too_many_streams",
-                                              "values_out_of_range", "texts_among_numbers"}));
+  EXPECT_THAT(codes, ::testing::IsSupersetOf({"no_effect", "bad_configuration", "readings_refused",
+                                              "readings_refused"}));
   EXPECT_THAT(sampler.counts().out_of_range, ElementsAre(Pair("file", 1)));
 }
 

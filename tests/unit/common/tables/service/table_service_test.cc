@@ -89,7 +89,7 @@ TEST_F(TableServiceTest, AnEntryThatTakesTooLongWaitsAlone) {
       EXPECT_TRUE(feed.poll().ok());
       while (feed.step().value()) continue;
     }
-    return std::ranges::count(feed.problems().value(), "table_changes_wait", &Problem::code);
+    return std::ranges::count(feed.problems().value(), "table_problem", &Problem::code);
   };
   EXPECT_EQ(waiting_with({}), 1);
   EXPECT_EQ(text("SELECT key FROM kv"), "later");
@@ -135,7 +135,7 @@ TEST_F(TableServiceTest, TheStatusSaysForAWeekThatARevocationTookChangesBack) {
             {.data_dir = folder_.path(), .self = self, .now = [day] { return day * kUtcDay; }})
             .value();
     EXPECT_TRUE(feed.poll().ok());
-    return std::ranges::count(feed.problems().value(), "table_changes_revoked", &Problem::code);
+    return std::ranges::count(feed.problems().value(), "tables_merged", &Problem::code);
   };
   EXPECT_EQ(notices({{thief.log().epoch, kTablesTrack, 1, {}}}, 1), 0);
   EXPECT_EQ(notices({}, 1), 1);
@@ -147,7 +147,7 @@ TEST_F(TableServiceTest, TheStatusNamesOrphans) {
   write("PRAGMA foreign_keys = OFF; INSERT INTO b VALUES(1, 2)");
   tables_.reset();
   auto feed = TableFeed::open({.data_dir = folder_.path(), .self = node_->tables_log()}).value();
-  EXPECT_EQ(std::ranges::count(feed.problems().value(), "table_orphans", &Problem::code), 1);
+  EXPECT_EQ(std::ranges::count(feed.problems().value(), "tables_merged", &Problem::code), 1);
 }
 
 TEST_F(TableServiceTest, QueriesSeeTablesBesideTheLog) {

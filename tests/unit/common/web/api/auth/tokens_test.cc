@@ -45,7 +45,7 @@ TEST(AccessTokens, ADamagedFileIsReportedAndNotOverwritten) {
   const test::TempDir folder;
   for (const char* text : {"", "{", "[]", R"({"tokens": [{"name": 1}]})"}) {
     AccessTokens tokens(folder.write("tokens.json", text));
-    EXPECT_EQ(tokens.problems().at(0).code, "tokens_damaged") << text;
+    EXPECT_EQ(tokens.problems().at(0).code, "file_damaged") << text;
     EXPECT_EQ(tokens.add({"a", true}).error().code, Errc::corrupt);
     EXPECT_FALSE(tokens.find("dunlin_"));
   }

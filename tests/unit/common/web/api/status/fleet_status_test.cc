@@ -68,7 +68,7 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   add(PeerState::down).revoked = true;
   EXPECT_THAT(codes(), ElementsAre("cloned", "certificate_expired", "turned_away", "behind",
                                    "disk_low", "clock_skew", "certificate_expiring", "offline"));
-  EXPECT_THAT(codes("notices"), ElementsAre("lost", "forked", "readings_refused", "stream_silent"));
+  EXPECT_THAT(codes("notices"), ElementsAre("lost", "forked", "readings_refused", "sensor_silent"));
   EXPECT_EQ(status()["devices"], 11);
   EXPECT_EQ(status()["reporting"], 10);
   EXPECT_EQ(status()["attention"], 8);
@@ -80,7 +80,7 @@ TEST_F(FleetStatusTest, JudgesAMicrocontrollerByItsOwnLimits) {
   board.storage = {1 << 20, 4096, 0};  // as reported before the last Ack
   EXPECT_THAT(codes(), ElementsAre());
   board.logs.push_back({.missing_entries = 1});
-  EXPECT_THAT(codes(), ElementsAre("flash_low"));
+  EXPECT_THAT(codes(), ElementsAre("behind"));
   board.storage->free_bytes = 1 << 19;
   board.certified_until = report_.now.utc + 1;
   board.inputs.problems = {{"no_ack", "", false}, {"storage_failed", "", false}};
@@ -104,7 +104,7 @@ TEST_F(FleetStatusTest, NamesABrokerThatDeliversNothing) {
   report_.stats.traffic[{.message = "hello"}].messages = 1;
   EXPECT_THAT(codes(), ElementsAre());
   report_.stats.traffic[{.message = "roster"}].messages = 1;
-  EXPECT_THAT(codes(), ElementsAre("broker_silent"));
+  EXPECT_THAT(codes(), ElementsAre("broker_not_connected"));
   report_.stats.traffic[{.received = true, .message = "hello"}].messages = 1;
   EXPECT_THAT(codes(), ElementsAre());
 }
@@ -112,14 +112,14 @@ TEST_F(FleetStatusTest, NamesABrokerThatDeliversNothing) {
 TEST_F(FleetStatusTest, ListsAProblemUnderTheNodeThatHasIt) {
   ProblemList list;
   list.set("rules", {Problem::Severity::critical, "rule_firing", "", "", 0, add().node});
-  list.set("reload", {Problem::Severity::warning, "not_reloaded", "", ""});
+  list.set("reload", {Problem::Severity::warning, "bad_configuration", "", ""});
   report_.problems = list.all();
-  EXPECT_THAT(codes(), ElementsAre("rule_firing", "not_reloaded"));
+  EXPECT_THAT(codes(), ElementsAre("rule_firing", "bad_configuration"));
   EXPECT_EQ(status()["problems"][0]["node"], report_.nodes[1].node.to_string());
   EXPECT_EQ(status()["attention"], 2);
   list.clear("rules");
   report_.problems = list.all();
-  EXPECT_THAT(codes(), ElementsAre("not_reloaded"));
+  EXPECT_THAT(codes(), ElementsAre("bad_configuration"));
 }
 
 TEST_F(FleetStatusTest, QuotesWhatADeviceReportsAndHidesItsInternalStream) {
