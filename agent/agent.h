@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/node/daemon/program.h"
+#include "common/daemon/program.h"
 
 namespace dunlin::agent {
 

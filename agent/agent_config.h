@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
+#include "common/daemon/node_config.h"
 #include "common/fleet/desired_state.h"
-#include "common/ingest/inputs/input.h"
-#include "common/node/daemon/node_config.h"
+#include "common/inputs/input.h"
 
 namespace dunlin::agent {
 

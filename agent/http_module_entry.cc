@@ -1,6 +1,6 @@
 // The entry points of dunlin-agent-http.so; modules.cc calls them.
+#include "common/http/sensor_port.h"
 #include "common/web/api/http_api.h"
-#include "common/web/http/sensor_port.h"
 
 extern "C" __attribute__((visibility("default"))) void dunlin_start_http_api(
     dunlin::feature::Context& context, dunlin::Result<dunlin::api::HttpApi*>& result) {

@@ -3,9 +3,9 @@
 #include <memory>
 #include <string>
 
-#include "common/ingest/inputs/http/http.h"
+#include "common/daemon/node_config.h"
+#include "common/inputs/http/http.h"
 #include "common/node/change_log.h"
-#include "common/node/daemon/node_config.h"
 #include "common/web/api/http_api.h"
 
 namespace dunlin::agent {

@@ -1,5 +1,5 @@
 // The entry point of dunlin-agent-tables.so; modules.cc calls it.
-#include "common/node/daemon/node_config.h"
+#include "common/daemon/node_config.h"
 #include "common/tables/service/table_service.h"
 
 extern "C" __attribute__((visibility("default"))) void dunlin_start_tables(

@@ -1,16 +1,23 @@
-# Each folder makes a library. ARCHITECTURE.md says which may use which.
-foreach(folder
+# Each folder makes a library, and may include only the folders before it.
+# tests/unit/architecture_test.cc enforces this list.
+set(layers
     base base/config base/telemetry
     core/log core/codec core/replication
     security
     storage
+    formats
     series
-    query query/export query/influxql
-    tables
+    query query/output query/export query/influxql
     rules
     fleet fleet/update
-    node node/transport node/daemon node/feature
-    ingest/formats ingest/inputs
-    web/http web/client web/console web/api)
+    http
+    node/transport node
+    tables tables/service
+    client
+    daemon
+    feature
+    inputs
+    web/console web/api)
+foreach(folder ${layers})
   add_subdirectory(${folder})
 endforeach()

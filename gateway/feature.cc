@@ -1,6 +1,6 @@
 #include "gateway/feature.h"
 
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::gateway {
 

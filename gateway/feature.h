@@ -3,8 +3,8 @@
 #include <functional>
 
 #include "common/base/config/table.h"
-#include "common/node/feature/context.h"
-#include "common/series/rewrite.h"
+#include "common/feature/context.h"
+#include "common/series/corrections/rewrite.h"
 #include "common/tables/service/agreement.h"
 
 namespace dunlin::gateway {

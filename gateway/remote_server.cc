@@ -6,7 +6,7 @@
 #include "common/base/config/tree.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 #include "gateway/curl_list.h"
 

@@ -28,7 +28,7 @@ function(dunlin_tests name)
   if(DUNLIN_SANITIZE STREQUAL "thread")  # the other folders have no threads
     list(FILTER sources INCLUDE REGEX "/(agent|api|daemon|feature|http|node|service|telemetry|transport)/")
   elseif(CMAKE_CROSSCOMPILING)  # these folders depend on word size, floating point or system calls
-    list(FILTER sources INCLUDE REGEX "/unit/common/(base|core/codec|core/log|ingest|query|security|series|storage)/|/(change|envelope)_test")
+    list(FILTER sources INCLUDE REGEX "/unit/common/(base|core/codec|core/log|formats|inputs|query|security|series|storage)/|/(change|envelope)_test")
   endif()
   if(NOT sources)
     return()

@@ -9,8 +9,8 @@
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/service_manager.h"
 #include "common/fleet/plan.h"
-#include "common/node/daemon/service_manager.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::agent {

@@ -6,7 +6,7 @@
 #include "agent/agent_config.h"
 #include "common/base/file_descriptor.h"
 #include "common/fleet/report.h"
-#include "common/ingest/inputs/sampler.h"
+#include "common/inputs/sampler.h"
 #include "common/node/node.h"
 
 namespace dunlin::agent {

@@ -3,7 +3,7 @@
 #include <atomic>
 
 #include "agent/manage/device.h"
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 
 namespace dunlin::agent {
 

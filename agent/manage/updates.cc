@@ -10,7 +10,7 @@
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/node/daemon/service_manager.h"
+#include "common/daemon/service_manager.h"
 
 namespace dunlin::agent {
 

@@ -11,8 +11,8 @@
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
-#include "common/core/replication/authority_relay.h"
 #include "common/core/replication/envelope.h"
+#include "common/core/replication/peers/authority_relay.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::cli {

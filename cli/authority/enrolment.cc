@@ -7,10 +7,10 @@
 #include "cli/authority/join_tokens.h"
 #include "cli/authority/remote_node.h"
 #include "common/base/wall_clock.h"
+#include "common/http/json_text.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -14,7 +14,7 @@
 #include "common/base/units.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
-#include "common/web/http/json_text.h"
+#include "common/http/json_text.h"
 
 namespace dunlin::cli {
 

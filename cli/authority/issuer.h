@@ -7,7 +7,7 @@
 
 #include "cli/authority/join_tokens.h"
 #include "common/base/telemetry/rate_limit.h"
-#include "common/web/http/message.h"
+#include "common/http/message.h"
 
 namespace dunlin::cli {
 

@@ -9,9 +9,9 @@
 #include "common/base/check.h"
 #include "common/base/owned.h"
 #include "common/base/wall_clock.h"
+#include "common/http/tls.h"
 #include "common/node/transport/mqtt/tcp_sockets.h"
 #include "common/security/reserved_names.h"
-#include "common/web/http/tls.h"
 
 namespace dunlin::cli {
 

@@ -6,9 +6,9 @@
 #include <variant>
 #include <vector>
 
+#include "common/client/node_client.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/security/certificate.h"
-#include "common/web/client/node_client.h"
 
 struct ssl_ctx_st;
 struct ssl_st;

@@ -5,7 +5,7 @@
 
 #include "common/base/text.h"
 #include "common/core/log/limits.h"
-#include "common/web/http/json_text.h"
+#include "common/http/json_text.h"
 
 namespace dunlin::cli {
 

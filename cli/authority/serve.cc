@@ -10,8 +10,8 @@
 #include "cli/authority/issuer.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/http/server.h"
 #include "common/node/local_socket.h"
-#include "common/web/http/server.h"
 
 namespace dunlin::cli {
 

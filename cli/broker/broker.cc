@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "common/base/host_port.h"
+#include "common/daemon/broker_access.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/update/transfer.h"
-#include "common/node/daemon/broker_access.h"
 #include "common/node/history_topic.h"
 #include "common/node/topics.h"
 

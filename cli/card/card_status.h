@@ -3,7 +3,7 @@
 #include <optional>
 #include <string>
 
-#include "common/node/daemon/health.h"
+#include "common/daemon/health.h"
 
 namespace dunlin::card {
 

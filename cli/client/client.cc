@@ -13,12 +13,12 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/query/warnings_json.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
-#include "common/series/read_set.h"
+#include "common/series/warnings/read_set.h"
 
 namespace dunlin::cli {
 

@@ -1,9 +1,9 @@
 #pragma once
 
 #include "cli/client/target.h"
+#include "common/client/node_client.h"
 #include "common/query/row_sink.h"
 #include "common/tables/service/sql_json.h"
-#include "common/web/client/node_client.h"
 
 namespace dunlin::cli {
 

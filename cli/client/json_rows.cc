@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "common/web/http/message.h"
+#include "common/http/message.h"
 
 namespace dunlin::cli {
 

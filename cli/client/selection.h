@@ -3,7 +3,7 @@
 #include "cli/client/client.h"
 #include "common/base/time.h"
 #include "common/base/time_zone.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

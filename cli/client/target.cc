@@ -11,10 +11,10 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
-#include "common/node/daemon/node_config.h"
+#include "common/daemon/node_config.h"
+#include "common/http/json_text.h"
 #include "common/node/local_socket.h"
 #include "common/security/private_file.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -14,6 +14,7 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/core/codec/log_state_codec.h"
+#include "common/http/message.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
 #include "common/series/snapshot_note.h"
@@ -23,7 +24,6 @@
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
-#include "common/web/http/message.h"
 
 namespace dunlin::cli {
 

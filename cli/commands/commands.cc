@@ -7,7 +7,7 @@
 #include "common/base/files.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

@@ -5,7 +5,7 @@
 
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/query/warnings_json.h"
 
 namespace dunlin::cli {

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "cli/commands/node_command.h"
-#include "common/series/read_set.h"
-#include "common/web/client/lateness.h"
+#include "common/client/lateness.h"
+#include "common/series/warnings/read_set.h"
 
 namespace dunlin::cli {
 

@@ -2,8 +2,8 @@
 #include <memory>
 
 #include "cli/commands/node_command.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/web/http/json_text.h"
+#include "common/http/json_text.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

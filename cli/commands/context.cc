@@ -4,7 +4,7 @@
 
 #include "cli/client/target.h"
 #include "cli/commands/node_command.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
 
 namespace dunlin::cli {
 

@@ -12,7 +12,7 @@
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/interval_set.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
 
 namespace dunlin::cli {
 

@@ -20,11 +20,11 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/admission.h"
 #include "common/core/log/limits.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/http/json_text.h"
 #include "common/node/transport/mqtt/broker_url.h"
+#include "common/query/output/format_table.h"
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -12,10 +12,10 @@
 #include "cli/server/server.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/node_config.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/node_config.h"
+#include "common/daemon/print_sql.h"
 #include "common/node/transport/mqtt/proxy.h"
+#include "common/query/output/format_table.h"
 #include "common/storage/file_version.h"
 
 namespace dunlin::cli {

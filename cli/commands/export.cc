@@ -9,8 +9,8 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/time_zone.h"
-#include "common/ingest/formats/export_format.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
+#include "common/query/output/export_format.h"
 
 namespace dunlin::cli {
 

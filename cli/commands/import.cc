@@ -19,10 +19,10 @@
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
-#include "common/ingest/formats/csv_layout.h"
-#include "common/ingest/formats/field_spec.h"
-#include "common/ingest/formats/text.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
+#include "common/formats/csv_layout.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/text.h"
 
 namespace dunlin::cli {
 

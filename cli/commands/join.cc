@@ -21,10 +21,10 @@
 #include "common/base/files.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/health.h"
-#include "common/node/daemon/renewal.h"
+#include "common/daemon/health.h"
+#include "common/daemon/renewal.h"
 #include "common/node/transport/mqtt/proxy.h"
+#include "common/query/output/format_table.h"
 #include "common/security/board.h"
 #include "common/security/private_file.h"
 

@@ -4,8 +4,8 @@
 #include <cstdio>
 
 #include "cli/commands/node_command.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

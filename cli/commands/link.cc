@@ -6,8 +6,8 @@
 #include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/print_sql.h"
 #include "common/fleet/link_commands.h"
-#include "common/node/daemon/print_sql.h"
 
 namespace dunlin::cli {
 

@@ -6,8 +6,8 @@
 #include "cli/commands/node_command.h"
 #include "common/base/data_files.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
+#include "common/query/output/format_table.h"
 #include "common/storage/quarantine.h"
 #include "common/storage/schema.h"
 

@@ -8,7 +8,7 @@
 #include "cli/commands/node_command.h"
 #include "common/base/data_files.h"
 #include "common/base/wall_clock.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/inspect.h"
 
 namespace dunlin::cli {

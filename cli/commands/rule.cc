@@ -7,7 +7,7 @@
 #include "common/base/config/nearest.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/rules/condition.h"
 #include "common/rules/silence.h"
 

@@ -6,9 +6,9 @@
 #include "common/base/files.h"
 #include "common/base/ids.h"
 #include "common/base/text.h"
+#include "common/daemon/print_sql.h"
 #include "common/fleet/report.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

@@ -1,9 +1,9 @@
 #include "cli/commands/scope.h"
 
 #include "common/base/config/nearest.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/print_sql.h"
-#include "common/web/http/message.h"
+#include "common/daemon/print_sql.h"
+#include "common/http/message.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

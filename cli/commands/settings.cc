@@ -5,8 +5,8 @@
 #include "cli/commands/terminal.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/plan.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/ingest/inputs/settings_check.h"
+#include "common/inputs/settings_check.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

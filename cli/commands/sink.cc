@@ -6,7 +6,7 @@
 #include "common/base/config/nearest.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

@@ -8,8 +8,8 @@
 #include "cli/client/selection.h"
 #include "common/base/config/nearest.h"
 #include "common/base/text.h"
+#include "common/http/json_text.h"
 #include "common/query/query.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -6,8 +6,8 @@
 #include "cli/commands/node_command.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

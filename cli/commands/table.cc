@@ -12,7 +12,7 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/correction_request.h"
 #include "common/query/sql/statement.h"
 #include "common/storage/row_values.h"

@@ -14,7 +14,7 @@
 #include <optional>
 
 #include "common/base/file_descriptor.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::cli {

@@ -5,7 +5,7 @@
 
 #include "cli/commands/node_command.h"
 #include "cli/commands/terminal.h"
-#include "common/node/daemon/print_sql.h"
+#include "common/daemon/print_sql.h"
 
 namespace dunlin::cli {
 

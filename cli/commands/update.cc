@@ -5,7 +5,7 @@
 #include "cli/client/publisher.h"
 #include "cli/commands/scope.h"
 #include "common/base/units.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

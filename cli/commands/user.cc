@@ -7,9 +7,9 @@
 #include "cli/commands/node_command.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/node/daemon/print_sql.h"
-#include "common/web/http/json_text.h"
+#include "common/daemon/print_sql.h"
+#include "common/http/json_text.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 

@@ -7,8 +7,8 @@
 #include "agent/updater/boot_files.h"
 #include "cli/image/command.h"
 #include "cli/image/files.h"
-#include "common/ingest/inputs/attach.h"
-#include "common/ingest/inputs/chips.h"
+#include "common/inputs/attach.h"
+#include "common/inputs/chips.h"
 
 namespace dunlin::image {
 

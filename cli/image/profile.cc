@@ -6,7 +6,7 @@
 
 #include "common/base/config/nearest.h"
 #include "common/base/config/table.h"
-#include "common/ingest/inputs/input.h"
+#include "common/inputs/input.h"
 
 namespace dunlin::image {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/text.h"
-#include "common/ingest/formats/export_format.h"
-#include "common/ingest/formats/text.h"
+#include "common/formats/text.h"
+#include "common/query/output/export_format.h"
 
 namespace dunlin::cli {
 

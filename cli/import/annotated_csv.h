@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/base/time_parser.h"
-#include "common/ingest/formats/csv_layout.h"
+#include "common/formats/csv_layout.h"
 
 namespace dunlin::cli {
 

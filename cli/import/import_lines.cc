@@ -7,7 +7,7 @@
 #include "cli/import/field_joiner.h"
 #include "cli/import/point_line.h"
 #include "common/core/log/points.h"
-#include "common/ingest/formats/export_format.h"
+#include "common/query/output/export_format.h"
 
 namespace dunlin::cli {
 

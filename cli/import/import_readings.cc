@@ -14,9 +14,9 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
-#include "common/ingest/formats/csv_layout.h"
-#include "common/ingest/formats/text.h"
-#include "common/ingest/inputs/input.h"
+#include "common/formats/csv_layout.h"
+#include "common/formats/text.h"
+#include "common/inputs/input.h"
 #include "common/node/new_rows.h"
 
 namespace dunlin::cli {

@@ -4,9 +4,9 @@
 
 #include "common/base/utf8.h"
 #include "common/core/log/points.h"
-#include "common/ingest/formats/field_spec.h"
-#include "common/ingest/formats/number.h"
-#include "common/ingest/formats/text.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/number.h"
+#include "common/formats/text.h"
 
 namespace dunlin::cli {
 

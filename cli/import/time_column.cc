@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "common/base/text.h"
-#include "common/ingest/formats/csv_layout.h"
-#include "common/ingest/formats/csv_reader.h"
-#include "common/ingest/formats/lines.h"
-#include "common/ingest/formats/text.h"
+#include "common/formats/csv_layout.h"
+#include "common/formats/csv_reader.h"
+#include "common/formats/lines.h"
+#include "common/formats/text.h"
 
 namespace dunlin::cli {
 

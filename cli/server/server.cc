@@ -22,12 +22,12 @@
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/base/wall_clock.h"
-#include "common/node/daemon/health.h"
-#include "common/node/daemon/node_config.h"
+#include "common/daemon/health.h"
+#include "common/daemon/node_config.h"
+#include "common/http/json_text.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cmake/precompiled/core.h"
+#include "common/feature/context.h"
 #include "common/fleet/desired_state.h"
-#include "common/node/feature/context.h"
 #include "common/node/node.h"
 #include "common/series/catalog.h"
 #include "common/tables/tables.h"

@@ -4,7 +4,7 @@
 
 #include "common/base/problem.h"
 #include "common/core/log/entry.h"
-#include "common/core/replication/table_log_quota.h"
+#include "common/core/replication/receive/table_log_quota.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::node {

@@ -6,7 +6,7 @@
 #include "common/node/missing_readings.h"
 #include "common/query/query.h"
 #include "common/series/catalog.h"
-#include "common/series/read_set.h"
+#include "common/series/warnings/read_set.h"
 
 namespace dunlin::node {
 

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/core/log/stored.h"
-#include "common/core/replication/interest.h"
+#include "common/core/replication/receive/interest.h"
 
 namespace dunlin::node {
 

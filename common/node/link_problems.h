@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "common/base/problem.h"
-#include "common/core/replication/pacer.h"
+#include "common/core/replication/link/pacer.h"
 
 namespace dunlin::node {
 

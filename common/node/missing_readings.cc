@@ -4,10 +4,10 @@
 
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/incremental_loss.h"
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 #include "common/node/peer_state.h"
-#include "common/series/moved_entries.h"
-#include "common/series/replacements.h"
+#include "common/series/corrections/moved_entries.h"
+#include "common/series/corrections/replacements.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"

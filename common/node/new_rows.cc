@@ -13,8 +13,8 @@
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
 #include "common/query/query.h"
-#include "common/series/chunk_index.h"
-#include "common/series/rollup_codec.h"
+#include "common/series/rollups/rollup_codec.h"
+#include "common/series/scan/chunk_index.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::node {

@@ -2,7 +2,7 @@
 
 #include <memory>
 
-#include "common/series/totals.h"
+#include "common/series/rollups/totals.h"
 
 // The aggregates of SQL, InfluxQL, /v1/series, charts and export. Each file in aggregates/ defines
 // some. CONTRIBUTING.md, "Add an aggregate", shows how.

@@ -3,7 +3,7 @@
 #include <numeric>
 
 #include "common/base/wall_clock.h"
-#include "common/series/repeats.h"
+#include "common/series/warnings/repeats.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {

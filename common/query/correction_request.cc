@@ -16,10 +16,10 @@
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/time_check.h"
-#include "common/series/corrector.h"
-#include "common/series/segment_scan.h"
-#include "common/series/summary_head.h"
-#include "common/series/withheld.h"
+#include "common/series/corrections/corrector.h"
+#include "common/series/rollups/summary_head.h"
+#include "common/series/rollups/withheld.h"
+#include "common/series/scan/segment_scan.h"
 #include "common/storage/sql_words.h"
 
 namespace dunlin::query {

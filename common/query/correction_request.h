@@ -4,7 +4,7 @@
 #include <set>
 
 #include "common/query/query.h"
-#include "common/series/correction.h"
+#include "common/series/corrections/correction.h"
 
 // Turns what a user asks for into a Correction that every node can apply alone.
 namespace dunlin::query {

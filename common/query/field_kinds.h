@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/series/metadata.h"
-#include "common/series/series_set.h"
+#include "common/series/scan/series_set.h"
 
 namespace dunlin::query {
 

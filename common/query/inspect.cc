@@ -8,9 +8,9 @@
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/query/sql/samples_table.h"
-#include "common/series/corrector.h"
+#include "common/series/corrections/corrector.h"
 #include "common/series/metadata.h"
-#include "common/series/segment_scan.h"
+#include "common/series/scan/segment_scan.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {

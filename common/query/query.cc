@@ -22,7 +22,7 @@
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
 #include "common/query/sql/time_check.h"
-#include "common/series/scan_cache.h"
+#include "common/series/scan/scan_cache.h"
 #include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
 #include "common/storage/log_file.h"

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "common/query/buckets.h"
-#include "common/series/counter.h"
-#include "common/series/read_set.h"
+#include "common/series/rollups/counter.h"
+#include "common/series/warnings/read_set.h"
 
 namespace dunlin::query {
 

@@ -1,11 +1,15 @@
 dunlin_library(series CORE
   SOURCES
-    batch.cc catalog.cc chunk_index.cc correction.cc correction_sql.cc correction_watch.cc
-    corrector.cc cursor.cc datum.cc follower.cc latest.cc merger.cc nearest.cc newest.cc points.cc resolver.cc replacements.cc
-    rolled_points.cc rollup_builder.cc rollup_codec.cc
-    segment_rows.cc segment_scan.cc series_set.cc summary_head.cc
-    tail.cc time_functions.cc time_scan.cc totals.cc read_set.cc repeats.cc withheld.cc
-    archive_scan.cc rebuilt_entries.cc scan_cache.cc metadata.cc
+    batch.cc catalog.cc cursor.cc datum.cc metadata.cc time_functions.cc
+    corrections/correction.cc corrections/correction_sql.cc corrections/correction_watch.cc
+    corrections/corrector.cc corrections/points.cc corrections/replacements.cc corrections/resolver.cc
+    follow/follower.cc follow/rebuilt_entries.cc follow/tail.cc
+    rollups/rolled_points.cc rollups/rollup_codec.cc rollups/summary_head.cc rollups/totals.cc
+    rollups/withheld.cc
+    scan/archive_scan.cc scan/chunk_index.cc scan/latest.cc scan/merger.cc scan/nearest.cc
+    scan/newest.cc scan/scan_cache.cc scan/segment_rows.cc scan/segment_scan.cc scan/series_set.cc
+    scan/time_scan.cc
+    warnings/read_set.cc warnings/repeats.cc
   DEPS dunlin::storage dunlin::telemetry
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 

@@ -3,7 +3,7 @@
 #include <span>
 #include <tuple>
 
-#include "common/series/totals.h"
+#include "common/series/rollups/totals.h"
 
 // What a SeriesCursor delivers.
 namespace dunlin::query {

@@ -18,7 +18,7 @@
 #include "common/core/log/repeat_marks.h"
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
-#include "common/series/corrector.h"
+#include "common/series/corrections/corrector.h"
 #include "common/series/metadata.h"
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"

@@ -14,8 +14,8 @@
 #include "common/base/time.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/limits.h"
-#include "common/series/correction.h"
-#include "common/series/replacements.h"
+#include "common/series/corrections/correction.h"
+#include "common/series/corrections/replacements.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::query {

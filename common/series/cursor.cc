@@ -1,10 +1,10 @@
 #include "common/series/cursor.h"
 
 #include "common/core/log/summary_stream.h"
-#include "common/series/archive_scan.h"
-#include "common/series/hidden_columns.h"
-#include "common/series/repeats.h"
-#include "common/series/withheld.h"
+#include "common/series/rollups/withheld.h"
+#include "common/series/scan/archive_scan.h"
+#include "common/series/warnings/hidden_columns.h"
+#include "common/series/warnings/repeats.h"
 
 namespace dunlin::query {
 

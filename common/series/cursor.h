@@ -1,7 +1,7 @@
 #pragma once
 
-#include "common/series/latest.h"
-#include "common/series/merger.h"
+#include "common/series/scan/latest.h"
+#include "common/series/scan/merger.h"
 
 namespace dunlin::query {
 

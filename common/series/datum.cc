@@ -1,7 +1,7 @@
 #include "common/series/datum.h"
 
 #include "common/base/text.h"
-#include "common/series/long_integers.h"
+#include "common/series/warnings/long_integers.h"
 
 namespace dunlin::query {
 

@@ -2,7 +2,7 @@
 
 #include <cmath>
 
-#include "common/series/segment_rows.h"
+#include "common/series/scan/segment_rows.h"
 
 // What a stored cell means. docs/reference/sql.md, "Words among numbers", has the rules for users.
 namespace dunlin::query {

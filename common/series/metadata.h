@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/series/correction.h"
+#include "common/series/corrections/correction.h"
 #include "dunlin/stream.h"
 
 namespace dunlin::query {

@@ -3,9 +3,9 @@
 #include <functional>
 
 #include "common/base/request_budget.h"
-#include "common/series/archive.h"
 #include "common/series/catalog.h"
-#include "common/series/read_set.h"
+#include "common/series/scan/archive.h"
+#include "common/series/warnings/read_set.h"
 
 namespace dunlin::query {
 

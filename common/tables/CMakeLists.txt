@@ -6,4 +6,3 @@ dunlin_library(table CORE
   DEPS dunlin::storage dunlin::codec dunlin::log)
 # sqlite3.h declares the pre-update hook only on request.
 target_compile_definitions(dunlin_table PRIVATE SQLITE_ENABLE_PREUPDATE_HOOK)
-add_subdirectory(service)

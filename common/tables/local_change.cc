@@ -5,7 +5,7 @@
 
 #include "common/base/utf8.h"
 #include "common/core/log/limits.h"
-#include "common/fleet/fleet_schema.h"
+#include "common/tables/fleet_schema.h"
 #include "common/tables/layout.h"
 
 namespace dunlin::table {

@@ -4,9 +4,9 @@
 #include <set>
 #include <tuple>
 
-#include "common/fleet/fleet_schema.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
+#include "common/tables/fleet_schema.h"
 #include "common/tables/operator_mark.h"
 
 namespace dunlin::table {

@@ -2,11 +2,11 @@
 
 #include "common/base/random.h"
 #include "common/core/log/limits.h"
-#include "common/fleet/fleet_schema.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/set_aside.h"
 #include "common/tables/change_applier.h"
 #include "common/tables/describe.h"
+#include "common/tables/fleet_schema.h"
 #include "common/tables/parse_definitions.h"
 
 namespace dunlin::table {

@@ -1,6 +1,6 @@
 // dunlin-supervisor runs one program as an unprivileged user, and restarts it when it ends or
 // hangs. It also feeds the machine's watchdog. It implements the part of systemd's notify protocol
-// that common/node/daemon/service_manager.h uses, so the program needs no changes.
+// that common/daemon/service_manager.h uses, so the program needs no changes.
 //
 // If the program neither becomes ready nor makes progress (ready_timeout.h), the supervisor stops
 // feeding the watchdog, and the hardware resets the machine. An error in the configuration (exit

@@ -3,7 +3,7 @@
 #include <map>
 #include <mutex>
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 #include "dunlin/result.h"
 
 namespace dunlin::gateway {

@@ -8,6 +8,8 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
+#include "common/http/deferred.h"
+#include "common/http/json_text.h"
 #include "common/node/control_channel.h"
 #include "common/node/history_topic.h"
 #include "common/node/peer_state.h"
@@ -15,8 +17,6 @@
 #include "common/web/api/fleet/audit.h"
 #include "common/web/api/request_body.h"
 #include "common/web/api/status/replaced_nodes.h"
-#include "common/web/http/deferred.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::gateway {
 

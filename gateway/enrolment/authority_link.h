@@ -4,9 +4,9 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "common/client/node_client.h"
+#include "common/http/waiting.h"
 #include "common/security/bundle.h"
-#include "common/web/client/node_client.h"
-#include "common/web/http/waiting.h"
 #include "gateway/enrolment/refusals.h"
 #include "gateway/feature.h"
 

@@ -6,7 +6,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/log/stream_quota.h"
-#include "common/series/repeats.h"
+#include "common/series/warnings/repeats.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
 #include "gateway/history/definitions.h"

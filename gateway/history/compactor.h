@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/base/problem.h"
-#include "common/series/follower.h"
+#include "common/series/follow/follower.h"
 #include "gateway/history/job.h"
 
 namespace dunlin::gateway::history {

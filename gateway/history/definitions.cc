@@ -1,7 +1,7 @@
 #include "gateway/history/definitions.h"
 
 #include "common/core/log/stream_quota.h"
-#include "common/series/chunk_index.h"
+#include "common/series/scan/chunk_index.h"
 #include "common/storage/unused_definitions.h"
 
 namespace dunlin::gateway::history {

@@ -3,7 +3,7 @@
 #include <set>
 #include <stop_token>
 
-#include "common/series/resolver.h"
+#include "common/series/corrections/resolver.h"
 #include "gateway/history/options.h"
 
 // The steps of compaction (docs/internals/history.md).

@@ -3,8 +3,8 @@
 #include <functional>
 #include <map>
 
+#include "common/series/corrections/rewrite.h"
 #include "common/series/retention.h"
-#include "common/series/rewrite.h"
 #include "common/storage/log_store.h"
 
 namespace dunlin::gateway::history {

@@ -2,7 +2,7 @@
 
 #include <condition_variable>
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 #include "common/security/bundle.h"
 #include "gateway/history/compactor.h"
 #include "gateway/history/copier.h"

@@ -1,8 +1,8 @@
 // Makes, merges and corrects the records of rollups.
-#include "common/series/rolled_points.h"
-#include "common/series/rollup_builder.h"
-#include "common/series/summary_head.h"
+#include "common/series/rollups/rolled_points.h"
+#include "common/series/rollups/summary_head.h"
 #include "gateway/history/job.h"
+#include "gateway/history/rollup_builder.h"
 
 namespace dunlin::gateway::history {
 

@@ -1,9 +1,9 @@
 // Brings dirty series into the form that is fast to read.
 #include <numeric>
 
-#include "common/series/newest.h"
-#include "common/series/rollup_builder.h"
+#include "common/series/scan/newest.h"
 #include "gateway/history/job.h"
+#include "gateway/history/rollup_builder.h"
 
 namespace dunlin::gateway::history {
 

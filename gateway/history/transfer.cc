@@ -1,5 +1,5 @@
 // Checks the records of a peer, and adds those readings that history lacks.
-#include "common/series/rolled_points.h"
+#include "common/series/rollups/rolled_points.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
 #include "gateway/history/copy.h"

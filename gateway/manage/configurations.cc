@@ -5,8 +5,8 @@
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/ingest/inputs/settings_check.h"
+#include "common/inputs/settings_check.h"
+#include "common/query/output/format_table.h"
 #include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/settings_check.h"
 

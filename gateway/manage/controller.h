@@ -4,11 +4,11 @@
 #include <mutex>
 #include <thread>
 
+#include "common/daemon/node_config.h"
 #include "common/fleet/rollout.h"
-#include "common/node/daemon/node_config.h"
 #include "common/node/node.h"
-#include "common/series/correction.h"
-#include "common/series/tail.h"
+#include "common/series/corrections/correction.h"
+#include "common/series/follow/tail.h"
 #include "dunlin/tables.h"
 #include "gateway/manage/lost_changes.h"
 

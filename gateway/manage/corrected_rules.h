@@ -2,7 +2,7 @@
 
 #include "common/fleet/plan.h"
 #include "common/rules/condition.h"
-#include "common/series/correction.h"
+#include "common/series/corrections/correction.h"
 
 // Says what corrections mean for rules (docs/internals/rules.md, "Corrections").
 

@@ -8,7 +8,7 @@
 #include "common/base/wall_clock.h"
 #include "common/query/query.h"
 #include "common/series/metadata.h"
-#include "common/series/segment_scan.h"
+#include "common/series/scan/segment_scan.h"
 #include "common/web/api/fleet/micro_devices.h"
 #include "gateway/manage/configurations.h"
 #include "gateway/manage/device_endpoints.h"

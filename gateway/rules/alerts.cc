@@ -4,7 +4,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/problems.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::gateway {
 

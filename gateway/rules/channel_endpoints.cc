@@ -3,8 +3,8 @@
 #include <atomic>
 #include <list>
 
+#include "common/http/deferred.h"
 #include "common/web/api/fleet/audit.h"
-#include "common/web/http/deferred.h"
 
 namespace dunlin::gateway {
 

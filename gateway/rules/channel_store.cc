@@ -4,8 +4,8 @@
 
 #include "common/base/files.h"
 #include "common/base/problem_table.h"
-#include "common/ingest/formats/format_table.h"
 #include "common/node/topics.h"
+#include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::gateway {

@@ -4,8 +4,8 @@
 #include <set>
 
 #include "common/rules/catch_up.h"
-#include "common/rules/limit_tables.h"
 #include "common/series/reading.h"
+#include "gateway/rules/limit_tables.h"
 
 namespace dunlin::gateway {
 

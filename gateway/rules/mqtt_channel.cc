@@ -2,7 +2,7 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "common/node/daemon/broker_access.h"
+#include "common/daemon/broker_access.h"
 #include "common/security/keys.h"
 #include "gateway/rules/channel.h"
 

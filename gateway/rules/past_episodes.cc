@@ -3,9 +3,9 @@
 #include "common/base/data_files.h"
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/rules/backtest.h"
+#include "common/query/output/format_table.h"
 #include "common/web/api/read/result_stream.h"
+#include "gateway/rules/backtest.h"
 #include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {

@@ -2,7 +2,7 @@
 
 #include "common/fleet/fleet_tables.h"
 #include "common/rules/state_file.h"
-#include "common/series/tail.h"
+#include "common/series/follow/tail.h"
 #include "gateway/manage/controller.h"
 #include "gateway/rules/device_rules.h"
 

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/config/nearest.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::gateway {
 

@@ -1,8 +1,8 @@
 // POST /v1/segments, through which `dunlin node import` delivers segments without the broker.
 #include "gateway/feature.h"
+#include "common/http/json_text.h"
 #include "common/node/local_socket.h"
 #include "common/node/node.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::gateway {
 

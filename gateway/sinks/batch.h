@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/core/log/interval_set.h"
-#include "common/series/segment_rows.h"
+#include "common/series/scan/segment_rows.h"
 #include "dunlin/sql.h"
 
 namespace dunlin::gateway {

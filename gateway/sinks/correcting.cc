@@ -8,8 +8,8 @@
 #include "common/base/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/summary_stream.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/series/summary_head.h"
+#include "common/query/output/format_table.h"
+#include "common/series/rollups/summary_head.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::gateway {

@@ -7,7 +7,7 @@
 
 #include "common/base/config/table.h"
 #include "common/query/query.h"
-#include "common/series/archive.h"
+#include "common/series/scan/archive.h"
 #include "gateway/sinks/selection.h"
 
 namespace dunlin::gateway {

@@ -3,7 +3,7 @@
 #include <optional>
 #include <set>
 
-#include "common/series/correction.h"
+#include "common/series/corrections/correction.h"
 #include "gateway/sinks/batch.h"
 
 namespace dunlin::gateway {

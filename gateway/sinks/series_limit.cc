@@ -6,7 +6,7 @@
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/update/files.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::gateway {
 

@@ -8,8 +8,8 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
 #include "common/node/node.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::gateway {
 

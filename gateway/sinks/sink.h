@@ -5,7 +5,7 @@
 
 #include "common/base/telemetry/rate_limit.h"
 #include "common/node/node_view.h"
-#include "common/series/rewrite.h"
+#include "common/series/corrections/rewrite.h"
 #include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
 #include "gateway/sinks/correcting.h"

@@ -5,7 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/points.h"
-#include "common/series/corrector.h"
+#include "common/series/corrections/corrector.h"
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"
 #include "gateway/sinks/progress.h"

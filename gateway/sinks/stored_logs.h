@@ -2,8 +2,8 @@
 
 #include <limits>
 
-#include "common/series/follower.h"
-#include "common/series/rewrite.h"
+#include "common/series/corrections/rewrite.h"
+#include "common/series/follow/follower.h"
 #include "gateway/sinks/sink_config.h"
 
 namespace dunlin::gateway {

@@ -5,7 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
-#include "common/series/correction.h"
+#include "common/series/corrections/correction.h"
 #include "common/series/retention.h"
 #include "common/tables/access.h"
 #include "common/tables/change.h"

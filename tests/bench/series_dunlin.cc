@@ -6,7 +6,7 @@
 #include <future>
 
 #include "common/base/wall_clock.h"
-#include "common/series/follower.h"
+#include "common/series/follow/follower.h"
 #include "tests/bench/byte_counter.h"
 #include "tests/bench/fleet.h"
 #include "tests/bench/replicate.h"

@@ -3,8 +3,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/client/node_client.h"
 #include "common/storage/sqlite.h"
-#include "common/web/client/node_client.h"
 #include "tests/bench/series_systems.h"
 #include "tests/support/eventually.h"
 #include "tests/support/mosquitto.h"

@@ -4,8 +4,8 @@
 #include "cli/image/command.h"
 #include "cli/image/files.h"
 #include "cli/image/inspect.h"
-#include "common/ingest/inputs/chips.h"
-#include "common/ingest/inputs/sysfs.h"
+#include "common/inputs/chips.h"
+#include "common/inputs/sysfs.h"
 #include "tests/firmware/firmware.h"
 
 namespace dunlin::test {

@@ -1,8 +1,8 @@
 // Parses arbitrary bytes as a configuration file and constructs its sensor inputs. Every error must
 // have a message, and syntax errors must also have a position.
 #include "common/base/config/table.h"
-#include "common/ingest/inputs/input.h"
-#include "common/ingest/inputs/settings_check.h"
+#include "common/inputs/input.h"
+#include "common/inputs/settings_check.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

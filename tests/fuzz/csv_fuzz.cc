@@ -3,7 +3,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "common/ingest/inputs/input.h"
+#include "common/inputs/input.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {

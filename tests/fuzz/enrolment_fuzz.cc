@@ -7,7 +7,7 @@
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
 #include "common/base/telemetry/log.h"
-#include "common/web/http/json_text.h"
+#include "common/http/json_text.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/open_token.h"
 #include "tests/support/temp_dir.h"

@@ -1,6 +1,6 @@
 // Parses an HTTP request in one piece and in chunks; the results must match. The first input byte
 // selects the chunk size, the line ending (LF or CRLF), and whether the reader is lenient.
-#include "common/web/http/request_reader.h"
+#include "common/http/request_reader.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

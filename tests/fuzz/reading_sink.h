@@ -2,8 +2,8 @@
 
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/limits.h"
-#include "common/core/replication/stream_mapping.h"
-#include "common/ingest/inputs/intake.h"
+#include "common/core/replication/origin/stream_mapping.h"
+#include "common/inputs/intake.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

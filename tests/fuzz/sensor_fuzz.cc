@@ -2,9 +2,9 @@
 // numbers. The first byte selects the format.
 #include <cmath>
 
-#include "common/ingest/inputs/iio/iio.h"
-#include "common/ingest/inputs/modbus/modbus_register.h"
-#include "common/ingest/inputs/w1/w1.h"
+#include "common/inputs/iio/iio.h"
+#include "common/inputs/modbus/modbus_register.h"
+#include "common/inputs/w1/w1.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {

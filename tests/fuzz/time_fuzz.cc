@@ -1,6 +1,6 @@
 // Fuzzes timestamp parsing; results must lie in the range that a log supports. The first input line
 // is the format and the second is the time zone.
-#include "common/ingest/formats/time_format.h"
+#include "common/formats/time_format.h"
 
 #include "tests/fuzz/fuzz.h"
 

@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "common/base/wall_clock.h"
-#include "common/web/client/node_client.h"
+#include "common/client/node_client.h"
 #include "tests/integration/desk.h"
 #include "tests/integration/shell.h"
 #include "tests/support/faketime.h"

@@ -10,8 +10,8 @@
 
 #include "common/base/files.h"
 #include "common/base/local_user.h"
+#include "common/client/node_client.h"
 #include "common/node/topics.h"
-#include "common/web/client/node_client.h"
 #include "tests/integration/desk.h"
 #include "tests/support/eventually.h"
 #include "tests/support/faketime.h"

@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "common/base/check.h"
-#include "common/web/http/server.h"
+#include "common/http/server.h"
 
 namespace dunlin::test {
 

@@ -4,7 +4,7 @@
 #include <filesystem>
 
 #include "common/base/wall_clock.h"
-#include "common/web/client/node_client.h"
+#include "common/client/node_client.h"
 #include "tests/integration/desk.h"
 #include "tests/support/lone_gateway.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/core/log/limits.h"
-#include "common/core/replication/ack_ledger.h"
+#include "common/core/replication/send/ack_ledger.h"
 
 namespace dunlin::simulation {
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
-#include "common/ingest/inputs/input.h"
+#include "common/inputs/input.h"
 #include "dunlin/result.h"
 
 namespace dunlin::test {

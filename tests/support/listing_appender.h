@@ -3,7 +3,7 @@
 #include <map>
 #include <string>
 
-#include "common/node/feature/appender.h"
+#include "common/feature/appender.h"
 
 namespace dunlin::test {
 

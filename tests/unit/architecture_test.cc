@@ -54,125 +54,35 @@ std::vector<Source> sources() {
 
 // ---- includes ----
 
-// The folders that each folder may include besides itself and the public headers.
-const std::map<std::string, std::set<std::string>> kMayInclude = {
-    {"public", {}},
-    {"common/base", {}},
-    {"common/core/log", {"common/base"}},
-    {"common/core/codec", {"common/base", "common/core/log"}},
-    {"common/core/replication", {"common/base", "common/core/log", "common/core/codec"}},
-    // common/security needs common/core/log, because it implements that folder's Signer and
-    // Verifier.
-    {"common/security", {"common/base", "common/core/log"}},
-    {"common/storage", {"common/base", "common/core/log", "common/core/codec"}},
-    {"common/series",
-     {"common/base", "common/base/telemetry", "common/core/log", "common/core/codec",
-      "common/storage"}},
-    {"common/rules",
-     {"common/base", "common/base/config", "common/core/log", "common/storage", "common/series",
-      "common/query", "common/core/codec", "common/security"}},
-    {"common/query",
-     {"common/series", "common/base", "common/core/log", "common/core/codec", "common/storage"}},
-    {"common/tables", {"common/base", "common/core/log", "common/core/codec", "common/storage"}},
-    {"common/node/transport", {"common/base"}},
-    {"common/base/config", {"common/base"}},
-    {"common/ingest/formats",
-     {"common/base", "common/base/config", "common/series", "common/query"}},
-    {"common/query/export",
-     {"common/base", "common/base/config", "common/core/log", "common/storage", "common/series",
-      "common/query", "common/ingest/formats"}},
-    {"common/query/influxql",
-     {"common/base", "common/core/log", "common/storage", "common/series", "common/query",
-      "common/ingest/formats"}},
-    {"common/base/telemetry", {"common/base"}},
-    {"common/web/http", {"common/base", "common/base/telemetry"}},
-    {"common/fleet",
-     {"common/base", "common/core/log", "common/core/codec", "common/security",
-      "common/base/config", "common/storage", "common/series", "common/query", "common/rules"}},
-    {"common/fleet/update",
-     {"common/base", "common/core/codec", "common/security", "common/rules", "common/fleet"}},
-    {"common/node",
-     {"common/base", "common/core/log", "common/core/codec", "common/core/replication",
-      "common/security", "common/storage", "common/series", "common/query", "common/node/transport",
-      "common/base/telemetry"}},
-    {"common/tables/service",
-     {"common/ingest/formats", "common/base", "common/core/log", "common/core/codec",
-      "common/tables", "common/core/replication", "common/storage", "common/series", "common/query",
-      "common/base/telemetry", "common/node", "common/web/http", "common/security"}},
-    {"common/web/client",
-     {"common/base", "common/web/http", "common/node", "common/tables/service"}},
-    {"common/node/daemon",
-     {"common/ingest/formats", "common/base", "common/core/log", "common/core/replication",
-      "common/security", "common/storage", "common/series", "common/query", "common/node/transport",
-      "common/base/config", "common/base/telemetry", "common/node", "common/tables/service",
-      "common/web/client"}},
-    {"common/ingest/inputs",
-     {"common/base", "common/base/config", "common/node/daemon", "common/ingest/formats",
-      "common/rules", "common/fleet", "common/node", "common/security", "common/base/telemetry"}},
-    {"common/node/feature",
-     {"common/base", "common/node/daemon", "common/web/http", "common/node", "common/series",
-      "common/query", "common/base/telemetry"}},
-    {"common/web/api", {"common/query/export",   "common/node/feature",  "common/ingest/formats",
-                        "common/base",           "common/core/log",      "common/core/replication",
-                        "common/security",       "common/series",        "common/query",
-                        "common/node",           "common/node/daemon",   "common/tables/service",
-                        "common/base/telemetry", "common/web/http",      "common/storage",
-                        "common/web/console",    "common/rules",         "common/fleet",
-                        "common/query/influxql", "common/ingest/inputs", "common/tables",
-                        "common/core/codec"}},
-    {"agent",
-     {"common/node/feature", "common/series", "common/ingest/formats", "common/fleet/update",
-      "common/base", "common/core/codec", "common/security", "common/rules", "common/fleet",
-      "common/node", "common/node/daemon", "common/tables/service", "common/web/api",
-      "common/base/config", "common/base/telemetry", "common/ingest/inputs"}},
-    {"cli",
-     {"common/query/export",
-      "common/ingest/formats",
-      "common/fleet/update",
-      "common/base",
-      "common/core/log",
-      "common/core/codec",
-      "common/core/replication",
-      "common/node",
-      "common/node/daemon",
-      "common/tables/service",
-      "common/security",
-      "common/storage",
-      "common/node/transport",
-      "common/web/http",
-      "common/base/telemetry",
-      "common/base/config",
-      "common/series",
-      "common/query",
-      "common/rules",
-      "common/fleet",
-      "common/web/client",
-      "common/ingest/inputs",
-      "agent"}},
-    {"gateway", {"common/node/feature", "common/ingest/formats", "common/fleet/update",
-                 "common/base",         "common/security",       "common/storage",
-                 "common/series",       "common/query",          "common/web/http",
-                 "common/rules",        "common/fleet",          "common/node",
-                 "common/node/daemon",  "common/tables/service", "common/web/api",
-                 "common/base/config",  "common/core/log",       "common/core/codec",
-                 "common/tables",       "common/base/telemetry", "common/ingest/inputs",
-                 "common/web/client"}},
-};
+// Returns the folders from the lowest to the highest. common/CMakeLists.txt has those of `common`.
+std::vector<std::string> layers() {
+  std::vector<std::string> all{"public"};
+  std::ifstream file(DUNLIN_SOURCE_DIR "/common/CMakeLists.txt");
+  std::string word;
+  while (file >> word && word != "set(layers") continue;
+  while (!word.ends_with(')') && file >> word)
+    all.push_back("common/" + word.substr(0, word.find(')')));
+  all.insert(all.end(), {"agent", "cli"});
+  return all;
+}
 
-// Headers that only have constants or plain values. The programs may include them, too.
-const std::set<std::string> kOpenHeaders = {
-    "common/core/log/limits.h",        "common/core/log/stream_quota.h",
-    "common/core/log/tags.h",          "common/core/log/points.h",
-    "common/core/log/repeat_marks.h",  "common/core/log/field_metadata.h",
-    "common/web/http/sensor_port.h",   "common/fleet/fleet_schema.h",
-    "common/security/reserved_names.h"};
+bool may_include(const std::string& from, const std::string& to) {
+  static const std::vector<std::string> kLayers = layers();
+  if (from == to) return true;
+  // Features see the node only through their context.
+  if (from == "agent" || from == "gateway")
+    return to.starts_with("common/") && to != "common/core/replication" &&
+           to != "common/node/transport";
+  // The deterministic core reads no configuration and writes no log.
+  if (from.starts_with("common/core/") && to.starts_with("common/base/")) return false;
+  const auto place = std::ranges::find(kLayers, from);
+  return place != kLayers.end() && std::ranges::find(kLayers, to) < place;
+}
 
 TEST(Architecture, IncludesPointInOneDirection) {
   const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");
   std::size_t seen = 0;
   for (const Source& source : sources()) {
-    const auto rule = kMayInclude.find(source.folder);
-    ASSERT_NE(rule, kMayInclude.end()) << source.path << ": a folder without a rule; add one here";
     for (std::size_t i = 0; i < source.lines.size(); ++i) {
       if (source.lines[i].find('#') == std::string::npos) continue;  // std::regex is slow
       std::smatch match;
@@ -186,12 +96,25 @@ TEST(Architecture, IncludesPointInOneDirection) {
       }
       EXPECT_EQ(target.find("../"), std::string::npos)
           << place << "; include from the repository root";
-      if (target.starts_with("dunlin/") || kOpenHeaders.contains(target)) continue;
-      const std::string folder = folder_of(target);
-      EXPECT_TRUE(folder == source.folder || rule->second.contains(folder)) << place;
+      if (target.starts_with("dunlin/")) continue;
+      EXPECT_TRUE(may_include(source.folder, folder_of(target))) << place;
     }
   }
   EXPECT_GT(seen, 200U);
+}
+
+TEST(Architecture, NamespacesFollowFolders) {
+  constexpr std::string_view kStart = "namespace dunlin::";
+  for (const Source& source : sources()) {
+    std::string name;  // that of the last namespace; earlier ones have forward declarations
+    for (const std::string& line : source.lines) {
+      if (line.starts_with(kStart))
+        name = line.substr(kStart.size(), line.find_first_of(" :", kStart.size()) - kStart.size());
+    }
+    if (name.empty() || fs::path(source.path).stem() == name) continue;
+    EXPECT_NE(("/" + source.path).find("/" + name + "/"), std::string::npos)
+        << source.path << " has the namespace " << name;
+  }
 }
 
 TEST(Architecture, FeaturesDoNotTakeTheNodeOutOfADatabase) {
@@ -306,7 +229,7 @@ const Exception kExceptions[] = {
      "bits become a cell's value, nothing is computed"},
     {"common/core/codec/cbor.h", "void real(double value)", "a cell's value on its way into bits"},
     {"common/core/codec/cbor.h", "Result<double> real()", "a cell's value on its way out of bits"},
-    {"common/core/replication/summary_table.cc", "static_cast<double>",
+    {"common/core/replication/link/summary_table.cc", "static_cast<double>",
      "sums up values that do not fit an integer, with operations that IEEE 754 defines exactly"},
     {"common/core/codec/cbor.cc", "double", "passes values through as bits"},
     {"common/core/codec/entry_codec.cc", "const double value, r.real()",

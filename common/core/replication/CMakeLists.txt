@@ -1,8 +1,15 @@
 dunlin_library(replication CORE
   SOURCES
-    ack_ledger.cc ack_schedule.cc answer_timer.cc anti_entropy.cc authority_relay.cc branch_check.cc branch_repair.cc
-    budget.cc hello_requests.cc link_memory.cc pacer.cc presence_tracker.cc repack.cc summariser.cc summary_table.cc
-    clock.cc clone_detector.cc context.cc envelope.cc fetcher.cc former_logs.cc forwarder.cc log_table.cc lost_ranges.cc
-    members.cc origin.cc origin_move.cc origin_room.cc overflow.cc peers.cc prepared.cc receiver.cc replica.cc replica_messages.cc
-    replica_presence.cc responder.cc seal_schedule.cc sparse_stream.cc stats.cc status.cc stream_mapping.cc subscriber.cc survey.cc time_sync.cc uplink.cc
+    context.cc envelope.cc log_table.cc replica.cc replica_messages.cc replica_presence.cc stats.cc
+    status.cc
+    link/budget.cc link/link_memory.cc link/pacer.cc link/summariser.cc link/summary_table.cc
+    origin/clock.cc origin/lost_ranges.cc origin/origin.cc origin/origin_move.cc origin/origin_room.cc
+    origin/overflow.cc origin/seal_schedule.cc origin/sparse_stream.cc origin/stream_mapping.cc
+    origin/time_sync.cc
+    peers/authority_relay.cc peers/clone_detector.cc peers/hello_requests.cc peers/members.cc
+    peers/peers.cc peers/presence_tracker.cc
+    receive/ack_schedule.cc receive/answer_timer.cc receive/anti_entropy.cc receive/fetcher.cc
+    receive/prepared.cc receive/receiver.cc receive/subscriber.cc
+    repair/branch_check.cc repair/branch_repair.cc repair/former_logs.cc repair/survey.cc
+    send/ack_ledger.cc send/forwarder.cc send/repack.cc send/responder.cc send/uplink.cc
   DEPS dunlin::codec)

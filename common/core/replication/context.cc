@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/core/log/limits.h"
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 
 namespace dunlin::replication {
 

@@ -6,15 +6,15 @@
 #include <set>
 
 #include "common/base/random.h"
-#include "common/core/replication/budget.h"
-#include "common/core/replication/clock.h"
 #include "common/core/replication/envelope.h"
 #include "common/core/replication/io.h"
+#include "common/core/replication/link/budget.h"
 #include "common/core/replication/log_table.h"
-#include "common/core/replication/members.h"
-#include "common/core/replication/peers.h"
+#include "common/core/replication/origin/clock.h"
+#include "common/core/replication/peers/members.h"
+#include "common/core/replication/peers/peers.h"
+#include "common/core/replication/receive/table_log_quota.h"
 #include "common/core/replication/stats.h"
-#include "common/core/replication/table_log_quota.h"
 #include "common/core/replication/timers.h"
 
 namespace dunlin::replication {

@@ -9,7 +9,7 @@
 #include "common/base/time.h"
 #include "common/core/log/stored.h"
 #include "common/core/replication/messages.h"
-#include "common/core/replication/prepared.h"
+#include "common/core/replication/receive/prepared.h"
 
 namespace dunlin::replication {
 

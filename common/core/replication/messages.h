@@ -13,8 +13,8 @@
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
 #include "common/core/log/signer.h"
-#include "common/core/replication/interest.h"
-#include "common/core/replication/link_status.h"
+#include "common/core/replication/link/link_status.h"
+#include "common/core/replication/receive/interest.h"
 #include "dunlin/role.h"
 
 namespace dunlin::replication {

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/check.h"
-#include "common/core/replication/former_logs.h"
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
+#include "common/core/replication/repair/former_logs.h"
 
 namespace dunlin::replication {
 

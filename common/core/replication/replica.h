@@ -4,19 +4,19 @@
 #include <memory>
 #include <optional>
 
-#include "common/core/replication/anti_entropy.h"
-#include "common/core/replication/authority_relay.h"
-#include "common/core/replication/branch_repair.h"
-#include "common/core/replication/hello_requests.h"
-#include "common/core/replication/origin.h"
-#include "common/core/replication/pacer.h"
-#include "common/core/replication/presence_tracker.h"
-#include "common/core/replication/receiver.h"
-#include "common/core/replication/responder.h"
-#include "common/core/replication/seal_schedule.h"
+#include "common/core/replication/link/pacer.h"
+#include "common/core/replication/origin/origin.h"
+#include "common/core/replication/origin/seal_schedule.h"
+#include "common/core/replication/origin/time_sync.h"
+#include "common/core/replication/peers/authority_relay.h"
+#include "common/core/replication/peers/hello_requests.h"
+#include "common/core/replication/peers/presence_tracker.h"
+#include "common/core/replication/receive/anti_entropy.h"
+#include "common/core/replication/receive/receiver.h"
+#include "common/core/replication/receive/subscriber.h"
+#include "common/core/replication/repair/branch_repair.h"
+#include "common/core/replication/send/responder.h"
 #include "common/core/replication/status.h"
-#include "common/core/replication/subscriber.h"
-#include "common/core/replication/time_sync.h"
 
 namespace dunlin::replication {
 

@@ -5,8 +5,8 @@
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/repeat_marks.h"
-#include "common/core/replication/former_logs.h"
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
+#include "common/core/replication/repair/former_logs.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {

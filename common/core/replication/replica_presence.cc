@@ -1,7 +1,7 @@
 // The part of Replica that announces this node (Hello messages) and tracks which peers are online.
 #include <algorithm>
 
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {

@@ -1,6 +1,6 @@
 #include <limits>
 
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/replica.h"
 
 namespace dunlin::replication {

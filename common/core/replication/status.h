@@ -8,7 +8,7 @@
 #include "common/base/time.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/log_id.h"
-#include "common/core/replication/link_status.h"
+#include "common/core/replication/link/link_status.h"
 #include "common/core/replication/messages.h"
 
 namespace dunlin::replication {

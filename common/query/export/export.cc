@@ -6,8 +6,8 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
-#include "common/ingest/formats/export_format.h"
 #include "common/query/aggregate_scan.h"
+#include "common/query/output/export_format.h"
 #include "common/query/warnings_json.h"
 #include "common/series/metadata.h"
 

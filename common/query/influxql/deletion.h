@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/query/influxql/influxql.h"
-#include "common/series/correction.h"
+#include "common/series/corrections/correction.h"
 
 namespace dunlin::influxql {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "common/series/long_integers.h"
+#include "common/series/warnings/long_integers.h"
 
 namespace dunlin::influxql {
 

@@ -6,8 +6,8 @@
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/core/log/summary_stream.h"
-#include "common/ingest/formats/text.h"
-#include "common/series/hidden_columns.h"
+#include "common/formats/text.h"
+#include "common/series/warnings/hidden_columns.h"
 
 namespace dunlin::influxql {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
-#include "common/ingest/formats/text.h"
+#include "common/formats/text.h"
 #include "common/query/influxql/lexer.h"
 
 namespace dunlin::influxql {

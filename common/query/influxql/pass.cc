@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/query/field_kinds.h"
-#include "common/series/repeats.h"
+#include "common/series/warnings/repeats.h"
 
 namespace dunlin::influxql {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
-#include "common/ingest/formats/text.h"
+#include "common/formats/text.h"
 
 namespace dunlin::influxql {
 

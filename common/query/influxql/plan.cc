@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/ingest/formats/text.h"
+#include "common/formats/text.h"
 
 namespace dunlin::influxql {
 

@@ -1,6 +1,6 @@
 #include <algorithm>
 
-#include "common/ingest/formats/text.h"
+#include "common/formats/text.h"
 #include "common/query/influxql/pass.h"
 
 namespace dunlin::influxql {

@@ -4,7 +4,7 @@
 
 #include "common/base/text.h"
 #include "common/base/time_parser.h"
-#include "common/ingest/formats/text.h"
+#include "common/formats/text.h"
 #include "common/query/influxql/expression.h"
 
 namespace dunlin::influxql {

@@ -6,7 +6,7 @@
 #include <cmath>
 
 #include "common/base/text.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::influxql {
 

@@ -8,7 +8,7 @@
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
 #include "common/series/cursor.h"
-#include "common/series/hidden_columns.h"
+#include "common/series/warnings/hidden_columns.h"
 
 namespace dunlin::query {
 

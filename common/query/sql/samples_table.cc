@@ -13,11 +13,11 @@
 #include "common/query/sql/table_function.h"
 #include "common/query/sql/time_check.h"
 #include "common/series/datum.h"
-#include "common/series/hidden_columns.h"
-#include "common/series/long_integers.h"
-#include "common/series/repeats.h"
-#include "common/series/time_scan.h"
-#include "common/series/withheld.h"
+#include "common/series/rollups/withheld.h"
+#include "common/series/scan/time_scan.h"
+#include "common/series/warnings/hidden_columns.h"
+#include "common/series/warnings/long_integers.h"
+#include "common/series/warnings/repeats.h"
 
 namespace dunlin::query {
 

@@ -4,11 +4,11 @@
 
 #include "common/base/data_files.h"
 #include "common/base/local_user.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/http/server.h"
 #include "common/node/completeness.h"
 #include "common/node/local_socket.h"
+#include "common/query/output/format_table.h"
 #include "common/tables/service/table_endpoints.h"
-#include "common/web/http/server.h"
 
 namespace dunlin::table {
 

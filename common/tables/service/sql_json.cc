@@ -3,8 +3,8 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/http/json_text.h"
 #include "common/query/warnings_json.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::table {
 

@@ -4,7 +4,7 @@
 
 #include "common/base/text.h"
 #include "common/base/time_parser.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/query/sql/statement.h"
 #include "common/tables/service/event_thread.h"
 #include "common/tables/service/sql_json.h"

@@ -5,8 +5,8 @@
 #include <memory>
 #include <mutex>
 
-#include "common/series/read_set.h"
-#include "common/web/http/message.h"
+#include "common/http/message.h"
+#include "common/series/warnings/read_set.h"
 #include "dunlin/tables.h"
 
 // The HTTP handlers that SharedTables::connect() needs. The programs serve them with all other

@@ -3,8 +3,8 @@
 #include <functional>
 #include <optional>
 
-#include "common/core/replication/table_log_quota.h"
-#include "common/series/follower.h"
+#include "common/core/replication/receive/table_log_quota.h"
+#include "common/series/follow/follower.h"
 #include "common/tables/access.h"
 
 namespace dunlin::table {

@@ -12,7 +12,7 @@
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 #include "common/security/private_file.h"
 #include "common/tables/service/table_endpoints.h"
 #include "common/web/api/auth/access_endpoints.h"

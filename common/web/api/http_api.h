@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/base/file_descriptor.h"
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 
 namespace dunlin::api {
 

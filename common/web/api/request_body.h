@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/time.h"
-#include "common/web/http/message.h"
+#include "common/http/message.h"
 
 namespace dunlin::api {
 

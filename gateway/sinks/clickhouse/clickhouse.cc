@@ -4,7 +4,7 @@
 
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/clickhouse/cursors.h"
 #include "gateway/sinks/clickhouse/readings.h"

@@ -5,7 +5,7 @@
 
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
-#include "common/series/totals.h"
+#include "common/series/rollups/totals.h"
 #include "gateway/sinks/clickhouse/cursors.h"
 
 namespace dunlin::gateway::clickhouse {

@@ -15,9 +15,9 @@
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/update/files.h"
-#include "common/ingest/formats/export_format.h"
-#include "common/series/long_integers.h"
-#include "common/series/totals.h"
+#include "common/query/output/export_format.h"
+#include "common/series/rollups/totals.h"
+#include "common/series/warnings/long_integers.h"
 #include "gateway/sinks/journal.h"
 #include "gateway/sinks/output.h"
 

@@ -8,10 +8,10 @@
 
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
-#include "common/node/daemon/broker_access.h"
+#include "common/daemon/broker_access.h"
 #include "common/security/keys.h"
 #include "common/series/metadata.h"
-#include "common/series/totals.h"
+#include "common/series/rollups/totals.h"
 #include "gateway/sinks/output.h"
 #include "gateway/sinks/series_limit.h"
 

@@ -5,7 +5,7 @@
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 #include "common/storage/row_values.h"
 #include "gateway/remote_server.h"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/series/archive.h"
+#include "common/series/scan/archive.h"
 #include "gateway/sinks/postgresql/connection.h"
 #include "gateway/sinks/postgresql/rows.h"
 #include "gateway/sinks/selection.h"

@@ -8,8 +8,8 @@
 
 #include "common/base/utf8.h"
 #include "common/core/codec/varint.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/series/totals.h"
+#include "common/query/output/format_table.h"
+#include "common/series/rollups/totals.h"
 #include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {

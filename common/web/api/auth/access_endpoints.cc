@@ -7,12 +7,12 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/http/json_text.h"
 #include "common/security/bundle.h"
 #include "common/security/certificate.h"
 #include "common/web/api/auth/join_token_remover.h"
 #include "common/web/api/fleet/audit.h"
 #include "common/web/api/request_body.h"
-#include "common/web/http/json_text.h"
 
 namespace dunlin::api {
 

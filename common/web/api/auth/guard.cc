@@ -11,10 +11,10 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/http/host.h"
 #include "common/security/certificate.h"
 #include "common/security/reserved_names.h"
 #include "common/web/api/console.h"
-#include "common/web/http/host.h"
 
 namespace dunlin::api {
 

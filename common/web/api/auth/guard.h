@@ -9,11 +9,11 @@
 
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/rate_limit.h"
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
+#include "common/http/server.h"
 #include "common/web/api/auth/accounts.h"
 #include "common/web/api/auth/recent_writers.h"
 #include "common/web/api/auth/tokens.h"
-#include "common/web/http/server.h"
 
 namespace dunlin::api {
 

@@ -4,7 +4,7 @@
 
 #include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
-#include "common/web/http/router.h"
+#include "common/http/router.h"
 
 namespace dunlin::api {
 

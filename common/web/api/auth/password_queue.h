@@ -11,7 +11,7 @@
 
 #include "common/base/problem.h"
 #include "common/base/time.h"
-#include "common/web/http/deferred.h"
+#include "common/http/deferred.h"
 
 namespace dunlin::api {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/problem.h"
-#include "common/web/http/host.h"
+#include "common/http/host.h"
 
 namespace dunlin::api {
 

@@ -12,10 +12,10 @@
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/http/host.h"
+#include "common/http/request_reader.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
-#include "common/web/http/host.h"
-#include "common/web/http/request_reader.h"
 
 namespace dunlin::api {
 

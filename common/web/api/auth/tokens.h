@@ -13,7 +13,7 @@
 #include "common/base/networks.h"
 #include "common/base/problem.h"
 #include "common/base/time.h"
-#include "common/web/http/message.h"
+#include "common/http/message.h"
 
 namespace dunlin::api {
 

@@ -3,7 +3,7 @@
 #include <functional>
 #include <string>
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 
 namespace dunlin::api {
 

@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
-#include "common/core/replication/origin_options.h"
+#include "common/core/replication/origin/origin_options.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_states.h"
 #include "common/fleet/report.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/series/replacements.h"
+#include "common/query/output/format_table.h"
+#include "common/series/corrections/replacements.h"
 #include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/replaced_nodes.h"

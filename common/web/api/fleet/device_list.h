@@ -3,7 +3,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 #include "common/web/api/read/queries.h"
 
 namespace dunlin::api {

@@ -4,7 +4,7 @@
 #include "common/base/time_parser.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/link_commands.h"
-#include "common/series/withheld.h"
+#include "common/series/rollups/withheld.h"
 #include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/plan_endpoints.h"
 #include "common/web/api/request_body.h"

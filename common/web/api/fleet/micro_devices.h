@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 #include "common/fleet/plan.h"
 
 namespace dunlin::fleet {

@@ -10,7 +10,7 @@
 #include "common/fleet/link_commands.h"
 #include "common/rules/condition.h"
 #include "common/security/keys.h"
-#include "common/series/replacements.h"
+#include "common/series/corrections/replacements.h"
 #include "common/tables/access.h"
 #include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/settings_check.h"

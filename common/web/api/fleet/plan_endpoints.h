@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 #include "common/web/api/read/queries.h"
 
 namespace dunlin::api {

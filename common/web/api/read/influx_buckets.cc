@@ -4,7 +4,7 @@
 
 #include "common/base/sha256.h"
 #include "common/base/text.h"
-#include "common/web/http/json_text.h"
+#include "common/http/json_text.h"
 
 namespace dunlin::api {
 

@@ -4,11 +4,11 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/http/request_reader.h"
 #include "common/query/influxql/deletion.h"
 #include "common/web/api/read/influx_buckets.h"
 #include "common/web/api/read/result_stream.h"
 #include "common/web/api/write/correction_endpoints.h"
-#include "common/web/http/request_reader.h"
 
 namespace dunlin::api {
 

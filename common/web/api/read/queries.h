@@ -4,11 +4,11 @@
 #include <mutex>
 #include <string>
 
+#include "common/http/message.h"
 #include "common/node/completeness.h"
-#include "common/series/archive.h"
+#include "common/series/scan/archive.h"
 #include "common/web/api/auth/guard.h"
 #include "common/web/api/read/query_pool.h"
-#include "common/web/http/message.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::api {

@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "common/base/request_budget.h"
+#include "common/http/deferred.h"
 #include "common/query/query.h"
-#include "common/series/archive.h"
-#include "common/web/http/deferred.h"
+#include "common/series/scan/archive.h"
 
 namespace dunlin::api {
 

@@ -3,8 +3,8 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/telemetry/log.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/series/tail.h"
+#include "common/query/output/format_table.h"
+#include "common/series/follow/tail.h"
 #include "common/web/api/read/series_endpoint.h"
 
 namespace dunlin::api {

@@ -2,7 +2,7 @@
 
 #include <atomic>
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 
 namespace dunlin::api {
 

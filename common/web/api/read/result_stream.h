@@ -2,9 +2,9 @@
 
 #include <chrono>
 
-#include "common/ingest/formats/format_table.h"
+#include "common/http/deferred.h"
 #include "common/node/completeness.h"
-#include "common/web/http/deferred.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::api {
 

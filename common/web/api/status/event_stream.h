@@ -8,9 +8,9 @@
 #include <set>
 #include <thread>
 
+#include "common/http/message.h"
 #include "common/web/api/status/fleet_status.h"
 #include "common/web/api/status/quota_watch.h"
-#include "common/web/http/message.h"
 
 namespace dunlin::api {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 
 namespace dunlin::api {
 

@@ -13,7 +13,7 @@
 
 #include "common/base/version.h"
 #include "common/core/log/internal_stream.h"
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 #include "common/security/certificate.h"
 #include "common/security/private_file.h"
 #include "common/web/api/status/node_state.h"

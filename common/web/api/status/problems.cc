@@ -4,7 +4,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
-#include "common/core/replication/micro_peer.h"
+#include "common/core/replication/peers/micro_peer.h"
 #include "common/web/api/status/node_state.h"
 
 namespace dunlin::api {

@@ -6,7 +6,7 @@
 #include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/series/corrector.h"
+#include "common/series/corrections/corrector.h"
 #include "common/storage/views.h"
 
 namespace dunlin::api {

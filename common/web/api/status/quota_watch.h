@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/node/node_view.h"
-#include "common/series/follower.h"
+#include "common/series/follow/follower.h"
 
 namespace dunlin::api {
 

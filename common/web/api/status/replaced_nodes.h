@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/node/node_view.h"
-#include "common/series/replacements.h"
+#include "common/series/corrections/replacements.h"
 
 namespace dunlin::api {
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/web/http/message.h"
+#include "common/http/message.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::api {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 #include "common/query/correction_request.h"
 #include "common/tables/service/table_endpoints.h"
 #include "common/web/api/read/queries.h"

@@ -7,9 +7,9 @@
 #include "common/base/request_budget.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
-#include "common/ingest/formats/form.h"
-#include "common/ingest/formats/json_reader.h"
-#include "common/ingest/formats/text.h"
+#include "common/formats/form.h"
+#include "common/formats/json_reader.h"
+#include "common/formats/text.h"
 #include "common/web/api/write/posted_columns.h"
 
 namespace dunlin::api {

@@ -7,11 +7,11 @@
 
 #include "common/base/sha256.h"
 #include "common/base/time_span.h"
-#include "common/ingest/formats/gunzip.h"
-#include "common/ingest/formats/line_protocol.h"
-#include "common/ingest/inputs/streams.h"
-#include "common/node/feature/appender.h"
-#include "common/web/http/message.h"
+#include "common/feature/appender.h"
+#include "common/formats/gunzip.h"
+#include "common/formats/line_protocol.h"
+#include "common/http/message.h"
+#include "common/inputs/streams.h"
 
 namespace dunlin::api {
 

@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "common/core/log/points.h"
-#include "common/ingest/formats/field_spec.h"
-#include "common/ingest/formats/text.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/text.h"
 
 namespace dunlin::api {
 

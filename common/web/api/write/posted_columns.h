@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/base/time.h"
-#include "common/node/feature/appender.h"
+#include "common/feature/appender.h"
 
 // The form of POST /v1/readings with "stream", "columns" and "rows".
 namespace dunlin::api {

@@ -6,9 +6,9 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
-#include "common/ingest/formats/field_spec.h"
-#include "common/web/http/deferred.h"
-#include "common/web/http/request_reader.h"
+#include "common/formats/field_spec.h"
+#include "common/http/deferred.h"
+#include "common/http/request_reader.h"
 
 namespace dunlin::api {
 

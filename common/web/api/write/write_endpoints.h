@@ -4,7 +4,7 @@
 #include <mutex>
 #include <thread>
 
-#include "common/node/feature/context.h"
+#include "common/feature/context.h"
 #include "common/series/retention.h"
 #include "common/web/api/write/import_receipts.h"
 #include "common/web/api/write/posted_body.h"

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "agent/manage/device.h"
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "tests/support/temp_dir.h"
 

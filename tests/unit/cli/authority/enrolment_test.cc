@@ -13,8 +13,8 @@
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
 #include "cli/authority/join_tokens.h"
+#include "common/http/server.h"
 #include "common/security/private_file.h"
-#include "common/web/http/server.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::cli {

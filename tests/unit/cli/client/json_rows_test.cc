@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "common/ingest/formats/format_table.h"
-#include "common/web/http/message.h"
+#include "common/http/message.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "cli/authority/revocation.h"
 #include "common/core/log/limits.h"
-#include "common/web/http/server.h"
+#include "common/http/server.h"
 
 namespace dunlin::cli {
 namespace {

@@ -5,7 +5,7 @@
 
 #include <filesystem>
 
-#include "common/ingest/inputs/input.h"
+#include "common/inputs/input.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::image {

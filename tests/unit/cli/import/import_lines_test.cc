@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 
-#include "common/ingest/formats/export_format.h"
+#include "common/query/output/export_format.h"
 #include "common/series/retention.h"
 #include "tests/support/temp_dir.h"
 

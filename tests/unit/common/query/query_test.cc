@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "common/ingest/formats/format_table.h"
+#include "common/query/output/format_table.h"
 #include "tests/support/manual_clock.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 

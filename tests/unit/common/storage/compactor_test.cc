@@ -4,8 +4,8 @@
 
 #include "common/base/random.h"
 #include "common/core/log/limits.h"
-#include "common/ingest/formats/format_table.h"
-#include "common/ingest/inputs/model/greenhouse.h"
+#include "common/inputs/model/greenhouse.h"
+#include "common/query/output/format_table.h"
 #include "tests/simulation/keys.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 #include "tests/vectors/samples.h"

@@ -6,7 +6,7 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
-#include "common/web/http/server.h"
+#include "common/http/server.h"
 
 namespace dunlin::gateway {
 namespace {

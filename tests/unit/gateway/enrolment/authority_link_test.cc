@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include "common/http/server.h"
 #include "common/node/local_socket.h"
-#include "common/web/http/server.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"
 #include "tests/support/temp_dir.h"

@@ -4,7 +4,7 @@
 
 #include "common/core/codec/entry_codec.h"
 #include "common/query/query.h"
-#include "common/series/read_set.h"
+#include "common/series/warnings/read_set.h"
 #include "tests/support/compaction.h"
 #include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"

@@ -5,7 +5,7 @@
 #include "common/base/random.h"
 #include "common/core/replication/envelope.h"
 #include "common/query/correction_request.h"
-#include "common/series/tail.h"
+#include "common/series/follow/tail.h"
 #include "common/storage/log_file.h"
 #include "tests/support/compaction.h"
 #include "tests/support/warnings.h"

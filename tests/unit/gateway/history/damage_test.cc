@@ -1,6 +1,6 @@
 #include "common/base/random.h"
 #include "common/query/query.h"
-#include "common/series/read_set.h"
+#include "common/series/warnings/read_set.h"
 #include "common/storage/backup.h"
 #include "common/storage/repair.h"
 #include "gateway/backup/backups.h"

@@ -6,8 +6,8 @@
 
 #include "common/base/wall_clock.h"
 #include "common/core/log/stream_quota.h"
-#include "common/ingest/formats/format_table.h"
 #include "common/query/correction_request.h"
+#include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/storage/log_file.h"

@@ -7,7 +7,7 @@
 #include <fstream>
 
 #include "common/query/query.h"
-#include "common/series/correction.h"
+#include "common/series/corrections/correction.h"
 #include "common/tables/service/history.h"
 #include "tests/support/event_list.h"
 #include "tests/support/eventually.h"

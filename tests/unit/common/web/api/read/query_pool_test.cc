@@ -8,9 +8,9 @@
 #include <future>
 #include <nlohmann/json.hpp>
 
+#include "common/http/server.h"
 #include "common/web/api/read/queries.h"
 #include "common/web/api/read/result_stream.h"
-#include "common/web/http/server.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"

@@ -1,0 +1,51 @@
+#pragma once
+
+#include <map>
+
+#include "common/core/replication/peers/members.h"
+
+namespace dunlin::replication {
+
+// Limits the changes of tables that a node stores for other nodes. Retention never deletes such
+// changes, so one writer could otherwise take the room of all readings.
+struct TableLogLimits {
+  // How many bytes of the tables a device's writes may take (DatabaseOptions::table_quota).
+  std::uint64_t quota = 2 << 20;
+  std::uint64_t bytes_max = 0;  // for the logs of all other nodes together; 0 means no limit
+
+  // Returns the quota of a device, or the larger one of a gateway or the operator.
+  std::uint64_t quota_of(bool privileged) const { return privileged ? 128 * quota : quota; }
+};
+
+// Counts the stored bytes of other nodes' changes of tables.
+class TableLogQuota {
+ public:
+  TableLogLimits limits;
+
+  void measured(std::map<NodeId, std::uint64_t> bytes) {
+    bytes_ = std::move(bytes);
+    total_ = 0;
+    for (const auto& [node, each] : bytes_) total_ += each;
+  }
+  // Counts a segment that arrived after the last measurement.
+  void add(const NodeId& node, std::uint64_t bytes) {
+    bytes_[node] += bytes;
+    total_ += bytes;
+  }
+
+  bool full() const { return limits.bytes_max > 0 && total_ >= limits.bytes_max; }
+  // An honest node's log holds up to 4.5 snapshots: the old one, changes, and the new one. After an
+  // outage, 3.5 more arrive before the old ones go. A lower limit would refuse those for ever.
+  // Looks at the certificate last, because the first look verifies it.
+  bool exceeded_by(const NodeId& node, const Members& members) const {
+    const auto found = bytes_.find(node);
+    return found != bytes_.end() && found->second >= 10 * limits.quota &&
+           found->second >= 10 * limits.quota_of(members.is_privileged(node));
+  }
+
+ private:
+  std::map<NodeId, std::uint64_t> bytes_;
+  std::uint64_t total_ = 0;
+};
+
+}  // namespace dunlin::replication

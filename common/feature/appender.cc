@@ -1,0 +1,214 @@
+#include "common/feature/appender.h"
+
+#include <algorithm>
+#include <mutex>
+
+#include "common/base/openssl_sha256.h"
+#include "common/core/codec/checksum.h"
+#include "common/core/log/limits.h"
+#include "common/core/log/stream_quota.h"
+#include "common/node/new_rows.h"
+#include "common/node/node.h"
+#include "common/node/quotas.h"
+
+namespace dunlin::feature {
+
+namespace {
+
+// Estimates what readings take on the disk. Most readings repeat the tags and texts of their
+// series, and those take little.
+class SizeEstimate {
+ public:
+  std::uint64_t of(const StreamSchema& schema, const Rows& rows) {
+    constexpr std::size_t kSeriesSlots = 1 << 16, kRepeatedBytesMax = 1024;
+    constexpr std::uint64_t kTimeBytes = 4, kNumberBytes = 8;
+    last_texts_.resize(kSeriesSlots);
+    const std::uint64_t stream = xxh64(as_bytes(schema.name));
+    std::uint64_t bytes = rows.size() * kTimeBytes;
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      std::uint64_t series = stream, texts = stream, text_bytes = 0;
+      for (std::size_t field = 0; field < rows.fields(); ++field) {
+        const Cell& cell = rows.cell(row, field);
+        if (cell.kind == Cell::Kind::missing) continue;
+        bytes += cell.kind == Cell::Kind::text ? 1 : kNumberBytes;
+        if (cell.kind != Cell::Kind::text) continue;
+        // A sum of hashes does not depend on the order of the fields, which varies between
+        // requests.
+        const std::uint64_t hash =
+            xxh64(as_bytes(rows.text(cell)), xxh64(as_bytes(schema.fields[field].name)));
+        if (schema.fields[field].type == FieldType::tag) series += hash;
+        texts += hash;
+        text_bytes += rows.text(cell).size();
+      }
+      const bool repeats = std::exchange(last_texts_[series % kSeriesSlots], texts) == texts;
+      if (!repeats || text_bytes > kRepeatedBytesMax) bytes += text_bytes;
+    }
+    return bytes;
+  }
+
+ private:
+  std::vector<std::uint64_t> last_texts_;  // a hash of a series' last texts, by a hash of its tags
+};
+
+class OwnLog final : public Appender {
+ public:
+  OwnLog(Database& database, node::Node& node, const DatabaseOptions& options, OnPosted on_readings,
+         std::stop_token stop)
+      : database_(database),
+        node_(node),
+        options_(options),
+        on_readings_(std::move(on_readings)),
+        stop_(std::move(stop)) {}
+
+  Now now() override {
+    const std::lock_guard lock(clock_mutex_);
+    const Moment clock = node::Node::now();
+    const auto uptime = std::chrono::duration_cast<Duration>(clock.mono.time_since_epoch());
+    Now now{clock.synchronised ? clock.utc : uptime.count(), !clock.synchronised};
+    // A clock that was set back by more than this counts as it is.
+    constexpr std::int64_t kAheadMax = 1'000'000;
+    if (now.time_us <= last_us_ && now.time_us > last_us_ - kAheadMax) now.time_us = last_us_ + 1;
+    last_us_ = now.time_us;
+    return now;
+  }
+
+  Result<void> check_tags(const PostedReadings& posted) override {
+    DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
+    return node::check_tags(database_.path(), self, posted.schema, posted.token);
+  }
+
+  // The streams are not known yet, so store() checks the other tracks.
+  Result<void> check_room() override { return check_room_in(options_.tracks.front()); }
+
+  Result<std::size_t> append(PostedReadings posted) override {
+    if (!posted.rows.complete() || posted.rows.fields() != posted.schema.fields.size())
+      return {Errc::invalid_argument, "a row has too few or too many values"};
+    if (options_.role == Role::gateway) DUNLIN_TRY(await_room());
+    // An append waits for the disk. So only one thread of a server may get stuck here.
+    const auto deadline = std::chrono::system_clock::now() + std::chrono::seconds(3);
+    const std::unique_lock turn(append_mutex_, deadline);
+    if (!turn.owns_lock())
+      return Error{Errc::backpressure, "the disk is behind; try again", "busy"};
+    const Writer writer{node_.disk().options().node, posted.token};
+    const bool has_quota = options_.role == Role::gateway && !writer.token.empty();
+    if (has_quota && !node_.disk().options().quotas->admits(writer))
+      return {Errc::storage_full,
+              "this token has used up its quota; the gateway sets it with quota.bytes_per_day"};
+    const std::uint64_t bytes = has_quota ? size_.of(posted.schema, posted.rows) : 0;
+    if (on_readings_)
+      on_readings_(posted.schema, posted.rows, posted.since_boot, posted.import != 0);
+    const Result<std::size_t> stored = store(std::move(posted));
+    if (has_quota && stored.ok() && *stored > 0)
+      node_.disk().options().quotas->charge(writer, bytes);
+    if (!stored.ok() && stored.error().reason == kDefinitionsShare) {
+      node_.problems().share_exceeded(
+          {writer.token.empty() ? "this node" : "the token " + writer.token,
+           "the streams and fields",
+           "If the readings are junk, revoke their writer. Then delete and purge them with "
+           "`dunlin reading delete --token`."});
+    }
+    return stored;
+  }
+
+  Result<void> flush() override {
+    constexpr int kTries = 10;
+    for (int tries = 1;; ++tries) {
+      const Result<void> flushed = database_.flush(std::chrono::seconds(2));
+      if (flushed.ok() || flushed.error().code != Errc::timeout) return flushed;
+      if (!writable())
+        return Error{Errc::storage_full,
+                     "the disk is full or cannot be written; the readings wait in memory, and may "
+                     "still be stored",
+                     "outcome_unknown"};
+      if (tries == kTries || stop_.stop_requested())
+        return {Errc::timeout, "the readings are not on the disk yet, but may get there"};
+    }
+  }
+
+ private:
+  Result<void> check_room_in(const TrackOptions& track) {
+    if (options_.role == Role::gateway) return {};
+    DUNLIN_TRY(flush());
+    const node::NodeReport report = node_.report();
+    const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
+    std::uint64_t room = used + free - std::min(free, options_.disk_free_min);
+    if (options_.size_limit() > 0) room = std::min(room, options_.size_limit());
+    const Track id = replication::track_of(track.name);
+    std::uint64_t unacked = 0, in_track = 0;
+    for (const auto& node : report.nodes) {
+      for (const auto& log : node.logs) {
+        unacked += log.unacked_entries;
+        if (log.log.track == id) in_track += log.unacked_entries;
+      }
+    }
+    const auto fits = [used](std::uint64_t entries, std::uint64_t bytes_max) {
+      return std::min<std::uint64_t>(used, entries * kEntryBytesMax) <= bytes_max / 2;
+    };
+    if (fits(unacked, room) && (track.bytes_max == 0 || fits(in_track, track.bytes_max))) return {};
+    return {Errc::storage_full, "half of the agent's log holds readings that no gateway has yet"};
+  }
+
+  Result<std::size_t> store(PostedReadings posted) {
+    const bool imports = !posted.since_boot && (posted.import != 0 || posted.skip_known);
+    const auto named = options_.stream_tracks.find(posted.schema.name);
+    if (imports && named != options_.stream_tracks.end()) {
+      for (const TrackOptions& track : options_.tracks) {
+        if (track.name == named->second && track.bytes_max > 0) DUNLIN_TRY(check_room_in(track));
+      }
+    }
+    if (imports && posted.skip_known) {
+      DUNLIN_TRY(flush());
+      DUNLIN_ASSIGN(const NodeId self, NodeId::from_string(database_.node_id()));
+      DUNLIN_ASSIGN(posted.rows, node::new_rows(database_.path(), self, posted.schema, posted.rows,
+                                                posted.copies, stop_, posted.uncertain));
+    }
+    const std::size_t count = posted.rows.size();
+    if (imports && count == 0) return count;
+    // Tags multiply the bytes to hash, so an agent with many tagged readings spends the memory.
+    constexpr std::size_t kManyRows = 100;
+    if ((imports || count >= kManyRows) &&
+        std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
+      use_openssl_sha256();
+    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), posted.since_boot, stop_,
+                            imports ? posted.import : 0, posted.token));
+    return count;
+  }
+
+  // Waits before it refuses, because a client would have to send its whole request again.
+  Result<void> await_room() const {
+    constexpr int kTries = 400;
+    for (int tries = 1;; ++tries) {
+      if (!writable()) return no_room();
+      const Result<void> done = node_.disk().admit_client();
+      if (done.ok() || done.error().reason != node::kWriteStall || tries == kTries ||
+          stop_.stop_requested())
+        return done;
+      std::this_thread::sleep_for(std::chrono::milliseconds(50));
+    }
+  }
+
+  bool writable() const { return node_.disk_state().writable; }
+  static Error no_room() {
+    return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};
+  }
+
+  Database& database_;
+  node::Node& node_;
+  const DatabaseOptions& options_;
+  const OnPosted on_readings_;
+  const std::stop_token stop_;
+  std::timed_mutex append_mutex_;
+  SizeEstimate size_;  // guarded by append_mutex_
+  std::mutex clock_mutex_;
+  std::int64_t last_us_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<Appender> make_appender(Database& database, node::Node& node,
+                                        const DatabaseOptions& options, OnPosted on_readings,
+                                        std::stop_token stop) {
+  return std::make_unique<OwnLog>(database, node, options, std::move(on_readings), std::move(stop));
+}
+
+}  // namespace dunlin::feature

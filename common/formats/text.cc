@@ -1,0 +1,44 @@
+#include "common/formats/text.h"
+
+#include <algorithm>
+
+#include "common/base/utf8.h"
+#include "common/core/log/limits.h"
+
+namespace dunlin {
+
+namespace {
+
+bool is_beyond_ascii(char c) {
+  return static_cast<unsigned char>(c) >= 0x80;
+}
+
+bool stream_name_byte(char c) {
+  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+         is_beyond_ascii(c) || std::string_view("_.:/-").find(c) != std::string_view::npos;
+}
+
+}  // namespace
+
+std::string excerpt(std::string_view text) {
+  constexpr std::size_t kBytesMax = 60;
+  std::string out(text.substr(0, kBytesMax));
+  for (char& c : out) {
+    if (c < ' ' || c > '~') c = '?';
+  }
+  return '"' + out + (text.size() > kBytesMax ? "\"..." : "\"");
+}
+
+std::string stream_name_from(std::string_view text) {
+  std::size_t size = std::min(text.size(), kNameBytesMax);
+  while (size < text.size() && size > 0 && (text[size] & 0xc0) == 0x80)
+    --size;  // do not cut within a UTF-8 character
+  std::string out(text.substr(0, size));
+  const bool letters = is_utf8(out);
+  std::replace_if(
+      out.begin(), out.end(),
+      [&](char c) { return !stream_name_byte(c) || (is_beyond_ascii(c) && !letters); }, '_');
+  return out;
+}
+
+}  // namespace dunlin

@@ -1,0 +1,53 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "common/base/config/table.h"
+#include "common/base/time_parser.h"
+#include "common/formats/number.h"
+#include "dunlin/result.h"
+
+namespace dunlin {
+
+// The unit of a numeric timestamp. An enumerator with the value n stands for 10^n microseconds.
+// `by_size` guesses the unit from the timestamp: seconds below 10^11, milliseconds below 10^14,
+// microseconds below 10^17, else nanoseconds.
+enum class TimeUnit : int { nanos = -3, micros = 0, millis = 3, seconds = 6, by_size = 100 };
+
+// Converts a Unix timestamp to microseconds, rounded down. Returns `malformed` beyond the year
+// 9999.
+Result<std::int64_t> micros_from(DecimalNumber count, TimeUnit unit);
+
+// Reads times of one format and returns UTC microseconds. Immutable and thread-safe.
+//
+//   auto      ISO 8601, 20260131[2359[59]], or a number whose size tells its unit (TimeUnit)
+//   unix, unix_ms, unix_us, unix_ns   a number since 1970, fractions allowed, exact
+//   iso8601, or a pattern such as "%d.%m.%Y"; see TimeParser
+class TimeFormat {
+ public:
+  // Returns `invalid_argument` for unknown names and patterns.
+  static Result<TimeFormat> from(std::string_view text, TimeZone zone = {});
+  // Reads the keys of an [[input]] and records errors in the table:
+  //
+  //   time_format  "auto"
+  //   timezone     "UTC": the zone of times without an offset; see TimeZone::from()
+  static TimeFormat from(config::Table& table);
+  // Reports these keys as errors. Call it if the input has no `time`.
+  static void refuse_keys(config::Table& table);
+
+  // Returns `malformed` when `text` does not follow the format or is beyond the year 9999.
+  // TimeZone::to_utc() explains `repeats_after`.
+  Result<std::int64_t> parse(std::string_view text,
+                             std::optional<Duration>* repeats_after = nullptr) const;
+
+ private:
+  enum class Kind : std::uint8_t { automatic, number, text };
+  Kind kind_ = Kind::automatic;
+  TimeUnit unit_ = TimeUnit::by_size;
+  TimeParser parser_;
+};
+
+}  // namespace dunlin

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <string>
+
+#include "common/http/message.h"
+
+namespace dunlin::http {
+
+// Carries a response from a thread that computes it to the server (Response::deferred), so that the
+// handler can return at once. Thread-safe.
+//
+// The producer calls begin(), then write() for each part but the last, and then end(). If it never
+// calls write(), the response has a Content-Length. Otherwise the server sends the body in chunks,
+// and this object buffers one of them. The producer may call fail() at any time before end().
+class Deferred {
+ public:
+  // Sets the status and the headers. The body of `head` must be empty.
+  void begin(Response head);
+  // Sends a part of the body, and waits while the client is behind. Returns `closed` if the client
+  // has left or `stop` is requested, and the errors of RequestBudget::check().
+  Result<void> write(std::string part, const std::stop_token& stop);
+  void end(std::string part);
+  // Sends an error response. After write() the status cannot change. The body then goes on with
+  // `rest`, ends with the error's body on a line of its own, and the server breaks the connection
+  // in a way that HTTP clients report as an error.
+  void fail(Response error, const std::string& rest = {});
+  // Returns a token that signals when the client has left, or the server has dropped it.
+  std::stop_token cancelled() const { return cancelled_.get_token(); }
+
+  // The server calls the remaining functions.
+  struct Output {
+    enum class End { not_yet, whole_response, complete, broken };
+    std::optional<Response> head;
+    std::string body;
+    End end = End::not_yet;
+  };
+  // Sets a function that must not block. The producer calls it after it has added output.
+  void attach(std::function<void()> wake);
+  bool has_output() const;
+  Output take();
+  // Cancels the producer. The function of attach() does not run after this call.
+  void detach();
+
+ private:
+  void announce();
+
+  mutable std::mutex mutex_;
+  std::condition_variable_any taken_;
+  std::stop_source cancelled_;
+  std::function<void()> wake_;
+  Output output_;
+  bool has_output_ = false;
+  bool streams_ = false;  // the producer has called write()
+};
+
+}  // namespace dunlin::http

@@ -1,0 +1,45 @@
+# The types of [[input]]. Each has a folder of this name (CONTRIBUTING.md, "Add an input").
+dunlin_drivers(INPUT drivers
+  csv
+  exec
+  file
+  gpio
+  host
+  http
+  hwmon
+  iio
+  line_protocol
+  modbus
+  model
+  mqtt
+  serial
+  socket
+  stdin
+  thermal
+  w1
+)
+
+# Embeds the files of presets/.
+file(GLOB preset_files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/common/inputs/presets/*.toml)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${preset_files})
+set(presets)
+foreach(path ${preset_files})
+  get_filename_component(name ${path} NAME_WE)
+  file(READ ${path} toml)
+  string(APPEND presets "{\"${name}\", R\"toml(${toml})toml\"},\n")
+endforeach()
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/inputs/presets.inc
+  CONTENT "@presets@" @ONLY)
+
+dunlin_library(inputs COLD
+  SOURCES
+    cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
+    recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
+    field_map.cc name_pattern.cc presets.cc unit_conversion.cc
+    attach.cc backlogs.cc chips.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
+  DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
+  PRIVATE_DEPS dunlin_modbus nlohmann_json::nlohmann_json)
+# The HTTP API uses this part without the drivers.
+dunlin_library(input_streams
+  SOURCES repeated_hour.cc streams.cc
+  DEPS dunlin::formats dunlin::log)

@@ -1,0 +1,144 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "common/base/config/table.h"
+#include "common/formats/reading.h"
+#include "dunlin/stream.h"
+
+namespace dunlin::inputs {
+
+// With this reason, Input::run() says that its source has ended without a fault. The sampler starts
+// the input again after a pause, and reports nothing.
+inline constexpr char kEndedCleanly[] = "ended_cleanly";
+
+// The current time for drivers that timestamp readings themselves. If the machine's clock is not
+// set, `time_us` counts from its boot and `since_boot` is true; replicas correct the time later.
+struct Stamp {
+  std::int64_t time_us = 0;
+  bool since_boot = false;
+};
+
+// A reading or a value that the cleaning steps of an input have left out on purpose.
+struct Discard {
+  enum class Reason { filtered, no_value, out_of_range };
+  Reason reason;
+  std::string text;  // says what was left out, and why
+};
+
+// Receives the readings of all drivers. Thread-safe.
+class InputSink {
+ public:
+  virtual ~InputSink() = default;
+
+  virtual Stamp now() = 0;
+
+  // Appends readings to the log. Each row must have one value for each field of `schema`. An
+  // unknown stream name defines a new stream. New fields or changed types create a new version of
+  // the stream.
+  //
+  // Blocks while the log has no room. Returns `storage_full` and stores nothing when the disk limit
+  // is reached. Returns `closed` when the agent stops. An error with the reason `fields_dropped`
+  // means that the stream had no room for some fields, and that the others are stored.
+  virtual Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) = 0;
+
+  // Like append(), but skips readings whose time and values are in the log already. Each row must
+  // have a time. Call position() first.
+  virtual Result<void> append_new(const StreamSchema& schema, Rows rows) {
+    return append(schema, std::move(rows), false);
+  }
+
+  // Returns the position up to which a source, such as a file, has been read and stored. A driver
+  // resumes from there after a restart; see Rows::reached().
+  virtual Result<SourcePosition> position(const std::string&) { return SourcePosition(); }
+
+  // Returns the agent's node id and its data directory, where a driver may keep a file. Both are
+  // empty if the readings do not go to a running agent.
+  struct Home {
+    std::string node, folder;
+    // Set by the command `test`. The driver must leave no trace, and take nothing from the agent.
+    bool trial = false;
+  };
+  virtual Result<Home> home() { return Home(); }
+
+  // Drivers do not call the next five functions; SelfDefiningStreams and hand_over() do.
+  virtual bool cleans() const { return false; }
+  // Applies the input's cleaning steps (steps.h). Returns false if they drop the reading.
+  virtual bool clean(Reading&) { return true; }
+  // Applies the input's deadband (deadband.h). Returns false if it drops the cleaned reading.
+  virtual bool is_news(const Reading&, const Stamp&) { return true; }
+  // Makes the deadband forget its values, because a reading that it has passed was not stored.
+  virtual void forget_news() {}
+  virtual void discarded(const Discard&) {}
+  // Returns whether the input may use a stream that it has not used in this run. `quota_left` says
+  // whether the input's own quota has room for it.
+  virtual bool admits(const std::string& /*stream*/, bool quota_left) { return quota_left; }
+
+  // Logs a malformed line, row or file, and adds `times` to the input's error count. `where` is the
+  // position of the error, such as "data.csv:17".
+  virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
+
+  // Says that stored readings may have wrong times. The status shows `why` for a day.
+  virtual void doubt_times(const std::string& /*why*/) {}
+
+  // Sets whether the readings that append_new() skips may be new ones. The status counts those.
+  virtual void doubt_copies(bool) {}
+
+  // Says that the cause of the errors so far is gone, although no reading has come yet.
+  virtual void recovered() {}
+
+  // Reports that the driver starts to wait for a sensor. Pass nullopt when the wait is over. A
+  // driver that waits longer than `timeout` is reported as hanging. Time in append() does not
+  // count. See SensorWait.
+  virtual void waiting(std::optional<std::chrono::microseconds> timeout) = 0;
+};
+
+// A sensor driver. Runs on its own thread.
+class Input {
+ public:
+  virtual ~Input() = default;
+
+  // Reads until `stop` is requested or the input ends. Must not spin, and must return within 200 ms
+  // of the request unless its sensor blocks. An error ends only this input; the agent logs the
+  // error and restarts the input with back-off.
+  virtual Result<void> run(InputSink& sink, std::stop_token stop) = 0;
+
+  struct Sample {
+    std::string message, topic;  // only MQTT has a topic
+  };
+  // Treats a message as if the source had sent it, without opening the source. Returns
+  // `invalid_argument` if the input receives no bytes, or if the topic does not fit.
+  virtual Result<void> take_sample(const Sample&, InputSink&) {
+    return {Errc::invalid_argument, "this type of input takes no messages"};
+  }
+  // Returns the tags and fields that the cleaning steps name, and that no reading has had. Returns
+  // none before `readings_min` readings have come. Any thread may call it.
+  virtual std::vector<std::string> unmatched(std::uint64_t /*readings_min*/) const { return {}; }
+};
+
+// Creates the driver selected by the `type` key of an [[input]]. The driver reads its keys from the
+// table, and the caller reports unread keys as unknown.
+Result<std::unique_ptr<Input>> make_input(config::Table& table);
+std::vector<std::string> input_types();
+
+// An [[input]] that has not started yet.
+struct ConfiguredInput {
+  std::string type;
+  std::string id;  // the input's name in settings and commands; defaults to its preset or type
+  std::unique_ptr<Input> input;
+  std::string contents = {};  // all keys and values; equal for inputs that do the same
+};
+// Reads every [[input]]. Records errors in the config::Document of `root`.
+std::vector<ConfiguredInput> read_inputs(config::Table& root);
+
+// Waits for `duration`. Returns false if `stop` is requested before.
+bool wait_for(std::stop_token stop, std::chrono::microseconds duration);
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,170 @@
+#include "common/inputs/intake.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "common/base/files.h"
+#include "common/base/stop_event.h"
+#include "common/base/wall_clock.h"
+#include "common/formats/text.h"
+#include "common/inputs/field_map.h"
+#include "common/inputs/schedule.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+// A sensor sends a row at once, so a quote that stays open for this long is a stray one.
+constexpr Duration kSensorQuoteTimeout = std::chrono::seconds(5);
+constexpr int kQuotePollMs = 500;
+
+void add_tag_unless_set(Reading& reading, const std::string& key, const std::string& value) {
+  std::vector<NamedValue>& values = reading.values;
+  const auto own = std::ranges::find_if(
+      values, [&](const NamedValue& each) { return each.is_tag() && each.field.name == key; });
+  if (own != values.end() && !own->text.empty()) return;
+  // A later value replaces an earlier one of the same name.
+  const bool replaces = own != values.end();
+  reading.add_tag(key, value);
+  if (!replaces) std::rotate(values.begin(), values.end() - 1, values.end());
+}
+
+}  // namespace
+
+Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
+                             const LineSplitter::OnLine& on_line) {
+  char buffer[4096];
+  const ssize_t n = read(fd, buffer, sizeof buffer);
+  if (n < 0 && (errno == EINTR || errno == EAGAIN)) return ReadState::nothing;
+  if (n < 0) return Error{Errc::io, place + ": " + last_os_error()};
+  lines.feed(std::string_view(buffer, static_cast<std::size_t>(n)), on_line);
+  if (n > 0) return ReadState::some;
+  lines.finish(on_line);
+  return ReadState::end;
+}
+
+std::string format_key(config::Table& table) {
+  return table.choice("format", "json", DataFormat::names());
+}
+
+InputFormat InputFormat::from(config::Table& table, const std::string& name,
+                              const std::string& stream_default, DataFormat::Source source) {
+  const DataFormat data = FieldMap::applied(std::make_shared<const FieldMap>(FieldMap::from(table)),
+                                            DataFormat::from(table, name, source), {});
+  return {data, data.names_streams ? stream_default : stream_key(table, stream_default)};
+}
+
+Result<void> parse_sample(const InputFormat& format, const Input::Sample& sample, InputSink& sink,
+                          SelfDefiningStreams::Times times) {
+  if (!sample.topic.empty()) return {Errc::invalid_argument, "only MQTT has topics"};
+  SelfDefiningStreams streams(times);
+  DUNLIN_TRY(Intake(format, "message", streams, sink).take_message(sample.message, sink.now()));
+  return streams.flush(sink);
+}
+
+Intake::Intake(const InputFormat& format, std::string place, SelfDefiningStreams& streams,
+               InputSink& sink)
+    : parser_(format.data.make_parser()),
+      whole_messages_(format.data.whole_messages),
+      stream_(format.stream),
+      place_(std::move(place)),
+      streams_(streams),
+      sink_(sink) {}
+
+Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& line) {
+  const auto where = [&] { return number == 0 ? place_ : place_ + ":" + std::to_string(number); };
+  const Stamp stamp = arrival_ ? *arrival_ : sink_.now();
+  const Result<std::span<Reading>> readings =
+      line.ok() ? parser_->parse(*line, {stream_, stamp.time_us}) : line.error();
+  if (const std::optional<Error> dropped = parser_->take_dropped()) sink_.report(where(), *dropped);
+  if (!readings.ok()) {
+    sink_.report(where(), readings.error());
+    parsed_ = readings.error();
+    return {};
+  }
+  for (Reading& reading : *readings) {
+    for (const auto& [key, value] : tags_) add_tag_unless_set(reading, key, value);
+    if (is_new_ && streams_.has_own_time(reading, stamp)) {
+      if (!new_) {
+        DUNLIN_ASSIGN(new_, is_new_(reading));
+      }
+      if (!*new_) continue;
+    }
+    const Result<void> taken = streams_.add(reading, stamp, sink_);
+    if (!taken.ok() && taken.error().code == Errc::closed) return taken;
+    if (!taken.ok()) reading.complain(taken.error());
+    if (!reading.complaint) continue;
+    const std::string stream = readings->size() > 1 ? ", stream " + excerpt(reading.stream) : "";
+    sink_.report(where() + stream, *reading.complaint);
+  }
+  return {};
+}
+
+LineSplitter::OnLine Intake::taker(Result<void>& state) {
+  return [this, &state](std::uint64_t number, const Result<std::string_view>& line) {
+    if (!std::exchange(skip_, false) && state.ok()) state = take(number, line);
+  };
+}
+
+Result<void> Intake::feed(std::string_view bytes) {
+  Result<void> state;
+  lines_.feed(bytes, taker(state));
+  return state;
+}
+
+Result<void> Intake::finish() {
+  Result<void> state;
+  lines_.finish(taker(state));
+  if (const Result<void> ended = parser_->finish(); !ended.ok())
+    sink_.report(place_, ended.error());
+  return state;
+}
+
+Result<void> Intake::take_message(std::string_view bytes, const Stamp& arrival, Tags tags) {
+  tags_ = std::move(tags);
+  arrival_ = arrival;
+  DUNLIN_TRY(whole_messages_ ? take(0, bytes) : feed(bytes));
+  return finish();
+}
+
+Result<void> Intake::release_overdue() {
+  if (!lines_.holds_lines()) return {};
+  Result<void> state;
+  lines_.release_overdue(steady_now(), kSensorQuoteTimeout, taker(state));
+  DUNLIN_TRY(state);
+  return streams_.flush(sink_);
+}
+
+int Intake::limit_wait(int wait_ms) const {
+  const bool too_long = wait_ms < 0 || wait_ms > kQuotePollMs;
+  return lines_.holds_lines() && too_long ? kQuotePollMs : wait_ms;
+}
+
+Result<ReadState> Intake::read_some(int fd) {
+  Result<void> state;
+  DUNLIN_ASSIGN(const ReadState read, read_lines(fd, place_, lines_, taker(state)));
+  DUNLIN_TRY(state);
+  if (read == ReadState::end) DUNLIN_TRY(finish());
+  DUNLIN_TRY(streams_.flush(sink_));
+  return read;
+}
+
+Result<void> Intake::read_all(int fd, const std::stop_token& stop) {
+  const StopEvent event(stop);
+  while (!stop.stop_requested()) {
+    pollfd waits[] = {{fd, POLLIN, 0}, {event.fd(), POLLIN, 0}};
+    if (poll(waits, 2, limit_wait(event.timeout_ms())) < 0 && errno != EINTR) {
+      return {Errc::io, place_ + ": " + last_os_error()};
+    }
+    DUNLIN_TRY(release_overdue());
+    if (stop.stop_requested() || waits[0].revents == 0) continue;
+    DUNLIN_ASSIGN(const ReadState read, read_some(fd));
+    if (read == ReadState::end) break;
+  }
+  return {};
+}
+
+}  // namespace dunlin::inputs

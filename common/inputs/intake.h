@@ -1,0 +1,98 @@
+#pragma once
+
+#include <cstdint>
+#include <stop_token>
+#include <string>
+
+#include "common/core/log/tags.h"
+#include "common/formats/lines.h"
+#include "common/formats/parser.h"
+#include "common/inputs/streams.h"
+
+namespace dunlin::inputs {
+
+inline constexpr std::size_t kLineBytesMax = 64 * 1024;
+
+// The format of an input that receives bytes, and the stream of readings that name none.
+struct InputFormat {
+  DataFormat data;
+  std::string stream;
+
+  // Reads the settings of the format `name`, and the key `stream` unless the format names streams.
+  static InputFormat from(config::Table& table, const std::string& name,
+                          const std::string& stream_default,
+                          DataFormat::Source source = DataFormat::Source::lines);
+};
+// Implements Input::take_sample() for a source without topics.
+Result<void> parse_sample(const InputFormat& format, const Input::Sample& sample, InputSink& sink,
+                          SelfDefiningStreams::Times times = SelfDefiningStreams::Times::live);
+// Reads the key `format`.
+std::string format_key(config::Table& table);
+
+enum class ReadState { some, nothing, end };
+
+// Passes the result of one read(2) to `lines`; the last line of the input needs no newline. Returns
+// `io` with a text that starts with `place`.
+Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
+                             const LineSplitter::OnLine& on_line);
+
+// Turns the bytes of one source, such as a connection or a message, into readings of `streams`.
+// Reports a malformed line as "place:number". Lines are limited to 64 KiB; the rest of a longer one
+// is discarded and reported. The functions return `closed` when the agent stops. For one thread.
+class Intake {
+ public:
+  Intake(const InputFormat& format, std::string place, SelfDefiningStreams& streams,
+         InputSink& sink);
+  Intake(const Intake&) = delete;
+
+  // These three leave it to the caller to flush the streams.
+  Result<void> feed(std::string_view bytes);
+  Result<void> finish();
+  // Takes all bytes of the source at once. Readings without a time get `arrival`. All readings get
+  // `tags`, unless they have a tag of that name themselves.
+  Result<void> take_message(std::string_view bytes, const Stamp& arrival, Tags tags = {});
+
+  // Sets a function that sees the first reading with its own time. If it returns false, the intake
+  // drops all such readings, because their message was delivered before.
+  using IsNew = std::function<Result<bool>(const Reading&)>;
+  void drop_unless(IsNew is_new) { is_new_ = std::move(is_new); }
+
+  // Returns the last error of the parser, which the sink has got already.
+  const Result<void>& parsed() const { return parsed_; }
+
+  // Skips the first line, which may be incomplete.
+  void begin_in_the_middle() { skip_ = true; }
+
+  // Reads once from `fd` and turns the complete lines into readings. Returns `io` if the read
+  // fails.
+  Result<ReadState> read_some(int fd);
+
+  // Gives up on a quote of CSV that has been open for too long, and takes the lines after it. Call
+  // it after each poll(2), and pass that call's timeout through limit_wait().
+  Result<void> release_overdue();
+  int limit_wait(int wait_ms) const;
+
+  // Reads until the end of the input or until `stop`.
+  Result<void> read_all(int fd, const std::stop_token& stop);
+
+ private:
+  // Returns a function that takes lines until one fails, and puts that error into `state`.
+  LineSplitter::OnLine taker(Result<void>& state);
+  // `number` is that of the line, or 0 for a whole message.
+  Result<void> take(std::uint64_t number, const Result<std::string_view>& line);
+
+  const std::unique_ptr<Parser> parser_;
+  const bool whole_messages_;
+  const std::string stream_, place_;
+  SelfDefiningStreams& streams_;
+  InputSink& sink_;
+  std::optional<Stamp> arrival_;
+  Tags tags_;
+  IsNew is_new_;
+  std::optional<bool> new_;  // the answer of `is_new_`
+  Result<void> parsed_;
+  bool skip_ = false;
+  LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
+};
+
+}  // namespace dunlin::inputs

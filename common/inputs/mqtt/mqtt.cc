@@ -1,0 +1,642 @@
+#include "common/inputs/mqtt/mqtt.h"
+
+#include <algorithm>
+#include <condition_variable>
+#include <deque>
+#include <filesystem>
+#include <fstream>
+#include <mutex>
+#include <random>
+#include <set>
+#include <sstream>
+
+#include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/daemon/broker_access.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/number.h"
+#include "common/formats/text.h"
+#include "common/inputs/field_map.h"
+#include "common/inputs/intake.h"
+#include "common/inputs/mqtt/announcements.h"
+#include "common/inputs/mqtt/last_payloads.h"
+#include "common/inputs/name_pattern.h"
+#include "common/inputs/recent_messages.h"
+#include "common/inputs/schedule.h"
+#include "common/security/private_file.h"
+#include "dunlin/transport.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+constexpr std::size_t kPayloadBytesMax = 64 * 1024;
+constexpr std::size_t kQueueMessagesMax = 10'000;
+constexpr std::size_t kQueueBytesMax = 4 << 20;
+constexpr std::chrono::days kSessionExpiry{7};
+// After a start, the broker first repeats its unacknowledged messages; mosquitto has at most 20.
+constexpr int kInFlightMax = 100;
+constexpr int kInnerTagLevelsMax = 3;  // MQTT allows "#" only at the end of a filter
+constexpr int kRecentFileVersion = 1;
+constexpr std::chrono::minutes kHarmlessOutage{1};
+// A broker may deliver a reading before the retained announcement that gives its unit.
+constexpr std::chrono::seconds kAnnouncementWait{3};
+constexpr std::size_t kHeldMessagesMax = 1000, kHeldBytesMax = 1 << 20;
+
+struct Message {
+  std::string topic, payload;
+  Stamp stamp;
+  bool retained = false;
+  bool delayed = false;  // the broker has probably kept it during a long outage
+  std::chrono::steady_clock::time_point held_until =
+      std::chrono::steady_clock::now() + kAnnouncementWait;
+};
+
+std::vector<std::string_view> levels_of(std::string_view topic) {
+  std::vector<std::string_view> levels;
+  for (std::size_t slash = topic.find('/'); slash != topic.npos; slash = topic.find('/')) {
+    levels.push_back(topic.substr(0, slash));
+    topic.remove_prefix(slash + 1);
+  }
+  levels.push_back(topic);
+  return levels;
+}
+
+// Passes messages from the transport's thread to the driver's. Drops new messages when full.
+class Mailbox final : public TransportEvents {
+ public:
+  using Wanted = std::function<bool(std::string_view topic, bool retained)>;
+  // `outage` says for how long the input has been away from the broker already.
+  Mailbox(InputSink& sink, Duration outage, Wanted wanted)
+      : sink_(sink),
+        wanted_(std::move(wanted)),
+        away_since_(std::chrono::steady_clock::now() - outage) {}
+
+  void on_connected() override {
+    const std::lock_guard lock(mutex_);
+    connected_ = true;
+    away_since_.reset();
+    filled_.notify_one();
+  }
+  void on_disconnected(const Error& reason) override {
+    const std::lock_guard lock(mutex_);
+    problem_ = reason;
+    if (!away_since_) away_since_ = std::chrono::steady_clock::now();
+    connected_ = false;
+    filled_.notify_one();
+  }
+  void on_message(std::string_view topic, ByteView payload, bool retained) override {
+    if (!wanted_(topic, retained)) return;
+    const Stamp stamp = sink_.now();
+    const std::lock_guard lock(mutex_);
+    if (messages_.size() >= kQueueMessagesMax || bytes_ + payload.size() > kQueueBytesMax) {
+      ++lost_;
+    } else {
+      bytes_ += payload.size();
+      // A broker begins to send its backlog before it confirms the subscriptions.
+      const bool delayed = !retained && away_since_ &&
+                           std::chrono::steady_clock::now() > *away_since_ + kHarmlessOutage;
+      messages_.push_back(
+          {std::string(topic), std::string(as_text(payload)), stamp, retained, delayed});
+    }
+    filled_.notify_one();
+  }
+
+  struct Content {
+    std::deque<Message> messages;
+    std::uint64_t lost = 0;
+    std::optional<Error> problem;
+    // True if the client has connected since the previous take(), and has not failed afterwards.
+    bool connected = false;
+  };
+  // Blocks until a message is queued or dropped, the connection changes, `stop` is requested, or
+  // the deadline passes.
+  Content take(const std::stop_token& stop,
+               std::optional<std::chrono::steady_clock::time_point> deadline = {}) {
+    std::unique_lock lock(mutex_);
+    const auto filled = [&] { return !messages_.empty() || lost_ > 0 || problem_ || connected_; };
+    deadline ? filled_.wait_until(lock, stop, *deadline, filled) : filled_.wait(lock, stop, filled);
+    bytes_ = 0;
+    return {std::exchange(messages_, {}), std::exchange(lost_, 0),
+            std::exchange(problem_, std::nullopt), std::exchange(connected_, false)};
+  }
+
+ private:
+  InputSink& sink_;
+  const Wanted wanted_;
+  std::mutex mutex_;
+  std::optional<std::chrono::steady_clock::time_point> away_since_;
+  std::condition_variable_any filled_;
+  std::deque<Message> messages_;
+  std::size_t bytes_ = 0;
+  std::uint64_t lost_ = 0;
+  std::optional<Error> problem_;
+  bool connected_ = false;
+};
+
+// Reserves a client id at a broker among the inputs of this process, because a broker disconnects
+// a client when another one uses its id.
+class ClientClaim {
+ public:
+  ClientClaim(const std::string& url, const std::string& client_id) : key_(url + " " + client_id) {
+    const std::lock_guard lock(claims().mutex);
+    held_ = claims().keys.insert(key_).second;
+  }
+  ~ClientClaim() {
+    const std::lock_guard lock(claims().mutex);
+    if (held_) claims().keys.erase(key_);
+  }
+  ClientClaim(const ClientClaim&) = delete;
+  ClientClaim& operator=(const ClientClaim&) = delete;
+  bool held() const { return held_; }
+
+ private:
+  struct Claims {
+    std::mutex mutex;
+    std::set<std::string> keys;
+  };
+  // The object is never destroyed, because an abandoned input may outlive main().
+  static Claims& claims() {
+    static Claims* const all = new Claims;
+    return *all;
+  }
+
+  const std::string key_;
+  bool held_ = false;
+};
+
+class MqttInput final : public Input {
+ public:
+  struct Options {
+    TransportOptions transport;
+    std::vector<TopicPattern> topics;
+    StreamTemplate stream;
+    DataFormat format;
+    bool retained = false;
+    std::string stream_text = {};
+    std::vector<std::string> ignored_topics = {};
+    std::shared_ptr<const FieldMap> map = {};
+    Announcements announcements = {};
+    bool topics_of_preset = false;
+  };
+  explicit MqttInput(Options options) : options_(std::move(options)) {}
+
+  Result<void> run(InputSink& sink, std::stop_token stop) override {
+    DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
+    TransportOptions link = options_.transport;
+    std::optional<ClientClaim> claim;
+    for (int twin = 0; !claim || !claim->held(); ++twin) {
+      if (twin > 0 && !options_.transport.client_id.empty())
+        return {Errc::exists, "another input has the client_id " + link.client_id};
+      if (options_.transport.client_id.empty()) link.client_id = default_client_id(home.node, twin);
+      claim.emplace(link.url, link.client_id);
+    }
+    if (home.trial) {
+      // The broker would disconnect a running agent that has the same id.
+      link.client_id = default_client_id(std::to_string(std::random_device{}()), 0);
+      link.session_expiry = {};
+    }
+    DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(link));
+    const bool remembers = options_.retained && !home.folder.empty();
+    const std::string file =
+        home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
+    if (remembers) last_payloads_.take_from(file);
+    std::vector<Transport::Subscription> subscriptions;
+    for (const std::string& filter : options_.announcements.filters()) {
+      const auto has_it = [&](const TopicPattern& each) { return covers(each, filter); };
+      if (std::ranges::none_of(options_.topics, has_it)) subscriptions.push_back({filter, 0});
+    }
+    for (const TopicPattern& topic : options_.topics) {
+      std::string filter = topic.filter();
+      const auto is_wider = [&](const TopicPattern& each) {
+        return each.filter() != filter && covers(each, filter);
+      };
+      if (std::ranges::any_of(options_.topics, is_wider)) continue;
+      // A member of a shared subscription would take messages away from the agent.
+      if (home.trial && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
+      subscriptions.push_back({std::move(filter), 1});
+    }
+    started_ = sink.now();
+    if (!home.folder.empty() && !home.trial)
+      recent_file_ =
+          home.folder + "/recent-" + std::to_string(short_hash(link.url + link.client_id));
+    const Duration outage = time_since_last_run();
+    in_flight_ = restore_recent() ? 0 : kInFlightMax;
+    save_recent(false, sink);
+    flushed_ = false;
+    Mailbox mailbox(sink, outage, [this](std::string_view topic, bool retained) {
+      return options_.announcements.arrive_on(topic) ||
+             ((options_.retained || !retained) && !is_ignored(topic));
+    });
+    DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
+    Result<void> state = drain(mailbox, sink, stop);
+    transport->stop(true);
+    // The broker does not send again what it has delivered, so store the rest of the queue, too.
+    if (state.ok()) state = store(mailbox.take(stop), true, sink);
+    if (state.ok()) save_recent(true, sink);
+    // position() waits until the readings are on the disk.
+    if (state.ok() && remembers && sink.position(file).ok()) {
+      const Result<void> saved = last_payloads_.save_to(file);
+      if (!saved.ok()) sink.report(file, saved.error());
+    }
+    return unless_closed(state);
+  }
+
+  Result<void> take_sample(const Sample& sample, InputSink& sink) override {
+    const std::string& first = options_.topics.front().filter();
+    const bool plain = options_.topics.size() == 1 && first.find_first_of("+#$") == first.npos;
+    const std::string& topic = sample.topic.empty() && plain ? first : sample.topic;
+    if (topic.empty()) return {Errc::invalid_argument, "name the message's topic with --topic"};
+    const bool announces = options_.announcements.arrive_on(topic);
+    if (announces) learn({topic, sample.message, sink.now()}, sink);
+    const TopicPattern* const pattern = pattern_of(topic);
+    if (announces || (pattern != nullptr && is_ignored(topic))) {
+      sink.discarded({Discard::Reason::filtered,
+                      "topic " + excerpt(topic) + ": the message, because " +
+                          (announces ? "it is an announcement" : "of `ignore_topics`")});
+      return {};
+    }
+    if (pattern == nullptr)
+      return {Errc::invalid_argument, "`topics` does not match " + excerpt(topic)};
+    const Result<void> taken = take({topic, sample.message, sink.now()}, *pattern, sink);
+    if (!taken.ok()) sink.report("topic " + excerpt(topic), taken.error());
+    return streams_.flush(sink);
+  }
+
+ private:
+  enum class Repeated { no, retained, perhaps };
+
+  // Returns whether `filter` is needless. A broker may send a message once for each subscription.
+  static bool covers(const TopicPattern& pattern, const std::string& filter) {
+    return !filter.ends_with('#') && !pattern.filter().starts_with('$') &&
+           daemon::subscription_matches(pattern.filter(), filter);
+  }
+
+  // After a crash, the result includes the last run. A clock that is not set makes it large.
+  Duration time_since_last_run() const {
+    std::error_code error;
+    const auto saved = std::filesystem::last_write_time(recent_file_, error);
+    if (error) return {};
+    return std::chrono::abs(std::chrono::duration_cast<Duration>(
+        std::filesystem::file_time_type::clock::now() - saved));
+  }
+
+  // Returns whether the file has all messages up to the end of the last run.
+  bool restore_recent() {
+    std::ifstream file(recent_file_);
+    int version = 0;
+    bool complete = false;
+    if (!(file >> version >> complete) || version != kRecentFileVersion) return false;
+    recent_.restore(file);
+    streams_.repeated_hour().restore(file);
+    return complete && !file.fail();
+  }
+
+  void save_recent(bool complete, InputSink& sink) {
+    // position() flushes the log, so the file names no message that a crash could lose.
+    if (recent_file_.empty() || (!recent_.empty() && !sink.position(recent_file_).ok())) return;
+    std::ostringstream text;
+    text << kRecentFileVersion << ' ' << (complete && !recent_.empty()) << '\n';
+    recent_.save(text);
+    streams_.repeated_hour().save(text);
+    const Result<void> saved = security::write_private_file(recent_file_, text.str());
+    if (!saved.ok()) sink.report(recent_file_, saved.error());
+  }
+
+  bool is_ignored(std::string_view topic) const {
+    return std::ranges::any_of(options_.ignored_topics, [&](const std::string& pattern) {
+      return match_wildcards(pattern, topic).has_value();
+    });
+  }
+
+  void learn(const Message& message, InputSink& sink) {
+    const auto wanted = [&](const std::string& topic) {
+      if (pattern_of(topic) != nullptr) return true;
+      if (options_.topics_of_preset && !is_ignored(topic) && !std::exchange(told_unheard_, true)) {
+        sink.report("topic " + excerpt(topic),
+                    {Errc::config,
+                     "a device announces it, but the preset does not read it; "
+                     "set `topics` or `ignore_topics`"});
+      }
+      return false;
+    };
+    const Result<void> learnt =
+        options_.announcements.learn(levels_of(message.topic), message.payload, wanted);
+    if (!learnt.ok()) sink.report("topic " + excerpt(message.topic), learnt.error());
+  }
+
+  // Reads the announcements among `arrived`. Returns the other messages, including earlier ones,
+  // that need not wait for an announcement any longer. Each topic keeps its order.
+  std::deque<Message> release(std::deque<Message> arrived, bool all, InputSink& sink) {
+    for (Message& message : arrived) {
+      if (options_.announcements.arrive_on(message.topic)) {
+        learn(message, sink);
+      } else {
+        held_.push_back(std::move(message));
+      }
+    }
+    const auto now = std::chrono::steady_clock::now();
+    std::deque<Message> ready, waiting;
+    for (std::size_t bytes = 0; !held_.empty(); held_.pop_back()) {
+      Message& message = held_.back();
+      const bool waits = !all && now < message.held_until && bytes < kHeldBytesMax &&
+                         waiting.size() < kHeldMessagesMax &&
+                         options_.announcements.awaited_for(message.topic);
+      if (waits) bytes += message.topic.size() + message.payload.size();
+      (waits ? waiting : ready).push_front(std::move(message));
+    }
+    held_ = std::move(waiting);
+    return ready;
+  }
+
+  const TopicPattern* pattern_of(const std::string& topic) const {
+    const auto found = std::ranges::find_if(options_.topics, [&](const TopicPattern& each) {
+      return daemon::subscription_matches(each.filter(), topic);
+    });
+    return found == options_.topics.end() ? nullptr : &*found;
+  }
+
+  // Returns an id that stays the same across restarts, so that the broker finds the session. It has
+  // the 23 characters that every broker accepts. `twin` tells equal inputs apart.
+  std::string default_client_id(const std::string& node, int twin) const {
+    std::string identity = node + " " + options_.stream_text + " " + std::to_string(twin);
+    for (const TopicPattern& topic : options_.topics) identity += " " + topic.filter();
+    const auto digest = sha256(as_bytes(identity));
+    return "dunlin" + to_hex(digest).substr(0, 17);
+  }
+
+  Result<void> drain(Mailbox& mailbox, InputSink& sink, const std::stop_token& stop) {
+    // Set while the input is not connected to its broker, so that the agent reports it as failing.
+    std::optional<SensorWait> unconnected;
+    while (!stop.stop_requested()) {
+      Mailbox::Content content =
+          held_.empty() ? mailbox.take(stop) : mailbox.take(stop, held_.front().held_until);
+      if (content.problem) sink.report(options_.transport.url, *content.problem);
+      if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
+      if (content.connected) {
+        unconnected.reset();
+        sink.recovered();
+      }
+      DUNLIN_TRY(store(std::move(content), false, sink));
+    }
+    return {};
+  }
+
+  Result<void> store(Mailbox::Content content, bool stopping, InputSink& sink) {
+    if (content.lost > 0) {
+      sink.report(options_.transport.url,
+                  {Errc::backpressure,
+                   count_of(content.lost, "message was", "messages were") +
+                       " lost, because messages arrived faster than the log can store them"});
+    }
+    for (const Message& message : release(std::move(content.messages), stopping, sink)) {
+      // A session keeps the subscriptions of earlier configurations.
+      const TopicPattern* const pattern = pattern_of(message.topic);
+      if (pattern == nullptr) continue;
+      const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
+      if (message.retained && !is_new) continue;
+      if (!message.retained && in_flight_ > 0) --in_flight_;
+      DUNLIN_TRY(set_repeated(message.retained ? Repeated::retained : Repeated::no, sink));
+      Result<void> taken = take(message, *pattern, sink);
+      if (taken.ok()) continue;
+      if (taken.error().code == Errc::closed) return taken;
+      sink.report("topic " + excerpt(message.topic), taken.error());
+    }
+    DUNLIN_TRY(streams_.flush(sink));
+    if (std::exchange(order_unsaved_, false)) save_recent(false, sink);
+    return {};
+  }
+
+  // Switches the deduplication of readings against the log on or off. With it, a message
+  // that has its own timestamp is stored only once, even after a crash.
+  Result<void> set_repeated(Repeated repeated, InputSink& sink) {
+    if (std::exchange(repeated_, repeated) == repeated) return {};
+    DUNLIN_TRY(streams_.flush(sink));
+    // position() flushes the log. During a run, `recent_` knows the messages that are not flushed.
+    if (repeated != Repeated::no && !std::exchange(flushed_, true))
+      (void)sink.position(options_.transport.url);
+    streams_.set_repeated(repeated != Repeated::no);
+    sink.doubt_copies(repeated == Repeated::perhaps);
+    return {};
+  }
+
+  Result<void> take(const Message& message, const TopicPattern& pattern, InputSink& sink) {
+    if (message.payload.empty()) return {};  // an empty payload clears a retained message
+    if (message.payload.size() > kPayloadBytesMax) {
+      return {Errc::too_large, "the payload is longer than 64 KiB"};
+    }
+    TopicPattern::Parts parts = pattern.split(message.topic);
+    if (!parts.tags.empty() && !is_utf8(message.topic))
+      return {Errc::malformed, "the topic is not UTF-8"};
+    DUNLIN_ASSIGN(const std::string stream,
+                  options_.stream.name(message.topic, parts.rest.empty() ? "mqtt" : parts.rest));
+    const FieldMap::Envelope envelope{
+        .topic = parts.rest,
+        .sensor = std::string(tag_value(parts.tags, "sensor")),
+        .announced =
+            [&](const std::string& field) {
+              return options_.announcements.about(message.topic, field);
+            },
+        .on_nothing_left =
+            [&] {
+              sink.discarded({Discard::Reason::filtered,
+                              stream + ": the message, because `map` leaves no value"});
+            }};
+    if (!options_.map->empty() && message.payload == "{}") {
+      envelope.on_nothing_left();
+      return {};
+    }
+    Intake intake({FieldMap::applied(options_.map, options_.format, envelope), stream},
+                  "topic " + excerpt(message.topic), streams_, sink);
+    const std::uint64_t stamped = streams_.stamped();
+    intake.drop_unless([&](const Reading& timed) -> Result<bool> {
+      using enum RecentMessages::Kind;
+      const auto kind =
+          recent_.note({message.topic, message.payload, message.stamp.time_us}, timed);
+      const bool needs_order = RepeatedHour::needs_order(timed, message.stamp.time_us);
+      if (needs_order && kind != unseen)
+        sink.doubt_times("equal messages came late from the hour that repeats in autumn");
+      if (kind == redelivered) return false;
+      if (needs_order) order_unsaved_ = true;
+      // After a crash, only the log knows the last messages. A forecast may be one of them.
+      const bool old = started_.since_boot || *timed.time_us <= started_.time_us ||
+                       *timed.time_us > message.stamp.time_us;
+      if (!message.retained && kind == unseen && old && in_flight_ > 0)
+        DUNLIN_TRY(set_repeated(Repeated::perhaps, sink));
+      return true;
+    });
+    DUNLIN_TRY(intake.take_message(message.payload, message.stamp, std::move(parts.tags)));
+    if (message.delayed && streams_.stamped() > stamped &&
+        options_.transport.session_expiry == kSessionExpiry)
+      sink.doubt_times("messages that waited at the broker got the time of their arrival");
+    return {};
+  }
+
+  Options options_;
+  SelfDefiningStreams streams_;
+  std::deque<Message> held_;  // wait for an announcement; the oldest is first
+  LastPayloads last_payloads_;
+  RecentMessages recent_;
+  std::string recent_file_;
+  bool order_unsaved_ = false;  // the log cannot tell how far a series is in the repeated hour
+  Stamp started_;
+  int in_flight_ = 0;  // so many further messages may have reached an earlier run
+  Repeated repeated_ = Repeated::no;
+  bool flushed_ = false;
+  bool told_unheard_ = false;  // an announced topic outside of `topics` was reported
+};
+
+std::vector<TopicPattern> topics_key(config::Table& table) {
+  std::vector<TopicPattern> patterns;
+  const std::vector<std::string> texts = table.texts("topics");
+  if (texts.empty()) table.add_error("topics", "name at least one topic filter");
+  for (const std::string& text : texts) {
+    const int depth_max = text.find("#}/") == text.npos ? 1 : kInnerTagLevelsMax;
+    for (int depth = 1; depth <= depth_max; ++depth) {
+      Result<TopicPattern> pattern = TopicPattern::from(text, depth);
+      if (!pattern.ok()) {
+        table.add_error("topics", pattern.error().context);
+        break;
+      }
+      patterns.push_back(*std::move(pattern));
+    }
+  }
+  return patterns;
+}
+
+}  // namespace
+
+Result<TopicPattern> TopicPattern::from(std::string_view text, int depth) {
+  const auto invalid = [&](const std::string& why) {
+    return Error{Errc::invalid_argument, '"' + std::string(text) + "\" " + why};
+  };
+  if (text.find("#}/") != text.rfind("#}/")) return invalid("has two inner tags with a #");
+  TopicPattern out;
+  for (const std::string_view level : levels_of(text)) {
+    const bool named = level.starts_with('{') && level.ends_with('}');
+    const bool takes_rest = named && level.ends_with("#}");
+    const std::string tag(named ? level.substr(1, level.size() - (takes_rest ? 3 : 2)) : "");
+    if (named && (!check_field_name(tag).ok() || std::ranges::count(out.tags_, tag) > 0))
+      return invalid("needs a different name in each pair of braces");
+    if (tag.find_first_of("{}") != tag.npos || (!named && level.find_first_of("{}") != level.npos))
+      return invalid("has braces within a level; a tag takes a whole level, as in home/{room}");
+    const bool last = level.data() + level.size() == text.data() + text.size();
+    const std::string_view wildcard = takes_rest && last ? "#" : "+";
+    for (int n = takes_rest && !last ? depth : 1; n > 0; --n) {
+      out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(named ? wildcard : level);
+      out.tags_.push_back(tag);
+    }
+  }
+  if (!daemon::is_subscription(out.filter_)) return invalid("is not a topic filter");
+  // The levels "$share" and the group are no part of the topics that arrive.
+  if (out.filter_.starts_with("$share/") && out.tags_.size() > 2)
+    out.tags_.erase(out.tags_.begin(), out.tags_.begin() + 2);
+  return out;
+}
+
+TopicPattern::Parts TopicPattern::split(std::string_view topic) const {
+  Parts parts;
+  std::size_t at = 0, kept = 0;
+  for (const std::string_view level : levels_of(topic)) {
+    if (at >= tags_.size() || tags_[at].empty()) {
+      parts.rest += (kept++ == 0 ? "" : "/") + std::string(level);
+    } else if (at + 1 == tags_.size() && filter_.ends_with('#')) {
+      const auto rest = topic.substr(static_cast<std::size_t>(level.data() - topic.data()));
+      if (!rest.empty()) parts.tags.emplace_back(tags_[at], rest);
+      break;
+    } else if (!parts.tags.empty() && parts.tags.back().first == tags_[at]) {
+      parts.tags.back().second += "/" + std::string(level);
+    } else if (!level.empty()) {
+      parts.tags.emplace_back(tags_[at], level);
+    }
+    ++at;
+  }
+  std::ranges::sort(parts.tags);
+  return parts;
+}
+
+Result<StreamTemplate> StreamTemplate::from(std::string_view text) {
+  StreamTemplate out;
+  while (!text.empty()) {
+    const std::size_t open = std::min(text.find('{'), text.size());
+    if (open > 0) out.parts_.push_back({kLiteral, std::string(text.substr(0, open))});
+    text.remove_prefix(open);
+    if (text.empty()) break;
+    const std::size_t close = text.find('}');
+    if (close == std::string_view::npos)
+      return Error{Errc::invalid_argument, "a { has no closing }"};
+    const std::string_view name = text.substr(1, close - 1);
+    const auto level = parse_integer(name);
+    if (name == "topic") {
+      out.parts_.push_back({kTopic, ""});
+    } else if (level && *level >= 0 && *level < 1000) {
+      out.parts_.push_back({static_cast<int>(*level), ""});
+    } else {
+      return Error{Errc::invalid_argument,
+                   "{" + std::string(name.substr(0, 32)) +
+                       "} is neither {topic} nor {0}, {1}, ...; tell sensors apart with tags"};
+    }
+    text.remove_prefix(close + 1);
+  }
+  return out;
+}
+
+Result<std::string> StreamTemplate::name(std::string_view topic,
+                                         std::optional<std::string_view> untagged) const {
+  std::string out;
+  for (const Part& part : parts_) {
+    if (part.level == kLiteral) {
+      out += part.literal;
+      continue;
+    }
+    std::string_view piece = part.level == kTopic ? untagged.value_or(topic) : topic;
+    if (part.level != kTopic) {
+      for (int i = 0; i < part.level; ++i) {
+        const std::size_t slash = piece.find('/');
+        if (slash == std::string_view::npos) {
+          return Error{Errc::malformed, "the topic has no level " + std::to_string(part.level)};
+        }
+        piece.remove_prefix(slash + 1);
+      }
+      piece = piece.substr(0, piece.find('/'));
+    }
+    out += piece;
+  }
+  out = stream_name_from(out);
+  if (out.empty()) return Error{Errc::malformed, "cannot make the name of a stream from the topic"};
+  return out;
+}
+
+Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
+  MqttInput::Options options{
+      .transport = {},
+      .topics = topics_key(table),
+      .stream = {},
+      .format = DataFormat::from(table, format_key(table), DataFormat::Source::messages),
+      .retained = table.boolean("retained", false)};
+  options.topics_of_preset = table.is_default("topics");
+  options.ignored_topics = table.texts("ignore_topics");
+  options.map = std::make_shared<const FieldMap>(FieldMap::from(table));
+  options.announcements = Announcements::from(table, options.map->announced_members());
+  options.transport.url = table.required_text("url");
+  options.transport.client_id = table.text("client_id");
+  options.stream_text = options.format.names_streams ? "{topic}" : table.text("stream", "{topic}");
+  if (table.boolean("persistent_session", true)) options.transport.session_expiry = kSessionExpiry;
+  options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
+  daemon::read_broker_access(table, options.transport);
+  options.transport.seed = std::random_device{}();
+  auto stream = StreamTemplate::from(options.stream_text);
+  if (stream.ok()) {
+    options.stream = std::move(stream).value();
+  } else {
+    table.add_error("stream", stream.error().context);
+  }
+  if (options.transport.url.empty() || options.topics.empty() || !stream.ok()) {
+    return Error{Errc::config, table.where(table.is_default("type") ? "url" : "type") +
+                                   ": the mqtt input needs a valid url, topics and stream"};
+  }
+  return std::unique_ptr<Input>(std::make_unique<MqttInput>(std::move(options)));
+}
+
+}  // namespace dunlin::inputs

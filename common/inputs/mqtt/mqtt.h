@@ -1,0 +1,62 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/core/log/tags.h"
+#include "common/inputs/input.h"
+
+namespace dunlin::inputs {
+
+// type = "mqtt": reads sensors that already publish to an MQTT broker, such as Zigbee2MQTT,
+// Tasmota or ESPHome. Each input is one more MQTT client in the process.
+// docs/reference/configuration.md describes the keys.
+Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
+
+// A topic filter whose levels may be tags, such as "zigbee2mqtt/{room}". Such a level matches like
+// "+". A last level such as "{room#}" matches like "#", and its tag has all remaining levels.
+class TopicPattern {
+ public:
+  // Returns `invalid_argument` for an invalid filter or name of a tag. Before the last level,
+  // "{room#}" stands for `depth` levels.
+  static Result<TopicPattern> from(std::string_view text, int depth = 1);
+
+  const std::string& filter() const { return filter_; }
+
+  struct Parts {
+    Tags tags;
+    std::string rest;  // the topic without the levels that are tags
+  };
+  // The topic must match the filter. An empty level gives no tag.
+  Parts split(std::string_view topic) const;
+
+ private:
+  std::string filter_;
+  std::vector<std::string> tags_;  // the tag of each level of a topic, or ""
+};
+
+// Derives the name of a stream from the topic of a message.
+class StreamTemplate {
+ public:
+  // Returns `invalid_argument` for a placeholder other than {topic} or {n}.
+  static Result<StreamTemplate> from(std::string_view text);
+  // {topic} stands for `untagged`, if that is given. Returns `malformed` when the topic has too few
+  // levels.
+  Result<std::string> name(std::string_view topic,
+                           std::optional<std::string_view> untagged = {}) const;
+
+ private:
+  static constexpr int kLiteral = -2, kTopic = -1;
+  struct Part {
+    // Says which level of the MQTT topic (a part between slashes) goes into the stream's name. The
+    // special value kTopic means the whole topic, and kLiteral means the fixed text in `literal`.
+    int level;
+    std::string literal;
+  };
+  std::vector<Part> parts_;
+};
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,150 @@
+#include <algorithm>
+#include <condition_variable>
+#include <map>
+#include <mutex>
+
+#include "common/base/text.h"
+#include "common/formats/field_spec.h"
+#include "common/inputs/chips.h"
+#include "common/inputs/cleaned_input.h"
+#include "common/inputs/input.h"
+#include "common/inputs/list.h"
+#include "common/inputs/presets.h"
+#include "common/node/topics.h"
+
+namespace dunlin::inputs {
+
+#define DUNLIN_DECLARE_INPUT(name) \
+  Result<std::unique_ptr<Input>> make_##name##_input(config::Table& table);
+DUNLIN_FOR_EACH_INPUT(DUNLIN_DECLARE_INPUT)
+
+namespace {
+
+using Factory = Result<std::unique_ptr<Input>> (*)(config::Table& table);
+#define DUNLIN_NAME_INPUT(name) {#name, make_##name##_input},
+const std::map<std::string, Factory> kFactories = {{OneWire::kType, make_ds18b20_input},
+                                                   DUNLIN_FOR_EACH_INPUT(DUNLIN_NAME_INPUT)};
+
+// In CSV, [input.columns] and `tags` list all that a reading has.
+void check_cleaned_columns(config::Table& table, const std::string& type) {
+  const auto has = [&](const char* key) { return std::ranges::count(table.keys(), key) > 0; };
+  if (type == "mqtt" || has("map")) return;  // a topic or a rule can add names
+  if (!has("clean") || !has("columns")) return;
+  if (type != "csv" && !(has("format") && table.text("format") == "csv")) return;
+  std::vector<Field> fields;
+  for (const auto& [column, text] : table.table("columns").text_pairs()) {
+    const Result<FieldSpec> spec = parse_field_spec(text);
+    fields.push_back(spec.ok() ? spec->field : Field{});
+  }
+  if (fields.empty()) return;
+  for (const std::string& tag : table.text_or_texts("tags"))
+    fields.push_back({tag, FieldType::tag});
+  check_cleaned_names(table, fields);
+}
+
+// Rejects an input that needs the address or the pins of an earlier one.
+class UsedWires {
+ public:
+  void add_chip(const WiredChip& chip, config::Table& table) {
+    const auto same = [&](const WiredChip& each) {
+      return each.sys == chip.sys && each.bus == chip.bus && each.address == chip.address &&
+             each.chip_select == chip.chip_select;
+    };
+    if (std::ranges::any_of(chips_, same))
+      table.add_error(chip.chip_select ? "chip_select" : "address",
+                      "another [[input]] has the same one, and each chip needs its own");
+    if (chip.chip_select && spi_pin_taken_)
+      table.add_error("chip_select",
+                      "SPI needs GPIO 7 to 11, but another [[input]] has one of them as its pin");
+    has_spi_ = has_spi_ || chip.chip_select.has_value();
+    chips_.push_back(chip);
+  }
+
+  void add_pins(config::Table& table) {
+    for (const std::string& pin : table.scalars("pin")) {
+      if (const int number = number_from<int>(pin).value_or(0); number < 7 || number > 11) continue;
+      spi_pin_taken_ = true;
+      if (has_spi_) table.add_error("pin", "another [[input]] needs GPIO 7 to 11 for SPI");
+    }
+  }
+
+ private:
+  std::vector<WiredChip> chips_;
+  bool has_spi_ = false, spi_pin_taken_ = false;
+};
+
+Result<std::unique_ptr<Input>> make_wired_input(config::Table& table, UsedWires& wires) {
+  const std::string where = table.where("type");
+  if (!table.has("type")) {
+    table.add_error("type", "missing");
+    return Error{Errc::config, where + ": missing"};
+  }
+  const std::string type = table.choice("type", "", input_types());
+  if (type.empty()) return Error{Errc::config, where + ": unknown type of input"};
+  Steps steps = Steps::from(table);
+  Tags tags = fixed_tags_key(table);
+  if (const std::optional<WiredChip> wired = WiredChip::from(type, table)) {
+    wires.add_chip(*wired, table);
+    return cleaned_input(make_chip_input(*wired, table), std::move(steps), std::move(tags));
+  }
+  if (type == OneWire::kType) wires.add_pins(table);
+  DUNLIN_ASSIGN(std::unique_ptr<Input> input, kFactories.at(type)(table));
+  check_cleaned_columns(table, type);
+  return cleaned_input(std::move(input), std::move(steps), std::move(tags));
+}
+
+}  // namespace
+
+std::vector<std::string> input_types() {
+  std::vector<std::string> types = chip_types();
+  for (const auto& [type, factory] : kFactories) types.push_back(type);
+  std::ranges::sort(types);
+  return types;
+}
+
+Result<std::unique_ptr<Input>> make_input(config::Table& table) {
+  UsedWires wires;
+  apply_preset(table);
+  return make_wired_input(table, wires);
+}
+
+std::vector<ConfiguredInput> read_inputs(config::Table& root) {
+  std::vector<ConfiguredInput> all;
+  UsedWires wires;
+  int presets_left = 32;  // each takes memory, and a gateway reads what devices report
+  for (config::Table& table : root.tables("input")) {
+    if (table.has("preset") && --presets_left < 0) {
+      table.add_error("preset", "at most 32 inputs may have one");
+      continue;
+    }
+    std::string contents = table.contents();
+    const std::string preset = apply_preset(table);
+    if (table.has("preset") && !table.has("type")) {
+      for (const std::string& key : table.keys()) (void)table.has(key);  // one error is enough
+      continue;
+    }
+    const std::string type = table.required_text("type");
+    const std::string id = table.text("id", preset.empty() ? type : preset);
+    if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
+      table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
+    // The kernel does not tell which pin a thermometer is on, so two inputs would read the same
+    // ones.
+    if (type == OneWire::kType && std::ranges::count(all, type, &ConfiguredInput::type) > 0)
+      table.add_error("type",
+                      "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
+    Result<std::unique_ptr<Input>> input = make_wired_input(table, wires);
+    if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents)});
+    if (!input.ok()) table.add_error(input.error());
+  }
+  return all;
+}
+
+bool wait_for(std::stop_token stop, std::chrono::microseconds duration) {
+  std::mutex mutex;
+  std::condition_variable_any woken;
+  std::unique_lock lock(mutex);
+  woken.wait_for(lock, stop, duration, [] { return false; });
+  return !stop.stop_requested();
+}
+
+}  // namespace dunlin::inputs

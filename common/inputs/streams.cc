@@ -1,0 +1,434 @@
+#include "common/inputs/streams.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/wall_clock.h"
+#include "common/core/log/field_metadata.h"
+#include "common/core/log/limits.h"
+#include "common/core/log/points.h"
+#include "common/core/log/stream_quota.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/text.h"
+
+namespace dunlin::inputs {
+
+namespace {
+
+bool is_point(const Reading& reading) {
+  return std::ranges::any_of(reading.values, [](const NamedValue& value) {
+    return value.is_tag() && value.field.name == kDatabaseTag;
+  });
+}
+
+// Returns the rows with missing values in further fields.
+Rows widened(const Rows& rows, std::size_t fields) {
+  Rows wide(fields);
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    wide.begin_row(rows.time(row));
+    for (std::size_t i = 0; i < fields; ++i)
+      i < rows.fields() ? wide.add_cell(rows, rows.cell(row, i)) : wide.add_missing();
+  }
+  return wide;
+}
+
+// Passes rows one by one through the sink's cleaning steps.
+Result<void> hand_over_readings(InputSink& sink, const StreamSchema& schema, const Rows& rows,
+                                bool since_boot, const std::string& where) {
+  SelfDefiningStreams streams;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    Reading reading{.stream = schema.name};
+    for (std::size_t i = 0; i < rows.fields(); ++i) {
+      const Cell& cell = rows.cell(row, i);
+      const std::string_view text = cell.kind == Cell::Kind::text ? rows.text(cell) : "";
+      reading.values.push_back({schema.fields[i], cell, std::string(text)});
+    }
+    const Result<void> added = streams.add(reading, {rows.time(row), since_boot}, sink);
+    if (!added.ok() && added.error().code == Errc::closed) return added;
+    if (!added.ok()) reading.complain(added.error());
+    if (reading.complaint) sink.report(where, *reading.complaint);
+  }
+  return streams.flush(sink);
+}
+
+}  // namespace
+
+Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
+                       const std::string& where) {
+  if (rows.empty()) return {};
+  if (sink.cleans()) return hand_over_readings(sink, schema, rows, since_boot, where);
+  Result<void> result = sink.append(schema, std::move(rows), since_boot);
+  if (result.ok() || result.error().code == Errc::closed) return result;
+  sink.report(where, result.error());
+  return {};
+}
+
+// Handles the common case of place(): the stream has all tags and fields of the reading in the same
+// order, perhaps with others between them.
+bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& reading) {
+  const std::vector<Field>& fields = stream.schema.fields;
+  positions_.clear();
+  std::size_t at = 0, text_bytes = 0;
+  for (const NamedValue& value : reading.values) {
+    while (at < fields.size() && fields[at].name != value.field.name) ++at;
+    if (at == fields.size() || (fields[at].type == FieldType::tag) != value.is_tag()) return false;
+    positions_.push_back(at++);
+    text_bytes += value.text.size();
+  }
+  return text_bytes <= kTextBytesMax && positions_.size() <= kFieldsMax &&
+         !reading.values.empty() && !reading.values.back().is_tag();
+}
+
+// Looks up the stream's field for each value of a reading. Stores the field's index in positions_,
+// or kNowhere if the value is unusable. The stream itself does not change.
+Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, Changes& changes) {
+  positions_.assign(reading.values.size(), kNowhere);
+  std::size_t text_bytes = 0, values = 0, fields = 0;
+  for (const bool tags : {true, false}) {
+    for (std::size_t i = 0; i < reading.values.size(); ++i) {
+      const NamedValue& value = reading.values[i];
+      if (value.is_tag() != tags) continue;
+      const Result<std::size_t> at =
+          text_bytes + value.text.size() > kTextBytesMax
+              ? Error{Errc::too_large, value.field.name + ": more than 16 KiB of text"}
+          : values == kFieldsMax
+              ? Error{Errc::too_large, "a reading has at most 256 tags and fields, so " +
+                                           value.field.name + " is dropped"}
+              : place(stream,
+                      tags ? value.field : renamed_beside_tags(stream, reading, value.field),
+                      changes);
+      // Without one of its tags, the reading would count as that of another sensor.
+      if (!at.ok() && tags)
+        return {at.error().code,
+                at.error().context + "; the reading needs this tag and is dropped"};
+      if (!at.ok()) {
+        reading.complain(at.error());
+        continue;
+      }
+      positions_[i] = *at;
+      text_bytes += value.text.size();
+      values += 1;
+      fields += tags ? 0 : 1;
+    }
+  }
+  if (fields > 0) return {};
+  return std::exchange(reading.complaint, std::nullopt)
+      .value_or(Error{Errc::malformed, "the reading has no field"});
+}
+
+// Returns whether the stream's batch may lack room for the new fields of a reading.
+bool SelfDefiningStreams::overflows(const Stream& stream, const Reading& reading) {
+  std::size_t fields = stream.schema.fields.size();
+  for (const NamedValue& value : reading.values) {
+    const auto known = stream.index.find(value.field.name);
+    const bool has = known != stream.index.end() &&
+                     (stream.schema.fields[known->second].type == FieldType::tag) == value.is_tag();
+    fields += has ? 0 : 1;
+  }
+  return fields > (is_point(reading) ? kFieldsMax : kWriterFieldsMax) && !stream.index.empty();
+}
+
+// Returns whether a field of the reading is a tag of the stream, but not of the reading.
+bool SelfDefiningStreams::has_tag_as_field(const Stream& stream, const Reading& reading) {
+  return std::ranges::any_of(reading.values, [&](const NamedValue& value) {
+    const auto known = stream.index.find(value.field.name);
+    const auto is_twin = [&](const NamedValue& other) {
+      return other.is_tag() && other.field.name == value.field.name;
+    };
+    return known != stream.index.end() &&
+           stream.schema.fields[known->second].type == FieldType::tag &&
+           std::ranges::none_of(reading.values, is_twin);
+  });
+}
+
+// Gives a field a suffix such as "_1" if the stream or the reading has a tag of its name.
+Field SelfDefiningStreams::renamed_beside_tags(const Stream& stream, const Reading& reading,
+                                               Field field) {
+  const std::string wanted = field.name;
+  const auto taken = [&] {
+    const auto known = stream.index.find(field.name);
+    if (known != stream.index.end() && stream.schema.fields[known->second].type == FieldType::tag)
+      return true;
+    const bool renamed = field.name != wanted;
+    return std::ranges::any_of(reading.values, [&](const NamedValue& other) {
+      return (renamed || other.is_tag()) && other.field.name == field.name;
+    });
+  };
+  if (taken() && is_point(reading)) field.name += kFieldSuffix;
+  for (int n = 1; taken(); ++n) field.name = wanted + "_" + std::to_string(n);
+  return field;
+}
+
+Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Field& field,
+                                               Changes& changes) {
+  const std::vector<Field>& fields = stream.schema.fields;
+  if (const auto found = stream.index.find(field.name); found != stream.index.end()) {
+    if (field.type == FieldType::tag && fields[found->second].type != FieldType::tag)
+      changes.tagged.push_back(found->second);
+    return found->second;
+  }
+  std::vector<Field>& added = changes.added;
+  const auto twin = std::ranges::find(added, field.name, &Field::name);
+  const std::size_t at = fields.size() + static_cast<std::size_t>(twin - added.begin());
+  if (twin != added.end()) return at;
+  DUNLIN_TRY(check_field_name(field.name));
+  if (at >= kWriterFieldsMax)
+    return {Errc::too_large,
+            "the stream already has 1,500 tags and fields, so " + field.name + " is dropped"};
+  added.push_back(check_metadata(field).ok() ? field : without_metadata(field));
+  return at;
+}
+
+// Counts a new version of a stream against the input's quota.
+Result<void> SelfDefiningStreams::charge(const Stream& stream, const Changes& changes) {
+  StreamSchema next = stream.schema;
+  next.fields.insert(next.fields.end(), changes.added.begin(), changes.added.end());
+  // The log does not repeat all fields of a wide stream, and bounds their definitions itself.
+  if (stream.sparse && defines_points(next)) return {};
+  const bool wide =
+      stream.schema.fields.size() > (defines_points(stream.schema) ? kNarrowFieldsMax : kFieldsMax);
+  const std::size_t cost = definition_cost(next) - (wide ? definition_cost(stream.schema) : 0);
+  if (defined_ + cost > kInputDefinitionsMax)
+    return {Errc::too_large,
+            "the input has used up its quota of streams and fields, so a reading of " +
+                excerpt(stream.schema.name) + " is dropped"};
+  defined_ += cost;
+  return {};
+}
+
+// Fills in what the stream's fields lack. Needs the field indexes that place() computed.
+Result<void> SelfDefiningStreams::learn_metadata(Stream& stream, Reading& reading,
+                                                 InputSink& sink) {
+  bool charged = false;
+  for (std::size_t i = 0; i < positions_.size(); ++i) {
+    const Field& said = reading.values[i].field;
+    if ((said.unit.empty() && !has_metadata(said)) || positions_[i] == kNowhere) continue;
+    Field& known = stream.schema.fields[positions_[i]];
+    if (said.kind != known.kind && said.kind != FieldKind::unknown &&
+        known.kind != FieldKind::unknown)
+      reading.complain({Errc::malformed, "sensors disagree on the kind of " + excerpt(known.name) +
+                                             ", which stays a " +
+                                             std::string(to_string(known.kind))});
+    const bool adds =
+        (known.unit.empty() && !said.unit.empty() && is_label_text(said.unit, kNameBytesMax)) ||
+        (known.kind == FieldKind::unknown && said.kind != known.kind) ||
+        (known.label.empty() && !said.label.empty()) ||
+        (known.states.empty() && !said.states.empty());
+    if (!adds) continue;
+    if (const Result<void> valid = check_metadata(said); !valid.ok()) {
+      reading.complain(valid.error());
+      continue;
+    }
+    if (!std::exchange(charged, true) && !charge(stream, {}).ok()) return {};
+    const std::size_t width = stream.schema.fields.size();
+    DUNLIN_TRY(flush(stream, sink));
+    if (stream.schema.fields.size() < width) return {};  // the caller starts again
+    const Field before = known;
+    merge_metadata(known, said);
+    merge_metadata(known, before);
+  }
+  return {};
+}
+
+bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stamp) const {
+  constexpr std::int64_t kYear2000 = 10'957 * kUtcDay;
+  if (!reading.time_us || times_ == Times::believed) return reading.time_us.has_value();
+  const std::int64_t said = *reading.time_us;
+  const bool unset =
+      times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
+  return !unset && (stamp.since_boot || said < stamp.time_us + kUtcDay);
+}
+
+void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
+  if (!reading.time_us || has_own_time(reading, stamp)) return;
+  const std::int64_t said = *reading.time_us;
+  reading.time_us.reset();
+  reading.add_integer("device_time", said);
+  reading.complain({Errc::malformed, "the clock of the device is not set and says " +
+                                         utc_text(said) +
+                                         ", so the reading gets the present time"});
+}
+
+// Appends the reading as a row, using the field indexes that place() computed. Fields that the
+// reading lacks get a missing value.
+void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std::int64_t time_us) {
+  slots_.assign(stream.schema.fields.size(), nullptr);
+  for (std::size_t i = 0; i < positions_.size(); ++i) {
+    if (positions_[i] != kNowhere) slots_[positions_[i]] = &reading.values[i];
+  }
+  stream.rows.begin_row(time_us);
+  for (std::size_t i = 0; i < slots_.size(); ++i) {
+    const NamedValue* value = slots_[i];
+    if (value == nullptr) {
+      stream.rows.add_missing();
+      continue;
+    }
+    switch (value->cell.kind) {
+      case Cell::Kind::missing:
+        stream.rows.add_missing();
+        break;
+      case Cell::Kind::integer:
+        stream.rows.add_decimal(value->cell.integer, value->cell.decimals + value->field.decimals -
+                                                         stream.schema.fields[i].decimals);
+        break;
+      case Cell::Kind::real:
+        stream.rows.add_real(value->cell.real);
+        break;
+      case Cell::Kind::boolean:
+        stream.rows.add_boolean(value->cell.boolean);
+        break;
+      case Cell::Kind::text:
+        stream.rows.add_text(value->text);
+        stream.text_bytes += value->text.size();
+        break;
+    }
+  }
+}
+
+Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
+  repeated_hour_.resolve(reading, stamp.since_boot ? std::nullopt : std::optional(stamp.time_us));
+  if (times_ == Times::recorded && reading.time_us && !has_own_time(reading, stamp))
+    return {Errc::malformed,
+            "the time reads as " + utc_text(*reading.time_us) +
+                ", so the row is left out; check the time format and the clock of the logger"};
+  if (!sink.cleans()) return add_clean(reading, stamp, sink);
+  Reading copy = reading;  // parsers use the fields of their reading again
+  Result<void> added;
+  if (sink.clean(copy)) {
+    check_time(copy, stamp);  // the deadband must not believe a clock that is not set
+    if (sink.is_news(copy, stamp)) added = add_clean(copy, stamp, sink);
+    if (!added.ok()) sink.forget_news();
+  }
+  reading.complaint = std::move(copy.complaint);
+  return added;
+}
+
+Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp, InputSink& sink) {
+  check_time(reading, stamp);
+  const bool quota_left = defined_ < kInputNewStreamsMax;
+  auto found = streams_.find(reading.stream);
+  const bool unknown = found == streams_.end();
+  if (unknown) {
+    if (is_point(reading)
+            ? !check_measurement(reading.stream).ok()
+            : reading.stream.empty() || stream_name_from(reading.stream) != reading.stream) {
+      return {Errc::malformed, excerpt(reading.stream) + " cannot be the name of a stream"};
+    }
+    if (!sink.admits(reading.stream, quota_left)) {
+      return Error{Errc::too_large,
+                   "there are too many streams, so " + excerpt(reading.stream) + " is dropped",
+                   kTooManyStreams};
+    }
+    found = streams_.try_emplace(reading.stream).first;
+    found->second.schema.name = reading.stream;
+  }
+  Stream& stream = found->second;
+  Changes changes;
+  Result<void> placed;
+  bool joins = false;  // new fields join the version of the waiting rows
+  if (!fits_in_order(stream, reading)) {
+    // Waiting fields that the log will refuse must not take the room of those that it knows.
+    if (overflows(stream, reading)) DUNLIN_TRY(flush(stream, sink));
+    const bool crowded = is_point(reading) && overflows(stream, reading);
+    if (crowded || (is_point(reading) && has_tag_as_field(stream, reading))) {
+      DUNLIN_TRY(flush(stream, sink));
+      stream = {.schema = {reading.stream, {}},
+                .queued = stream.queued,
+                .sparse = stream.sparse || crowded};
+    }
+    placed = place(stream, reading, changes);
+    joins = is_point(reading) && source_.empty() && changes.tagged.empty() && !stream.rows.empty();
+  }
+  // A stream that the sink admits beyond the quota must not use up the room for new fields.
+  const bool charged = !changes.empty() && !joins && (quota_left || !unknown);
+  const std::size_t defined_before = defined_;
+  if (placed.ok() && charged) placed = charge(stream, changes);
+  const std::size_t cost = defined_ - defined_before;
+  if (!placed.ok()) {
+    if (unknown) streams_.erase(found);
+    return placed;
+  }
+
+  const bool since_boot = !reading.time_us && stamp.since_boot;
+  // Each row has a cell for every field, so a wide stream gets short batches.
+  const std::size_t rows_max = stream.rows.fields() > kFieldsMax ? 32 : kBatchRowsMax;
+  const bool full = stream.rows.size() >= rows_max || stream.text_bytes >= kBatchTextBytesMax;
+  if ((!changes.empty() && !joins) || full || since_boot != stream.since_boot) {
+    const std::size_t placed_among = stream.schema.fields.size();
+    DUNLIN_TRY(flush(stream, sink));
+    if (stream.schema.fields.size() < placed_among) {  // the positions have changed
+      defined_ -= std::min(defined_, cost);
+      return add_clean(reading, stamp, sink);
+    }
+    stream.since_boot = since_boot;
+  }
+  for (const std::size_t at : changes.tagged) {
+    Field& field = stream.schema.fields[at];
+    field = {field.name, FieldType::tag};
+  }
+  for (Field& field : changes.added) {
+    stream.index.emplace(field.name, stream.schema.fields.size());
+    stream.schema.fields.push_back(std::move(field));
+  }
+  if (stream.rows.fields() != stream.schema.fields.size()) {
+    stream.rows = widened(stream.rows, stream.schema.fields.size());
+  }
+
+  const std::size_t width = stream.schema.fields.size();
+  DUNLIN_TRY(learn_metadata(stream, reading, sink));
+  if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
+  append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
+  if (!reading.time_us) ++stamped_;
+  if (reading.reached) stream.rows.reached(source_, *reading.reached);
+  if (!stream.queued) pending_.push_back(&stream);
+  stream.queued = true;
+  return {};
+}
+
+Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
+  if (stream.rows.empty()) return {};
+  Rows rows = std::exchange(stream.rows, Rows(stream.schema.fields.size()));
+  stream.text_bytes = 0;
+  Result<void> result = repeated_ && !stream.since_boot
+                            ? sink.append_new(stream.schema, std::move(rows))
+                            : sink.append(stream.schema, std::move(rows), stream.since_boot);
+  if (result.ok() || result.error().code == Errc::closed) return result;
+  if (result.error().reason == "fields_dropped") {
+    // The sink has stored the rest (sampler.cc). The dropped fields give back their room and quota.
+    const std::string& unfit = result.error().payload;
+    if (unfit.find('1') != unfit.npos)
+      defined_ -= std::min(defined_, definition_cost(stream.schema));
+    std::size_t at = unfit.find_first_of("01");
+    stream.index.clear();
+    for (Field& field : std::exchange(stream.schema.fields, {})) {
+      if (unfit[at++] == '1') continue;
+      stream.index.emplace(field.name, stream.schema.fields.size());
+      stream.schema.fields.push_back(std::move(field));
+    }
+    stream.rows = Rows(stream.schema.fields.size());
+  } else if (!source_.empty()) {
+    return result;
+  }
+  sink.report(stream.schema.name, result.error());
+  return {};
+}
+
+Result<void> SelfDefiningStreams::make_room(InputSink& sink) {
+  if (defined_ < kInputDefinitionsMax / 4) return {};
+  const Result<void> flushed = flush(sink);
+  streams_.clear();
+  defined_ = 0;
+  return flushed;
+}
+
+Result<void> SelfDefiningStreams::flush(InputSink& sink) {
+  Result<void> result;
+  for (Stream* stream : pending_) {
+    stream->queued = false;
+    if (Result<void> flushed = flush(*stream, sink); !flushed.ok()) result = flushed;
+  }
+  pending_.clear();
+  return result;
+}
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,121 @@
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "common/formats/reading.h"
+#include "common/inputs/input.h"
+#include "common/inputs/repeated_hour.h"
+
+namespace dunlin::inputs {
+
+// The reason of the error with which SelfDefiningStreams refuses a new stream for lack of room.
+inline constexpr char kTooManyStreams[] = "too_many_streams";
+
+// Derives the schemas of streams from their readings, and collects the readings in one batch per
+// stream until flush(). New fields are added at the end, omitted fields get a missing value, and a
+// field may change its type. The same holds for tags, in any order. For one thread.
+//
+// The first reading that gives a field a unit, kind, label or states sets them for this run. So
+// sensors that disagree do not fill the log with definitions.
+//
+// A tag keeps its name. Once a stream has had the tag `x`, a field `x` is stored as `x_1`. In a
+// point (log/points.h) it is `x::field`, and only beside such a tag, whatever the batch has.
+//
+// If the source's clock is evidently not set, a reading gets the current time instead. Its field
+// `device_time` keeps the source's time, in microseconds since 1970. This applies to times more
+// than a day ahead or before 2000. A recording never gets the current time: add() refuses its times
+// that are more than a day ahead, or after midnight on 1 January 1970.
+class SelfDefiningStreams {
+ public:
+  enum class Times { live, recorded, believed };
+  explicit SelfDefiningStreams(Times times = Times::live) : times_(times) {}
+  // Names the source, such as a file, whose read position (Reading::reached) is saved in the log.
+  // Afterwards add() and flush() return the sink's errors instead of only logging them, because the
+  // caller can read the source again.
+  void set_source(std::string name) { source_ = std::move(name); }
+
+  // Sets whether subsequent readings may duplicate stored ones; see InputSink::append_new().
+  void set_repeated(bool repeated) { repeated_ = repeated; }
+  RepeatedHour& repeated_hour() { return repeated_hour_; }
+
+  static constexpr std::size_t kTextBytesMax = 16 * 1024;  // limit for the text of one reading
+  static constexpr std::size_t kBatchRowsMax = 1000;
+  static constexpr std::size_t kBatchTextBytesMax = 32 * 1024;
+
+  // Cleans one reading, adds it to its stream's batch, and passes full batches to the sink (see
+  // flush()). A reading without a time gets the time `stamp`.
+  //
+  // Drops values that have an invalid name or exceed a limit, and says so in `reading.complaint`.
+  // Returns `too_large` or `malformed` if no field is left, if a tag would be dropped, or if the
+  // stream is refused.
+  Result<void> add(Reading& reading, const Stamp& stamp, InputSink& sink);
+
+  // Returns whether add() would keep the time that the source has given to a reading.
+  bool has_own_time(const Reading& reading, const Stamp& stamp) const;
+
+  // Returns how many readings add() has kept with the time `stamp`.
+  std::uint64_t stamped() const { return stamped_; }
+
+  // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
+  // it returns is `closed`.
+  Result<void> flush(InputSink& sink);
+  // Flushes and forgets all streams if they take much of the quota. Only the log's quota then
+  // bounds a caller.
+  Result<void> make_room(InputSink& sink);
+
+ private:
+  struct Stream {
+    StreamSchema schema;
+    std::unordered_map<std::string, std::size_t> index = {};  // field name -> position
+    Rows rows = {};
+    std::size_t text_bytes = 0;
+    bool since_boot = false;
+    bool queued = false;  // whether this stream is in the list of streams to flush
+    bool sparse = false;  // it has had more fields than one batch can have
+  };
+
+  // What a reading changes in the schema of its stream.
+  struct Changes {
+    std::vector<Field> added;
+    std::vector<std::size_t> tagged;  // positions of fields that become tags
+    bool empty() const { return added.empty() && tagged.empty(); }
+  };
+
+  static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);
+
+  Result<void> add_clean(Reading& reading, const Stamp& stamp, InputSink& sink);
+  void check_time(Reading& reading, const Stamp& stamp) const;
+  bool fits_in_order(const Stream& stream, const Reading& reading);
+  Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
+  static Result<std::size_t> place(const Stream& stream, const Field& field, Changes& changes);
+  static bool overflows(const Stream& stream, const Reading& reading);
+  static bool has_tag_as_field(const Stream& stream, const Reading& reading);
+  static Field renamed_beside_tags(const Stream& stream, const Reading& reading, Field field);
+  Result<void> charge(const Stream& stream, const Changes& changes);
+  Result<void> learn_metadata(Stream& stream, Reading& reading, InputSink& sink);
+  void append_row(Stream& stream, const Reading& reading, std::int64_t time_us);
+  Result<void> flush(Stream& stream, InputSink& sink);
+
+  const Times times_;
+  std::string source_;
+  bool repeated_ = false;
+  std::uint64_t stamped_ = 0;
+  RepeatedHour repeated_hour_;
+  std::size_t defined_ = 0;  // the definition_cost() of all versions of all streams
+  std::unordered_map<std::string, Stream> streams_;
+  std::vector<Stream*> pending_;  // streams with unflushed rows, in order of arrival
+  // For each value of the current reading, the index of its field in the stream.
+  std::vector<std::size_t> positions_;
+  // For each field of the stream, its value in the current reading.
+  std::vector<const NamedValue*> slots_;
+};
+
+// Cleans and appends one batch. If the sink refuses, reports the error at `where` and drops the
+// batch. The only error returned is `closed`.
+Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
+                       const std::string& where);
+
+}  // namespace dunlin::inputs

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "common/base/time_zone.h"
+#include "common/query/output/format_table.h"
+#include "dunlin/stream.h"
+
+namespace dunlin::query {
+
+// Formats the readings of one stream for other programs. `dunlin reading export` and the sink
+// `files` use it, so both write the same text.
+class ExportFormat {
+ public:
+  // `format` is "csv", "jsonl" or "line" (InfluxDB's line protocol). `fields` has each tag and
+  // field of the stream once. With a zone, CSV has local times in the short form that spreadsheets
+  // understand. CSV and line protocol call the device `name`, or `device_name` if a tag is `name`.
+  ExportFormat(std::string format, std::vector<Field> fields, std::optional<TimeZone> zone = {});
+
+  // Makes line protocol leave out the device of points, so that they can return to their series.
+  void omit_device_of_points() { names_points_ = false; }
+
+  bool has_field(const std::string& name) const { return positions_.contains(name); }
+  bool has_all_of(const Reading& reading) const;  // whether all its tags and fields are known
+  // Returns the first line of CSV, and "" for the other formats.
+  std::string header() const;
+  // Returns the line of a reading, all of whose tags and fields must be known. Line protocol gives
+  // "" for a reading without a finite value, and adds the `_ns` of a point to its time.
+  std::string line(const Reading& reading) const;
+
+ private:
+  std::string csv(const Reading& reading) const;
+  std::string line_protocol(const Reading& reading) const;
+  // Returns the index of a name in `fields_`, or their number. Tries `guess` first.
+  std::size_t position_of(const std::string& name, std::size_t guess) const;
+
+  std::string format_;
+  std::vector<Field> fields_;
+  std::optional<TimeZone> zone_;
+  std::string device_key_ = "name";
+  bool names_points_ = true;
+  std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`
+};
+
+// These functions escape the parts of line protocol. escaped_line_key() serves the names and
+// values of tags. Only quoted_line_text() keeps line breaks.
+std::string escaped_measurement(std::string_view name);
+std::string escaped_line_key(std::string_view name);
+std::string escaped_field_key(std::string_view name);
+std::string quoted_line_text(std::string_view text);
+
+// Compresses a text with "gzip", "zstd" or "none". Several results, one after the other, are again
+// a valid file.
+std::string compressed(std::string_view text, const std::string& method);
+
+}  // namespace dunlin::query

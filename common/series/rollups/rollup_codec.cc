@@ -1,0 +1,561 @@
+#include "common/series/rollups/rollup_codec.h"
+
+#include <bit>
+
+#include "common/core/codec/int_column.h"
+#include "common/core/codec/wrapping.h"
+#include "common/series/rollups/counter.h"
+#include "common/series/rollups/rolled_points.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+namespace {
+
+constexpr std::size_t kReadingsField = 0xffff;  // its table counts the readings of each hour
+constexpr std::uint8_t kOfWords = 4;            // is added to the Detail of a table
+constexpr std::uint8_t kDirectionDecimals = 12;
+constexpr std::size_t kRollupsMax = 1 << 17;
+
+void append_sized(Bytes& out, ByteView bytes) {
+  append_varint(out, bytes.size());
+  out.insert(out.end(), bytes.begin(), bytes.end());
+}
+
+Result<ByteView> read_sized(PayloadReader& in) {
+  DUNLIN_ASSIGN(const std::uint64_t size, in.varint());
+  return in.bytes(size);
+}
+
+// Returns what the mean and the deviation suggest for the mean of the unit vectors: its direction,
+// and its length. Only the small error of that is stored.
+std::pair<std::complex<double>, double> expected_direction(const Rollup& run) {
+  const double variance = run.squares / static_cast<double>(run.totals.numbers);
+  return {unit_vector(run.totals.mean()),
+          1 / (1 + variance * kRadiansPerDegree * kRadiansPerDegree / 2)};
+}
+
+std::optional<std::int64_t> stored_number(const Datum& value, std::uint8_t decimals) {
+  if (decimals == kNoDecimals) return std::bit_cast<std::int64_t>(value.number());
+  if (decimals == 0 && value.kind != Datum::Kind::real) return value.integer;
+  return mantissa_of(value.number(), decimals);
+}
+
+double loaded_number(std::int64_t cell, std::uint8_t decimals) {
+  return decimals == kNoDecimals ? std::bit_cast<double>(cell) : decimal_value(cell, decimals);
+}
+
+// Writes the rollups of the numbers or of the words of one field.
+class RollupWriter {
+ public:
+  using Rows = std::vector<const Rollup*>;
+
+  Bytes write(const Rows& all, Detail detail, bool words) && {
+    ordered_ = detail >= Detail::order && !words;
+    for (const Rollup* const each : all) {
+      (ordered_ && each->single ? singles_ : runs_).push_back(each);
+      if (ordered_ && each->single) places_.push_back(std::ssize(runs_));
+    }
+    out_.push_back(static_cast<std::uint8_t>(static_cast<int>(detail) + (words ? kOfWords : 0)));
+    append_varint(out_, runs_.size());
+    ints(runs_, [](Of run) { return start_of_hour(run.times.first) / kHourMicros; });
+    if (detail >= Detail::order) {
+      ints(runs_, [](Of run) { return run.times.first - start_of_hour(run.times.first); });
+      ints(runs_, [](Of run) { return run.times.last - start_of_hour(run.times.first); });
+    }
+    if (ordered_) write_order(all);
+    ints(runs_, [](Of run) { return to_signed(run.totals.count); });
+    if (!words) write_totals();
+    if (!words && detail == Detail::moments) write_moments();
+    return std::move(out_);
+  }
+
+ private:
+  using Of = const Rollup&;
+
+  void ints(const Rows& rows, const std::function<std::int64_t(Of)>& cell) {
+    cells_.clear();
+    for (const Rollup* const row : rows) cells_.push_back(cell(*row));
+    if (!rows.empty()) append_ints(cells_, out_);
+  }
+
+  // Writes numbers that have at most these decimals, but for errors of rounding.
+  void reals(const Rows& rows, std::size_t decimals, const std::function<double(Of)>& number) {
+    const auto scaled = [&](Of row) { return number(row) * kPowersOfTen[decimals]; };
+    const bool fit = decimals < kPowersOfTen.size() && std::ranges::all_of(rows, [&](auto* row) {
+                       return std::abs(scaled(*row)) < 0x1p62;
+                     });
+    out_.push_back(fit ? static_cast<std::uint8_t>(decimals) : kNoDecimals);
+    ints(rows, [&](Of row) -> std::int64_t {
+      return fit ? std::llround(scaled(row)) : std::bit_cast<std::int64_t>(number(row));
+    });
+  }
+
+  std::int64_t end(const Datum& value) const { return *stored_number(value, of_ends_); }
+
+  void write_order(const Rows& all) {
+    Datum::Kind kind = Datum::Kind::boolean;
+    for (const Rollup* const each : all) {
+      kind = std::max({kind, each->first.kind, each->last.kind});
+      of_ends_ = std::max({of_ends_, each->first.decimals, each->last.decimals});
+      of_all_ = std::max({of_all_, of_ends_, decimals_of(each->totals)});
+    }
+    for (const Rollup* const each : all) {
+      if (!stored_number(each->first, of_ends_) || !stored_number(each->last, of_ends_))
+        of_ends_ = kNoDecimals;
+    }
+    out_.push_back(static_cast<std::uint8_t>(of_ends_ == 0 ? kind : Datum::Kind::real));
+    out_.push_back(of_ends_);
+    append_varint(out_, singles_.size());
+    if (!places_.empty()) append_ints(places_, out_);
+    ints(singles_, [](Of one) { return one.times.first; });
+    ints(singles_, [this](Of one) { return end(one.first); });
+    ints(runs_, [this](Of run) { return end(run.first); });
+    ints(runs_, [this](Of run) { return wrapping_sub(end(run.last), end(run.first)); });
+    reals(runs_, of_all_, &Rollup::resets);
+    ints(runs_, &Rollup::pause);
+    reals(runs_, of_all_, &Rollup::area);
+  }
+
+  void write_totals() {
+    std::uint8_t decimals = 0;
+    for (const Rollup* const run : runs_) decimals = std::max(decimals, decimals_of(run->totals));
+    const auto cell = [&](double value) { return stored_number(Datum::of_real(value), decimals); };
+    for (const Rollup* const run : runs_) {
+      const Totals& of = run->totals;
+      if (decimals != kNoDecimals && !(cell(of.min) && cell(of.max) && of.sum.mantissa(decimals)))
+        decimals = kNoDecimals;
+    }
+    out_.push_back(decimals);
+    const bool near = ordered_ && decimals == of_ends_;
+    ints(runs_, [&](Of run) {
+      return wrapping_sub(*cell(run.totals.min),
+                          near ? std::min(end(run.first), end(run.last)) : 0);
+    });
+    ints(runs_, [&](Of run) {
+      return wrapping_sub(*cell(run.totals.max),
+                          near ? std::max(end(run.first), end(run.last)) : 0);
+    });
+    ints(runs_, [&](Of run) {
+      const Totals& of = run.totals;
+      if (decimals == kNoDecimals) return *cell(of.sum.value());
+      return wrapping_sub(*of.sum.mantissa(decimals),
+                          to_signed(of.count * to_unsigned(*cell(of.min))));
+    });
+  }
+
+  void write_moments() {
+    const auto count = [](Of run) { return static_cast<double>(run.totals.count); };
+    reals(runs_, 2 * std::size_t{of_all_}, [&](Of run) { return run.squares * count(run); });
+    ints(runs_, [](Of run) { return run.direction ? 1 : 0; });
+    std::erase_if(runs_, [](const Rollup* run) { return !run->direction; });
+    const auto error = [&](Of run) {
+      const auto [direction, length] = expected_direction(run);
+      return *run.direction * std::conj(direction) / count(run) - length;
+    };
+    reals(runs_, kDirectionDecimals, [&](Of run) { return error(run).real(); });
+    reals(runs_, kDirectionDecimals, [&](Of run) { return error(run).imag(); });
+  }
+
+  Bytes out_;
+  Rows runs_, singles_;
+  std::vector<std::int64_t> places_, cells_;
+  bool ordered_ = false;
+  std::uint8_t of_ends_ = 0, of_all_ = 0;  // the decimals of the first and last values, and of all
+};
+
+// Reads what RollupWriter writes, as far as it is wanted.
+class RollupReader {
+ public:
+  Result<bool> read(ByteView table, WantedRollups wanted, const Rollup& blank,
+                    std::vector<Rollup>& out) {
+    in_ = PayloadReader(table);
+    DUNLIN_ASSIGN(const std::uint8_t form, in_.byte());
+    words_ = form >= kOfWords;
+    stored_ = static_cast<Detail>(words_ ? form - kOfWords : form);
+    if (stored_ > Detail::moments) return invalid();
+    if (stored_ < wanted.detail) return false;
+    ordered_ = stored_ >= Detail::order && !words_;
+    const bool joins = ordered_ && wanted.join != nullptr;
+    const bool moments = ordered_ && wanted.detail == Detail::moments;
+    singles_ = directed_ = 0;
+    DUNLIN_TRY(read_times());
+    if (ordered_) DUNLIN_TRY(read_ends());
+    if (!joins) DUNLIN_TRY(read_totals());
+    if (moments) DUNLIN_TRY(read_moments());
+    if (!joins && stored_ == wanted.detail && !in_.at_end()) return invalid();
+    for (std::size_t run = 0, single = 0; run < runs_ || single < singles_;) {
+      const std::uint64_t place = single < singles_ ? to_unsigned(place_[single]) : runs_;
+      if (place < run || place > runs_) return invalid();
+      Rollup& rollup = out.emplace_back(blank);
+      if (place == run) {
+        if (is_open_end(time_[single])) return invalid();
+        rollup.times = {time_[single], time_[single]};
+        rollup.first = rollup.last = datum(value_[single++]);
+        rollup.single = true;
+        if (!joins) rollup.totals.add(rollup.first);
+        if (moments) rollup.direction = unit_vector(rollup.first.number());
+      } else if (joins) {
+        run = join(run, static_cast<std::size_t>(place), (*wanted.join)(from_[run]), rollup);
+      } else {
+        fill(run++, moments, rollup);
+      }
+    }
+    return true;
+  }
+
+ private:
+  using Ints = std::vector<std::int64_t>;
+  struct Reals {
+    Ints cells;
+    std::uint8_t decimals = 0;
+    double operator[](std::size_t row) const {
+      return cells[row] == 0 ? 0 : loaded_number(cells[row], decimals);
+    }
+  };
+
+  Error invalid() const { return in_.error(Errc::malformed, "invalid rollups"); }
+  Result<void> read_size(std::size_t& out) {
+    DUNLIN_ASSIGN(const std::uint64_t size, in_.varint());
+    out = static_cast<std::size_t>(size);
+    return size <= kRollupsMax ? Result<void>() : invalid();
+  }
+  Result<void> read_decimals(std::uint8_t& out) {
+    DUNLIN_ASSIGN(out, in_.byte());
+    return out < kPowersOfTen.size() || out == kNoDecimals ? Result<void>() : invalid();
+  }
+  Result<void> read_columns(std::size_t rows, std::initializer_list<Ints*> columns) {
+    for (Ints* const column : columns) {
+      column->resize(rows);
+      DUNLIN_TRY(read_ints(in_, *column));
+    }
+    return {};
+  }
+  Result<void> read_reals(std::size_t rows, Reals& out) {
+    DUNLIN_TRY(read_decimals(out.decimals));
+    return read_columns(rows, {&out.cells});
+  }
+
+  Result<void> read_times() {
+    constexpr std::int64_t kHourMax = kTimeLimit / kHourMicros + 1;
+    DUNLIN_TRY(read_size(runs_));
+    DUNLIN_TRY(read_columns(runs_, {&hour_}));
+    if (stored_ >= Detail::order) {
+      DUNLIN_TRY(read_columns(runs_, {&from_, &to_}));
+    } else {
+      from_.assign(runs_, 0);
+      to_.assign(runs_, kHourMicros - 1);
+    }
+    for (std::size_t i = 0; i < runs_; ++i) {
+      if (hour_[i] < (i > 0 ? hour_[i - 1] : -kHourMax) || hour_[i] > kHourMax || from_[i] < 0 ||
+          from_[i] > to_[i] || to_[i] >= kHourMicros)
+        return invalid();
+      from_[i] += hour_[i] * kHourMicros;
+      to_[i] += hour_[i] * kHourMicros;
+    }
+    return {};
+  }
+
+  Result<void> read_ends() {
+    using enum Datum::Kind;
+    DUNLIN_ASSIGN(const std::uint8_t kind, in_.byte());
+    kind_ = static_cast<Datum::Kind>(kind);
+    DUNLIN_TRY(read_decimals(of_ends_));
+    if (kind_ != real && (of_ends_ != 0 || (kind_ != integer && kind_ != boolean)))
+      return invalid();
+    DUNLIN_TRY(read_size(singles_));
+    DUNLIN_TRY(read_columns(singles_, {&place_, &time_, &value_}));
+    DUNLIN_TRY(read_columns(runs_, {&first_, &last_}));
+    for (std::size_t i = 0; i < runs_; ++i) last_[i] = wrapping_add(first_[i], last_[i]);
+    return read_reals(runs_, resets_);
+  }
+
+  Result<void> read_totals() {
+    if (ordered_) DUNLIN_TRY(read_columns(runs_, {&pause_}));
+    if (ordered_) DUNLIN_TRY(read_reals(runs_, area_));
+    DUNLIN_TRY(read_columns(runs_, {&count_}));
+    if (std::ranges::any_of(count_, [](std::int64_t n) { return n < 1 || n >> 40 != 0; }))
+      return invalid();
+    if (words_) return {};
+    DUNLIN_TRY(read_decimals(of_totals_));
+    return read_columns(runs_, {&min_, &max_, &sum_});
+  }
+
+  Result<void> read_moments() {
+    DUNLIN_TRY(read_reals(runs_, squares_));
+    DUNLIN_TRY(read_columns(runs_, {&has_direction_}));
+    const auto rows = static_cast<std::size_t>(std::ranges::count(has_direction_, 1));
+    DUNLIN_TRY(read_reals(rows, along_));
+    return read_reals(rows, across_);
+  }
+
+  Datum datum(std::int64_t cell) const {
+    if (kind_ == Datum::Kind::real) return Datum::of_real(loaded_number(cell, of_ends_), of_ends_);
+    return kind_ == Datum::Kind::integer ? Datum::of_integer(cell) : Datum::of_boolean(cell != 0);
+  }
+
+  // Joins the runs from `begin` on that end by a time and come before `end`. Returns the next one.
+  std::size_t join(std::size_t begin, std::size_t end, UtcMicros until, Rollup& out) const {
+    std::size_t at = begin + 1;
+    for (out.resets = resets_[begin];
+         at < end && to_[at] <= until && out.resets >= 0 && resets_.cells[at] >= 0; ++at) {
+      out.resets += resets_[at];
+      if (first_[at] >= last_[at - 1]) continue;
+      const double before = loaded_number(last_[at - 1], of_ends_);
+      if (is_reset(before, loaded_number(first_[at], of_ends_))) out.resets += before;
+    }
+    out.times = {from_[begin], to_[at - 1]};
+    out.first = datum(first_[begin]);
+    out.last = datum(last_[at - 1]);
+    // The values before the resets may have more decimals than the ends.
+    if (out.resets > 0) out.first.decimals = std::max(of_ends_, resets_.decimals);
+    return at;
+  }
+
+  void fill(std::size_t i, bool moments, Rollup& out) {
+    Totals& totals = out.totals;
+    out.times = {from_[i], to_[i]};
+    totals.count = to_unsigned(count_[i]);
+    if (words_) return;
+    const bool near = ordered_ && of_totals_ == of_ends_;
+    const std::int64_t min = wrapping_add(min_[i], near ? std::min(first_[i], last_[i]) : 0);
+    const std::int64_t max = wrapping_add(max_[i], near ? std::max(first_[i], last_[i]) : 0);
+    totals.numbers = totals.count;
+    totals.min = loaded_number(min, of_totals_);
+    totals.max = loaded_number(max, of_totals_);
+    if (of_totals_ == kNoDecimals) {
+      totals.sum.add(std::bit_cast<double>(sum_[i]));
+    } else {
+      totals.sum.add(wrapping_add(sum_[i], to_signed(totals.count * to_unsigned(min))), of_totals_);
+    }
+    if (!ordered_) return;
+    join(i, i + 1, 0, out);
+    out.pause = pause_[i];
+    out.area = area_[i];
+    if (!moments) return;
+    const auto count = static_cast<double>(totals.count);
+    out.squares = squares_[i] / count;
+    if (has_direction_[i] != 1) return;
+    const auto [direction, length] = expected_direction(out);
+    out.direction =
+        std::complex(length + along_[directed_], across_[directed_]) * direction * count;
+    directed_ += 1;
+  }
+
+  PayloadReader in_{ByteView()};
+  Detail stored_ = {};
+  bool words_ = false, ordered_ = false;
+  Datum::Kind kind_ = {};
+  std::uint8_t of_ends_ = 0, of_totals_ = 0;
+  std::size_t runs_ = 0, singles_ = 0, directed_ = 0;
+  Ints place_, time_, value_;  // of the single values
+  Ints hour_, from_, to_, first_, last_, pause_, count_, min_, max_, sum_, has_direction_;
+  Reals resets_, area_, squares_, along_, across_;
+};
+
+// Calls `take(field, table)` for the tables up to those of the field `last`.
+template <typename Take>
+Result<void> for_each_table(ByteView hours, std::size_t last, Take take) {
+  const auto read = [&]() -> Result<void> {
+    std::uint64_t least = 0;
+    for (PayloadReader in(hours); !in.at_end();) {
+      DUNLIN_ASSIGN(const std::uint64_t field, in.varint());
+      DUNLIN_ASSIGN(const ByteView table, read_sized(in));
+      const std::uint64_t rank = 2 * field + (!table.empty() && table[0] >= kOfWords ? 1 : 0);
+      if (field > kReadingsField || rank < std::exchange(least, rank + 1))
+        return in.error(Errc::malformed, "rollups out of order");
+      if (field > last) break;
+      DUNLIN_TRY(take(static_cast<std::size_t>(field), table));
+    }
+    return {};
+  };
+  const Result<void> done = read();
+  return done.ok() ? done : storage::as_corrupt(done.error());
+}
+
+Result<RollupBody> read_rollup_body(PayloadReader& in) {
+  RollupBody out;
+  DUNLIN_ASSIGN(std::uint64_t count, in.varint());
+  for (; count > 0; --count) {
+    DUNLIN_ASSIGN(const ByteView id, read_sized(in));
+    DUNLIN_ASSIGN(const std::uint64_t length, in.varint());
+    TimeSpan& changed = out.followed[std::string(as_text(id))];
+    if (length == 0) continue;
+    DUNLIN_ASSIGN(const std::uint64_t first, in.varint());
+    changed = {unzigzag(first), wrapping_add(unzigzag(first), to_signed(length - 1))};
+  }
+  while (!in.at_end()) {
+    DUNLIN_ASSIGN(const ByteView json, read_sized(in));
+    if (json.empty()) break;  // RolledPoints follow
+    DUNLIN_ASSIGN(Tags tags, tags_from_json(as_text(json)));
+    DUNLIN_ASSIGN(const ByteView hours, read_sized(in));
+    out.series.push_back({std::move(tags), Bytes(hours.begin(), hours.end())});
+  }
+  return out;
+}
+
+Result<RolledPoints> read_rolled_points(PayloadReader in, const LogId& own) {
+  RolledPoints out;
+  DUNLIN_TRY(read_rollup_body(in));
+  if (in.at_end()) return out;
+  DUNLIN_ASSIGN(const ByteView stream, read_sized(in));
+  out.stream = as_text(stream);
+  if (in.at_end()) return out;
+  DUNLIN_ASSIGN(const std::uint64_t from, in.varint());
+  DUNLIN_ASSIGN(const std::uint64_t length, in.varint());
+  const TimeSpan times{unzigzag(from), wrapping_add(unzigzag(from), to_signed(length))};
+  do {
+    DUNLIN_ASSIGN(const ByteView id, read_sized(in));
+    DUNLIN_ASSIGN(const LogId log,
+                  id.empty() ? Result<LogId>(own) : LogId::from_string(as_text(id)));
+    DUNLIN_ASSIGN(const Seq first, in.varint());
+    DUNLIN_ASSIGN(const Seq last, in.varint());
+    if (times.empty() || first == 0 || first > last || last > kSeqMax)
+      return in.error(Errc::malformed, "invalid writes of merged points");
+    out.add(times, log, {first, last});
+  } while (!in.at_end());
+  return out;
+}
+
+}  // namespace
+
+void append_field(Bytes& hours, std::size_t field, std::span<const Rollup> rollups, Detail detail) {
+  for (const bool words : {false, true}) {
+    RollupWriter::Rows rows;
+    for (const Rollup& each : rollups) {
+      if ((each.totals.numbers == 0) == words) rows.push_back(&each);
+    }
+    if (rows.empty()) continue;
+    append_varint(hours, field);
+    append_sized(hours, RollupWriter().write(rows, detail, words));
+  }
+}
+
+Result<bool> read_field(ByteView hours, std::size_t field, WantedRollups wanted,
+                        const Rollup& blank, std::vector<Rollup>& out) {
+  thread_local RollupReader reader;  // keeps its columns, because a query reads many tables
+  bool enough = true;
+  DUNLIN_TRY(for_each_table(hours, field, [&](std::size_t found, ByteView table) -> Result<void> {
+    if (found != field || !enough) return {};
+    DUNLIN_ASSIGN(enough, reader.read(table, wanted, blank, out));
+    return {};
+  }));
+  return enough;
+}
+
+Result<std::vector<TimeSpan>> read_spans(ByteView hours, std::size_t field) {
+  std::vector<Rollup> rollups;
+  DUNLIN_TRY(read_field(hours, field, {Detail::totals}, {}, rollups));
+  std::ranges::sort(rollups, {}, [](const Rollup& each) { return each.times.first; });
+  std::vector<TimeSpan> spans;
+  for (const Rollup& each : rollups) {
+    if (spans.empty() || !spans.back().overlaps(each.times)) spans.emplace_back();
+    spans.back().extend(each.times);
+  }
+  return spans;
+}
+
+Totals RolledHour::totals(std::size_t field) const {
+  Totals all;
+  if (!fields.contains(field)) return all;
+  for (const Rollup& each : fields.at(field)) all.add(each.totals);
+  return all;
+}
+
+TimeSpan RolledHour::times() const {
+  TimeSpan all;
+  for (const auto& [field, rollups] : fields) {
+    for (const Rollup& each : rollups) all.extend(each.times);
+  }
+  return all;
+}
+
+Bytes encode_hours(const RolledHours& hours) {
+  std::map<std::size_t, std::vector<Rollup>> by_field;
+  for (const auto& [start, hour] : hours) {
+    by_field[kReadingsField].push_back({.times = {start, start}, .totals = {hour.readings}});
+    for (const auto& [field, rollups] : hour.fields)
+      std::ranges::copy(rollups, std::back_inserter(by_field[field]));
+  }
+  Bytes out;
+  for (const auto& [field, rollups] : by_field)
+    append_field(out, field, rollups, field == kReadingsField ? Detail::totals : Detail::moments);
+  return out;
+}
+
+Result<RolledHours> decode_hours(ByteView hours) {
+  RolledHours out;
+  RollupReader reader;
+  std::size_t count = 0;
+  const auto take = [&](std::size_t field, ByteView table) -> Result<void> {
+    std::vector<Rollup> rollups;
+    const Detail detail = field == kReadingsField ? Detail::totals : Detail::moments;
+    DUNLIN_ASSIGN(const bool enough, reader.read(table, {detail}, {}, rollups));
+    count += rollups.size();
+    if (!enough || count > kRollupsMax) return {Errc::corrupt, "invalid rollups"};
+    for (const Rollup& each : rollups) {
+      RolledHour& hour = out[start_of_hour(each.times.first)];
+      if (field == kReadingsField) hour.readings = each.totals.count;
+      if (field != kReadingsField) hour.fields[field].push_back(each);
+    }
+    return {};
+  };
+  DUNLIN_TRY(for_each_table(hours, kReadingsField, take));
+  if (std::ranges::any_of(out, [](const auto& hour) { return hour.second.readings == 0; }))
+    return {Errc::corrupt, "rollups without readings"};
+  return out;
+}
+
+Bytes RollupBody::encode() const {
+  Bytes out;
+  append_varint(out, followed.size());
+  for (const auto& [id, changed] : followed) {
+    append_sized(out, as_bytes(id));
+    append_varint(out,
+                  changed.empty() ? 0 : to_unsigned(wrapping_sub(changed.last, changed.first)) + 1);
+    if (!changed.empty()) append_varint(out, zigzag(changed.first));
+  }
+  for (const auto& [tags, hours] : series) {
+    append_sized(out, as_bytes(tags_json(tags)));
+    append_sized(out, hours);
+  }
+  return out;
+}
+
+Result<RollupBody> RollupBody::decode(ByteView bytes) {
+  PayloadReader in(bytes);
+  Result<RollupBody> body = read_rollup_body(in);
+  if (!body.ok()) return storage::as_corrupt(body.error());
+  return body;
+}
+
+Result<RollupBody> RollupBody::of_record(ByteView bytes) {
+  Result<RollupBody> body = decode(bytes);
+  if (body.ok() && body->series.size() != 1) return {Errc::corrupt, "rollups of no single series"};
+  return body;
+}
+
+void RolledPoints::append_to(storage::ChunkRecord& record) const {
+  const TimeSpan times = merged.intersection(record.times);
+  if (stream.empty() && times.empty()) return;
+  Bytes& out = record.body;
+  out.push_back(0);
+  append_sized(out, as_bytes(stream));
+  if (times.empty()) return;
+  append_varint(out, zigzag(times.first));
+  append_varint(out, to_unsigned(wrapping_sub(times.last, times.first)));
+  for (const auto& [log, entries] : writes) {
+    const std::string id = log == record.log ? "" : log.to_string();
+    append_sized(out, as_bytes(id));
+    append_varint(out, entries.first);
+    append_varint(out, entries.last);
+  }
+}
+
+Result<RolledPoints> RolledPoints::of_record(const storage::ChunkRecord& record) {
+  Result<RolledPoints> points = read_rolled_points(PayloadReader(record.body), record.log);
+  if (!points.ok()) return storage::as_corrupt(points.error());
+  return points;
+}
+
+}  // namespace dunlin::query

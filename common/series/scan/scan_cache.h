@@ -1,0 +1,36 @@
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "common/series/scan/segment_rows.h"
+#include "common/storage/history.h"
+
+namespace dunlin::query {
+
+// What the scans of one read transaction on a gateway share. A query for a hundred streams has a
+// hundred scans, and each would look for the same gaps and decode the same segments.
+class ScanCache {
+ public:
+  // Errors are those of SQLite.
+  static Result<std::shared_ptr<ScanCache>> open(storage::Connection& db);
+
+  // Each of these is false only if there is none.
+  bool has_head = true, has_gaps = true, has_mixed_series = true;
+
+  // Returns whether a head segment is worth decoding whole, because several scans have asked.
+  bool wants(std::int64_t segment);
+  // `rows` must have all streams and fields. The cache takes a few megabytes at most.
+  void add(std::int64_t segment, std::shared_ptr<const SegmentRows> rows);
+  std::shared_ptr<const SegmentRows> find(std::int64_t segment) const;
+
+ private:
+  struct Segment {
+    int asked = 0;
+    std::shared_ptr<const SegmentRows> rows = {};
+  };
+  std::map<std::int64_t, Segment> segments_;
+  std::size_t bytes_ = 0;
+};
+
+}  // namespace dunlin::query

@@ -1,0 +1,71 @@
+#pragma once
+
+#include "common/series/scan/chunk_index.h"
+
+namespace dunlin::query {
+
+// The location of one reading within a decoded segment or chunk.
+struct ReadingPlace {
+  const Catalog::Log* log = nullptr;
+  std::int64_t source = 0;  // the id of the segment, or minus the id of the chunk
+  const SegmentRows::Part* part = nullptr;
+  std::size_t at = 0;  // the reading's index in the decoded columns
+};
+
+// Iterates over stored readings, one node at a time. Its chunks come first, by series and time, and
+// then the head segments of each log in the order of their entries. Skips by their metadata those
+// that cannot match.
+//
+// Segments of a log may overlap each other and history. An entry that occurs in several is returned
+// only once: from history, or else from the segment that starts earliest.
+class SegmentScan {
+ public:
+  // `snapshot` must outlive the scan.
+  explicit SegmentScan(Snapshot& snapshot) : index_(snapshot) {}
+
+  // Says whether a log's readings up to a time are of no more use.
+  using Enough = std::function<bool(const ChunkIndex::Log& log, UtcMicros up_to)>;
+  // Starts or restarts the scan. With `enough`, head segments come
+  // newest first until it returns true, and entries may come twice.
+  Result<void> start(ScanFilter filter, Enough enough = {});
+  // Moves to the next batch of readings (a SegmentRows::Part) that may match the filter. Returns
+  // false at the end. Returns `corrupt`, which ends the scan, when readings cannot be decoded.
+  Result<bool> next();
+  void skip_log();  // makes next() skip the node's chunks and this log's head
+  ChunkIndex& index() { return index_; }
+
+  // Call these only after next() returned true. References are valid until the next call of next().
+  const Catalog::Log& log() const { return *source_log_; }
+  const SegmentRows::Part& part() const { return rows_.parts()[next_part_ - 1]; }
+  std::int64_t source() const { return source_; }  // as in ReadingPlace
+  // Joins the current batch of readings with the batches that directly follow it in the decoded
+  // columns, and returns their end index. Part::seq_at() then needs `wanted.entries`.
+  std::size_t take_adjacent();
+
+ private:
+  bool matches(const SegmentRows::Part& part) const;
+  bool next_part();
+  Result<void> prepare();
+  Result<bool> next_log();
+  Result<bool> next_chunk();
+  Result<bool> next_segment();
+
+  ChunkIndex index_;
+  Enough enough_;
+  storage::Statement segments_;
+
+  std::size_t next_log_ = 0;
+  ChunkIndex::Log* log_ = nullptr;
+  std::vector<StoredSeries> series_;  // those of later logs; back() is next
+  std::optional<ChunkQueue> queue_;
+  std::vector<Chunk> chunks_;  // those still to read; back() is next
+  Seq seen_ = 0;               // highest entry of the log's scanned segments
+
+  std::int64_t source_ = 0;  // what `rows_` holds, which later scans may reuse
+  const Catalog::Log* source_log_ = nullptr;
+  SegmentRows rows_;
+  IntervalSet skipped_;  // the entries of a segment that history or other segments supply
+  std::size_t next_part_ = 0;
+};
+
+}  // namespace dunlin::query

@@ -1,0 +1,114 @@
+#include "common/series/warnings/read_set.h"
+
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::query {
+
+namespace {
+
+constexpr std::size_t kExamplesMax = 5;
+
+std::string listed_examples(const std::set<std::string>& examples) {
+  std::string text;
+  std::size_t count = 0;
+  for (const std::string& each : examples) {
+    if (count++ == kExamplesMax) return text + ", and more";
+    text += (text.empty() ? "" : ", ") + each;
+  }
+  return text;
+}
+
+std::string sentence_of(storage::Gap::Reason reason, const ReadSet::Lack& lack) {
+  std::string which = lack.streams.contains("") ? "" : " of " + listed_examples(lack.streams);
+  if (!lack.devices.empty()) which += " from " + listed_examples(lack.devices);
+  if (lack.times.first >= 0 && lack.times.last <= kLatestUtc)
+    which += " between " + utc_text(lack.times.first) + " and " + utc_text(lack.times.last);
+  switch (reason) {
+    using enum storage::Gap::Reason;
+    case age:
+      return "Retention has deleted older readings" + which + ".";
+    case size:
+      return "Retention has deleted older readings" + which + ", to stay within max_bytes.";
+    case late:
+      return "The answer leaves out points" + which +
+             ". They came when only rollups were left of their times, which may count them "
+             "already.";
+    case damaged:
+      return "Damage on the disk has destroyed readings" + which + ".";
+    case rolled_back:
+      return "The answer lacks rollups" + which +
+             ", because they count revoked or replaced entries.";
+    case missing:
+      break;
+  }
+  return "This gateway lacks readings" + which + " that another gateway has stored.";
+}
+
+}  // namespace
+
+void ReadSet::add_gap(const storage::Gap& gap, const std::string& stream,
+                      const std::string& device) {
+  expired = expired || gap.is_retention();
+  Lack& lack = gaps[{gap.reason, gap.rolled_up}];
+  if (lack.streams.size() <= kExamplesMax || stream.empty()) lack.streams.insert(stream);
+  if (lack.devices.size() <= kExamplesMax && !device.empty()) lack.devices.insert(device);
+  lack.times.extend(gap.times);
+}
+
+bool ReadSet::has_room(std::string_view sentence) const {
+  const auto known = findings_.find(sentence);
+  return known == findings_.end() || known->second.examples.size() <= kExamplesMax;
+}
+
+void ReadSet::warn(Warning::Code code, const std::string& sentence, std::string example) {
+  if (has_room(sentence))
+    findings_.try_emplace(sentence, Finding{code})
+        .first->second.examples.insert(std::move(example));
+}
+
+bool ReadSet::add_hidden_word(const std::string& field, std::string_view word) {
+  if (is_missing(word)) return false;
+  warn(Warning::Code::incomplete,
+       "Some words are NULL, because their field also has numbers. The argument 'stored' of SQL, "
+       "or ::string in InfluxQL, shows the words of",
+       field);
+  return true;
+}
+
+void ReadSet::add_unit(const std::string& field, const std::string& unit) {
+  std::set<std::string>& known = units_[field];
+  if (!unit.empty() && known.size() <= kExamplesMax) known.insert(unit);
+}
+
+Warnings ReadSet::warnings() const {
+  using Code = Warning::Code;
+  Warnings all;
+  const auto add = [&all](Code code, std::string text) { all.push_back({code, std::move(text)}); };
+  if (!withheld.empty() && !withheld.exact())
+    add(withheld.lacking.empty() ? Code::approximate : Code::incomplete, withheld.note());
+  bool explained = false;
+  for (const auto& [kind, lack] : gaps) {
+    add(Code::incomplete, sentence_of(kind.first, lack) +
+                              (kind.second ? " Buckets of whole hours reach further back." : ""));
+    explained = explained || storage::Gap{.reason = kind.first}.is_retention();
+  }
+  if (expired && !explained) {
+    add(Code::incomplete,
+        "Retention has deleted older readings, so the answer may lack some. Their rollups serve "
+        "only whole hours, and not every aggregate.");
+  }
+  std::set<std::string> mixed;
+  for (const auto& [field, units] : units_) {
+    if (units.size() > 1) mixed.insert(field + " (" + listed_examples(units) + ")");
+  }
+  if (!mixed.empty()) {
+    add(Code::mixed, "The answer mixes values of different units, without converting them: " +
+                         listed_examples(mixed) + ". Select the times or devices of one unit.");
+  }
+  for (const auto& [sentence, finding] : findings_)
+    add(finding.code, sentence + " " + listed_examples(finding.examples) + ".");
+  return all;
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,78 @@
+#include "gateway/rules/limit_tables.h"
+
+#include "common/base/data_files.h"
+#include "common/storage/sqlite.h"
+
+namespace dunlin::rules {
+
+namespace {
+
+std::string as_identifier(std::string_view name) {
+  std::string quoted = "\"";
+  for (const char c : name) quoted.append(c == '"' ? 2 : 1, c);
+  return quoted + "\"";
+}
+
+}  // namespace
+
+Result<LimitTables::Column> LimitTables::read_column(const std::string& data_dir,
+                                                     const Condition::Limit& limit) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  const std::string table = as_identifier(limit.table);
+  DUNLIN_ASSIGN(storage::Statement columns, db.prepare("PRAGMA table_info(" + table + ")"));
+  Column column;
+  std::string keys;
+  bool has_column = false;
+  DUNLIN_FOR_EACH_ROW(columns) {
+    const std::string name(columns.text(1));
+    has_column = has_column || sqlite3_stricmp(name.c_str(), limit.column.c_str()) == 0;
+    if (columns.integer(5) == 0) continue;
+    column.key.push_back(name);
+    keys += ", " + as_identifier(name);
+  }
+  if (keys.empty()) return {Errc::not_found, "there is no shared table " + limit.table};
+  if (!has_column)
+    return {Errc::not_found, "the table " + limit.table + " has no column " + limit.column};
+  DUNLIN_ASSIGN(storage::Statement rows,
+                db.prepare("SELECT " + as_identifier(limit.column) + keys + " FROM " + table));
+  std::int64_t count = 0;
+  DUNLIN_FOR_EACH_ROW(rows) {
+    if (++count > kRowsMax)
+      return {Errc::too_large, "the table " + limit.table + " has more than 100,000 rows"};
+    const int type = sqlite3_column_type(rows.raw(), 0);
+    if (type == SQLITE_NULL || type == SQLITE_BLOB) continue;
+    std::vector<std::string> key;
+    for (int i = 1; i <= std::ssize(column.key); ++i) key.emplace_back(rows.text(i));
+    column.rows[key] = type == SQLITE_TEXT ? SqlValue(std::string(rows.text(0)))
+                                           : SqlValue(sqlite3_column_double(rows.raw(), 0));
+  }
+  return column;
+}
+
+LimitTables LimitTables::read(const std::string& data_dir, const Condition& condition) {
+  LimitTables tables;
+  for (const Condition::Comparison& each : condition.comparisons) {
+    if (!each.limit || tables.columns_.contains({each.limit->table, each.limit->column})) continue;
+    Result<Column> column = read_column(data_dir, *each.limit);
+    if (column.ok()) tables.columns_[{each.limit->table, each.limit->column}] = *std::move(column);
+    if (!column.ok()) tables.error_ = column.error().context;
+  }
+  return tables;
+}
+
+Condition::FindLimit LimitTables::for_device(std::string device) const {
+  return [this, device = std::move(device)](const Condition::Limit& limit,
+                                            const Tags& tags) -> const SqlValue* {
+    const auto column = columns_.find({limit.table, limit.column});
+    if (column == columns_.end()) return nullptr;
+    std::vector<std::string> key;
+    for (const std::string& name : column->second.key) {
+      const std::string_view tag = tag_value(tags, name);
+      key.emplace_back(tag.empty() && name == "device" ? std::string_view(device) : tag);
+    }
+    const auto row = column->second.rows.find(key);
+    return row == column->second.rows.end() ? nullptr : &row->second;
+  };
+}
+
+}  // namespace dunlin::rules

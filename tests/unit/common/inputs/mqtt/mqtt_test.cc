@@ -1,0 +1,384 @@
+#include "common/inputs/mqtt/mqtt.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <filesystem>
+
+#include "dunlin/transport.h"
+#include "tests/support/eventually.h"
+#include "tests/support/fake_sink.h"
+#include "tests/support/temp_dir.h"
+
+namespace dunlin::inputs {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+
+// Remembers the subscriber, so that the test can act as the broker.
+struct Bus {
+  std::atomic<TransportEvents*> events = nullptr;
+  TransportOptions options;
+  std::vector<std::string> filters;
+
+  void publish(std::string_view topic, std::string_view payload, bool retained = false) {
+    events.load()->on_message(topic, as_bytes(payload), retained);
+  }
+};
+
+class BusTransport final : public Transport {
+ public:
+  explicit BusTransport(Bus& bus) : bus_(bus) {}
+  Result<void> start(TransportEvents& events, std::vector<Subscription> subscriptions,
+                     Will) override {
+    for (const Subscription& subscription : subscriptions) {
+      bus_.filters.push_back(subscription.filter);
+    }
+    bus_.events = &events;
+    return {};
+  }
+  void listen(std::vector<Subscription>) override {}
+  Result<void> publish(const std::string&, ByteView, PublishOptions) override { return {}; }
+  std::size_t unsent_bytes() override { return 0; }
+  void stop(bool) override { bus_.events = nullptr; }
+
+ private:
+  Bus& bus_;
+};
+
+class MqttInputTest : public ::testing::Test {
+ protected:
+  MqttInputTest() {
+    register_transport("testbus",
+                       [this](TransportOptions options) -> Result<std::unique_ptr<Transport>> {
+                         bus_.options = std::move(options);
+                         return std::unique_ptr<Transport>(std::make_unique<BusTransport>(bus_));
+                       });
+  }
+  std::unique_ptr<Input> input(const std::string& keys) {
+    auto made = test::make_input(
+        "type = \"mqtt\"\nurl = \"testbus://x\"\ntopics = [\"zigbee2mqtt/+\", "
+        "\"tele/+/SENSOR\"]\n" +
+        keys);
+    EXPECT_THAT(made.errors, IsEmpty());
+    return std::move(made.input);
+  }
+  void connected() {
+    ASSERT_TRUE(test::eventually([&] { return bus_.events.load() != nullptr; }));
+  }
+  Bus bus_;
+  test::FakeSink sink_;
+};
+
+TEST_F(MqttInputTest, SensorsGiveReadingsAtOnce) {
+  test::InputRun run(sink_, input(""));
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("zigbee2mqtt/+", "tele/+/SENSOR"));
+  bus_.publish("zigbee2mqtt/living room", R"({"temperature":21,"contact":true})");
+  bus_.publish("tele/x/SENSOR", R"({"Time":"2026-01-01T00:00:00","AM2301":{"Temperature":21.5}})");
+  bus_.publish("zigbee2mqtt/living room", R"({"temperature":21.5})");
+  bus_.publish("zigbee2mqtt/plain", "7.25");
+  bus_.publish("zigbee2mqtt/broken", "{");
+  bus_.publish("zigbee2mqtt/cleared", "");
+  bus_.publish("zigbee2mqtt/kept", "1", true);
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 4 && sink_.reports().size() == 1; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(),
+              ::testing::UnorderedElementsAre(
+                  "zigbee2mqtt/living_room 1700000000000000 temperature=21 contact=true",
+                  "zigbee2mqtt/living_room 1700000000000000 temperature=21.5",
+                  "tele/x/SENSOR 1700000000000000 AM2301.Temperature=21.5",
+                  "zigbee2mqtt/plain 1700000000000000 value=7.25"));
+}
+
+TEST_F(MqttInputTest, AReadingWaitsForALargeAnnouncement) {
+  std::string devices = "[";
+  for (int i = 0; i < 100; ++i) {
+    devices += R"({"exposes":[{"property":"voltage","unit":"mV"}],"friendly_name":"s)" +
+               std::to_string(i) + R"(","description":")" + std::string(10'000, 'x') + "\"},";
+  }
+  devices.back() = ']';
+  test::InputRun run(sink_, test::make_input("preset = 'zigbee2mqtt'\nurl = 'testbus://x'").input);
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("zigbee2mqtt/#"));
+  bus_.publish("zigbee2mqtt/s1", R"({"voltage":1})", true);
+  bus_.publish("zigbee2mqtt/s99", R"({"voltage":2995})");
+  bus_.publish("zigbee2mqtt/stranger", R"({"voltage":230})");
+  bus_.publish("zigbee2mqtt/bridge/definitions", devices);
+  bus_.publish("zigbee2mqtt/bridge/devices", devices, true);
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() > 0; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(),
+              ElementsAre("zigbee2mqtt 1700000000000000 sensor='s99' battery_voltage=2.995",
+                          "zigbee2mqtt 1700000000000000 sensor='stranger' voltage_raw=230"));
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+}
+
+TEST_F(MqttInputTest, NamesStreamsAndFieldsAsConfigured) {
+  const test::TempDir dir;
+  const std::string secret = dir.write("secret", "hunter2\n");
+  test::InputRun run(sink_, input("stream = \"room/{1}\"\nretained = true\nusername = \"me\"\n"
+                                  "password_file = \"" +
+                                  secret +
+                                  "\"\n[input.fields]\n"
+                                  "temperature = \"t:decimal(1):Cel\"\n"));
+  connected();
+  EXPECT_EQ(bus_.options.password_file, secret);
+  EXPECT_EQ(bus_.options.username, "me");
+  EXPECT_FALSE(bus_.options.client_id.empty());
+  bus_.publish("zigbee2mqtt/a", R"({"temperature":21.5,"other":1})", true);
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 1; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(), ElementsAre("room/a 1700000000000000 t=215"));
+}
+
+TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
+  test::InputRun run(sink_, input(""));
+  connected();
+  // Block the driver in an append while more messages arrive.
+  std::mutex hold;
+  std::unique_lock lock(hold);
+  std::atomic<bool> hangs = false;
+  sink_.set_refuse([&](const StreamSchema&) -> Result<void> {
+    hangs = true;
+    const std::lock_guard wait(hold);
+    return {};
+  });
+  bus_.publish("zigbee2mqtt/a", "1");
+  ASSERT_TRUE(test::eventually([&] { return hangs.load(); }));
+  const std::string ten_kilobytes = "\"" + std::string(9'998, 'x') + "\"";
+  for (int i = 0; i < 500; ++i) bus_.publish("zigbee2mqtt/big", ten_kilobytes);
+  lock.unlock();
+  // Expect the first message plus the 419 large ones that fit into the driver's 4 MiB queue.
+  // Wait for each in turn, because an emulator parses them slowly.
+  for (std::size_t rows = 1; rows <= 420; ++rows)
+    ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= rows; })) << rows;
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_EQ(sink_.rows(), 420u);
+  ASSERT_EQ(sink_.reports().size(), 1u);
+  EXPECT_EQ(sink_.reports()[0].error.code, Errc::backpressure);
+  EXPECT_EQ(sink_.reports()[0].error.context.substr(0, 3), "81 ");
+}
+
+TEST(MqttInput, KeysAreChecked) {
+  EXPECT_EQ(test::make_input("type = \"mqtt\"\nstream = \"{x}\"\n").errors.size(), 3u);
+  const auto errors = test::make_input(
+                          "type = \"mqtt\"\nurl = \"mqtts://sensors\"\ntopics = [\"#\"]\n"
+                          "password_file = \"/no/password\"\nca_file = \"/no/authority\"\n"
+                          "cert_file = \"/no/certificate\"\nkey_file = \"/no/key\"\n")
+                          .errors;
+  ASSERT_EQ(errors.size(), 3U);
+  EXPECT_NE(errors[2].find("/no/authority: No such file"), std::string::npos) << errors[2];
+}
+
+TEST(StreamTemplate, BuildsStreamNamesFromTopicLevels) {
+  const auto name = [](std::string_view text, std::string_view topic) {
+    const auto result = StreamTemplate::from(text).value().name(topic);
+    return result.ok() ? result.value() : "!" + result.error().context;
+  };
+  EXPECT_EQ(name("{topic}", "a/b c/d"), "a/b_c/d");
+  EXPECT_EQ(name("zigbee/{1}", "a/b/c"), "zigbee/b");
+  EXPECT_EQ(name("{0}-{2}", "a/b/c"), "a-c");
+  EXPECT_EQ(name("fixed", "a"), "fixed");
+  EXPECT_EQ(name("{1}", "a")[0], '!');
+  EXPECT_EQ(name("{1}", "a/")[0], '!');
+  for (const char* text : {"{", "{x}", "{-1}", "a{1"}) {
+    EXPECT_FALSE(StreamTemplate::from(text).ok()) << text;
+  }
+}
+
+TEST_F(MqttInputTest, EachMessageOfCsvHasItsOwnHeader) {
+  test::FakeSink sink;
+  test::InputRun run(sink, input("format = 'csv'\nheader = true\ntime = 'at'\nstream = '{1}'\n"));
+  connected();
+  bus_.publish("zigbee2mqtt/hall", "at,t\n1600000000,21\n1600000001,22");
+  bus_.publish("zigbee2mqtt/shed", "when,t\n1600000002,5\n");
+  bus_.publish("zigbee2mqtt/pond", "level;at\r\n3;1600000003\r\n");
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 3; }));
+  EXPECT_THAT(sink.lines(), ElementsAre("hall 1600000000000000 t=21", "hall 1600000001000000 t=22",
+                                        "pond 1600000003000000 level=3"));
+  ASSERT_EQ(sink.reports().size(), 1U);
+  EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/shed\"");
+}
+
+TEST_F(MqttInputTest, AMessageOfLineProtocolMayHaveSeveralLines) {
+  test::FakeSink sink;
+  test::InputRun run(sink, input("format = 'line_protocol'\n"));
+  connected();
+  bus_.publish("zigbee2mqtt/hall", "air t=21i 1600000000\nbroken\nsoil wet=true");
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 2; }));
+  EXPECT_THAT(sink.lines(), ElementsAre("air 1600000000000000 t=21",
+                                        ::testing::StartsWith("soil 1700000000000000 wet=")));
+  ASSERT_EQ(sink.reports().size(), 1U);
+  EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/hall\":2");
+}
+
+TEST_F(MqttInputTest, LevelsOfTheTopicAndMembersAreTags) {
+  auto made = test::make_input(
+      "type = 'mqtt'\nurl = 'testbus://x"
+      "'\ntopics = ['home/{room}/air', '$share/g/{site}/radio/#']\ntags = ['id']\n");
+  ASSERT_THAT(made.errors, ::testing::IsEmpty());
+  test::InputRun run(sink_, std::move(made.input));
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("home/+/air", "$share/g/+/radio/#"));
+  bus_.publish("home/living room/air", R"({"id":1,"t":21,"room":5})");
+  bus_.publish("north/radio/a/b", R"({"id":2,"t":4})");
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
+  EXPECT_THAT(sink_.lines(),
+              ElementsAre("home/air 1700000000000000 room='living room' id='1' t=21 room_1=5",
+                          "radio/a/b 1700000000000000 site='north' id='2' t=4"));
+}
+
+TEST(TopicPattern, ATagTakesAWholeLevelAndANameOfItsOwn) {
+  for (const char* text : {"a/{}", "{a}/{a}", "a/x{b}", "{a}{b}", "#/{a}"})
+    EXPECT_FALSE(TopicPattern::from(text).ok()) << text;
+}
+
+TEST_F(MqttInputTest, ARedeliveredMessageWithItsOwnTimeCountsOnce) {
+  // Runs a new input, and returns how many of the messages it has stored.
+  const auto stored = [&](const std::vector<std::pair<std::string, int>>& messages) {
+    const std::size_t before = sink_.rows();
+    test::InputRun run(sink_, input("time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n"));
+    connected();
+    for (const auto& [time, on] : messages)
+      bus_.publish("tele/x/SENSOR", R"({"at":")" + time + R"(","on":)" + std::to_string(on) + "}");
+    EXPECT_TRUE(run.stop().ok());
+    return sink_.rows() - before;
+  };
+  const std::string a = "2023-01-01", b = "2023-01-02", c = "2023-01-03";
+  EXPECT_EQ(stored({{a, 1}, {a, 1}, {b, 1}, {a, 1}, {b, 1}}), 2U);
+  EXPECT_EQ(stored({{a, 1}, {b, 1}, {b, 2}}), 1U) << "after a restart";
+  EXPECT_EQ(stored({{c, 1}, {c, 0}, {c, 1}}), 3U);
+  EXPECT_EQ(stored({{"1970-01-01", 1}, {"1970-01-01", 1}}), 2U) << "the clock is not set";
+  const std::string early = "2023-10-29 02:10", late = "2023-10-29 02:40";
+  EXPECT_EQ(stored({{early, 1}, {early, 1}, {late, 1}, {early, 1}, {late, 1}}), 4U);
+}
+
+// Gives an input a data directory.
+class SinkWithFolder final : public InputSink {
+ public:
+  Stamp now() override { return log.now(); }
+  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override {
+    return log.append(schema, std::move(rows), since_boot);
+  }
+  Result<void> append_new(const StreamSchema& schema, Rows rows) override {
+    if (doubts_copies) doubted_rows += rows.size();
+    return log.append_new(schema, std::move(rows));
+  }
+  Result<Home> home() override { return Home{"node", folder_.file(".")}; }
+  void report(const std::string&, const Error& error, std::uint64_t) override {
+    ADD_FAILURE() << error.context;
+  }
+  void waiting(std::optional<std::chrono::microseconds>) override {}
+  void doubt_times(const std::string&) override { ++doubts; }
+  void doubt_copies(bool on) override { doubts_copies = on; }
+
+  test::FakeSink log;
+  int doubts = 0;
+  bool doubts_copies = false;
+  std::size_t doubted_rows = 0;
+
+ private:
+  test::TempDir folder_;
+};
+
+TEST_F(MqttInputTest, ARestartChangesNeitherTimesNorWhatCountsOnce) {
+  // A message such as "xa02:10=1" has a topic, a sensor, a local time and a value. The numbers are
+  // the stored times in minutes of the day in UTC.
+  const std::pair<std::vector<std::string>, std::vector<std::int64_t>> cases[] = {
+      {{"xa02:00=1", "xa02:30=1", "xa02:00=1", "xa02:30=1"}, {0, 30, 60, 90}},
+      {{"xa02:00=1", "xa02:30=1", "xa02:00=2", "xa02:30=2"}, {0, 30, 60, 90}},
+      {{"xa02:00=1", "xa02:20=2", "xa02:40=3", "xa02:20=2", "xa02:40=3", "xa02:50=4"},
+       {0, 20, 40, 50}},
+      {{"xa01:00=1", "xa02:00=1", "xa02:00=1"}, {-60, 0, 60}},
+      {{"xa03:00=1", "xb03:00=1", "xa03:00=1", "xb03:00=1"}, {120, 120}},
+      {{"xa03:00=1", "ya03:00=1"}, {120, 120}},
+      {{"xa03:00=1", "xa03:00=0", "xa03:00=1"}, {120, 120, 120}}};
+  constexpr std::int64_t kMidnight = 1'698'537'600 / 60;
+  for (const auto& [messages, wanted] : cases) {
+    for (std::size_t restart = 0; restart < messages.size(); ++restart) {
+      SinkWithFolder sink;
+      for (const auto part :
+           {std::span(messages).first(restart), std::span(messages).subspan(restart)}) {
+        const auto made = input(
+            "stream = 's'\ntime = 'at'\ntags = ['id']\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
+        const std::jthread run(
+            [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+        connected();
+        for (const std::string& each : part) {
+          bus_.publish("zigbee2mqtt/" + each.substr(0, 1),
+                       R"({"id":")" + each.substr(1, 1) + R"(","at":"2023-10-29 )" +
+                           each.substr(2, 5) + R"(","v":)" + each.substr(8) + "}");
+        }
+      }
+      std::vector<std::int64_t> minutes;
+      for (const std::string& line : sink.log.lines())
+        minutes.push_back(std::stoll(line.substr(2)) / 60'000'000 - kMidnight);
+      EXPECT_EQ(minutes, wanted) << messages.back() << " with a restart at " << restart;
+    }
+  }
+}
+
+TEST_F(MqttInputTest, DoubtsCopiesAfterACrashUnlessTheyAreRetained) {
+  SinkWithFolder sink;
+  const auto made = input("time = 'at'\nretained = true\n");
+  {
+    const std::jthread run(
+        [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+    connected();
+    bus_.publish("zigbee2mqtt/x", R"({"v":1,"at":"2023-01-01"})");
+    bus_.publish("zigbee2mqtt/y", R"({"v":2,"at":"2023-01-01"})", true);
+  }
+  EXPECT_EQ(sink.doubted_rows, 1U);
+}
+
+TEST_F(MqttInputTest, SaysWhenItGuessesTheTimesOfABacklog) {
+  SinkWithFolder sink;
+  const auto doubts = [&](int hours_away, bool live, const std::string& time,
+                          const std::string& keys = "") {
+    for (const auto& file : std::filesystem::directory_iterator(sink.home()->folder))
+      std::filesystem::last_write_time(file,
+                                       file.last_write_time() - std::chrono::hours(hours_away));
+    const auto made =
+        input(time.empty() ? keys : "time = 'at'\ntimezone = 'CET-1CEST,M3.5.0,M10.5.0/3'\n");
+    {
+      const std::jthread run(
+          [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+      connected();
+      if (live) bus_.events.load()->on_connected();
+      bus_.publish("zigbee2mqtt/x", R"({"v":1,"at":")" + time + R"("})");
+    }
+    return std::exchange(sink.doubts, 0);
+  };
+  EXPECT_EQ(doubts(0, false, ""), 0);
+  EXPECT_EQ(doubts(1, false, ""), 1);
+  EXPECT_EQ(doubts(0, false, ""), 0);
+  EXPECT_EQ(doubts(1, true, ""), 0);
+  EXPECT_EQ(doubts(1, false, "", "where = 'v = 2'\n"), 0) << "the message gives no reading";
+  EXPECT_EQ(doubts(1, false, "2023-10-29 02:10"), 0);
+  EXPECT_EQ(doubts(0, true, "2023-10-29 02:10"), 1);
+}
+
+TEST_F(MqttInputTest, ANumberMayHaveBlanksAroundIt) {
+  const auto take = [&](const std::string& keys, const std::string& message) {
+    Input::Sample sample;
+    sample.topic = "tele/x/SENSOR";
+    sample.message = message;
+    EXPECT_TRUE(input("stream = 's'\n" + keys)->take_sample(sample, sink_).ok());
+    return sink_.lines().back().substr(19);
+  };
+  const std::string csv = "format = 'csv'\nheader = true\n";
+  EXPECT_EQ(take(csv,
+                 "a;b;c;d;e\n"
+                 R"("  50";" 1,5 ";" 007";" x";"  ")"),
+            "a=50 b=1.5 c=' 007' d=' x'");
+  EXPECT_EQ(take(csv + "columns = {a = 'a:int64'}\n", "a\n\" 50\""), "a=50");
+  EXPECT_EQ(take(csv, "a\n\" +5\""), "a=5");
+  EXPECT_EQ(take("", R"({"a":"  50"})"), "a=50");
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+}
+
+}  // namespace
+}  // namespace dunlin::inputs

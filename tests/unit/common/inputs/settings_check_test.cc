@@ -1,0 +1,99 @@
+#include "common/inputs/settings_check.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/base/config/table.h"
+
+namespace dunlin::inputs {
+namespace {
+
+std::string sample_outline() {
+  auto document = config::Document::parse(
+      R"(
+[broker]
+url = "mqtts://ada:hunter2@example.org?key=hunter2"
+username = "hunter2"
+ca_file = "/etc/passwd"
+[[input]]
+type = "exec"
+command = ["curl", "-u", "hunter2"]
+stream = "${NAME:-hunter2}"
+format = "csv"
+delimiter = "\t"
+[[input]]
+type = "modbus"
+port = "/dev/ttyUSB0"
+register = [{field = "power:int64:W", address = 1}]
+)",
+      "agent.toml", {{"DUNLIN_TOKEN", "hunter2"}, {"DUNLIN_LINK__SEND_INTERVAL", "1h"}});
+  return document->root().outline();
+}
+
+std::string refusal_by(const KnownDevice& device, const std::string& lines) {
+  const fleet::Settings settings = fleet::settings_from(lines);
+  return error_of_settings(device, {settings.begin(), settings.end()}).value_or("");
+}
+
+TEST(SettingsCheck, APresetAddsAndNamesAnInput) {
+  KnownDevice device;
+  const std::string added = "input.plugs.preset=shelly\ninput.plugs.url=mqtt://a\n";
+  EXPECT_EQ(refusal_by(device, added), "");
+  device.outline =
+      config::Document::parse("[[input]]\npreset = 'tasmota'\nurl = 'mqtt://a'", "a", {})
+          ->root()
+          .outline();
+  EXPECT_EQ(refusal_by(device, added), "");
+  EXPECT_EQ(refusal_by(device, "input.tasmota.clean.power.label=Load\n"), "");
+  EXPECT_THAT(refusal_by(device, "input.a.preset=shely\n"), testing::HasSubstr("did you mean"));
+}
+
+TEST(SettingsCheck, AnOutlineHasNoSecretsAndLeadsToNoFile) {
+  EXPECT_THAT(sample_outline(), testing::Not(testing::HasSubstr("hunter2")));
+  auto document = config::Document::from_outline(sample_outline(), {});
+  std::map<std::string, std::string> values;
+  for (const auto& each : document->values()) values[each.key] = each.text + " " + each.source;
+  EXPECT_EQ(values["broker.url"], "mqtts://***@example.org?*** agent.toml");
+  EXPECT_EQ(values["input.exec.command"], "curl,***,*** agent.toml");
+  EXPECT_EQ(values["input.exec.delimiter"], "\t agent.toml");
+  EXPECT_EQ(values["link.send_interval"], "1h DUNLIN_LINK__SEND_INTERVAL");
+  EXPECT_NE(document->root().table("broker").path("ca_file"), "/etc/passwd");
+  for (const char* const hostile : {"0", "1Ta", "0?a", "0sa\n1sb"})
+    EXPECT_FALSE(config::Document::from_outline(hostile, {}).ok()) << hostile;
+}
+
+TEST(SettingsCheck, TellsRightFromWrongHoweverLittleItKnows) {
+  for (const KnownDevice& device :
+       {KnownDevice(), KnownDevice{"", "inputs/exec,modbus"}, KnownDevice{sample_outline()}}) {
+    for (const char* const right :
+         {"link.disconnect=true", "input.exec.skip_rows=2", "input.modbus.baud=19200",
+          "input.modbus.clean.power.scale=2", "input.board.type=thermal\ninput.board.hwmon=false",
+          "track.samples.max_age=2d",
+          "input.modbus.register.power.field=watts\ninput.modbus.register.power.type=s32"})
+      EXPECT_EQ(refusal_by(device, right), "");
+    for (const auto& [wrong, hint] : std::map<std::string, std::string>{
+             {"log.levle=warn", "\"level\"?"},
+             {"log.level=wran", "\"warn\"?"},
+             {"input.exec.skip_row=2", "\"skip_rows\"?"},
+             {"input.exec.register.a.field=a", "register: unknown key"},
+             {"input.board.type=termal", "\"thermal\"?"},
+             {"input.modbus.register.power.scale=2", "clean.FIELD.scale"},
+             {"input.modbus.port=/dev/sda", "names a file"},
+             {"input.modbus.register.power.address=70000", "0 to 65535"}})
+      EXPECT_THAT(refusal_by(device, wrong), testing::HasSubstr(hint)) << wrong;
+  }
+  for (const char* const wrong :
+       {"input.modbus.clean.powr.scale=2", "input.modbus.clean.power.exponent=powr"})
+    EXPECT_THAT(refusal_by({sample_outline()}, wrong), testing::HasSubstr("\"power\"?"));
+  const std::string columns = "input.exec.columns.P=power\ninput.exec.tags=id\ninput.exec.clean.";
+  EXPECT_THAT(refusal_by({sample_outline()}, columns + "P.max=1"),
+              testing::HasSubstr("no such field"));
+  EXPECT_EQ(refusal_by({sample_outline()}, columns + "id.drop=true"), "");
+  EXPECT_THAT(refusal_by({"", "inputs/host"}, "input.hots.interval=1s"),
+              testing::HasSubstr("\"host\"?"));
+  EXPECT_THAT(refusal_by({sample_outline()}, "input.modbus.register.a.field=a"),
+              testing::HasSubstr("address: missing"));
+}
+
+}  // namespace
+}  // namespace dunlin::inputs
