@@ -85,10 +85,10 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
     Result<void> started = load_http();
     if (started.ok()) started = http->listen(config.http_listen);
     if (started.ok()) {
-      if (logged) log::info("http_started", {{"http_port", http->port()}});
+      if (logged) telemetry::info("http_started", {{"http_port", http->port()}});
       context.problems().clear("http");
     } else if (!std::exchange(logged, true)) {
-      log::error("http_not_started", {{"error", started.error().message()}});
+      telemetry::error("http_not_started", {{"error", started.error().message()}});
       context.problems().set(
           "http",
           make_problem(

@@ -7,9 +7,9 @@ extern "C" __attribute__((visibility("default")))
 const char* const dunlin_build[] = {dunlin::kVersion, dunlin::kRevision};
 
 extern "C" __attribute__((visibility("default"))) void dunlin_configure_log(
-    dunlin::log::Level level, dunlin::log::Format format) {
-  dunlin::log::set_level(level);
-  dunlin::log::set_format(format);
+    dunlin::telemetry::Level level, dunlin::telemetry::Format format) {
+  dunlin::telemetry::set_level(level);
+  dunlin::telemetry::set_format(format);
 }
 
 extern "C" __attribute__((visibility("default"))) void dunlin_use_budgets(

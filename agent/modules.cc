@@ -35,7 +35,7 @@ Result<void*> load(const std::string& module, const char* name) {
   static std::set<void*> prepared;
   const std::lock_guard lock(mutex);
   if (!prepared.insert(loaded).second) return function;
-  log::keep_configured(reinterpret_cast<log::ConfigureModule>(configure_log));
+  telemetry::keep_configured(reinterpret_cast<telemetry::ConfigureModule>(configure_log));
   reinterpret_cast<decltype(&RequestBudget::use)>(use_budgets)(RequestBudget::shared());
   return function;
 }

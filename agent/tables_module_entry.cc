@@ -6,5 +6,5 @@ extern "C" __attribute__((visibility("default"))) void dunlin_start_tables(
     dunlin::node::ChangeLog& log, const dunlin::daemon::NodeConfig& config,
     dunlin::Result<std::unique_ptr<dunlin::SharedTables>>& result) {
   result = std::unique_ptr<dunlin::SharedTables>(
-      dunlin::table::TableService::start(log, config.database.data_dir));
+      dunlin::tables::TableService::start(log, config.database.data_dir));
 }

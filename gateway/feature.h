@@ -15,9 +15,9 @@ using feature::Permission;
 // What a feature may change before the gateway opens its database.
 struct Setup {
   DatabaseOptions& database;
-  table::StartAgreement agreement = {};  // writes the agreed tables; may be empty
+  tables::StartAgreement agreement = {};  // writes the agreed tables; may be empty
   // A feature after `history` may set this function. Compaction calls it on its own thread.
-  query::OnRewrite* on_rewrite = nullptr;
+  series::OnRewrite* on_rewrite = nullptr;
 };
 
 // A part of the gateway that attaches to the running node (CONTRIBUTING.md, "Add an endpoint").

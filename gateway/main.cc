@@ -77,11 +77,11 @@ class HeapTrimmer {
 
 // Runs the features and the inputs until `stop` is requested.
 Result<void> serve(Database& database, const daemon::NodeConfig& config, GatewayConfig& own,
-                   const table::StartAgreement& agreement, inputs::Sampler& sampler,
+                   const tables::StartAgreement& agreement, inputs::Sampler& sampler,
                    const std::stop_token& stop, bool is_new) {
   const std::string& data_dir = config.database.data_dir;
   node::Node& node = node::Node::of(database);
-  const auto tables = table::TableService::start(node, data_dir, agreement);
+  const auto tables = tables::TableService::start(node, data_dir, agreement);
   // A write waits until the built-in tables exist, which the first command may need at once.
   if (is_new) (void)tables->dry_run("DELETE FROM kv WHERE 0");
   Context context({node, config, database.path(), tables.get(), &database, &node.control_channel(),

@@ -78,7 +78,7 @@ Duration lead_of_gateways(const node::NodeReport& report) {
 Commands::Commands(Device& device) : device_(device) {
   const Result<void> loaded = read();
   list_lost_ = !loaded.ok() && loaded.error().code != Errc::not_found;
-  if (list_lost_) log::error("list_of_commands_lost", {{"error", loaded.error().message()}});
+  if (list_lost_) telemetry::error("list_of_commands_lost", {{"error", loaded.error().message()}});
   for (const auto& [id, begun] : begun_) {
     if (begun.state.empty()) cut_short_.push_back(begun.command);
   }
@@ -223,7 +223,7 @@ void Commands::report(const fleet::Command& command, fleet::Report result) {
   Begun& begun = begun_[command.id];
   begun = {command, result.state, result.detail.substr(0, 100), begun.repeated};
   if (const Result<void> listed = write(); !listed.ok())
-    log::error("list_of_commands_not_stored", {{"error", listed.error().message()}});
+    telemetry::error("list_of_commands_not_stored", {{"error", listed.error().message()}});
 }
 
 Result<void> Commands::read() {

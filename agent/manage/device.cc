@@ -95,8 +95,8 @@ void Device::configure(AgentConfig next, const fleet::Settings& settings) {
   next.node.reloading = config_.node.reloading;
   next.node.reload_refused = config_.node.reload_refused;
   config_ = std::move(next);
-  log::set_level(config_.node.log_level);
-  log::set_format(config_.node.log_format);
+  telemetry::set_level(config_.node.log_level);
+  telemetry::set_format(config_.node.log_format);
   inputs_applied_ = false;
   if (database_ != nullptr) apply_inputs();
 }
@@ -130,14 +130,14 @@ void Device::report_all(std::vector<fleet::Report> reports) {
   for (fleet::Report& each : reports) {
     const bool bad = each.state == "failed" || each.state == "refused" ||
                      each.state == "reverted" || each.state == "interrupted";
-    log::event(bad ? log::Level::warn : log::Level::info, "reported",
-               {{"kind", each.kind},
-                {"subject", each.subject},
-                {"state", each.state},
-                {"detail", each.detail}});
+    telemetry::event(bad ? telemetry::Level::warn : telemetry::Level::info, "reported",
+                     {{"kind", each.kind},
+                      {"subject", each.subject},
+                      {"state", each.state},
+                      {"detail", each.detail}});
     if (unwritten_.size() == kUnwrittenReportsMax) store_reports();
     if (unwritten_.size() == kUnwrittenReportsMax) {
-      log::error("report_lost", {{"kind", unwritten_.front().kind}});
+      telemetry::error("report_lost", {{"kind", unwritten_.front().kind}});
       unwritten_.pop_front();
     }
     unwritten_.push_back(std::move(each));
@@ -162,7 +162,7 @@ void Device::report_configuration(bool asked) {
   const bool fits = outline.size() <= fleet::kDataBytesMax;
   report({"configuration", "", fits ? "changed" : "too_large", "", digest, fits ? outline : ""});
   if (const Result<void> stored = security::write_private_file(path, mark); !stored.ok())
-    log::warn("configuration_digest_not_stored", {{"error", stored.error().message()}});
+    telemetry::warn("configuration_digest_not_stored", {{"error", stored.error().message()}});
 }
 
 bool Device::store_reports() {
@@ -178,7 +178,7 @@ bool Device::store_reports() {
                                   ? database_->append(schema, std::move(row), stop)
                                   : database_->append_since_boot(schema, std::move(row), stop);
     if (!done.ok()) {
-      log::warn("report_not_stored", {{"error", done.error().message()}});
+      telemetry::warn("report_not_stored", {{"error", done.error().message()}});
       return false;
     }
     flushed_ = false;

@@ -80,7 +80,7 @@ void InputReports::check() {
   reported_ = std::move(present);
   const Result<void> stored =
       security::write_private_file(device_.file(kInputsFile), epoch_ + text);
-  if (!stored.ok()) log::warn("inputs_not_stored", {{"error", stored.error().message()}});
+  if (!stored.ok()) telemetry::warn("inputs_not_stored", {{"error", stored.error().message()}});
 }
 
 }  // namespace dunlin::agent

@@ -24,7 +24,7 @@ Duration Reconciler::work() {
   (void)::eventfd_read(device_.wake_fd(), &wakes);
   if (!device_.config().managed) return Handler::kIdle;
   if (const Result<void> begun = self_ ? Result<void>() : begin(); !begun.ok()) {
-    log::error("not_managed", {{"error", begun.error().message()}});
+    telemetry::error("not_managed", {{"error", begun.error().message()}});
     return kTryAgain;
   }
   std::unique_lock lock(mutex_);
@@ -85,7 +85,7 @@ Result<void> Reconciler::begin() {
     desired_ = *desired;
     for (Handler* const handler : handlers_) handler->desire(*desired_);
   } else if (desired.error().code != Errc::not_found) {
-    log::warn("stored_desired_state_ignored", {{"error", desired.error().message()}});
+    telemetry::warn("stored_desired_state_ignored", {{"error", desired.error().message()}});
     // A copy has the state of its original. The report makes a gateway send even an empty one.
     if (membership) report_received();
   }

@@ -25,7 +25,7 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
   if (!device_.config().managed) return;
   const Result<Stored> stored = read(device_.file(kSettingsFile));
   if (!stored.ok() && stored.error().code != Errc::not_found)
-    log::error("stored_settings_ignored", {{"error", stored.error().message()}});
+    telemetry::error("stored_settings_ignored", {{"error", stored.error().message()}});
   if (!stored.ok()) return;
   stored_ = *stored;
   if (!trying()) {
@@ -116,7 +116,7 @@ void RemoteSettings::settle(const std::string& state, const std::string& detail)
   stored_.detail = detail;
   unreported_ = true;
   if (const Result<void> written = write(stored_); !written.ok())
-    log::error("settings_not_stored", {{"error", written.error().message()}});
+    telemetry::error("settings_not_stored", {{"error", written.error().message()}});
   return_to_good();
 }
 

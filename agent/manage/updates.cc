@@ -76,7 +76,7 @@ void Updates::report(const std::string& state, const std::string& detail) {
                                                  {"began", std::to_string(progress_.began)},
                                                  {"took", std::to_string(progress_.took)},
                                                  {"inputs", progress_.inputs}}));
-  if (!stored.ok()) log::warn("update_not_noted", {{"error", stored.error().message()}});
+  if (!stored.ok()) telemetry::warn("update_not_noted", {{"error", stored.error().message()}});
   repeat_reports();
 }
 
@@ -89,7 +89,7 @@ Duration Updates::work() {
     report("failed", pause.error().context);
     return Duration();
   }
-  log::error("update_not_kept", {{"error", pause.error().message()}});
+  telemetry::error("update_not_kept", {{"error", pause.error().message()}});
   asked_.clear();  // ask again until the trial's time is up
   return std::chrono::seconds(10);
 }

@@ -30,13 +30,13 @@ bool Outputs::set(const std::set<std::string>& on) {
     const Result<void> driven = drive(line, line.on);
     if (driven.ok()) {
       line.problem.clear();
-      log::info("output_switched", {{"output", name}, {"on", line.on}});
+      telemetry::info("output_switched", {{"output", name}, {"on", line.on}});
       continue;
     }
     all = false;
     line.held.reset();
     if (std::exchange(line.problem, driven.error().context) != driven.error().context)
-      log::error("output_failed", {{"output", name}, {"error", line.problem}});
+      telemetry::error("output_failed", {{"output", name}, {"error", line.problem}});
   }
   return all;
 }

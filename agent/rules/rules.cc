@@ -61,7 +61,7 @@ void observe_rows(rules::Engine& engine, const StreamSchema& schema, const Rows&
         fields.emplace_back(schema.fields[i].name, field_value(rows, cell, schema.fields[i]));
       if (const Cell& cell = rows.cell(row, i); cell.kind == Cell::Kind::text &&
                                                 schema.fields[i].type <= FieldType::decimal &&
-                                                !query::number_in_text(rows.text(cell)))
+                                                !series::number_in_text(rows.text(cell)))
         words.push_back(schema.fields[i].name);
     }
     const UtcMicros time = time_of(std::clamp(rows.time(row), -kLatestUtc, kLatestUtc));
@@ -183,7 +183,7 @@ void Rules::desire(const fleet::DesiredMessage& desired) {
   const std::lock_guard lock(mutex_);
   const Result<void> restored = std::exchange(desired_, true) ? Result<void>() : restore();
   if (!restored.ok())
-    log::error("stored_alert_states_ignored", {{"error", restored.error().message()}});
+    telemetry::error("stored_alert_states_ignored", {{"error", restored.error().message()}});
   const UtcMicros now = read_clock().first;
   last_id_ = std::max(last_id_, desired.revision);
   std::vector<Running> before = std::exchange(running_, {});
@@ -251,8 +251,8 @@ void Rules::catch_up() {
                                  .mutex = &mutex_};
     const Result<void> read = reader.ok() ? rules::catch_up(*reader, request) : reader.error();
     if (!read.ok())
-      log::warn("rule_series_not_read",
-                {{"rule", running.rule.name}, {"error", read.error().message()}});
+      telemetry::warn("rule_series_not_read",
+                      {{"rule", running.rule.name}, {"error", read.error().message()}});
     lock.lock();
     if (!reader.ok()) running.engine.warn(reader.error().context, now);
     running.caught_up = true;
@@ -375,7 +375,7 @@ Result<void> Rules::save(rules::SavedStates states) {
       rules::write_state_file(device_.config().node.database.data_dir, std::move(states));
   saved_at_ = clock_().mono;
   if (!std::exchange(save_failed_, !written.ok()) && save_failed_)
-    log::warn("alert_states_not_stored", {{"error", written.error().message()}});
+    telemetry::warn("alert_states_not_stored", {{"error", written.error().message()}});
   return written.ok() ? Result<void>() : written.error();
 }
 

@@ -62,7 +62,8 @@ Result<std::string> with_copy_claim(const std::string& body, const CardCopy& cop
       ends.push_back({end.epoch.value, end.track.value, end.last, to_hex(end.hash)});
   }
   if (ends.size() < copy.ends.size())
-    log::warn("log_ends_left_out", {{"count", std::to_string(copy.ends.size() - ends.size())}});
+    telemetry::warn("log_ends_left_out",
+                    {{"count", std::to_string(copy.ends.size() - ends.size())}});
   const json members{{"certificate", copy.original.membership.certificate.to_pem()},
                      {"name", copy.name},
                      {"serial", copy.serial},

@@ -543,7 +543,8 @@ Result<void> Fleet::write_rights(bool reloads_anyway) {
     DUNLIN_TRY(members_.put({}, stamp));
   }
   const Result<void> reloaded = reload_broker(broker_folder().path() + "/mosquitto.pid");
-  if (!reloaded.ok()) log::warn("broker_not_reloaded", {{"reason", reloaded.error().message()}});
+  if (!reloaded.ok())
+    telemetry::warn("broker_not_reloaded", {{"reason", reloaded.error().message()}});
   return {};
 }
 

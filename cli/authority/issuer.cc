@@ -260,15 +260,15 @@ Result<json> grant(Fleet& fleet, Application& asked, UtcMicros now, int days) {
   DUNLIN_ASSIGN(const Certificate certificate, certify(fleet, asked, now, days));
   const bool fresh = !asked.former || asked.former->der() != certificate.der();
   if (fresh)
-    log::info("issued", {{"what", asked.renews ? "renewal" : "enrolment"},
-                         {"node", asked.node.to_string()},
-                         {"name", asked.name},
-                         {"cell", certificate.member()->cell},
-                         {"until", certificate.validity().until},
-                         {"token", asked.token ? asked.token->id : std::string()}});
+    telemetry::info("issued", {{"what", asked.renews ? "renewal" : "enrolment"},
+                               {"node", asked.node.to_string()},
+                               {"name", asked.name},
+                               {"cell", certificate.member()->cell},
+                               {"until", certificate.validity().until},
+                               {"token", asked.token ? asked.token->id : std::string()}});
   if (!asked.former && certificate.member()->role == "gateway") {
     if (const std::string advice = credentials_advice(fleet); !advice.empty())
-      log::warn("credentials_outdated", {{"advice", advice}});
+      telemetry::warn("credentials_outdated", {{"advice", advice}});
   }
   DUNLIN_ASSIGN(const std::string text, fleet.answer(certificate));
   json answer = json::parse(text);
@@ -333,7 +333,8 @@ Result<json> hand_out_token(Fleet& fleet, JoinToken plan, const json& body, UtcM
   plan.from_gateway = true;
   const std::string gateway = fleet.addresses().gateway.empty() ? text_of(body, "gateway") : "";
   DUNLIN_ASSIGN(const security::Token token, make_join_token(fleet, plan, now, gateway));
-  log::info("join_token_added", {{"token", token.id}, {"name", plan.member.name}, {"by", plan.by}});
+  telemetry::info("join_token_added",
+                  {{"token", token.id}, {"name", plan.member.name}, {"by", plan.by}});
   json made{{"id", token.id},
             {"name", plan.member.name},
             {"token", write_token(token)},
@@ -367,8 +368,8 @@ Result<json> revoke_device(Fleet& fleet, const NodeId& node, const json& body, U
   const bool invalidates = body.value("invalidate_all", false);
   if (settled && (!invalidates || gone.at(node).ends.empty()))
     return outcome(true, "The device was revoked before.");
-  log::info("revoking",
-            {{"node", node.to_string()}, {"by", fitted_utf8(text_of(body, "by"), 128)}});
+  telemetry::info("revoking",
+                  {{"node", node.to_string()}, {"by", fitted_utf8(text_of(body, "by"), 128)}});
   if (invalidates) {
     DUNLIN_TRY(fleet.revoke(node, {}, now));
     return outcome(true, "None of its readings stay valid.");
@@ -465,7 +466,7 @@ Result<json> readmit_device(Fleet& fleet, const json& body, UtcMicros now, int d
   }
   DUNLIN_TRY(check_ordinary(*former->member()));
   DUNLIN_TRY(fleet.readmit(*former, now, days));
-  log::info("readmitted", {{"node", node.to_string()}, {"name", former->member()->name}});
+  telemetry::info("readmitted", {{"node", node.to_string()}, {"name", former->member()->name}});
   return json{{"name", former->member()->name}};
 }
 
@@ -525,10 +526,10 @@ Result<json> decide_on_copy(Fleet& fleet, const json& body, UtcMicros now, int d
   DUNLIN_TRY(fleet.members().add_copy(asked.node, replaces ? text_of(body, "replaces") : "",
                                       asked.copy->serial));
   DUNLIN_TRY(fleet.admit(asked.public_key, member, now, days));
-  log::info("copy_approved", {{"node", asked.node.to_string()},
-                              {"name", member.name},
-                              {"original", original.to_string()},
-                              {"by", fitted_utf8(text_of(body, "by"), 128)}});
+  telemetry::info("copy_approved", {{"node", asked.node.to_string()},
+                                    {"name", member.name},
+                                    {"original", original.to_string()},
+                                    {"by", fitted_utf8(text_of(body, "by"), 128)}});
   return json{{"name", member.name}};
 }
 
@@ -595,11 +596,11 @@ http::Response Issuer::answer(const std::string& body, UtcMicros now, const std:
   http::Response refusal = refusal_of(error);
   json problem = json::parse(refusal.body);
   if (const auto silent = logged_.pass(text_of(problem, "code"), steady_now()))
-    log::warn("security", {{"what", asked->renews ? "renewal" : "enrolment"},
-                           {"reason", text_of(problem, "code")},
-                           {"token", token},
-                           {"error", error.context},
-                           {"repeated", *silent}});
+    telemetry::warn("security", {{"what", asked->renews ? "renewal" : "enrolment"},
+                                 {"reason", text_of(problem, "code")},
+                                 {"token", token},
+                                 {"error", error.context},
+                                 {"repeated", *silent}});
   if (!known.ok()) return refusal;
   problem["device"] = {{"node", asked->node.to_string()},
                        {"name", asked->name},

@@ -38,7 +38,8 @@ class BrokerUpdates {
     due_.reset();
     if (!done.ok()) due_ = steady_now() + std::chrono::seconds(10);
     const std::lock_guard lock(mutex_);
-    if (!done.ok() && last_.ok()) log::warn("not_published", {{"error", done.error().message()}});
+    if (!done.ok() && last_.ok())
+      telemetry::warn("not_published", {{"error", done.error().message()}});
     last_ = done;
   }
 
@@ -145,7 +146,7 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
                            "/v1/members/readmit", "/v1/members/approve", "/v1/members/log"})
     server.route("POST", path, administer);
   server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
-  log::info("started", {{"fleet", name}, {"socket", socket}});
+  telemetry::info("started", {{"fleet", name}, {"socket", socket}});
   const timespec tick{0, 200'000'000};
   while (::sigtimedwait(&signals, nullptr, &tick) < 0) broker.step(issuer.take_unpublished());
   return {};
@@ -156,7 +157,7 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
 int serve_authority(const std::string& folder, const std::string& socket, int days,
                     const Fleet::Passphrase& passphrase) {
   const Result<void> served = serve_gateway(folder, socket, days, passphrase);
-  if (!served.ok()) log::error("cannot_start", {{"error", served.error().message()}});
+  if (!served.ok()) telemetry::error("cannot_start", {{"error", served.error().message()}});
   return served.ok() ? 0 : 1;
 }
 

@@ -134,7 +134,7 @@ Result<nlohmann::json> query_node(const NodeClient& node, const std::string& pat
   bool valid = is_utf8(sql);
   for (const SqlValue& value : values) {
     if (const auto* text = std::get_if<std::string>(&value)) valid = valid && is_utf8(*text);
-    body["params"].push_back(table::exact_json(value));
+    body["params"].push_back(tables::exact_json(value));
   }
   if (!valid) return {Errc::invalid_argument, "SQL and texts must be UTF-8"};
   JsonRows rows(sink);

@@ -8,7 +8,7 @@
 namespace dunlin::cli {
 
 using client::NodeClient;
-using table::rows_in;
+using tables::rows_in;
 
 // Prepares requests to a running node, over its Unix socket, HTTP or HTTPS. All errors have a text
 // for the user. The client is not thread-safe.

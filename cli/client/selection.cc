@@ -39,15 +39,15 @@ Result<UtcMicros> time_from(const std::string& text, const TimeZone& zone) {
               "; write it like '2026-11-22 10:30', or like 7d for seven days ago"};
 }
 
-Result<std::vector<query::TagCondition>> tag_conditions_from(
+Result<std::vector<series::TagCondition>> tag_conditions_from(
     const std::vector<std::string>& pairs) {
-  std::vector<query::TagCondition> conditions;
+  std::vector<series::TagCondition> conditions;
   for (const std::string& pair : pairs) {
     const std::size_t equals = pair.find('=');
     if (equals == std::string::npos || equals == 0)
       return {Errc::invalid_argument, "cannot read " + pair + "; write a tag like room=kitchen"};
     const std::string key = pair.substr(0, equals);
-    auto known = std::ranges::find(conditions, key, &query::TagCondition::key);
+    auto known = std::ranges::find(conditions, key, &series::TagCondition::key);
     if (known == conditions.end()) known = conditions.insert(known, {key, {}});
     known->values.push_back(pair.substr(equals + 1));
   }

@@ -9,7 +9,8 @@ namespace dunlin::cli {
 
 // Converts options such as room=kitchen. Several values of one key mean any of them, and an empty
 // value selects the series without that tag.
-Result<std::vector<query::TagCondition>> tag_conditions_from(const std::vector<std::string>& pairs);
+Result<std::vector<series::TagCondition>> tag_conditions_from(
+    const std::vector<std::string>& pairs);
 // Returns the names of all streams of a node.
 Result<std::vector<std::string>> stream_names(const Target& target);
 // Converts microseconds, a time in `zone` such as "2026-11-22 10:30", or an age such as "7d".

@@ -37,10 +37,10 @@ Result<int> save_snapshot(const NodeArguments& args) {
   DUNLIN_TRY(check_room_for_backup(args.node.config, args.node.data_dir, args.file));
   DUNLIN_ASSIGN(const storage::KnownLosses lost,
                 storage::save_snapshot(args.node.data_dir, args.file,
-                                       query::snapshot_note(args.node.data_dir)));
+                                       series::snapshot_note(args.node.data_dir)));
   std::printf("Saved a snapshot in %s, and verified it. It contains the node's secret key.\n",
               args.file.c_str());
-  std::fputs(query::omitted_files_note(args.node.data_dir).c_str(), stderr);
+  std::fputs(series::omitted_files_note(args.node.data_dir).c_str(), stderr);
   if (lost.places > 0) {
     std::printf(
         "It lacks readings that damage had destroyed in %s; see `dunlin fleet gaps`. Keep your "

@@ -40,7 +40,7 @@ Result<void> CompletenessCheck::take_snapshot() {
   return {};
 }
 
-Result<void> CompletenessCheck::ask(const query::ReadSet& question) {
+Result<void> CompletenessCheck::ask(const series::ReadSet& question) {
   DUNLIN_ASSIGN(const bool peers, has_peers());
   if (question.empty() || !peers) return {};
   DUNLIN_ASSIGN(const Duration patience, parse_duration(waits() ? args_.wait_complete : "0s"));
@@ -75,8 +75,8 @@ void CompletenessCheck::take(const nlohmann::json& completeness) {
   warnings_ = query::warnings_in(completeness);
 }
 
-query::ReadSet CompletenessCheck::question_in(const nlohmann::json& completeness) {
-  query::ReadSet read_set;
+series::ReadSet CompletenessCheck::question_in(const nlohmann::json& completeness) {
+  series::ReadSet read_set;
   if (!completeness.is_object() || !completeness.at("question").is_object()) return read_set;
   const nlohmann::json& question = completeness.at("question");
   const auto streams = question.at("stream").get<std::vector<std::string>>();

@@ -24,11 +24,11 @@ class CompletenessCheck {
   Result<void> take_snapshot();
   // Asks the node about a question. While waits(), asks again until no more readings can arrive or
   // the time is up.
-  Result<void> ask(const query::ReadSet& question);
+  Result<void> ask(const series::ReadSet& question);
   // Takes the member `completeness` of a node's answer, which may be null.
   void take(const nlohmann::json& completeness);
   // Returns the question that such a member is about.
-  static query::ReadSet question_in(const nlohmann::json& completeness);
+  static series::ReadSet question_in(const nlohmann::json& completeness);
 
   // Prints the note to standard error, if there is one. Returns the exit code of the command.
   int finish() const;

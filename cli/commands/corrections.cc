@@ -28,7 +28,7 @@ struct CorrectionOptions {
 
 Result<json> post_to_gateway(const NodeArguments& args, const std::string& path, const json& body) {
   Result<json> answer = call_gateway(args, "POST", path, body);
-  if (answer.ok() || answer.error().reason != table::kNoTables) return answer;
+  if (answer.ok() || answer.error().reason != tables::kNoTables) return answer;
   return {Errc::not_found,
           args.node.describe() +
               " is an agent; run this command on a gateway that may manage the fleet"};
@@ -58,7 +58,7 @@ Result<json> selection_in(const CorrectionOptions& options) {
   json body{{"streams", options.streams}};
   if (!options.devices.empty()) body["devices"] = options.devices;
   DUNLIN_ASSIGN(const auto conditions, tag_conditions_from(options.tags));
-  for (const query::TagCondition& each : conditions) body["tags"][each.key] = each.values;
+  for (const series::TagCondition& each : conditions) body["tags"][each.key] = each.values;
   TimeZone zone;
   if (!options.timezone.empty()) {
     DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
@@ -111,9 +111,9 @@ class ImportedEntries final : public query::RowSink {
     return all;
   }
   // Returns a question whose answer is incomplete while the import may still be on its way.
-  query::ReadSet question() const {
+  series::ReadSet question() const {
     const std::vector<std::string> streams{kImportMarks}, nodes(nodes_.begin(), nodes_.end());
-    query::ReadSet read_set;
+    series::ReadSet read_set;
     read_set.add({streams, nodes, INT64_MIN, INT64_MAX});
     return read_set;
   }

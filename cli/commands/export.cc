@@ -38,7 +38,7 @@ Result<std::string> local_zone_name() {
 
 // Also adds to `question` what the export will read.
 Result<nlohmann::json> export_request(const ExportOptions& options, const NodeArguments& args,
-                                      query::ReadSet& question) {
+                                      series::ReadSet& question) {
   nlohmann::json request{
       {"stream", args.stream},        {"original", args.original},
       {"devices", options.devices},   {"every", options.every},
@@ -79,7 +79,7 @@ Result<nlohmann::json> export_request(const ExportOptions& options, const NodeAr
 Result<int> export_readings(const ExportOptions& options, const NodeArguments& args) {
   if (options.compression != "none" && ::isatty(STDOUT_FILENO) != 0)
     return {Errc::invalid_argument, "compressed output is not readable; add > FILE"};
-  query::ReadSet question;
+  series::ReadSet question;
   DUNLIN_ASSIGN(const nlohmann::json request, export_request(options, args, question));
   DUNLIN_ASSIGN(const Exporter read,
                 open_export(args.node, !options.every.empty() && options.timezone != "local"));

@@ -73,12 +73,12 @@ Result<SqlValues> read_record(TableFile& file) {
   while (in.peek() == '\n' || in.peek() == '\r') in.get();
   SqlValues fields;
   if (in.eof()) return fields;
-  CsvRow row(CsvRow::Blanks::keep);
+  formats::CsvRow row(formats::CsvRow::Blanks::keep);
   std::string record;
   Result<void> split;
   // A quoted cell may go on in the next line.
   for (std::string line; (record.empty() || row.unclosed()) && std::getline(in, line);) {
-    if (!file.delimiter) file.delimiter = delimiter_of(line);
+    if (!file.delimiter) file.delimiter = formats::delimiter_of(line);
     const bool may_end = record.empty() || line.find('"') != line.npos;
     record += record.empty() ? line : '\n' + line;
     if (record.size() > kRecordBytesMax)
@@ -92,9 +92,9 @@ Result<SqlValues> read_record(TableFile& file) {
   if (!is_utf8(record)) return {Errc::malformed, "save the file with the encoding UTF-8"};
   for (std::size_t i = 0; i < row.cells().size(); ++i) {
     std::string text(unescape_formula(row.cells()[i]));
-    if (const std::string bare(without_blanks(text)); !row.is_quoted(i) &&
-                                                      !file.text_columns.contains(i) &&
-                                                      number_from<double>(with_decimal_point(bare)))
+    if (const std::string bare(formats::without_blanks(text));
+        !row.is_quoted(i) && !file.text_columns.contains(i) &&
+        number_from<double>(with_decimal_point(bare)))
       text = bare;
     const bool decimal_comma = file.delimiter == ';' && !file.text_columns.contains(i);
     if (decimal_comma && !row.is_quoted(i) && has_ambiguous_point(text))
@@ -398,8 +398,8 @@ class ImportTarget {
         if (nlohmann::json::parse(page->body.substr(0, page->body.find('\n'))).at("rows") == 0)
           continue;
         return {Errc::invalid_argument,
-                "the file looks like an export of this fleet: " + excerpt(tag.stream) +
-                    " has a reading of " + excerpt(tag.device) + " at " + utc_text(time) +
+                "the file looks like an export of this fleet: " + formats::excerpt(tag.stream) +
+                    " has a reading of " + formats::excerpt(tag.device) + " at " + utc_text(time) +
                     " already, which the import would double. Import only the missing times, or "
                     "add --force"};
       }
@@ -623,7 +623,7 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
                         const LineArguments& given) {
   if (args.file == "-" && ::isatty(STDIN_FILENO) != 0)
     return {Errc::invalid_argument, "send the data through a pipe, or name a file"};
-  if (!options.database.empty() && !check_field_name(options.database).ok())
+  if (!options.database.empty() && !formats::check_field_name(options.database).ok())
     return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
   DUNLIN_ASSIGN(const std::unique_ptr<InputFile> file, InputFile::open(args.file));
   DUNLIN_ASSIGN(const std::string_view start, file->peek());

@@ -72,7 +72,7 @@ struct TailOptions {
 
 // Returns the newest readings of one stream, or of all streams, as lines of JSON.
 Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::int64_t count,
-                                              const std::vector<query::TagCondition>& where) {
+                                              const std::vector<series::TagCondition>& where) {
   DUNLIN_ASSIGN(const Exporter read, open_export(args.node));
   DUNLIN_ASSIGN(const auto streams,
                 args.text ? Result(std::vector{*args.text}) : stream_names(args.node));

@@ -49,9 +49,9 @@ bool reads_readings(const std::string& sql, const Target& node) {
 
 std::string advice_for(const Error& error, const std::string& sql, const Target& node) {
   const char* const writes = R"(^\s*(delete\s+from|(drop|alter)\s+table|update))";
-  if (error.reason == table::kNoTables && names_stream(sql, writes, node))
+  if (error.reason == tables::kNoTables && names_stream(sql, writes, node))
     return "; to correct readings, run the statement on a gateway";
-  if ((error.code == Errc::invalid_argument || error.reason == table::kNoTables) &&
+  if ((error.code == Errc::invalid_argument || error.reason == tables::kNoTables) &&
       names_stream(sql, R"(^\s*insert\s+into)", node))
     return "; add readings with `dunlin reading append` or `dunlin reading import`";
   if (error.reason == query::kNoSuchTable) {
@@ -79,7 +79,7 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
       has_pattern(sql, R"(\b(samples\b|series *\(|latest *\())"))
     return "; here a tag is tags ->> 'room'. Tags are columns in a stream's own table, such as "
            "air('latest')";
-  if ((error.reason == query::kNoSuchColumn || error.reason == query::kNoSuchStream) &&
+  if ((error.reason == query::kNoSuchColumn || error.reason == series::kNoSuchStream) &&
       reads_readings(sql, node))
     return "; `dunlin stream list` lists the exact names of tags and fields";
   if (error.code == Errc::invalid_argument && has_pattern(sql, R"(\bon\s+conflict\s*\()"))

@@ -14,7 +14,7 @@ namespace dunlin::cli {
 namespace {
 
 SqlValue value_from(const nlohmann::json& value) {
-  const Result<SqlValue> cell = table::value_in(value);
+  const Result<SqlValue> cell = tables::value_in(value);
   return cell.ok() ? *cell : SqlValue();
 }
 

@@ -79,7 +79,7 @@ Result<int> query_as_of(const NodeArguments& args, const std::string& sql) {
   if (::mkdtemp(folder.data()) == nullptr)
     return {Errc::io, "cannot make a folder in TMPDIR: " + last_os_error()};
   const std::string file = tables_file_in(folder);
-  const Result<void> built = table::build_tables_as_of(args.node.data_dir, until, file);
+  const Result<void> built = tables::build_tables_as_of(args.node.data_dir, until, file);
   Result<int> done = built.ok() ? query_files(args, sql, file) : built.error();
   std::filesystem::remove_all(folder, ignored);
   return done;
@@ -161,11 +161,11 @@ Result<int> run_sql(const NodeArguments& args) {
 }
 
 Result<int> print_history(const NodeArguments& args) {
-  return print_rows(table::row_history(args.node.data_dir, args.table, args.key), args);
+  return print_rows(tables::row_history(args.node.data_dir, args.table, args.key), args);
 }
 
 Result<int> print_outbox(const NodeArguments& args) {
-  return print_rows(table::outbox(args.node.data_dir), args);
+  return print_rows(tables::outbox(args.node.data_dir), args);
 }
 
 Result<int> follow_changes(const NodeArguments& args) {

@@ -25,7 +25,7 @@ Result<std::string> field_value_of(std::string_view cell, std::string_view type)
     return query::quoted_line_text(text);
   }
   if (type != "field" && cell.find_first_of(", \"\n") != cell.npos)
-    return {Errc::malformed, excerpt(cell) + " is not of the type " + std::string(type)};
+    return {Errc::malformed, formats::excerpt(cell) + " is not of the type " + std::string(type)};
   return std::string(cell) + (integer ? "i" : natural ? "u" : "");
 }
 
@@ -117,7 +117,7 @@ Result<void> AnnotatedCsv::take_header() {
     const std::string& type = types_[i];
     if (type.find_first_of(":|") != type.npos && type != "dateTime:RFC3339" &&
         type != "dateTime:RFC3339Nano" && type != "dateTime:number")
-      return {Errc::unsupported, "the data type " + excerpt(type) + " is not supported"};
+      return {Errc::unsupported, "the data type " + formats::excerpt(type) + " is not supported"};
     columns_.push_back({role_of(i, has("_field"), has("_time")), query::escaped_line_key(names[i]),
                         type, annotation_at(defaults_, i)});
   }
@@ -164,7 +164,9 @@ Result<bool> AnnotatedCsv::take_values(std::string& line) {
 }
 
 Result<std::int64_t> AnnotatedCsv::nanos_of(std::string_view text, const std::string& type) {
-  const auto bad = [&] { return Error{Errc::malformed, excerpt(text) + " is not a time"}; };
+  const auto bad = [&] {
+    return Error{Errc::malformed, formats::excerpt(text) + " is not a time"};
+  };
   if (const auto number = number_from<std::int64_t>(text); number && !type.ends_with("RFC3339"))
     return *number;
   // RFC 3339 is 2026-01-31T23:59:59, a fraction, and the offset. Parsing a date is slow, so we do

@@ -31,7 +31,7 @@ class AnnotatedCsv {
   Result<bool> take_values(std::string& line);
   Result<std::int64_t> nanos_of(std::string_view text, const std::string& type);
 
-  CsvRow row_{CsvRow::Blanks::keep};
+  formats::CsvRow row_{formats::CsvRow::Blanks::keep};
   std::vector<std::string> types_, groups_, defaults_;  // the annotations, by column
   bool in_annotations_ = false, is_error_table_ = false;
   std::vector<Column> columns_;  // empty before the header of a table

@@ -191,7 +191,7 @@ class Counter final : public inputs::InputSink {
     if (cell.kind == Cell::Kind::missing) return;
     const bool text = cell.kind == Cell::Kind::text;
     ++(text ? seen.texts : seen.numbers);
-    if (text && seen.texts == 1) seen.first_text = excerpt(rows.text(cell));
+    if (text && seen.texts == 1) seen.first_text = formats::excerpt(rows.text(cell));
     if (cell.kind == Cell::Kind::real) clear_fraction_ = true;
     if (const int places = field.decimals + cell.decimals;
         cell.kind == Cell::Kind::integer && places > 0) {
@@ -200,7 +200,7 @@ class Counter final : public inputs::InputSink {
     }
     if (!seen.example.empty()) return;
     seen.unit = field.type == FieldType::tag ? "(a tag)" : field.unit;
-    if (text) seen.example = excerpt(rows.text(cell));
+    if (text) seen.example = formats::excerpt(rows.text(cell));
     if (cell.kind == Cell::Kind::boolean) seen.example = cell.boolean ? "true" : "false";
     double value = cell.kind == Cell::Kind::real ? cell.real : static_cast<double>(cell.integer);
     if (cell.kind == Cell::Kind::integer) {
@@ -243,7 +243,7 @@ Result<bool> add_known_tags(ImportOptions& wanted) {
   std::string header;
   std::getline(file, header);
   if (header.ends_with('\r')) header.pop_back();
-  CsvRow row;
+  formats::CsvRow row;
   const bool is_export = row.split(header, ',').ok() && row.cells().size() > 2 &&
                          row.cells()[0] == "time" && wanted.columns.empty() &&
                          (row.cells()[1] == "name" || row.cells()[1].starts_with("device_name"));
@@ -315,7 +315,7 @@ Result<void> import_readings(ImportOptions options, const StoreNew& store) {
     return {Errc::invalid_argument, "name the stream for this CSV with --stream"};
   std::filesystem::path path = options.name;
   if (path.extension() == ".gz" || path.extension() == ".zst") path.replace_extension();
-  options.keys.try_emplace("stream", stream_name_from(path.stem().string()));
+  options.keys.try_emplace("stream", formats::stream_name_from(path.stem().string()));
   std::uint64_t readings = 0, sent = 0;
   Counter taken(
       [&](const StreamSchema& schema, Rows rows, const std::vector<std::uint32_t>& copies) {

@@ -18,7 +18,7 @@ std::string_view first_line_of(std::string_view text) {
   return text;
 }
 
-std::string_view without_blanks(std::string_view text) {
+std::string_view formats::without_blanks(std::string_view text) {
   while (text.starts_with(' ') || text.starts_with('\t')) text.remove_prefix(1);
   return text;
 }
@@ -39,10 +39,10 @@ Result<std::size_t> bare_size(std::string_view line) {
   while (size < line.size() && line[size] != ',' && line[size] != ' ') ++size;
   const std::string_view value = line.substr(0, size);
   const bool integer = value.ends_with('i') || (value.ends_with('u') && !value.starts_with('-'));
-  if (integer ? parse_integer(value.substr(0, size - 1)).has_value()
-              : parse_real(value).has_value() || parse_boolean(value).ok())
+  if (integer ? formats::parse_integer(value.substr(0, size - 1)).has_value()
+              : formats::parse_real(value).has_value() || formats::parse_boolean(value).ok())
     return size;
-  return {Errc::malformed, excerpt(value) +
+  return {Errc::malformed, formats::excerpt(value) +
                                " is no finite number, signed 64-bit integer, boolean or text in "
                                "quotes"};
 }
@@ -59,17 +59,18 @@ Result<std::size_t> split_point_line(std::string_view text, PointLine& out) {
   const auto from = [text](const char* place) {
     return text.substr(static_cast<std::size_t>(place - text.data()));
   };
-  std::string_view line = without_blanks(first_line_of(text));  // the rest of the present line
+  std::string_view line =
+      formats::without_blanks(first_line_of(text));  // the rest of the present line
   out.series = line.substr(0, find_unescaped(line, ' '));
   out.fields.clear();
   out.time.reset();
-  line = without_blanks(line.substr(out.series.size()));
+  line = formats::without_blanks(line.substr(out.series.size()));
   while (true) {
     const std::string_view key = line.substr(0, find_unescaped(line, '='));
     if (key.size() == line.size() || find_unescaped(key, ' ') < key.size() ||
         find_unescaped(key, ',') < key.size())
       return {Errc::malformed, "a field such as value=1 is missing"};
-    DUNLIN_TRY(check_field_name(key));
+    DUNLIN_TRY(formats::check_field_name(key));
     line.remove_prefix(key.size() + 1);
     const bool quoted = line.starts_with('"');
     const std::string_view rest = from(line.data());
@@ -81,10 +82,11 @@ Result<std::size_t> split_point_line(std::string_view text, PointLine& out) {
   }
   if (!line.empty() && line[0] != ' ') return {Errc::malformed, "text follows a closing quote"};
   const std::string_view behind = from(line.data() + line.size());
-  line = without_blanks(line);
+  line = formats::without_blanks(line);
   while (line.ends_with(' ')) line.remove_suffix(1);
-  if (!line.empty()) out.time = parse_integer(line);
-  if (!line.empty() && !out.time) return {Errc::malformed, excerpt(line) + " is not a timestamp"};
+  if (!line.empty()) out.time = formats::parse_integer(line);
+  if (!line.empty() && !out.time)
+    return {Errc::malformed, formats::excerpt(line) + " is not a timestamp"};
   const std::size_t end = behind.find('\n');
   return end == behind.npos ? text.size() : text.size() - behind.size() + end + 1;
 }
@@ -99,7 +101,7 @@ Result<SortedSeries> sort_series(std::string_view series) {
     series.remove_prefix(tag.size());
     const std::size_t equals = find_unescaped(tag, '=');
     if (equals == 0 || equals + 1 >= tag.size())
-      return {Errc::malformed, excerpt(tag) + " is not a tag such as room=hall"};
+      return {Errc::malformed, formats::excerpt(tag) + " is not a tag such as room=hall"};
     if (tag.substr(0, equals) != kDatabaseTag) {
       tags.push_back(tag);
       continue;

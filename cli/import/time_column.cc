@@ -63,7 +63,7 @@ std::vector<std::string> formats() {
 }
 
 std::size_t count_fitting(const std::string& format, const std::vector<std::string>& times) {
-  const TimeFormat reader = TimeFormat::from(format).value();
+  const formats::TimeFormat reader = formats::TimeFormat::from(format).value();
   return static_cast<std::size_t>(
       std::count_if(times.begin(), times.end(),
                     [&](const std::string& time) { return reader.parse(time).ok(); }));
@@ -81,22 +81,23 @@ Result<std::string> format_of(const std::vector<std::string>& times) {
   }
   if (best.empty()) {
     return {Errc::not_found, "cannot recognise the format of times such as " +
-                                 excerpt(times.front()) + "; name it with --time-format"};
+                                 formats::excerpt(times.front()) + "; name it with --time-format"};
   }
   if (best.size() == 1 || best.front() == "auto") return best.front();
   std::string choices;
   for (const std::string& each : best)
     choices += (choices.empty() ? "" : " or ") + double_quoted(each);
-  return {Errc::invalid_argument, "the format of times such as " + excerpt(times.front()) +
+  return {Errc::invalid_argument, "the format of times such as " + formats::excerpt(times.front()) +
                                       " is ambiguous; choose --time-format " + choices};
 }
 
 std::vector<std::string> first_rows(std::istream& file) {
   std::vector<std::string> rows;
-  const LineSplitter::OnLine keep = [&](std::uint64_t, Result<std::string_view> row) {
+  const formats::LineSplitter::OnLine keep = [&](std::uint64_t, Result<std::string_view> row) {
     if (row.ok() && rows.size() < kRowsMax) rows.emplace_back(*row);
   };
-  LineSplitter lines(kRowBytesMax, [](std::string_view line, bool) { return delimiter_of(line); });
+  formats::LineSplitter lines(
+      kRowBytesMax, [](std::string_view line, bool) { return formats::delimiter_of(line); });
   for (std::string line; rows.size() < kRowsMax && std::getline(file, line);)
     lines.feed(line + '\n', keep);
   lines.finish(keep);
@@ -113,13 +114,13 @@ Result<TimeColumn> find_column(const std::string& path, const std::string& forma
   char delimiter = ',';
   std::vector<std::size_t> cells;
   std::vector<std::string> times;
-  CsvRow row;
+  formats::CsvRow row;
   for (const std::string& line : first_rows(file)) {
     if (cells.empty() && (line.starts_with("\xff\xfe") || line.starts_with("\xfe\xff")))
       return Error{Errc::invalid_argument,
                    "the file is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`"};
-    if (cells.empty()) DUNLIN_TRY(check_line_ends(line));
-    if (cells.empty()) delimiter = delimiter_of(line);
+    if (cells.empty()) DUNLIN_TRY(formats::check_line_ends(line));
+    if (cells.empty()) delimiter = formats::delimiter_of(line);
     if (!row.split(line, delimiter).ok()) continue;
     if (cells.empty()) {
       const std::vector<std::string> names(row.cells().begin(), row.cells().end());
@@ -150,9 +151,9 @@ Result<TimeColumn> find_column(const std::string& path, const std::string& forma
   }
   if (times.empty()) return Error{Errc::truncated, path + " has no row with a time"};
   DUNLIN_ASSIGN(out.format, format.empty() ? format_of(times) : Result<std::string>(format));
-  DUNLIN_ASSIGN(const TimeFormat utc, TimeFormat::from(out.format));
-  DUNLIN_ASSIGN(const TimeFormat local,
-                TimeFormat::from(out.format, TimeZone::from("+01:00").value()));
+  DUNLIN_ASSIGN(const formats::TimeFormat utc, formats::TimeFormat::from(out.format));
+  DUNLIN_ASSIGN(const formats::TimeFormat local,
+                formats::TimeFormat::from(out.format, TimeZone::from("+01:00").value()));
   out.needs_zone = std::ranges::any_of(times, [&](const std::string& time) {
     const Result<std::int64_t> one = utc.parse(time), other = local.parse(time);
     return one.ok() && other.ok() && *one != *other;

@@ -155,8 +155,8 @@ Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
   if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
   const std::string began = std::to_string(utc_now());
   DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway",
-                                                        query::snapshot_note(paths.gateway)));
-  std::fputs(query::omitted_files_note(paths.gateway).c_str(), stderr);
+                                                        series::snapshot_note(paths.gateway)));
+  std::fputs(series::omitted_files_note(paths.gateway).c_str(), stderr);
   if (lost.places > 0)
     std::fputs("Damage has cost readings; see `dunlin fleet gaps`. Keep your older backups.\n",
                stderr);

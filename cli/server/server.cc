@@ -481,7 +481,7 @@ class FleetServer {
     DUNLIN_TRY(invite());
     while (true) {
       const Result<bool> goes_on = supervisor.step(std::chrono::hours(1));
-      if (!goes_on.ok()) log::error("restarting", {{"reason", goes_on.error().context}});
+      if (!goes_on.ok()) telemetry::error("restarting", {{"reason", goes_on.error().context}});
       if (goes_on.ok() && !*goes_on) return {};
     }
   }

@@ -23,7 +23,7 @@ Result<std::string> ask_briefly(const NodeClient& node, const std::string& targe
 
 }  // namespace
 
-std::string completeness_target(const query::ReadSet& question) {
+std::string completeness_target(const series::ReadSet& question) {
   std::string target = "/v1/completeness?from=" + std::to_string(question.time_min) +
                        "&to=" + std::to_string(question.time_max);
   for (const std::string& name : question.streams.listed()) target += "&stream=" + escaped(name);

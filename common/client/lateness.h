@@ -7,7 +7,7 @@
 namespace dunlin::client {
 
 // Returns the path and the parameters with which to ask a node about a question.
-std::string completeness_target(const query::ReadSet& question);
+std::string completeness_target(const series::ReadSet& question);
 // Returns a further parameter, which makes the node describe this moment. Waits at most 5 s.
 std::string snapshot_parameter(const NodeClient& node);
 // Returns the note for an answer that the node could not assess.

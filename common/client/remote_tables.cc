@@ -23,7 +23,7 @@ constexpr auto kReconnectAfter = std::chrono::milliseconds(200);
 
 // The public API reports a node that is stopped, or has no tables, as `closed`.
 Error as_table_error(Error error) {
-  if (error.reason == kNotRunning || error.reason == table::kNoTables) error.code = Errc::closed;
+  if (error.reason == kNotRunning || error.reason == tables::kNoTables) error.code = Errc::closed;
   return error;
 }
 
@@ -50,7 +50,7 @@ class RemoteTables final : public SharedTables {
   Result<SqlResult> query(const std::string& sql, const SqlValues& values) override {
     if (!data_dir_.empty()) return files_.query(sql, values);
     DUNLIN_ASSIGN(const Answer answer, post("/v1/sql?limit=10000", {{"sql", sql}}, values));
-    return table::rows_in(json::parse(answer.body, nullptr, false));
+    return tables::rows_in(json::parse(answer.body, nullptr, false));
   }
 
   Result<Written> write(const std::string& sql, const SqlValues& values) override {
@@ -62,14 +62,14 @@ class RemoteTables final : public SharedTables {
                     std::strtoull(answer.headers["dunlin-epoch"].c_str(), nullptr, 10),
                     std::strtoull(answer.headers["dunlin-track"].c_str(), nullptr, 10)};
     if (!body.contains("columns")) return written;
-    DUNLIN_ASSIGN(written.returned, table::rows_in(body));
+    DUNLIN_ASSIGN(written.returned, tables::rows_in(body));
     return written;
   }
 
   Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values) override {
     DUNLIN_ASSIGN(const Answer answer,
                   post("/v1/sql?write=true", {{"sql", sql}, {"dry_run", true}}, values));
-    return table::rows_in(json::parse(answer.body, nullptr, false));
+    return tables::rows_in(json::parse(answer.body, nullptr, false));
   }
 
   Result<std::size_t> gateways_holding(const Written& written) override {
@@ -96,7 +96,7 @@ class RemoteTables final : public SharedTables {
     bool valid = is_utf8(body["sql"].get_ref<const std::string&>());
     for (const SqlValue& value : values) {
       if (const auto* text = std::get_if<std::string>(&value)) valid = valid && is_utf8(*text);
-      body["params"].push_back(table::exact_json(value));
+      body["params"].push_back(tables::exact_json(value));
     }
     if (!valid)
       return {Errc::invalid_argument, "SQL and texts must be UTF-8; pass other bytes as a blob"};

@@ -37,7 +37,7 @@ void AckWatch::check(const node::NodeReport& report) {
   const auto minutes = std::chrono::duration_cast<std::chrono::minutes>(now - *since_).count();
   warning_ = "no gateway has acknowledged readings for " + std::to_string(minutes) +
              " minutes; check the cell of this node, and the rights and size limits of the broker";
-  log::warn("not_acknowledged", {{"entries", waiting}, {"minutes", minutes}});
+  telemetry::warn("not_acknowledged", {{"entries", waiting}, {"minutes", minutes}});
 }
 
 std::vector<Problem> AckWatch::problems() const {

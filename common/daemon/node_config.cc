@@ -273,7 +273,7 @@ void read_link(config::Table link, DatabaseOptions& options) {
   options.transport.power_on = [on] { return switch_modem(on); };
   options.transport.power_off = [off] {
     if (const Result<void> done = switch_modem(off); !done.ok())
-      log::warn("modem_not_switched_off", {{"error", done.error().context}});
+      telemetry::warn("modem_not_switched_off", {{"error", done.error().context}});
   };
 }
 
@@ -485,8 +485,10 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   }
   config::Table logging = root.table("log");
   out.log_level =
-      log::level_from(logging.choice("level", "info", {"debug", "info", "warn", "error"})).value();
-  out.log_format = log::format_from(logging.choice("format", "logfmt", {"logfmt", "json"})).value();
+      telemetry::level_from(logging.choice("level", "info", {"debug", "info", "warn", "error"}))
+          .value();
+  out.log_format =
+      telemetry::format_from(logging.choice("format", "logfmt", {"logfmt", "json"})).value();
   return out;
 }
 

@@ -35,8 +35,8 @@ struct NodeConfig {
   std::string issuer;                    // the path of the authority's Unix socket; "" = none
   // Maps stream names to the fields whose latest values are exported at /metrics.
   std::map<std::string, std::vector<std::string>> http_readings;
-  log::Level log_level = log::Level::info;
-  log::Format log_format = log::Format::logfmt;
+  telemetry::Level log_level = telemetry::Level::info;
+  telemetry::Format log_format = telemetry::Format::logfmt;
   // Triggered by a SIGHUP: `reloading` if the program stops in order to run again with a new
   // configuration, and `reload_refused` if that configuration is invalid.
   std::stop_token reloading, reload_refused;

@@ -92,8 +92,8 @@ std::optional<Loaded> load(const Program& program, const std::string& named) {
   const std::vector<std::string> errors = document->errors();
   for (const std::string& error : errors) std::fprintf(stderr, "%s\n", error.c_str());
   if (!errors.empty()) return std::nullopt;
-  log::set_level(loaded.config.log_level);
-  log::set_format(loaded.config.log_format);
+  telemetry::set_level(loaded.config.log_level);
+  telemetry::set_format(loaded.config.log_format);
   return loaded;
 }
 
@@ -129,7 +129,7 @@ Result<void> prepare_identity(const NodeConfig& config) {
       installed = security::install(*config.bundle, data_dir);
     }
     DUNLIN_TRY(installed);
-    log::info("bundle_installed", {{"data_dir", data_dir}});
+    telemetry::info("bundle_installed", {{"data_dir", data_dir}});
   }
   if (agent) DUNLIN_TRY(security::recognise_copy(data_dir, start));
   return {};
@@ -184,13 +184,13 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
   std::thread waiter([&] {
     for (int received = 0; !next && received != SIGINT && received != SIGTERM;) {
       if (sigwait(&signals, &received) != 0) continue;
-      if (received == SIGUSR1) log::set_level(log::Level::debug);
-      if (received == SIGUSR2) log::set_level(config.log_level);
+      if (received == SIGUSR1) telemetry::set_level(telemetry::Level::debug);
+      if (received == SIGUSR2) telemetry::set_level(config.log_level);
       if (received != SIGHUP) continue;
       (void)manager.reloading();
       next = load(program, path);
       if (next) continue;
-      log::error("not_reloaded", {{"config", path}});
+      telemetry::error("not_reloaded", {{"config", path}});
       reload_refused.request_stop();
       (void)manager.ready();
     }
@@ -321,15 +321,15 @@ int print_logs(const std::string& data_dir, const std::string& format) {
 }
 
 void announce(node::NodeView& node, const NodeConfig& config, int http_port, int https_port) {
-  log::info("started", {{"node", node.brief_report().self.to_string()},
-                        {"name", config.database.name},
-                        {"version", kVersion},
-                        {"revision", kRevision},
-                        {"database", log_file_in(config.database.data_dir)},
-                        {"http_port", http_port},
-                        {"https_port", https_port}});
+  telemetry::info("started", {{"node", node.brief_report().self.to_string()},
+                              {"name", config.database.name},
+                              {"version", kVersion},
+                              {"revision", kRevision},
+                              {"database", log_file_in(config.database.data_dir)},
+                              {"http_port", http_port},
+                              {"https_port", https_port}});
   const Result<void> notified = ServiceManager::from_environment().ready();
-  if (!notified.ok()) log::warn("service_manager", {{"error", notified.error().message()}});
+  if (!notified.ok()) telemetry::warn("service_manager", {{"error", notified.error().message()}});
 }
 
 // Starts serving the local socket to which the `dunlin` command connects. If that fails,
@@ -338,7 +338,7 @@ bool hand_over(const node::LocalSocket& socket, const Hooks& hooks) {
   const Result<void> done =
       hooks.answer_commands(FileDescriptor(::fcntl(socket.fd(), F_DUPFD_CLOEXEC, 0)));
   if (done.ok()) return true;
-  log::error("no_command_socket", {{"error", done.error().message()}});
+  telemetry::error("no_command_socket", {{"error", done.error().message()}});
   (void)socket.accept();
   return false;
 }
@@ -382,9 +382,9 @@ void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeCo
   chores.push_back({{}, [&] { chores[renewing].every = renewal.work(); }});
   if (hooks.work) chores.push_back({{}, [&] { chores.back().every = hooks.work(); }});
   const Result<HealthSocket> health = HealthSocket::listen(data_dir);
-  if (!health.ok()) log::warn("no_healthcheck", {{"error", health.error().message()}});
+  if (!health.ok()) telemetry::warn("no_healthcheck", {{"error", health.error().message()}});
   const Result<node::LocalSocket> commands = node::listen_for_commands(data_dir);
-  if (!commands.ok()) log::warn("no_command_socket", {{"error", commands.error().message()}});
+  if (!commands.ok()) telemetry::warn("no_command_socket", {{"error", commands.error().message()}});
   int unanswered = commands.ok() ? commands->fd() : -1;
   announce(node, config, hooks.http_port, hooks.https_port);
   const StopEvent event(stop);
@@ -411,7 +411,7 @@ void serve_until(const std::stop_token& stop, node::NodeView& node, const NodeCo
 }
 
 int fail_to_start(const Error& error) {
-  log::error("cannot_start", {{"error", error.message()}});
+  telemetry::error("cannot_start", {{"error", error.message()}});
   return kFailure;
 }
 

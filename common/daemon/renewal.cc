@@ -70,7 +70,7 @@ bool Renewal::load_certificate() {
 
 bool Renewal::reload_if_renewed() {
   if (!load_certificate()) return false;
-  log::info("certificate_renewed", {{"until", utc_text(until_)}});
+  telemetry::info("certificate_renewed", {{"until", utc_text(until_)}});
   node_.problems().clear("renewal");
   ::kill(::getpid(), SIGHUP);
   return true;
@@ -79,7 +79,7 @@ bool Renewal::reload_if_renewed() {
 Duration Renewal::work() {
   if (waits_ && !child_ && !security::read_board(data_dir_).waits) {
     waits_ = false;
-    log::info("copy_approved");
+    telemetry::info("copy_approved");
     ::kill(::getpid(), SIGHUP);
     return kRenewalDay;
   }
@@ -123,7 +123,7 @@ void Renewal::report_wait(const std::string& reason) {
       ". It records, but sends nothing until it is approved." +
       (reason.empty() ? "" : " Its last request ended with " + foreign_text(reason, 300) + ".");
   const Problem problem = make_problem("device_copied", cause);
-  if (!reason.empty()) log::warn("copy_not_approved", {{"reason", reason}});
+  if (!reason.empty()) telemetry::warn("copy_not_approved", {{"reason", reason}});
   node_.problems().set("copy", problem);
   (void)security::write_private_file(security::waiting_file(data_dir_),
                                      cause + " " + problem.advice + "\n");
@@ -142,7 +142,7 @@ void Renewal::finish(const std::string& failure) {
   routine_at_ = steady_now() + jittered(soon ? std::chrono::hours(1) : kRenewalDay);
   reload_if_renewed();
   if (std::exchange(logged_, failure) != failure && !failure.empty())
-    log::warn("renewal_failed", {{"error", failure}});
+    telemetry::warn("renewal_failed", {{"error", failure}});
   if (failure.empty() || until_ - kReportFailureBefore > utc_now())
     return node_.problems().clear("renewal");
   node_.problems().set("renewal",

@@ -115,7 +115,7 @@ class Context {
   void on_status(std::function<void(Status&)> callback);
 
   // A feature may set the next members, which the HTTP API uses.
-  query::Archives archives;            // queries ask them for older readings
+  series::Archives archives;           // queries ask them for older readings
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
   std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does

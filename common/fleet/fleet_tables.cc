@@ -272,11 +272,11 @@ Result<void> PlanWriter::put_labels(const std::vector<Label>& labels) const {
   return {};
 }
 
-Result<void> PlanWriter::put_metadata(const query::Metadata& present,
-                                      const query::Metadata::Key& key,
-                                      const query::Metadata::Row& row) const {
+Result<void> PlanWriter::put_metadata(const series::Metadata& present,
+                                      const series::Metadata::Key& key,
+                                      const series::Metadata::Row& row) const {
   // A renamed row may still have this key in the table. Save it under its present key first.
-  std::vector<query::Metadata::Rows::value_type> writes;
+  std::vector<series::Metadata::Rows::value_type> writes;
   writes.emplace_back(key, row);
   for (std::size_t i = 0; i < writes.size(); ++i) {
     for (const auto& other : present.rows()) {
@@ -294,7 +294,7 @@ Result<void> PlanWriter::put_metadata(const query::Metadata& present,
       " FROM fleet_corrections";
   for (auto each = writes.rbegin(); each != writes.rend(); ++each) {
     const bool deletes = each->second.empty() && !each->second.hides;
-    SqlValues values = query::Metadata::cells_of(each->first, each->second);
+    SqlValues values = series::Metadata::cells_of(each->first, each->second);
     values.emplace_back(now);
     if (deletes) values.resize(4);
     DUNLIN_TRY(tables.write_as(user, deletes ? kDeleteRow : kReplaceRow, values));
@@ -303,13 +303,13 @@ Result<void> PlanWriter::put_metadata(const query::Metadata& present,
   // A row with other tags stays, because not every rename of tags tells the former values.
   const auto edited = present.rows().find(key);
   if (edited == present.rows().end()) return {};
-  const query::Metadata::Key& former = edited->second.stored;
+  const series::Metadata::Key& former = edited->second.stored;
   const auto is_rewritten = [&](const auto& each) { return each.first == former; };
   const auto stems_from_it = [&](const auto& each) { return each.second.stored == former; };
   if (former.tags != key.tags || std::ranges::any_of(writes, is_rewritten) ||
       std::ranges::count_if(present.rows(), stems_from_it) > 1)
     return {};
-  SqlValues values = query::Metadata::cells_of(former, {});
+  SqlValues values = series::Metadata::cells_of(former, {});
   values.resize(4);
   DUNLIN_TRY(tables.write_as(user, kDeleteRow, values));
   return {};

@@ -9,7 +9,7 @@
 #include "dunlin/tables.h"
 
 // Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
-// queries read fleet_replacements (query::Replacements) and fleet_metadata (query::Metadata).
+// queries read fleet_replacements (series::Replacements) and fleet_metadata (series::Metadata).
 
 namespace dunlin::fleet {
 
@@ -59,8 +59,8 @@ struct PlanWriter {
   Result<void> put_labels(const std::vector<Label>& labels) const;
   // Replaces a row of `present`, or deletes it if `row` is empty. After a rename, this may take
   // several transactions.
-  Result<void> put_metadata(const query::Metadata& present, const query::Metadata::Key& key,
-                            const query::Metadata::Row& row) const;
+  Result<void> put_metadata(const series::Metadata& present, const series::Metadata::Key& key,
+                            const series::Metadata::Row& row) const;
   // Returns the rule that had this name before, if any.
   Result<std::optional<Plan::ScopedRule>> put_rule(const Plan::ScopedRule& rule) const;
   // Returns the removed rule, or `not_found`.

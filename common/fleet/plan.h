@@ -22,7 +22,7 @@ struct Label {
 using Labels = std::map<std::string, Label>;  // those of one device, by name
 
 // Returns the labels of each device, by its id. `rows` has the oldest first. The labels of a
-// replaced board go to its successor (query::Replacements::successors).
+// replaced board go to its successor (series::Replacements::successors).
 std::map<std::string, Labels> labels_by_node(const std::vector<Label>& rows,
                                              const std::map<std::string, std::string>& successors);
 
@@ -71,7 +71,7 @@ struct Device {
   const Report* configuration() const;
   // Returns the newest report of a kind and subject, or null.
   const Heard* heard(const std::string& kind, const std::string& subject = {}) const;
-  // Keeps a report unless a newer one is known. `order` is query::Reading::logged. Keeps at most
+  // Keeps a report unless a newer one is known. `order` is series::Reading::logged. Keeps at most
   // 256 reports, and drops the output of commands.
   void hear(Report report, std::uint64_t order, const Moment& now);
 

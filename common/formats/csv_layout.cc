@@ -5,7 +5,7 @@
 
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -118,4 +118,4 @@ CsvFormat CsvFormat::from(config::Table& table, bool header_default) {
   return format;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -12,7 +12,7 @@
 #include "common/formats/time_format.h"
 #include "dunlin/result.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Splits a row of CSV into cells and strips surrounding blanks (RFC 4180). The cells point into the
 // row or into this object; both must outlive them. LineSplitter finds the end of a row.
@@ -61,4 +61,4 @@ struct CsvFormat {
   static CsvFormat from(config::Table& table, bool header_default);
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

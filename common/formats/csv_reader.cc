@@ -11,7 +11,7 @@
 #include "common/core/log/limits.h"
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -428,4 +428,4 @@ Result<void> CsvReader::finish() const {
   return ready() ? Result<void>() : missing_columns();
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -12,7 +12,7 @@
 #include "common/formats/reading.h"
 #include "dunlin/result.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Returns `config` if the lines at the start of a file end with only a carriage return.
 Result<void> check_line_ends(std::string_view start);
@@ -89,4 +89,4 @@ class CsvReader {
   std::string doubtful_point_, doubtful_comma_;  // numbers such as 1.021 and 1,021
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

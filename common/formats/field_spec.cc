@@ -10,7 +10,7 @@
 #include "common/formats/number.h"
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -239,4 +239,4 @@ void guess_quoted_value(std::string_view spelled, NamedValue& value) {
   value.cell.kind = Cell::Kind::text;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

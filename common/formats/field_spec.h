@@ -8,7 +8,7 @@
 #include "common/formats/reading.h"
 #include "dunlin/stream.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // A field as "name:type:unit", the form of [input.columns] and [input.fields]:
 // "temperature:decimal(2):Cel", "humidity:double", "door:bool". The unit is optional and may
@@ -51,4 +51,4 @@ void guess_quoted_value(std::string_view text, NamedValue& value);
 // Parses a boolean: t, T, true, True, TRUE, 1, or the same spellings of false.
 Result<bool> parse_boolean(std::string_view text);
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -6,7 +6,7 @@
 
 #include "common/base/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -79,4 +79,4 @@ Result<void> check_not_form(std::string_view text) {
       R"(this is a form; it needs an [[input]] with format = "form", such as one of type = "http")"};
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

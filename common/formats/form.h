@@ -7,7 +7,7 @@
 
 // Forms such as "tempf=41.0&humidity=80" (application/x-www-form-urlencoded). They often hold a
 // password, so no error quotes them.
-namespace dunlin {
+namespace dunlin::formats {
 
 // Converts a form to a JSON object of texts. Leaves out the members whose names suggest a secret.
 // The value "now" of the member `time_key` becomes null. Errors: `malformed`.
@@ -16,4 +16,4 @@ Result<std::string> json_of_form(std::string_view form, const std::string& time_
 // Returns `malformed` for a form of several members, so that other formats do not store it as text.
 Result<void> check_not_form(std::string_view text);
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -4,7 +4,7 @@
 
 #include <string>
 
-namespace dunlin {
+namespace dunlin::formats {
 
 Gunzip::Gunzip() : stream_(std::make_unique<z_stream>()) {
   constexpr int kGzipOnly = 16;
@@ -36,4 +36,4 @@ Result<void> Gunzip::feed(std::string_view piece, bool last,
   return {};
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -8,7 +8,7 @@
 
 struct z_stream_s;
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Decompresses gzip (RFC 1952) that arrives in pieces, also several members in a row. Takes about
 // 100 KiB, however much the data expands. For one thread.
@@ -27,4 +27,4 @@ class Gunzip {
   bool ready_ = false, within_ = false;
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -1,6 +1,6 @@
 #include "common/formats/json_lines.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 void JsonLines::clear() {
   text_.clear();
@@ -51,4 +51,4 @@ JsonLines::State JsonLines::add(std::string_view line) {
   return whole_ ? State::whole : State::open;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Joins a JSON document that a program prints on several lines. For one thread.
 class JsonLines {
@@ -33,4 +33,4 @@ class JsonLines {
   bool whole_ = false;
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -11,7 +11,7 @@
 #include "common/formats/number.h"
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -516,4 +516,4 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
   return read;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

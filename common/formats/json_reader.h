@@ -13,7 +13,7 @@
 #include "common/formats/time_format.h"
 #include "dunlin/result.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Extracts readings from JSON documents. Treats null, NaN and Infinity as missing values; many
 // devices send the last two, although JSON does not allow them. Thread-safe.
@@ -56,4 +56,4 @@ class JsonReader {
   std::shared_ptr<std::atomic<int>> objects_ = std::make_shared<std::atomic<int>>(0);
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -14,7 +14,7 @@
 #include "common/formats/number.h"
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -312,4 +312,4 @@ std::size_t LineProtocolReader::read(std::string_view text, bool last) {
   return std::min(end + 1, text.size());
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -8,7 +8,7 @@
 #include "common/formats/time_format.h"
 #include "dunlin/result.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Parses one line of InfluxDB line protocol, without its newline:
 //
@@ -59,4 +59,4 @@ class LineProtocolReader {
   Reading reading_;
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -5,7 +5,7 @@
 
 #include "common/formats/csv_layout.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -106,4 +106,4 @@ void LineSplitter::finish(const OnLine& on_line) {
   release(on_line);
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -10,7 +10,7 @@
 #include "common/base/time.h"
 #include "dunlin/result.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Cuts a byte stream into lines of bounded length. Memory is bounded by `line_bytes_max`.
 //
@@ -56,4 +56,4 @@ class LineSplitter {
   std::uint64_t fed_ = 0;  // the position in the input up to which feed() has come
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -6,7 +6,7 @@
 
 #include "common/base/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -117,4 +117,4 @@ std::optional<std::int64_t> to_mantissa(double value, std::uint8_t decimals) {
   return std::fabs(value) < 1e-3 ? std::optional<std::int64_t>(0) : std::nullopt;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

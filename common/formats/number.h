@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Parse numbers, independently of the locale. The whole text must be a number; a leading '+' is
 // allowed.
@@ -34,4 +34,4 @@ std::string shortest_text(double value);
 // Converts a double to a mantissa, using its shortest text: 21.5 with two decimals is 2150.
 std::optional<std::int64_t> to_mantissa(double value, std::uint8_t decimals);
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

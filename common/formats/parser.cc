@@ -11,7 +11,7 @@
 #include "common/formats/senml.h"
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -244,4 +244,4 @@ std::vector<std::string> DataFormat::names() {
   return all;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

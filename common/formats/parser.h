@@ -8,7 +8,7 @@
 #include "common/base/config/table.h"
 #include "common/formats/reading.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Turns the lines of one source, such as a file or a connection, into readings. For one thread.
 class Parser {
@@ -56,4 +56,4 @@ struct DataFormat {
   std::vector<std::string> time_settings = {};
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -10,7 +10,7 @@
 #include "dunlin/result.h"
 #include "dunlin/stream.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // A value with its name and type.
 struct NamedValue {
@@ -99,4 +99,4 @@ struct Reading {
   }
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -6,7 +6,7 @@
 
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -131,4 +131,4 @@ Result<void> read_senml(std::string_view json, const std::string& stream, std::i
   return read;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

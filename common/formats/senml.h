@@ -7,7 +7,7 @@
 #include "common/formats/reading.h"
 #include "dunlin/result.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Reads a SenML pack in JSON (RFC 8428), as one reading per base name and time:
 //
@@ -23,4 +23,4 @@ namespace dunlin {
 Result<void> read_senml(std::string_view json, const std::string& stream, std::int64_t now_us,
                         std::vector<Reading>& out);
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

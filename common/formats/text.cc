@@ -5,7 +5,7 @@
 #include "common/base/utf8.h"
 #include "common/core/log/limits.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -41,4 +41,4 @@ std::string stream_name_from(std::string_view text) {
   return out;
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // Returns `text` in double quotes for a message: at most 60 bytes, with '?' for anything but
 // printable ASCII.
@@ -20,4 +20,4 @@ inline std::string_view without_blanks(std::string_view text) {
 // byte by '_'. Cuts it to 128 bytes. Returns "" for an empty text.
 std::string stream_name_from(std::string_view text);
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

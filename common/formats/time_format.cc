@@ -6,7 +6,7 @@
 
 #include "common/formats/text.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 namespace {
 
@@ -118,4 +118,4 @@ Result<std::int64_t> TimeFormat::parse(std::string_view text,
   return {Errc::malformed, excerpt(text) + " is not a time in the expected format"};
 }
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

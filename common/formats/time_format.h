@@ -10,7 +10,7 @@
 #include "common/formats/number.h"
 #include "dunlin/result.h"
 
-namespace dunlin {
+namespace dunlin::formats {
 
 // The unit of a numeric timestamp. An enumerator with the value n stands for 10^n microseconds.
 // `by_size` guesses the unit from the timestamp: seconds below 10^11, milliseconds below 10^14,
@@ -50,4 +50,4 @@ class TimeFormat {
   TimeParser parser_;
 };
 
-}  // namespace dunlin
+}  // namespace dunlin::formats

@@ -19,8 +19,8 @@ std::optional<Response> catching(const Request& request,
   try {
     return handle();
   } catch (const std::exception& e) {
-    log::error("http_handler_failed",
-               {{"method", request.method}, {"path", request.path}, {"what", e.what()}});
+    telemetry::error("http_handler_failed",
+                     {{"method", request.method}, {"path", request.path}, {"what", e.what()}});
     return problem(500, "internal", reason_phrase(500),
                    "an internal error occurred; see the log of this program");
   }

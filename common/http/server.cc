@@ -245,7 +245,8 @@ struct Server::Impl {
       if (errno == EAGAIN) return;
       if (errno == EINTR || errno == ECONNABORTED) continue;
       const std::string why = std::strerror(errno);
-      if (failures.pass("accept", steady_now())) log::error("http_accept_failed", {{"error", why}});
+      if (failures.pass("accept", steady_now()))
+        telemetry::error("http_accept_failed", {{"error", why}});
       accept_again = steady_now() + kPauseOfAccepting;
       return;
     }

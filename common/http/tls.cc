@@ -126,7 +126,7 @@ Result<TlsFiles> self_signed_files(const std::string& folder, const std::vector<
   // On a full disk, the gateway starts with the present certificate.
   const Result<void> written = write(files.certificate, drain_pem(pem.get()));
   if (!written.ok() && !present) return written.error();
-  if (written.ok()) log::info("certificate_made", {{"file", files.certificate}});
+  if (written.ok()) telemetry::info("certificate_made", {{"file", files.certificate}});
   return files;
 }
 
@@ -212,8 +212,9 @@ TlsSession TlsContext::session(int fd) {
       looked_ = now;
       if (changed() != read_) {
         const Result<void> done = read();
-        if (!done.ok()) log::warn("certificate_not_read", {{"error", done.error().message()}});
-        if (done.ok()) log::info("certificate_read", {{"file", files_.certificate}});
+        if (!done.ok())
+          telemetry::warn("certificate_not_read", {{"error", done.error().message()}});
+        if (done.ok()) telemetry::info("certificate_read", {{"file", files_.certificate}});
       }
     }
     context = default_;

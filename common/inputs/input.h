@@ -11,6 +11,7 @@
 
 #include "common/base/config/table.h"
 #include "common/formats/reading.h"
+#include "common/inputs/format_names.h"
 #include "dunlin/stream.h"
 
 namespace dunlin::inputs {

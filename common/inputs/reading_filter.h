@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/formats/reading.h"
+#include "common/inputs/format_names.h"
 
 namespace dunlin::inputs {
 

@@ -5,6 +5,7 @@
 #include <unordered_map>
 
 #include "common/formats/reading.h"
+#include "common/inputs/format_names.h"
 
 namespace dunlin::inputs {
 

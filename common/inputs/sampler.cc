@@ -314,9 +314,9 @@ Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) 
   };
   DUNLIN_TRY(store(schema, rows.size(), write));
   if (copies > 0 && doubts_copies_) {
-    log::warn("readings_refused", {{"stream", schema.name},
-                                   {"error", "they equal stored ones, and count as copies"},
-                                   {"readings", copies}});
+    telemetry::warn("readings_refused", {{"stream", schema.name},
+                                         {"error", "they equal stored ones, and count as copies"},
+                                         {"readings", copies}});
     const std::lock_guard lock(mutex_);
     skipped_ += copies;
     skipped_at_ = Clock::now();
@@ -397,8 +397,8 @@ void Sampler::Runner::discarded(const Discard& discard) {
   }
   if (discard.reason != out_of_range) return;
   if (const auto repeated = warnings_.pass("out_of_range", node::Node::now().mono)) {
-    log::warn("value_out_of_range",
-              {{"input", id_}, {"value", discard.text}, {"repeated", *repeated}});
+    telemetry::warn("value_out_of_range",
+                    {{"input", id_}, {"value", discard.text}, {"repeated", *repeated}});
   }
   const std::lock_guard lock(mutex_);
   if (out_of_range_++ == 0) first_out_of_range_ = discard.text;
@@ -424,10 +424,10 @@ void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
   note(schema.name + ": " + error.context);
   const auto repeated = may_warn(schema.name, error);
   if (!repeated) return;
-  log::warn("readings_refused", {{"stream", schema.name},
-                                 {"error", redacted(error.message())},
-                                 {"readings", readings},
-                                 {"repeated", *repeated}});
+  telemetry::warn("readings_refused", {{"stream", schema.name},
+                                       {"error", redacted(error.message())},
+                                       {"readings", readings},
+                                       {"repeated", *repeated}});
 }
 
 std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, const Error& error) {
@@ -453,10 +453,10 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
     if (!cut_off_) (void)gate_.try_use(count);
   }
   if (const auto repeated = may_warn(source_of(where), error)) {
-    log::warn("input_malformed", {{"input", id_},
-                                  {"where", redacted(where)},
-                                  {"error", redacted(error.message())},
-                                  {"repeated", *repeated}});
+    telemetry::warn("input_malformed", {{"input", id_},
+                                        {"where", redacted(where)},
+                                        {"error", redacted(error.message())},
+                                        {"repeated", *repeated}});
   }
 }
 
@@ -469,7 +469,7 @@ void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) 
     });
   }
   const std::lock_guard lock(mutex_);
-  if (told_) log::info("input_answers", {{"input", id_}, {"seconds", seconds_since(since_)}});
+  if (told_) telemetry::info("input_answers", {{"input", id_}, {"seconds", seconds_since(since_)}});
   told_ = false;
   timeout_ = timeout;
   since_ = Clock::now();
@@ -480,7 +480,7 @@ void Sampler::Runner::check_for_hang() {
     const std::lock_guard lock(mutex_);
     if (told_ || !hangs()) return;
     told_ = true;
-    log::warn("input_hangs", {{"input", id_}, {"seconds", seconds_since(since_)}});
+    telemetry::warn("input_hangs", {{"input", id_}, {"seconds", seconds_since(since_)}});
   }
   const std::lock_guard lock(books_->mutex);
   ++books_->counts.errors[type_];
@@ -498,7 +498,7 @@ bool Sampler::Runner::down() {
 
 void Sampler::Runner::doubt_times(const std::string& why) {
   if (warnings_.pass("times_uncertain", node::Node::now().mono))
-    log::warn("times_uncertain", {{"input", id_}, {"error", why}});
+    telemetry::warn("times_uncertain", {{"input", id_}, {"error", why}});
   const std::lock_guard lock(mutex_);
   doubt_ = why;
   doubted_at_ = Clock::now();
@@ -601,7 +601,7 @@ void Sampler::Runner::run() {
     if (stop.stop_requested()) break;
     if (result.ok()) {
       caught_up_ = true;
-      log::info("input_ended", {{"input", id_}});
+      telemetry::info("input_ended", {{"input", id_}});
       break;
     }
     if (Clock::now() - began >= kRanWell) pause = kRestart.first;
@@ -609,9 +609,9 @@ void Sampler::Runner::run() {
       wait_for(stop, std::exchange(pause, kRestart.after(pause)));
       continue;
     }
-    log::warn("input_failed", {{"input", id_},
-                               {"error", redacted(result.error().message())},
-                               {"again_in_seconds", pause / std::chrono::seconds(1)}});
+    telemetry::warn("input_failed", {{"input", id_},
+                                     {"error", redacted(result.error().message())},
+                                     {"again_in_seconds", pause / std::chrono::seconds(1)}});
     report(type_, result.error(), 1);
     const auto set_failed = [&](bool failed) {
       const std::lock_guard lock(mutex_);
@@ -626,7 +626,7 @@ void Sampler::Runner::run() {
     pause = kRestart.after(pause);
   }
   // Log the total of refused values, because the rate limit may have hidden their warnings.
-  if (refused_ > 0) log::warn("input_refused", {{"input", id_}, {"values", refused_.load()}});
+  if (refused_ > 0) telemetry::warn("input_refused", {{"input", id_}, {"values", refused_.load()}});
   const std::lock_guard lock(mutex_);
   ended_ = true;
   changed_.notify_all();
@@ -643,7 +643,7 @@ void Sampler::Runner::finish(Clock::time_point deadline) {
     return thread_.join();
   }
   cut_off_ = true;
-  log::warn("input_abandoned", {{"input", id_}, {"seconds", seconds_since(since_)}});
+  telemetry::warn("input_abandoned", {{"input", id_}, {"seconds", seconds_since(since_)}});
   thread_.detach();
 }
 

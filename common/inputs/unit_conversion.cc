@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/formats/number.h"
+#include "common/inputs/format_names.h"
 
 namespace dunlin::inputs {
 

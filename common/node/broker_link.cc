@@ -15,7 +15,7 @@ constexpr Backoff kLogSilence{std::chrono::minutes(1), std::chrono::hours(1)};
 
 void BrokerLink::up() {
   const std::lock_guard lock(mutex_);
-  log::info("broker_connected");
+  telemetry::info("broker_connected");
   state_.connected = true;
   state_.resting = false;
   state_.connects += 1;
@@ -33,7 +33,7 @@ void BrokerLink::rest() {
 
 void BrokerLink::down(const Error& reason, Instant now) {
   if (reason.code == Errc::closed) {
-    log::info("broker_left");
+    telemetry::info("broker_left");
     return rest();
   }
   const std::lock_guard lock(mutex_);
@@ -42,7 +42,7 @@ void BrokerLink::down(const Error& reason, Instant now) {
   state_.failures[std::string(to_string(reason.code))] += 1;
   if (state_.connected) {
     state_.connected = false;
-    log::warn("broker_lost", {{"reason", reason.message()}});
+    telemetry::warn("broker_lost", {{"reason", reason.message()}});
     return;
   }
   attempts_ += 1;
@@ -51,7 +51,7 @@ void BrokerLink::down(const Error& reason, Instant now) {
   silence_ = told_at_ ? kLogSilence.after(silence) : kLogSilence.first;
   told_at_ = now;
   told_ = reason.context;
-  log::warn("broker_not_reached", {{"reason", reason.message()}, {"attempts", attempts_}});
+  telemetry::warn("broker_not_reached", {{"reason", reason.message()}, {"attempts", attempts_}});
 }
 
 BrokerState BrokerLink::state() const {

@@ -18,15 +18,15 @@ constexpr UtcMicros kEver = MissingReadings::kEver, kOpen = MissingReadings::kOp
 constexpr const char* kGapKinds[] = {"behind", "silent", "lost", "scheduled"};
 constexpr std::size_t kListedOfKind = 20, kNamedOfKind = 3;
 
-bool is_touched(const MissingReadings::Gap& gap, const query::ReadSet& read_set) {
+bool is_touched(const MissingReadings::Gap& gap, const series::ReadSet& read_set) {
   return gap.after < read_set.time_max && (gap.before > read_set.time_min || gap.before == kOpen) &&
          (read_set.devices.has(gap.node) || read_set.devices.has(gap.name));
 }
 
 // Returns the ids of the selected devices that have declared one of the selected streams.
-std::unordered_set<std::string_view> devices_of(const query::Catalog& catalog,
-                                                const query::ReadSet& read_set) {
-  std::unordered_set<const query::Catalog::Stream*> streams;
+std::unordered_set<std::string_view> devices_of(const series::Catalog& catalog,
+                                                const series::ReadSet& read_set) {
+  std::unordered_set<const series::Catalog::Stream*> streams;
   for (const auto* known : {&catalog.streams(), &catalog.tables()}) {
     for (const std::string& name : read_set.streams.listed()) {
       if (const auto found = known->find(name); found != known->end())
@@ -38,7 +38,7 @@ std::unordered_set<std::string_view> devices_of(const query::Catalog& catalog,
            streams.contains(definition.second->table);
   };
   std::unordered_set<std::string_view> devices;
-  for (const query::Catalog::Log& log : catalog.logs()) {
+  for (const series::Catalog::Log& log : catalog.logs()) {
     if ((read_set.devices.has(log.node) || read_set.devices.has(log.name)) &&
         std::ranges::any_of(*log.definitions, is_selected))
       devices.insert(log.node);
@@ -50,7 +50,7 @@ nlohmann::json time_or_null(UtcMicros time) {
   return time == kEver || time == kOpen ? nlohmann::json() : nlohmann::json(time);
 }
 
-nlohmann::json withheld_json(const query::ReadSet::Withheld& withheld) {
+nlohmann::json withheld_json(const series::ReadSet::Withheld& withheld) {
   if (withheld.empty()) return nullptr;
   return {{"summarised", withheld.summarised},
           {"lacking", withheld.lacking},
@@ -60,15 +60,15 @@ nlohmann::json withheld_json(const query::ReadSet::Withheld& withheld) {
 
 }  // namespace
 
-bool Completeness::is_in_doubt(const MissingReadings& missing, const query::ReadSet& read_set) {
+bool Completeness::is_in_doubt(const MissingReadings& missing, const series::ReadSet& read_set) {
   if (read_set.empty()) return false;
   return !missing.doubt.empty() || !read_set.withheld.empty() || !read_set.warnings().empty() ||
          std::ranges::any_of(missing.gaps,
                              [&](const Gap& gap) { return is_touched(gap, read_set); });
 }
 
-Completeness::Completeness(const MissingReadings& missing, const query::Catalog& catalog,
-                           query::ReadSet read_set)
+Completeness::Completeness(const MissingReadings& missing, const series::Catalog& catalog,
+                           series::ReadSet read_set)
     : read_set_(std::move(read_set)) {
   if (read_set_.empty()) return;
   doubt_ = missing.doubt;
@@ -211,9 +211,9 @@ AssessAnswer begin_assessment(std::shared_ptr<const MissingReadings> missing, qu
 }
 
 Result<Completeness> assess_question(const MissingReadings& missing, query::Reader& reader,
-                                     const query::ReadSet& question) {
+                                     const series::ReadSet& question) {
   // An empty scan brings the catalog up to date.
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](query::Snapshot& context) {
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
     context.read_set = question;
     return Result<void>();
   }));

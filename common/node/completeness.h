@@ -14,10 +14,10 @@ namespace dunlin::node {
 class Completeness {
  public:
   // The cost grows with the number of logs.
-  Completeness(const MissingReadings& missing, const query::Catalog& catalog,
-               query::ReadSet read_set);
+  Completeness(const MissingReadings& missing, const series::Catalog& catalog,
+               series::ReadSet read_set);
   // Returns false if the answer is surely not notable. This is cheap while few devices have gaps.
-  static bool is_in_doubt(const MissingReadings& missing, const query::ReadSet& read_set);
+  static bool is_in_doubt(const MissingReadings& missing, const series::ReadSet& read_set);
 
   bool complete() const {
     return gaps_.empty() && doubt_.empty() && read_set_.withheld.exact() && !read_set_.expired &&
@@ -40,7 +40,7 @@ class Completeness {
   std::string describe(const Gap& gap) const;
   std::optional<UtcMicros> may_change_from() const;
 
-  query::ReadSet read_set_;
+  series::ReadSet read_set_;
   std::string doubt_;
   std::vector<Gap> gaps_;  // at most one for each device and kind, in the order of MissingReadings
   std::size_t devices_ = 0, affected_ = 0;
@@ -55,6 +55,6 @@ AssessAnswer begin_assessment(std::shared_ptr<const MissingReadings> missing, qu
                               bool always = false);
 // Assesses a question without running it.
 Result<Completeness> assess_question(const MissingReadings& missing, query::Reader& reader,
-                                     const query::ReadSet& question);
+                                     const series::ReadSet& question);
 
 }  // namespace dunlin::node

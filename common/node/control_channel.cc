@@ -28,8 +28,8 @@ void ControlChannel::on_disconnected(const Error& reason) {
   if (std::exchange(suspended_, refused) == refused) return;
   lock.unlock();
   if (refused) {
-    log::error("management_topics_refused",
-               {{"error", reason.context}, {"next", "update the access list of the broker"}});
+    telemetry::error("management_topics_refused",
+                     {{"error", reason.context}, {"next", "update the access list of the broker"}});
   }
   changed_();
 }

@@ -83,10 +83,11 @@ std::vector<Problem> report_former_keys(const storage::LogStore::Contents& conte
           make_notice("former_key", "The device cannot send the readings that it took as node " +
                                         node.to_string() + ", which had not joined.")};
     }
-    log::warn("former_key",
-              {{"node", node.to_string()},
-               {"entries_not_sent", entries},
-               {"next", "restore the node.key of that node, or export its readings with sql"}});
+    telemetry::warn(
+        "former_key",
+        {{"node", node.to_string()},
+         {"entries_not_sent", entries},
+         {"next", "restore the node.key of that node, or export its readings with sql"}});
   }
   return problems;
 }
@@ -112,7 +113,7 @@ std::vector<Problem> report_copy(const std::string& data_dir, const security::Bo
   const auto copied_at = std::filesystem::last_write_time(security::key_file(data_dir), unknown);
   const bool recent = copied_at > std::chrono::file_clock::now() - std::chrono::days(7);
   if (!board.waits && !recent && board.own.suffix.empty()) return {};
-  log::warn("device_copied", {{"original", original.node}, {"serial", board.own.serial}});
+  telemetry::warn("device_copied", {{"original", original.node}, {"serial", board.own.serial}});
   const std::string cause =
       "This device runs on a copy of the data of " + original.name + original.suffix;
   if (!board.waits)
@@ -230,17 +231,17 @@ bool forget_unwanted(const std::string& path, const replication::ReplicaOptions&
   };
   const Result<std::size_t> logs =
       storage::forget_logs(path, self, interest, unwanted, on_progress);
-  if (!logs.ok()) log::warn("logs_not_forgotten", {{"error", logs.error().message()}});
-  if (logs.ok() && *logs > 0) log::info("logs_forgotten", {{"logs", *logs}});
+  if (!logs.ok()) telemetry::warn("logs_not_forgotten", {{"error", logs.error().message()}});
+  if (logs.ok() && *logs > 0) telemetry::info("logs_forgotten", {{"logs", *logs}});
   return logs.ok();
 }
 
 void report_salvage(const storage::LogStore::Salvage& salvage) {
-  log::error("database_damaged", {{"reason", salvage.reason},
-                                  {"set_aside", salvage.set_aside},
-                                  {"salvaged_segments", salvage.segments},
-                                  {"salvaged_entries", salvage.entries},
-                                  {"refused_segments", salvage.refused}});
+  telemetry::error("database_damaged", {{"reason", salvage.reason},
+                                        {"set_aside", salvage.set_aside},
+                                        {"salvaged_segments", salvage.segments},
+                                        {"salvaged_entries", salvage.entries},
+                                        {"refused_segments", salvage.refused}});
 }
 
 std::vector<Problem> problems_of(const std::optional<storage::LogStore::Salvage>& salvage) {
@@ -381,7 +382,7 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
     const Result<BrokerUrl> url = BrokerUrl::parse(text);
     if (!url.ok() || !url->is_exposed()) continue;
     exposed = true;
-    log::warn("broker_exposed", {{"url", text}});
+    telemetry::warn("broker_exposed", {{"url", text}});
   }
   transport.client_id = "dunlin-" + self.to_string().substr(0, 16);
   // An agent pings just often enough for a NAT that forgets after five minutes. A paced one relies
@@ -459,7 +460,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   options.on_progress();
   if (salvage) report_salvage(*salvage);
   if (const Result<void> stored = store_former_certificates(impl->path, board); !stored.ok())
-    log::warn("former_key", {{"error", stored.error().message()}});
+    telemetry::warn("former_key", {{"error", stored.error().message()}});
   std::vector<Problem> stranded;
   if (!gateway) {
     DUNLIN_ASSIGN(const storage::Contents contents, store.load());
@@ -467,7 +468,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   }
   if (!interest.empty()) {
     const Result<void> noted = storage::note_interest(impl->path, self, interest);
-    if (!noted.ok()) log::warn("interest_not_noted", {{"error", noted.error().message()}});
+    if (!noted.ok()) telemetry::warn("interest_not_noted", {{"error", noted.error().message()}});
   }
   replication::OriginOptions& origin = node.replica.origin;
   origin.boot_id = boot_id();
@@ -476,7 +477,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   if (auto imported = node::imported_streams(impl->path, self); imported.ok()) {
     origin.imported_streams = *std::move(imported);
   } else {
-    log::warn("imported_streams_not_read", {{"error", imported.error().message()}});
+    telemetry::warn("imported_streams_not_read", {{"error", imported.error().message()}});
   }
   if (board.waits) {
     options.broker_url.clear();

@@ -349,10 +349,10 @@ Result<replication::StorageUsed> Disk::measure() {
 void Disk::check_place() const {
   const std::optional<ino_t> now = file_at(file_.path);
   if (!now || !inode_ || *now == *inode_) return;
-  log::error("database_replaced",
-             {{"path", file_.path},
-              {"now", *now == 0 ? "no such file" : "another file"},
-              {"next", "put the original file back before the program restarts"}});
+  telemetry::error("database_replaced",
+                   {{"path", file_.path},
+                    {"now", *now == 0 ? "no such file" : "another file"},
+                    {"next", "put the original file back before the program restarts"}});
   detail::fail_check(__FILE__, __LINE__, "the database was moved or replaced while running");
 }
 
@@ -424,17 +424,17 @@ void Disk::reopen_after(const Error& error) {
   Result<storage::LogStore> store =
       storage::LogStore::open(file_, options_.node, verifier_, nullptr);
   if (!store.ok() && store.error().code == Errc::corrupt) {
-    log::error("database_damaged",
-               {{"error", store.error().message()},
-                {"next", "the program stops; its next start salvages the readings"}});
+    telemetry::error("database_damaged",
+                     {{"error", store.error().message()},
+                      {"next", "the program stops; its next start salvages the readings"}});
     detail::fail_check(__FILE__, __LINE__, "the database is damaged; restart");
   }
   if (!store.ok()) {
     // Rate-limit this message, because every write tries to reopen the file.
     if (const auto repeated = warnings_.pass("reopen", steady_now())) {
-      log::error("database_reopen_failed", {{"after", error.message()},
-                                            {"error", store.error().message()},
-                                            {"repeated", *repeated}});
+      telemetry::error("database_reopen_failed", {{"after", error.message()},
+                                                  {"error", store.error().message()},
+                                                  {"repeated", *repeated}});
     }
     return;
   }
@@ -443,7 +443,7 @@ void Disk::reopen_after(const Error& error) {
     // Another database has taken this file's place. Stop, or we would append to the wrong logs.
     detail::fail_check(__FILE__, __LINE__, "the database was replaced while running; restart");
   }
-  log::warn("database_reopened", {{"after", error.message()}});
+  telemetry::warn("database_reopened", {{"after", error.message()}});
   store_ = *std::move(store);
   folder_ = folder_of(file_.path);
   inode_ = file_at(file_.path);
@@ -462,7 +462,7 @@ void Disk::compact() {
     state_.segments_merged += *merged;
     return;
   }
-  log::warn("compaction_failed", {{"error", merged.error().message()}});
+  telemetry::warn("compaction_failed", {{"error", merged.error().message()}});
   if (merged.error().code != Errc::storage_full && merged.error().code != Errc::backpressure)
     reopen_after(merged.error());
 }
@@ -473,7 +473,7 @@ void Disk::retire(std::uint64_t used) {
   std::vector<OldSegment> due;
   const auto add = [&](Result<std::vector<OldSegment>> found) {
     if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
-    if (!found.ok()) log::warn("retention_failed", {{"error", found.error().message()}});
+    if (!found.ok()) telemetry::warn("retention_failed", {{"error", found.error().message()}});
   };
   const auto ask = [&](Retire::Reason reason) {
     if (due.empty()) return false;
@@ -506,7 +506,7 @@ void Disk::reconsider() {
   }
   Result<std::vector<Quarantined>> released = store_->quarantine().released();
   if (!released.ok())
-    return log::warn("quarantine_failed", {{"error", released.error().message()}});
+    return telemetry::warn("quarantine_failed", {{"error", released.error().message()}});
   // Stop tracking the resubmitted segments whose second validation has finished.
   std::erase_if(reconsidered_, [&](std::int64_t id) {
     return std::ranges::none_of(*released, [&](const Quarantined& item) { return item.id == id; });
@@ -526,7 +526,7 @@ void Disk::check_space(bool force) {
   if (const Result<void> sound = store_->scrub(kScrubBytes); !sound.ok()) {
     // Rate-limit this message, because each integrity check finds the same corruption again.
     if (const auto repeated = warnings_.pass("scrub", steady_now())) {
-      log::error(
+      telemetry::error(
           "segment_damaged",
           {{"error", sound.error().message()},
            {"next",
@@ -537,7 +537,7 @@ void Disk::check_space(bool force) {
   }
   const Result<void> passed =
       store_->pass(std::chrono::duration_cast<Duration>(now - checked_at_), arrival_spacing());
-  if (!passed.ok()) log::warn("retention_failed", {{"error", passed.error().message()}});
+  if (!passed.ok()) telemetry::warn("retention_failed", {{"error", passed.error().message()}});
   checked_at_ = now;
   written_since_check_ = 0;
   const Result<std::uint64_t> refused = store_->quarantine().count();
@@ -557,7 +557,7 @@ void Disk::check_space(bool force) {
       state_.bytes_written = used->written;
     }
   }
-  if (!used.ok()) return log::warn("disk_not_measured", {{"error", used.error().message()}});
+  if (!used.ok()) return telemetry::warn("disk_not_measured", {{"error", used.error().message()}});
   const std::vector<LogId> logs = store_->logs();
   logs_ = logs.size();
   for (const LogId& id : logs) {

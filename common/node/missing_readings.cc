@@ -189,7 +189,7 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::snapshot(const std:
 }
 
 Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vector<Gap>& gaps) {
-  std::optional<query::Replacements> replaced;  // most states have no gap, and do not need them
+  std::optional<series::Replacements> replaced;  // most states have no gap, and do not need them
   // Only another gateway can still deliver the readings of a revoked node.
   std::map<NodeId, Revoke> revoked;
   const auto is_peer = [&](const NodeStatus& node) {
@@ -214,9 +214,9 @@ Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vecto
     DUNLIN_TRY(add_lost(node, report.now.utc, found));
     if (found.empty()) continue;
     if (!replaced) {
-      Result<query::Replacements> read = query::Replacements::beside(path_);
+      Result<series::Replacements> read = series::Replacements::beside(path_);
       // Without the replacements, the gaps still count, under the names of the boards.
-      replaced = read.ok() ? *std::move(read) : query::Replacements();
+      replaced = read.ok() ? *std::move(read) : series::Replacements();
     }
     const std::string id = node.node.to_string();
     for (Gap& gap : found) {
@@ -305,7 +305,7 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
       DUNLIN_ASSIGN(std::vector<LostRange> ranges, read_lost(log.log));
       losses = {log.lost_entries, log.lost_readings, std::move(ranges)};
     }
-    query::MovedEntries moved;
+    series::MovedEntries moved;
     for (const LostRange& range : losses.ranges) {
       DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {range.first, range.last}, now));
       DUNLIN_TRY(moved.read(*db_, log.log, range.first));

@@ -56,7 +56,7 @@ std::string text_of(const Rows& rows, const Cell& cell, const Field& field) {
   return "";
 }
 
-std::string text_of(const query::Value& value) {
+std::string text_of(const series::Value& value) {
   if (const auto* integer = std::get_if<std::int64_t>(&value))
     return text_of(static_cast<double>(*integer));
   if (const auto* real = std::get_if<double>(&value)) return text_of(*real);
@@ -65,7 +65,7 @@ std::string text_of(const query::Value& value) {
 }
 
 // A tag equals a text field of the same name, because an input may turn a field into a tag.
-Result<void> add_tags(const query::Value& json, Values& values) {
+Result<void> add_tags(const series::Value& json, Values& values) {
   const auto* text = std::get_if<std::string>(&json);
   if (text == nullptr) return {};
   DUNLIN_ASSIGN(const Tags tags, tags_from_json(*text));
@@ -74,7 +74,7 @@ Result<void> add_tags(const query::Value& json, Values& values) {
 }
 
 // The readings at each epoch, entry and time.
-using ReadingsByPlace = std::map<std::vector<query::Value>, Readings>;
+using ReadingsByPlace = std::map<std::vector<series::Value>, Readings>;
 
 // Returns the readings that a reader shows at `times`, which must be sorted.
 Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node,
@@ -82,7 +82,7 @@ Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node
                                        const std::vector<std::int64_t>& times,
                                        const std::stop_token& stop) {
   ReadingsByPlace found;
-  std::vector<query::Value> place;  // identifies the reading whose fields are being collected
+  std::vector<series::Value> place;  // identifies the reading whose fields are being collected
   std::pair<std::int64_t, Values> reading;
   const auto end_reading = [&] {
     if (!place.empty()) ++found[{place[0], place[1], place[3]}][std::exchange(reading, {})];
@@ -94,7 +94,7 @@ Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node
       std::to_string(times.back());
   const auto take = [&](const query::Table& part) -> Result<void> {
     if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
-    for (const std::vector<query::Value>& row : part.rows) {
+    for (const std::vector<series::Value>& row : part.rows) {
       if (!std::ranges::binary_search(times, std::get<std::int64_t>(row[3]))) continue;
       // Each reading lists all its fields, so the next one begins when the first field returns.
       if (place.empty() || !std::equal(row.begin(), row.begin() + 4, place.begin()) ||
@@ -110,7 +110,7 @@ Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node
     }
     return {};
   };
-  const query::Value name[] = {stream};
+  const series::Value name[] = {stream};
   DUNLIN_TRY(reader.export_rows(sql, kExportTimeout, take, name));
   end_reading();
   return found;
@@ -121,8 +121,8 @@ Result<ReadingsByPlace> shown_readings(query::Reader& reader, const NodeId& node
 using RolledUp = std::map<std::pair<Tags, std::string>, std::vector<TimeSpan>>;
 
 Result<void> find_rollups(const NodeId& node, const std::string& stream, TimeSpan times,
-                          RolledUp& out, query::Snapshot& snapshot) {
-  query::ChunkIndex index(snapshot);
+                          RolledUp& out, series::Snapshot& snapshot) {
+  series::ChunkIndex index(snapshot);
   DUNLIN_TRY(
       index.start({.wanted = {stream},
                    .logs = [id = node.to_string()](const auto& log) { return log.node == id; },
@@ -131,10 +131,10 @@ Result<void> find_rollups(const NodeId& node, const std::string& stream, TimeSpa
                    .time_min = times.first,
                    .time_max = times.last,
                    .rollups = true}));
-  return index.for_each_rollup([&](const query::Chunk& chunk, const auto& found) -> Result<void> {
+  return index.for_each_rollup([&](const series::Chunk& chunk, const auto& found) -> Result<void> {
     const Tags& written = chunk.series.corrections ? chunk.series.corrections->tags : found.tags;
     for (std::size_t i = 0; i < chunk.shape->as_written().size(); ++i) {
-      DUNLIN_ASSIGN(const std::vector<TimeSpan> spans, query::read_spans(found.hours, i));
+      DUNLIN_ASSIGN(const std::vector<TimeSpan> spans, series::read_spans(found.hours, i));
       for (const auto& key : std::set{std::pair(found.tags, chunk.shape->fields[i].name),
                                       std::pair(written, chunk.shape->as_written()[i].name)})
         out[key].insert(out[key].end(), spans.begin(), spans.end());
@@ -164,14 +164,14 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
   std::string name = stream;
   bool changed = false;
   // Unknown corrections must not stop an input. Deleted readings then count as stored.
-  const auto corrections = query::CorrectionWatch(path).get();
+  const auto corrections = series::CorrectionWatch(path).get();
   reader.show_originals(!corrections.ok());
-  for (const query::Correction& each : corrections.ok() ? **corrections : query::Corrections()) {
-    if (each.undone || each.action == query::Correction::Action::remove ||
+  for (const series::Correction& each : corrections.ok() ? **corrections : series::Corrections()) {
+    if (each.undone || each.action == series::Correction::Action::remove ||
         !std::ranges::binary_search(each.streams, name))
       continue;
     changed = true;
-    if (each.action == query::Correction::Action::rename_stream) name = each.new_name;
+    if (each.action == series::Correction::Action::rename_stream) name = each.new_name;
   }
   DUNLIN_ASSIGN(ReadingsByPlace shown, shown_readings(reader, node, name, times, stop));
   if (reader.read_set().expired) {
@@ -232,13 +232,13 @@ Result<std::set<std::string>> imported_streams(const std::string& path, const No
   }
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
   reader.show_originals(true);
-  const query::Value id[] = {node.to_string()};
+  const series::Value id[] = {node.to_string()};
   const std::string sql =
       "SELECT stream FROM (SELECT stream, last, 0 AS time FROM \"stream_@imports\" WHERE node = ?1"
       " UNION ALL SELECT stream, NULL, time FROM latest('*', '*', 'stored') WHERE node = ?1)"
       " GROUP BY stream HAVING max(last) >= max(time)";
   const auto take = [&](const query::Table& part) -> Result<void> {
-    for (const std::vector<query::Value>& row : part.rows) {
+    for (const std::vector<series::Value>& row : part.rows) {
       if (const auto* const name = std::get_if<std::string>(&row[0])) streams.insert(*name);
     }
     return {};

@@ -168,9 +168,9 @@ void Node::stop() {
     closing_ = true;  // refuse new appends, so that the flush below misses none
   }
   if (const Result<void> flushed = flush(kStopFlush); !flushed.ok())
-    log::error("readings_not_stored",
-               {{"error", flushed.error().message()},
-                {"next", "the latest readings may be lost; check the disk"}});
+    telemetry::error("readings_not_stored",
+                     {{"error", flushed.error().message()},
+                      {"next", "the latest readings may be lost; check the disk"}});
   // The broker's last-will message tells the peers that this node has left.
   if (transport_ != nullptr) transport_->stop(false);
   {
@@ -509,7 +509,7 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   estimated_bytes_ += topic.size() + payload.size() + kHeaderBytes;
   const std::optional<ParsedTopic> parsed = parse_topic(options_.fleet, topic);
   if (!parsed) return control_channel_.deliver(topic, payload);
-  log::debug("received", {{"topic", topic}, {"bytes", payload.size()}});
+  telemetry::debug("received", {{"topic", topic}, {"bytes", payload.size()}});
   if (parsed->topic == TopicClass::inbox && parsed->reader != replica_.self()) return;
   const std::vector<std::string>& cells = options_.replica.cells;
   const auto cell = std::ranges::find(cells, parsed->cell);
@@ -711,7 +711,7 @@ void Node::step(const Moment& now, Input input) {
   // the appends that are waiting for space.
   const bool frees = !std::holds_alternative<Received>(input);
   const Result<void> result = replica_.step(now, std::move(input));
-  if (!result.ok()) log::error("step_failed", {{"error", result.error().message()}});
+  if (!result.ok()) telemetry::error("step_failed", {{"error", result.error().message()}});
   carry_out(now);
   if (frees) retry_parked(now);
 }
@@ -754,11 +754,11 @@ void Node::carry_out(const Moment& now) {
       std::exchange(import_, nullptr)->set_value(imported->stored);
     } else if (auto* replicated = std::get_if<Replicated>(&*output)) {
       const auto appended = static_cast<UtcMicros>(replicated->hlc.millis() * 1000);
-      if (log::enabled(log::Level::debug)) {
-        log::debug("replicated", {{"log", replicated->log.to_string()},
-                                  {"last", replicated->last},
-                                  {"readings", replicated->readings},
-                                  {"durable_us", now.utc}});
+      if (telemetry::enabled(telemetry::Level::debug)) {
+        telemetry::debug("replicated", {{"log", replicated->log.to_string()},
+                                        {"last", replicated->last},
+                                        {"readings", replicated->readings},
+                                        {"durable_us", now.utc}});
       }
       // Notify the listener even if the entries hold no readings. They may record when a device
       // booted, which gives its earlier readings a UTC time.
@@ -811,8 +811,9 @@ void Node::steer_link() {
   if (std::exchange(link_trouble_, trouble) == trouble) return;
   std::vector<Problem> problems = link_problems(trouble);
   for (const Problem& each : problems) {
-    log::event(each.severity == Problem::Severity::notice ? log::Level::info : log::Level::warn,
-               "link_problem", {{"code", each.code}, {"detail", each.cause}});
+    telemetry::event(each.severity == Problem::Severity::notice ? telemetry::Level::info
+                                                                : telemetry::Level::warn,
+                     "link_problem", {{"code", each.code}, {"detail", each.cause}});
   }
   problems_.set("link", std::move(problems));
 }
@@ -845,12 +846,13 @@ void Node::send(const Send& send) {
     if (retained && !sent.ok() && sent.error().code != Errc::not_connected)
       unsent_[topic] = send.payload;
     if (!sent.ok()) {
-      log::debug("publish_failed", {{"message", send.message}, {"error", sent.error().message()}});
+      telemetry::debug("publish_failed",
+                       {{"message", send.message}, {"error", sent.error().message()}});
       continue;
     }
     estimated_bytes_ += topic.size() + send.payload.size() + kHeaderBytes;
-    log::debug("sent",
-               {{"topic", topic}, {"message", send.message}, {"bytes", send.payload.size()}});
+    telemetry::debug("sent",
+                     {{"topic", topic}, {"message", send.message}, {"bytes", send.payload.size()}});
   }
 }
 
@@ -862,7 +864,7 @@ void Node::send_retained() {
     const Result<void> sent = transport_->publish(topic, payload, {.qos = 1, .retain = true});
     if (sent.ok() || sent.error().code == Errc::not_connected) continue;  // LinkUp sends it again
     if (sent.error().code == Errc::backpressure) return;
-    log::warn("publish_failed", {{"topic", topic}, {"error", sent.error().message()}});
+    telemetry::warn("publish_failed", {{"topic", topic}, {"error", sent.error().message()}});
   }
 }
 
@@ -886,7 +888,8 @@ std::vector<Transport::Subscription> Node::all_subscriptions() const {
 
 void Node::mute(const Muted::Writer& writer, const std::string& topic) {
   mutes_ += 1;
-  log::event(log::Level::warn, "node_muted", {{"node", writer.node.to_string()}, {"topic", topic}});
+  telemetry::event(telemetry::Level::warn, "node_muted",
+                   {{"node", writer.node.to_string()}, {"topic", topic}});
   listens_anew_ = true;
 }
 
@@ -947,8 +950,8 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
   if (!repeated) return;
   const bool good =
       notice.kind == Notice::Kind::reduced || (event && event->kind != Event::Kind::error);
-  log::event(good ? log::Level::info : log::Level::warn, name,
-             {{"node", peer}, {"detail", notice.detail}, {"repeated", *repeated}});
+  telemetry::event(good ? telemetry::Level::info : telemetry::Level::warn, name,
+                   {{"node", peer}, {"detail", notice.detail}, {"repeated", *repeated}});
 }
 
 }  // namespace dunlin::node

@@ -2,6 +2,7 @@
 
 #include <memory>
 
+#include "common/query/series_names.h"
 #include "common/series/rollups/totals.h"
 
 // The aggregates of SQL, InfluxQL, /v1/series, charts and export. Each file in aggregates/ defines

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/query/series_names.h"
 #include "common/series/metadata.h"
 #include "common/series/scan/series_set.h"
 

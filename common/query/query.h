@@ -16,6 +16,13 @@
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
+namespace dunlin::series {
+struct Archive;
+class Catalog;
+struct Snapshot;
+struct ReadSet;
+}  // namespace dunlin::series
+
 namespace dunlin::query {
 
 // Reasons of `invalid_argument` for a query. The payload of kNoSuchTable has the member `name`.
@@ -24,11 +31,6 @@ inline constexpr const char* kNoSuchColumn = "no_such_column";
 inline constexpr const char* kSyntaxError = "syntax_error";
 
 using Table = SqlResult;
-
-struct Archive;
-class Catalog;
-struct Snapshot;
-struct ReadSet;
 
 // The columns of Reader::series(). From `values` on, there is one for each aggregate of the
 // request. With `auto`, a last column names the aggregate that it stands for.

@@ -177,7 +177,7 @@ bool Condition::put(FieldValues& values, std::size_t subject, TimedValue timed) 
     const auto takes_numbers = [subject](const Comparison& each) {
       return each.subject == subject && !takes_texts(each);
     };
-    const std::optional<double> meant = query::number_in_text(*spelled);
+    const std::optional<double> meant = series::number_in_text(*spelled);
     if (meant && std::ranges::any_of(comparisons, takes_numbers)) timed.value = *meant;
   }
   if (const auto* const whole = std::get_if<std::int64_t>(&timed.value))

@@ -14,16 +14,17 @@ constexpr std::size_t kCursorBytesMax = 512 << 10;
 
 // The fields of one stream that a condition tests.
 struct TestedFields {
-  query::ChosenFields chosen;
+  series::ChosenFields chosen;
   std::vector<std::size_t> subjects = {};  // for each chosen column
 };
 
-std::vector<TestedFields> tested_fields(const query::Catalog& catalog, const Condition& condition) {
+std::vector<TestedFields> tested_fields(const series::Catalog& catalog,
+                                        const Condition& condition) {
   std::vector<TestedFields> all;
   for (const auto& [name, stream] : catalog.streams()) {
     TestedFields tested{{&stream, {}}};
     for (std::size_t i = 0; i < stream.columns.size() && condition.concerns(name); ++i) {
-      const query::Catalog::Column& column = stream.columns[i];
+      const series::Catalog::Column& column = stream.columns[i];
       const auto subject =
           condition.subject_of(name, column.declared.empty() ? column.name : column.declared);
       if (!subject || !column.is_field || column.name == kNanosField) continue;
@@ -53,7 +54,7 @@ query::SeriesRequest series_request(const Selection& request, const TestedFields
   made.time_min = request.from;
   made.time_max = request.to;
   made.label = [&condition = request.condition, &stream, is_wanted = std::move(is_wanted)](
-                   const query::SeriesName& name) -> Result<std::optional<std::string>> {
+                   const series::SeriesName& name) -> Result<std::optional<std::string>> {
     const Tags tags = condition.series_tags(stream, tags_of_series(name.tags));
     const SeriesId id{std::string(name.node), series_key(tags)};
     std::optional<std::string> label;
@@ -66,7 +67,7 @@ query::SeriesRequest series_request(const Selection& request, const TestedFields
 // Reads the readings of one stream, one at a time.
 class StreamCursor {
  public:
-  StreamCursor(query::Snapshot& context, query::SeriesRequest request, const TestedFields& tested)
+  StreamCursor(series::Snapshot& context, query::SeriesRequest request, const TestedFields& tested)
       : tested_(tested),
         readings_(context, std::move(request), tested.chosen, {.bytes_max = kCursorBytesMax}) {}
 
@@ -96,14 +97,14 @@ class StreamCursor {
 
  private:
   const TestedFields& tested_;
-  query::SeriesCursor readings_;
+  series::SeriesCursor readings_;
   const std::string* label_ = nullptr;
-  const query::Batch* batch_ = nullptr;
+  const series::Batch* batch_ = nullptr;
   std::size_t index_ = 0;
 };
 
 // Merges streams whose series with equal tags count as one.
-Result<void> read_together(query::Snapshot& context, const Selection& request,
+Result<void> read_together(series::Snapshot& context, const Selection& request,
                            std::span<const TestedFields> streams, const VisitSample& visit) {
   std::deque<StreamCursor> cursors;
   for (const TestedFields& each : streams) {
@@ -137,7 +138,7 @@ Result<void> read_together(query::Snapshot& context, const Selection& request,
   }
 }
 
-Result<void> read_newest(query::Snapshot& context, const Selection& request,
+Result<void> read_newest(series::Snapshot& context, const Selection& request,
                          const TestedFields& tested, LastValues& state) {
   std::size_t found = state.series.size();
   const auto has_room = [&](const SeriesId& id) {
@@ -148,17 +149,17 @@ Result<void> read_newest(query::Snapshot& context, const Selection& request,
     return fits;
   };
   // The mean of withheld readings says nothing about a limit.
-  query::SeriesCursor cursor(
+  series::SeriesCursor cursor(
       context, series_request(request, tested, has_room), tested.chosen,
-      {.order = query::SeriesCursor::Order::latest, .joined = true, .raw_only = true});
+      {.order = series::SeriesCursor::Order::latest, .joined = true, .raw_only = true});
   while (true) {
     DUNLIN_ASSIGN(const bool more, cursor.next_group());
     if (!more) return {};
-    const query::Series* const newest = cursor.group().front();
+    const series::Series* const newest = cursor.group().front();
     const SeriesId id = id_in(newest->label);
-    const std::span<const query::NearValue> points = cursor.latest(*newest);
+    const std::span<const series::NearValue> points = cursor.latest(*newest);
     for (std::size_t i = 0; i < points.size(); ++i) {
-      const query::Point& last = points[i];
+      const series::Point& last = points[i];
       FieldValues values;
       if (!request.condition.put(values, tested.subjects[i], {last.time, last.value})) continue;
       auto series = state.series.find(id);
@@ -172,49 +173,49 @@ Result<void> read_newest(query::Snapshot& context, const Selection& request,
   }
 }
 
-Result<void> count_readings(query::Snapshot& context, const Selection& request,
+Result<void> count_readings(series::Snapshot& context, const Selection& request,
                             const TestedFields& tested, LastValues& state) {
   query::SeriesRequest counting = series_request(
       request, tested, [&](const SeriesId& id) { return state.series.contains(id); });
   // Whole days let the scan use summaries.
   counting.time_min = request.from / kUtcDay * kUtcDay;
-  counting.time_max = query::ScanFilter::kHighest;
+  counting.time_max = series::ScanFilter::kHighest;
   query::AggregateScan scan(context, counting, tested.chosen);
   while (true) {
     DUNLIN_ASSIGN(const query::GroupBuckets* const counted, scan.next());
     if (counted == nullptr) return {};
     std::int64_t& readings = state.series.at(id_in(counted->label)).readings;
-    for (const query::Totals& totals : counted->totals)
+    for (const series::Totals& totals : counted->totals)
       readings = std::max(readings, static_cast<std::int64_t>(totals.count));
   }
 }
 
 // Calls `read` with a catalog that treats a replaced board and its successor as two devices.
-Result<void> with_boards_apart(query::Snapshot& context,
-                               const std::function<Result<void>(query::Snapshot&)>& read) {
-  query::Replacements only_names;
-  for (const query::Catalog::Log& log : context.catalog->logs()) {
+Result<void> with_boards_apart(series::Snapshot& context,
+                               const std::function<Result<void>(series::Snapshot&)>& read) {
+  series::Replacements only_names;
+  for (const series::Catalog::Log& log : context.catalog->logs()) {
     if (log.node != log.log.node.to_string()) only_names.names[log.node] = log.name;
   }
   if (only_names.names.empty()) return read(context);
-  const auto corrections = std::make_shared<query::Corrections>(context.catalog->corrections());
-  DUNLIN_ASSIGN(const auto catalog, query::Catalog::load(*context.db, only_names, corrections));
-  query::Snapshot apart = context;
+  const auto corrections = std::make_shared<series::Corrections>(context.catalog->corrections());
+  DUNLIN_ASSIGN(const auto catalog, series::Catalog::load(*context.db, only_names, corrections));
+  series::Snapshot apart = context;
   apart.catalog = catalog.get();
   return read(apart);
 }
 
 Result<void> scan_selection(query::Reader& reader, const Selection& selection,
-                            const std::function<Result<void>(query::Snapshot&)>& read) {
+                            const std::function<Result<void>(series::Snapshot&)>& read) {
   if (selection.from > selection.to) return {};
-  return reader.scan(selection.time_max, [&](query::Snapshot& context) {
+  return reader.scan(selection.time_max, [&](series::Snapshot& context) {
     return selection.boards_apart ? with_boards_apart(context, read) : read(context);
   });
 }
 
 }  // namespace
 
-std::string mismatch_of(const Condition& condition, const query::Catalog& catalog) {
+std::string mismatch_of(const Condition& condition, const series::Catalog& catalog) {
   std::vector<std::set<std::string>> tags(condition.subjects.size());
   std::vector<bool> found(tags.size());
   for (const auto& [name, stream] : catalog.streams()) {
@@ -222,7 +223,7 @@ std::string mismatch_of(const Condition& condition, const query::Catalog& catalo
       const auto subject = condition.subject_of(name, stream.columns[i].name);
       if (!subject || found[*subject]) continue;
       found[*subject] = true;
-      for (const query::Catalog::Column& column : stream.columns) {
+      for (const series::Catalog::Column& column : stream.columns) {
         if (column.is_tag) tags[*subject].insert(column.name);
       }
     }
@@ -238,7 +239,7 @@ std::string mismatch_of(const Condition& condition, const query::Catalog& catalo
 
 Result<LastValues> read_last_values(query::Reader& reader, const Selection& selection) {
   LastValues last;
-  const auto read = [&](query::Snapshot& context) -> Result<void> {
+  const auto read = [&](series::Snapshot& context) -> Result<void> {
     for (const TestedFields& tested : tested_fields(*context.catalog, selection.condition)) {
       DUNLIN_TRY(read_newest(context, selection, tested, last));
       if (selection.counts) DUNLIN_TRY(count_readings(context, selection, tested, last));
@@ -251,7 +252,7 @@ Result<LastValues> read_last_values(query::Reader& reader, const Selection& sele
 
 Result<void> read_samples(query::Reader& reader, const Selection& selection,
                           const VisitSample& visit) {
-  return scan_selection(reader, selection, [&](query::Snapshot& context) -> Result<void> {
+  return scan_selection(reader, selection, [&](series::Snapshot& context) -> Result<void> {
     const std::vector<TestedFields> streams = tested_fields(*context.catalog, selection.condition);
     if (!selection.condition.any_stream) return read_together(context, selection, streams, visit);
     for (const TestedFields& each : streams)

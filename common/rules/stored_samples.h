@@ -32,7 +32,7 @@ struct Selection {
 };
 
 // Returns why no series can have all fields of a condition, or "".
-std::string mismatch_of(const Condition& condition, const query::Catalog& catalog);
+std::string mismatch_of(const Condition& condition, const series::Catalog& catalog);
 
 struct LastValues {
   struct OfSeries {

@@ -5,7 +5,7 @@
 
 #include "common/series/warnings/long_integers.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 void ValueColumn::add_to(Totals& totals, std::size_t begin, std::size_t end) const {
   for (std::size_t next = begin + 1; begin < end; begin = next++) {
@@ -131,4 +131,4 @@ std::size_t Batch::bytes() const {
   return total;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -6,7 +6,7 @@
 #include "common/series/rollups/totals.h"
 
 // What a SeriesCursor delivers.
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Says where a reading comes from.
 struct Provenance {
@@ -142,4 +142,4 @@ struct Batch {
   std::size_t bytes() const;  // of the readings
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -24,7 +24,7 @@
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -995,4 +995,4 @@ const Catalog::Shape* Catalog::definition(const NodeId& node, Epoch epoch, std::
                                                                          : nullptr;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -18,7 +18,7 @@
 #include "common/series/corrections/replacements.h"
 #include "common/storage/sqlite.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 struct CorrectionCache;
 
@@ -280,4 +280,4 @@ class Catalog {
   mutable std::unique_ptr<CorrectionCache> correction_cache_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -6,7 +6,7 @@
 #include "common/series/warnings/hidden_columns.h"
 #include "common/series/warnings/repeats.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -305,4 +305,4 @@ Result<bool> SeriesCursor::next_by_series() {
   return true;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

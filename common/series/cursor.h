@@ -3,7 +3,7 @@
 #include "common/series/scan/latest.h"
 #include "common/series/scan/merger.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 struct PeriodSummary;
 
@@ -131,4 +131,4 @@ class SeriesCursor {
   enum class Stage { before, within, done } stage_ = Stage::before;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -3,7 +3,7 @@
 #include "common/base/text.h"
 #include "common/series/warnings/long_integers.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 std::optional<double> number_in_text(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
@@ -42,4 +42,4 @@ std::optional<std::int64_t> mantissa_of(double number, std::uint8_t decimals) {
   return decimal_value(mantissa, decimals) == number ? std::optional(mantissa) : std::nullopt;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -5,7 +5,7 @@
 #include "common/series/scan/segment_rows.h"
 
 // What a stored cell means. docs/reference/sql.md, "Words among numbers", has the rules for users.
-namespace dunlin::query {
+namespace dunlin::series {
 
 // The `decimals` of a number that is not a fixed-point decimal.
 inline constexpr std::uint8_t kNoDecimals = 255;
@@ -87,4 +87,4 @@ inline Value stored_value(const FieldColumn& column, std::size_t row, const Fiel
 // Returns number * 10^decimals as an integer, or nothing if the conversion would lose precision.
 std::optional<std::int64_t> mantissa_of(double number, std::uint8_t decimals);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -11,7 +11,7 @@
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -321,4 +321,4 @@ std::optional<std::vector<StateName>> states_from_json(std::string_view text) {
   return field.states;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -9,7 +9,7 @@
 #include "common/series/corrections/correction.h"
 #include "dunlin/stream.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // What people say about fields and sensors in the table fleet_metadata. It overrides what sources
 // declare (docs/reference/http.md, "Metadata"). All names are those that queries show, because the
@@ -78,4 +78,4 @@ bool names_a_direction(std::string_view field);
 std::string states_json(const std::vector<StateName>& states);
 std::optional<std::vector<StateName>> states_from_json(std::string_view text);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -7,7 +7,7 @@
 #include "common/core/log/tags.h"
 #include "common/series/selector.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // One reading, with the values that SQL gives for it.
 struct Reading {
@@ -31,4 +31,4 @@ inline bool has_tags(const Reading& reading, const std::vector<TagCondition>& co
   });
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -13,7 +13,7 @@
 #include "common/storage/log_file.h"
 #include "common/storage/meta.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -371,4 +371,4 @@ Result<std::string> RetentionWatch::begin_import(const std::string& database,
   return tag;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -12,7 +12,7 @@
 
 // The rules that say how long gateways keep readings (docs/internals/history.md, "Who sets
 // retention").
-namespace dunlin::query {
+namespace dunlin::series {
 
 // How long the readings of a series stay. A duration of 0 means for ever.
 struct Keep {
@@ -121,4 +121,4 @@ class RetentionWatch {
   Rules rules_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

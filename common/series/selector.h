@@ -11,7 +11,7 @@
 #include "common/core/log/tags.h"
 #include "dunlin/sql.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 using Value = SqlValue;
 
@@ -74,4 +74,4 @@ struct Selector {
   TimeSpan range() const { return {time_min, time_max}; }
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -7,7 +7,7 @@
 #include <mutex>
 #include <string>
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Returns the one T that all present users of a file share. Keep the file open while you hold it.
 // Thread-safe.
@@ -24,4 +24,4 @@ std::shared_ptr<T> shared_for_file(const std::string& path) {
   return known != nullptr ? known : fresh;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -7,7 +7,7 @@
 #include "common/series/scan/archive.h"
 #include "common/series/warnings/read_set.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 class Metadata;
 class ScanCache;
@@ -49,4 +49,4 @@ struct Snapshot {
   }
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -7,7 +7,7 @@
 #include "common/series/retention.h"
 
 // The lines that tell a user what a snapshot lacks, and what its restore will do.
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Returns a warning for each folder of a file sink within a data directory.
 inline std::string omitted_files_note(const std::filesystem::path& data_dir) {
@@ -45,4 +45,4 @@ inline std::string snapshot_note(const std::filesystem::path& data_dir) {
   return note + omitted_files_note(data_dir);
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

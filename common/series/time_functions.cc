@@ -6,7 +6,7 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -93,4 +93,4 @@ Result<void> register_time_functions(storage::Connection& db) {
   return {};
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -2,7 +2,7 @@
 
 #include "common/storage/sqlite.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Registers SQL time functions. Timestamps (UTC) and durations are in microseconds:
 //
@@ -15,4 +15,4 @@ namespace dunlin::query {
 // needed if the text has a UTC offset. NULL input yields NULL; unparsable text is an error.
 Result<void> register_time_functions(storage::Connection& db);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 Result<void> may_write(const TableDefinition& table, const Author& author, const NodeId& node,
                        const std::vector<Value>& key) {
@@ -35,4 +35,4 @@ UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time,
   return table.rule == RowRule::gateways && role != Role::agent ? own + kGatewayStamps : own;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -5,7 +5,7 @@
 
 #include "common/tables/change.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 enum class Role : std::uint8_t { agent, gateway, fleet_operator };
 
@@ -45,4 +45,4 @@ Result<void> may_write(const TableDefinition& table, const Author& author, const
 // gateway's timestamps exceed those of all agents.
 UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time, const Change::Row& row);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -4,7 +4,7 @@
 
 #include "common/core/log/limits.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -210,4 +210,4 @@ Result<Change> decode_change(ByteView cbor) {
   return change;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -7,7 +7,7 @@
 #include "common/core/codec/table_ops.h"
 #include "common/tables/definition.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // The table changes of one transaction. The log stores them as one operation with opcode 4
 // (docs/internals/tables.md).
@@ -69,4 +69,4 @@ TableOp encode_change(const Change& change);
 // Decodes and validates a change. Returns `unsupported` if it uses a newer format.
 Result<Change> decode_change(ByteView cbor);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -335,4 +335,4 @@ Result<void> ChangeApplier::list_twins(Table& table, const std::vector<Value>& k
   return {};
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

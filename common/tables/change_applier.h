@@ -6,7 +6,7 @@
 #include "common/tables/access.h"
 #include "common/tables/store.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Applies the changes of one log to the tables, inside a transaction of the caller.
 class ChangeApplier {
@@ -77,4 +77,4 @@ class ChangeApplier {
   std::set<std::uint32_t> outdated_;  // tables whose watchers were told to read them again
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

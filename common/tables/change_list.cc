@@ -1,6 +1,6 @@
 #include "common/tables/change_list.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -69,4 +69,4 @@ Result<void> ChangeList::insert(std::string_view table, ByteView before, ByteVie
   return db_->run(trim);
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -2,10 +2,10 @@
 
 #include "common/tables/schema.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Records recent row changes in the table dunlin_changes, so that programs can watch tables through
-// table::ChangeReader. Call its methods inside the transaction that changes the rows.
+// tables::ChangeReader. Call its methods inside the transaction that changes the rows.
 class ChangeList {
  public:
   explicit ChangeList(storage::Connection& db) : db_(&db) {}
@@ -37,4 +37,4 @@ class ChangeList {
   Bytes before_, after_;  // the encoded row before and after the current change
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

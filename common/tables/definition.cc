@@ -7,7 +7,7 @@
 #include "common/base/utf8.h"
 #include "common/tables/operator_mark.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -377,4 +377,4 @@ Result<Definition> decode_definition(CborReader& reader) {
   return definition;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

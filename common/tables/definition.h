@@ -8,7 +8,7 @@
 
 #include "common/tables/value.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // A schema follows from a set of definitions, in whatever order they arrive. Definitions never
 // change. To drop or rename something, a node adds an Alteration (docs/internals/tables.md).
@@ -124,4 +124,4 @@ bool fits(Type type, const Value& value);
 bool fits_key(Type type, const Value& value);
 std::string_view to_string(Type type);  // the type's name in SQL
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

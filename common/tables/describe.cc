@@ -4,7 +4,7 @@
 
 #include "common/tables/store.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -99,4 +99,4 @@ std::vector<RowText> describe(const Change& change, const Author& author, Schema
   return rows;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

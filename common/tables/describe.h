@@ -3,7 +3,7 @@
 #include "common/tables/access.h"
 #include "common/tables/schema.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 struct RowText {
   std::string table;
@@ -15,4 +15,4 @@ struct RowText {
 // unknown tables, and flags rows that the author may not write.
 std::vector<RowText> describe(const Change& change, const Author& author, Schema& schema);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

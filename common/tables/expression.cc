@@ -7,7 +7,7 @@
 #include "common/tables/guard.h"
 #include "common/tables/sql_text.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -137,4 +137,4 @@ std::string with_names(std::string_view text, const std::vector<std::string>& na
   return out + std::string(text.substr(copied));
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -6,7 +6,7 @@
 #include "common/storage/sandbox.h"
 #include "common/tables/definition.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // A deterministic expression over one row: that of a fill or a CHECK.
 struct Expression {
@@ -59,4 +59,4 @@ Result<void> bind_columns(std::string_view expression, const std::string& table,
 // Undoes bind_columns(). `names` has the name of each operand.
 std::string with_names(std::string_view text, const std::vector<std::string>& names);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

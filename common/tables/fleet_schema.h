@@ -6,7 +6,7 @@
 // has only constants, because every node with tables creates them. fleet_tables.h reads and writes
 // the rows.
 
-namespace dunlin::fleet {
+namespace dunlin::tables {
 
 struct FleetTable {
   std::string_view name;
@@ -79,4 +79,4 @@ inline constexpr FleetTable kFleetTables[] = {
 // The node that takes a write fills this column with the user's name, whatever the statement says.
 inline constexpr std::string_view kRequestedByColumn = "requested_by";
 
-}  // namespace dunlin::fleet
+}  // namespace dunlin::tables

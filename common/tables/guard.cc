@@ -1,6 +1,6 @@
 #include "common/tables/guard.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -99,4 +99,4 @@ bool Guard::allows(const storage::Sandbox::Action& action) {
   return false;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -10,7 +10,7 @@
 #include "common/tables/recorder.h"
 #include "dunlin/result.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // The error of a write that only a gateway with [consensus] can make, and its reason.
 inline constexpr const char* kNeedsConsensus = "needs_consensus";
@@ -59,4 +59,4 @@ class Guard {
   std::optional<Error> reason_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

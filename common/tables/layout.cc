@@ -5,7 +5,7 @@
 #include "common/base/text.h"
 #include "common/storage/views.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -266,4 +266,4 @@ Result<void> lay_out(storage::Sandbox& db, const TableList& former, const Schema
   return {};
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -4,7 +4,7 @@
 
 // Turns a Schema into SQLite's own tables, indexes and views.
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Changes the SQLite tables from `former` to those of `schema`, and keeps their rows. Foreign keys
 // must be off. Also rewrites the table `dunlin_schema`, which shows the schema as a user writes it.
@@ -18,4 +18,4 @@ std::string orphans_query(const Table& table, const Table::ForeignKey& key, cons
 // Returns the error for a local write that would make an orphan.
 Error orphan_error();
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

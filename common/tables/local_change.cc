@@ -8,7 +8,7 @@
 #include "common/tables/fleet_schema.h"
 #include "common/tables/layout.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -257,7 +257,7 @@ Result<void> LocalChange::keep_filled(Row& row, Change::Row& out) {
 
 Result<void> LocalChange::record_user(const std::string& user) {
   for (Row& row : rows_) {
-    std::optional<std::size_t> column = row.table->column(fleet::kRequestedByColumn);
+    std::optional<std::size_t> column = row.table->column(kRequestedByColumn);
     if (user.empty() || row.action == SQLITE_DELETE || !row.table->built_in() || !column) continue;
     Value value(user);
     // A rollout keeps the name of the user who started it, so its reason names who stopped it.
@@ -367,4 +367,4 @@ std::optional<Value> LocalChange::stamp_cell(Row& row, std::size_t column, const
   return after;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

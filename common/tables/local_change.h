@@ -4,7 +4,7 @@
 #include "common/tables/recorder.h"
 #include "common/tables/store.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Converts the rows modified by local SQL statements into a Change for replication. Also stores the
 // timestamps that resolve later conflicts on these rows.
@@ -61,4 +61,4 @@ class LocalChange {
   std::vector<Row> rows_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -5,7 +5,7 @@
 #include "common/core/codec/varint.h"
 #include "common/tables/change.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -242,4 +242,4 @@ Result<RowState> decode_row_state(ByteView bytes) {
   return state;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -7,7 +7,7 @@
 #include "common/core/log/log_id.h"
 #include "common/tables/definition.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Merges concurrent changes to one row, in memory (docs/internals/tables.md, "How rows merge").
 // Merging is order-independent and idempotent, so nodes that receive the same changes converge.
@@ -99,4 +99,4 @@ struct Loss {
 bool merge_row(const MergeRules& rules, const IncomingRow& in, RowState& state,
                std::vector<Value>& values, std::vector<Loss>& losses);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

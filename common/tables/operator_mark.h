@@ -2,7 +2,7 @@
 
 #include "common/tables/definition.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // A node with the operator's rights sets this bit in the `number` of its views and foreign keys,
 // and readers refuse it from others. The author itself cannot serve as the mark, because the
@@ -23,4 +23,4 @@ inline Alteration with_operator_mark(Alteration change) {
   return change;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

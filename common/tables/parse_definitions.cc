@@ -9,7 +9,7 @@
 // To parse a schema statement, we run it in an empty in-memory database and inspect the result with
 // PRAGMAs. A tokeniser finds what PRAGMAs do not report, including Dunlin's WRITERS and MERGE.
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -609,4 +609,4 @@ std::vector<Definition> parse_fills(std::string_view sql, const Schema& schema,
   return out;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -4,7 +4,7 @@
 
 #include "common/tables/schema.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Turns one CREATE, ALTER TABLE or DROP into the definitions that `schema` lacks for it. Returns
 // `invalid_argument` for SQL that cannot merge, and `exists` for a name that is taken. Accepts two
@@ -18,4 +18,4 @@ Result<std::vector<Definition>> parse_definitions(std::string_view sql, const Sc
 std::vector<Definition> parse_fills(std::string_view sql, const Schema& schema,
                                     const std::set<DefinitionId>& fresh);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -1,6 +1,6 @@
 #include "common/tables/recorder.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -86,4 +86,4 @@ void Recorder::on_change(int action, const char* name) {
   last_id_ = table->definition.has_id() ? std::optional(row.key[0].number) : std::nullopt;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

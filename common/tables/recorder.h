@@ -6,7 +6,7 @@
 
 #include "common/tables/schema.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // What one statement of a write assigns. A column counts as written if the statement names it, even
 // if its value stays the same. Otherwise such a write would lose against an earlier one elsewhere.
@@ -65,4 +65,4 @@ class Recorder {
   std::optional<std::int64_t> last_id_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

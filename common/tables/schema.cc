@@ -9,7 +9,7 @@
 #include "common/tables/fleet_schema.h"
 #include "common/tables/operator_mark.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -20,8 +20,8 @@ using Kind = Alteration::Kind;
 constexpr std::size_t kColumnsMax = 1900;
 
 // Returns null unless the table is one of those that manage the fleet.
-const fleet::FleetTable* as_fleet_table(const Table& table) {
-  for (const fleet::FleetTable& each : fleet::kFleetTables) {
+const FleetTable* as_fleet_table(const Table& table) {
+  for (const FleetTable& each : kFleetTables) {
     if (table.built_in() && each.name == table.definition.name) return &each;
   }
   return nullptr;
@@ -63,12 +63,12 @@ Table* find_in(const TableList& tables, const Matches& matches) {
 }  // namespace
 
 bool Table::is_register() const {
-  if (const fleet::FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;
+  if (const FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;
   return built_in() && name == "kv";
 }
 
 Track Table::track() const {
-  const fleet::FleetTable* const fleet = as_fleet_table(*this);
+  const FleetTable* const fleet = as_fleet_table(*this);
   return fleet != nullptr && !fleet->reaches_devices ? kManagementTrack : kTablesTrack;
 }
 
@@ -570,4 +570,4 @@ Result<bool> Schema::add(const Definition& added, UtcMicros time) {
   return true;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

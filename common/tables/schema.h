@@ -10,7 +10,7 @@
 #include "common/tables/merge.h"
 #include "common/tables/sql_text.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // A replicated table as all known definitions shape it. In SQL, the key columns come first. The
 // other columns follow in the order of their creation times, which is the same on every node.
@@ -152,4 +152,4 @@ class Schema {
   std::vector<Alteration> migrations_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

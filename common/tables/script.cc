@@ -10,7 +10,7 @@
 #include "common/tables/parse_definitions.h"
 #include "common/tables/tables.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Runs the statements one after the other, and gathers one Change. Other nodes apply its
 // definitions first and its rows afterwards. If it has both, this node undoes the statements and
@@ -424,4 +424,4 @@ Result<Written> Tables::define(std::string_view sql, UtcMicros now,
   return finish(Script(*this, script, now).run());
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

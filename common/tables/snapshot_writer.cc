@@ -6,7 +6,7 @@
 #include "common/core/log/limits.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Packs schema definitions and cells into log operations, and queues each operation once it is
 // full.
@@ -191,4 +191,4 @@ Result<void> SnapshotWriter::add_row(RowState& state, std::uint32_t log) {
   return {};
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -8,7 +8,7 @@
 #include "common/tables/access.h"
 #include "common/tables/store.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Builds a snapshot of a node's table writes that are still in effect, which lets
 // the node delete its older log entries. It contains cell values, counter totals and row deletions.
@@ -45,4 +45,4 @@ class SnapshotWriter {
   bool begun_ = false, read_all_ = false;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 using storage::Word;
 using storage::words_of;
@@ -94,4 +94,4 @@ std::string quoted_list(const std::vector<std::string>& names) {
   return list;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

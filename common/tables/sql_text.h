@@ -10,7 +10,7 @@
 
 // Functions that look at the text of SQL statements.
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Splits SQL into statements, and strips the semicolons and surrounding comments.
 std::vector<std::string_view> split_statements(std::string_view sql);
@@ -46,4 +46,4 @@ std::string sql_name(const std::string& name);
 // Returns names that contain no quotes as `"a", "b"`.
 std::string quoted_list(const std::vector<std::string>& names);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -10,7 +10,7 @@
 #include "common/storage/views.h"
 #include "common/tables/operator_mark.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 using storage::Connection;
 using storage::loaded;
@@ -393,4 +393,4 @@ Result<void> Store::add_conflict(const Conflict& conflict) {
   return db_.run(trim);
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

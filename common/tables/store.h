@@ -10,7 +10,7 @@
 #include "common/tables/schema.h"
 #include "dunlin/event.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Records which entries of a log have been applied to the tables.
 struct LogCursor : storage::Cursor {
@@ -135,4 +135,4 @@ class Store {
 
 std::string key_text(const std::vector<Value>& key);  // formats a key for display
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -5,7 +5,7 @@
 #include "common/tables/layout.h"
 #include "common/tables/store.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -192,4 +192,4 @@ Result<Store::Settled> Store::settle() {
   return settled;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -9,7 +9,7 @@
 #include "common/tables/fleet_schema.h"
 #include "common/tables/parse_definitions.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -58,7 +58,7 @@ Result<void> Tables::prepare() {
   for (const Track track : {kTablesTrack, kManagementTrack})
     DUNLIN_TRY(store_->number_of({self_.log.node, self_.log.epoch, track}));
   std::vector<std::string_view> built_in{kKeyValueTable};
-  for (const fleet::FleetTable& table : fleet::kFleetTables) built_in.push_back(table.definition);
+  for (const FleetTable& table : kFleetTables) built_in.push_back(table.definition);
   for (const std::string_view sql : built_in) {
     DUNLIN_ASSIGN(const std::vector<Definition> definitions,
                   parse_definitions(sql, Schema(store_->db())));
@@ -138,7 +138,7 @@ SqlResult Tables::describe(const Written& written) {
   SqlResult result{{"table", "key", "change"}, {}};
   const Result<Change> change = decode_change(written.op ? ByteView(written.op->cbor) : ByteView());
   if (!change.ok()) return result;  // nothing changed
-  for (const RowText& row : table::describe(*change, self_, store_->schema()))
+  for (const RowText& row : tables::describe(*change, self_, store_->schema()))
     result.rows.push_back({row.table, row.key, row.change});
   return result;
 }
@@ -376,4 +376,4 @@ Result<void> Tables::apply_entries(const Author& author, std::span<const Entry> 
   return {};
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

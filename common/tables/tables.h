@@ -14,7 +14,7 @@
 #include "common/tables/snapshot_writer.h"
 #include "common/tables/types.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Stores replicated tables in one SQLite file. Other connections may read the file at any time, but
 // must not write to it. Not thread-safe. Starts no threads and does no network I/O.
@@ -40,7 +40,7 @@ class Tables {
                                               const TablesOptions& options);
   ~Tables();
 
-  // Starts recording row changes, so that programs can watch tables (table::ChangeReader). `mark`
+  // Starts recording row changes, so that programs can watch tables (tables::ChangeReader). `mark`
   // is a random session id.
   Result<void> list_changes(std::uint32_t mark, UtcMicros now) {
     return store_->changes().begin(mark, now);
@@ -214,4 +214,4 @@ class Tables {
   std::map<std::string, Prepared, std::less<>> statements_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

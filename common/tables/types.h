@@ -12,7 +12,7 @@
 
 // The arguments and results of the class Tables.
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // One or more statements of plain SQL, separated by semicolons. `values` fill the parameters ?1, ?2
 // and so on.
@@ -71,4 +71,4 @@ struct Applied {
   bool more = false;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -6,7 +6,7 @@
 
 #include "common/base/text.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -224,4 +224,4 @@ Result<std::vector<Value>> decode_key(ByteView cbor) {
   return key;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -11,7 +11,7 @@
 #include "common/core/codec/cbor.h"
 #include "dunlin/sql.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // An SQLite value. Values sort the same way on every node: null, integers, reals, text, blobs. An
 // integer never equals a real.
@@ -65,4 +65,4 @@ Result<Value> decode_value(CborReader& reader);
 Bytes encode_key(const std::vector<Value>& key);
 Result<std::vector<Value>> decode_key(ByteView cbor);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

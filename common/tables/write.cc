@@ -7,7 +7,7 @@
 #include "common/tables/local_change.h"
 #include "common/tables/tables.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -425,4 +425,4 @@ Result<void> Tables::run(Prepared& prepared) {
   return {};
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -65,7 +65,7 @@ Result<void> free_room(const Backups& backups, std::vector<fs::path> snapshots,
                        std::uint64_t bytes) {
   for (; bytes > 0 && !snapshots.empty(); snapshots.pop_back()) {
     bytes -= std::min(bytes, size_of_snapshots({&snapshots.back(), 1}));
-    log::warn("backup_deleted_early", {{"path", snapshots.back().string()}});
+    telemetry::warn("backup_deleted_early", {{"path", snapshots.back().string()}});
     DUNLIN_TRY(delete_snapshot(backups, snapshots.back()));
   }
   return {};
@@ -120,7 +120,7 @@ Result<void> Backups::save(const std::string& date, const std::stop_token& stop)
   DUNLIN_TRY(free_room(*this, dispensable(all), lacking));
   all = list();
   const Result<storage::KnownLosses> lost =
-      storage::save_snapshot(data_dir, unfinished, query::snapshot_note(data_dir), stop);
+      storage::save_snapshot(data_dir, unfinished, series::snapshot_note(data_dir), stop);
   if (!lost.ok()) {
     fs::remove_all(unfinished, error);
     return lost.error();

@@ -50,7 +50,7 @@ class NightlyBackup {
 
   void report(const Error& error) {
     failures_ += 1;
-    log::warn("backup_failed", {{"error", error.message()}});
+    telemetry::warn("backup_failed", {{"error", error.message()}});
     const std::string last =
         saved_ == 0 ? "No backup was found."
                     : "The last backup is from " + utc_second_text(saved_ * 1'000'000) + ".";

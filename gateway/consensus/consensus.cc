@@ -14,7 +14,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-using table::WriteOutcome;
+using tables::WriteOutcome;
 
 constexpr auto kAskEtcdEvery = std::chrono::milliseconds(500);
 // A query that wants current rows first queues a CONSENSUS REFRESH. At most this many refreshes may
@@ -44,18 +44,18 @@ Error perhaps_written(const std::string& why) {
 // the state that `head_` names. One etcd transaction then stores the changed rows, provided that
 // etcd's head still equals `head_`. Otherwise the gateway applies the writes that it has missed,
 // and runs the SQL again.
-class Consensus final : public table::Agreement {
+class Consensus final : public tables::Agreement {
  public:
   Consensus(const Etcd& etcd, const std::string& fleet, ConsensusHealth& health,
-            table::RunTableStep run_step)
+            tables::RunTableStep run_step)
       : ledger_(etcd, fleet, stop_.get_token()),
         health_(health),
         run_step_(std::move(run_step)),
         follower_([this] { follow(); }) {}
   ~Consensus() override { stop_.request_stop(); }
 
-  Result<WriteOutcome> write(const table::Sql& sql, bool dry) override {
-    const std::optional<std::string> command = table::consensus_command(sql.text);
+  Result<WriteOutcome> write(const tables::Sql& sql, bool dry) override {
+    const std::optional<std::string> command = tables::consensus_command(sql.text);
     if (command && (dry || (command != "refresh" && command != "recover"))) {
       return {Errc::invalid_argument,
               "use CONSENSUS REFRESH or CONSENSUS RECOVER, without a dry run"};
@@ -131,18 +131,18 @@ class Consensus final : public table::Agreement {
   template <typename T>
   Result<T> ask_copy(std::function<Result<T>(LocalCopy&)> ask) {
     const auto answer = std::make_shared<std::optional<T>>();
-    DUNLIN_TRY(change_copy([answer, ask](LocalCopy& copy) -> Result<table::Written> {
+    DUNLIN_TRY(change_copy([answer, ask](LocalCopy& copy) -> Result<tables::Written> {
       DUNLIN_ASSIGN(T value, ask(copy));
       answer->emplace(std::move(value));
-      return table::Written{};
+      return tables::Written{};
     }));
     return std::move(**answer);
   }
 
   Result<SharedTables::Written> change_copy(
-      std::function<Result<table::Written>(LocalCopy&)> step) {
+      std::function<Result<tables::Written>(LocalCopy&)> step) {
     Result<SharedTables::Written> written =
-        run_step_([step, id = copy_](table::Tables& tables) -> Result<table::Written> {
+        run_step_([step, id = copy_](tables::Tables& tables) -> Result<tables::Written> {
           LocalCopy& copy = LocalCopy::of(tables);
           if (id && copy.id() != id) return {kStartOver, "tables.db was opened again"};
           return step(copy);
@@ -166,8 +166,8 @@ class Consensus final : public table::Agreement {
   }
 
   // Applies changes that were read from etcd to the local tables, and appends them to our log.
-  Result<void> adopt(std::vector<table::Change> changes) {
-    const auto all = std::make_shared<const std::vector<table::Change>>(std::move(changes));
+  Result<void> adopt(std::vector<tables::Change> changes) {
+    const auto all = std::make_shared<const std::vector<tables::Change>>(std::move(changes));
     const auto taken = std::make_shared<std::size_t>();
     for (std::size_t next = 0; next < all->size(); next += *taken) {
       DUNLIN_ASSIGN(const SharedTables::Written written,
@@ -191,7 +191,7 @@ class Consensus final : public table::Agreement {
   }
 
   // Tries to store `change` in etcd as the write with the number `revision`.
-  Result<Ledger::News> append(table::Change change, std::uint64_t revision, bool halted) {
+  Result<Ledger::News> append(tables::Change change, std::uint64_t revision, bool halted) {
     const std::uint64_t lost_from = halted && head_.lost_from == 0 ? revision : head_.lost_from;
     return ledger_.append(head_, {{revision, security::random_u64(), cluster_, halted, lost_from},
                                   std::move(change)});
@@ -272,7 +272,7 @@ class Consensus final : public table::Agreement {
 
   // Tries the SQL on the local tables and rolls it back. Returns nothing if writes are halted, or
   // if the tables may differ from the state that `head_` names.
-  std::optional<Result<Proposal>> rehearse(const table::Sql& sql, bool dry) {
+  std::optional<Result<Proposal>> rehearse(const tables::Sql& sql, bool dry) {
     if (!copy_ || head_.halted) return std::nullopt;
     using Rehearsed = std::optional<Result<Proposal>>;
     Result<Rehearsed> rehearsed = ask_copy<Rehearsed>(
@@ -285,7 +285,7 @@ class Consensus final : public table::Agreement {
     return Result<Proposal>(nothing_written(rehearsed.error()));
   }
 
-  Result<WriteOutcome> decide(const table::Sql& sql, bool dry, Instant deadline) {
+  Result<WriteOutcome> decide(const tables::Sql& sql, bool dry, Instant deadline) {
     // The local tables may be outdated. So before we refuse a write, or report that it changes
     // nothing, we must have asked etcd for its head during this call. `current` records that.
     bool current = false;
@@ -352,11 +352,11 @@ class Consensus final : public table::Agreement {
     DUNLIN_ASSIGN(std::uint64_t revision, ask_copy<std::uint64_t>(&LocalCopy::revision_of_missing));
     revision = (std::max(revision, head_.revision) / kRevisionJump + 2) * kRevisionJump;
     while (head_.halted) {
-      DUNLIN_ASSIGN(table::Change change,
-                    ask_copy<table::Change>([next = ++revision](LocalCopy& copy) {
+      DUNLIN_ASSIGN(tables::Change change,
+                    ask_copy<tables::Change>([next = ++revision](LocalCopy& copy) {
                       return copy.snapshot_of_missing(next);
                     }));
-      for (const table::Change::Part& part : change.parts) rows += part.rows.size();
+      for (const tables::Change::Part& part : change.parts) rows += part.rows.size();
       const bool more = !change.parts.empty() || !change.definitions.empty();
       if (!more) {
         DUNLIN_ASSIGN(const bool confirmed, ask_copy<bool>(&LocalCopy::confirmed));
@@ -368,14 +368,14 @@ class Consensus final : public table::Agreement {
       if (!alone || !advanced)
         return {Errc::backpressure, "another gateway wrote meanwhile; run CONSENSUS RECOVER again"};
     }
-    log::warn("consensus_recovered", {{"rows", rows}, {"revision", revision}});
+    telemetry::warn("consensus_recovered", {{"rows", rows}, {"revision", revision}});
     return catch_up();
   }
 
   std::stop_source stop_;
   Ledger ledger_;
   ConsensusHealth& health_;
-  const table::RunTableStep run_step_;
+  const tables::RunTableStep run_step_;
 
   Head head_;            // the local tables have all writes up to this one, if `copy_` is set
   std::string cluster_;  // the id of the etcd cluster that answered last
@@ -393,10 +393,10 @@ class Consensus final : public table::Agreement {
 
 }  // namespace
 
-table::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
-                                        ConsensusHealth& health) {
+tables::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
+                                         ConsensusHealth& health) {
   if (!etcd) return {};
-  return [cluster = *etcd, fleet, &health](table::RunTableStep run_step) {
+  return [cluster = *etcd, fleet, &health](tables::RunTableStep run_step) {
     return std::make_unique<Consensus>(cluster, fleet, health, std::move(run_step));
   };
 }

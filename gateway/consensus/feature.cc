@@ -13,7 +13,7 @@ Feature consensus_feature(config::Table& root) {
               },
           .start = [=](Context& context) -> Result<void> {
             if (!etcd) return {};
-            context.agreed_writes_max = table::Agreement::kWaitingMax;
+            context.agreed_writes_max = tables::Agreement::kWaitingMax;
             context.on_metrics(std::bind_front(&ConsensusHealth::add_metrics, health));
             context.on_status(std::bind_front(&ConsensusHealth::add_problems, health));
             return {};

@@ -7,7 +7,7 @@ namespace dunlin::gateway {
 
 void ConsensusHealth::available(std::uint64_t revision) {
   const std::lock_guard lock(mutex_);
-  if (!available_) log::info("consensus_available", {{"revision", revision}});
+  if (!available_) telemetry::info("consensus_available", {{"revision", revision}});
   available_ = true;
   halted_ = false;
   revision_ = revision;
@@ -16,14 +16,14 @@ void ConsensusHealth::available(std::uint64_t revision) {
 
 void ConsensusHealth::unavailable(const Error& why) {
   const std::lock_guard lock(mutex_);
-  if (reachable_.ok()) log::warn("consensus_unavailable", {{"reason", why.message()}});
+  if (reachable_.ok()) telemetry::warn("consensus_unavailable", {{"reason", why.message()}});
   available_ = false;
   reachable_ = why;
 }
 
 void ConsensusHealth::halted(const Error& why) {
   const std::lock_guard lock(mutex_);
-  if (!halted_) log::error("consensus_halted", {{"reason", why.context}});
+  if (!halted_) telemetry::error("consensus_halted", {{"reason", why.context}});
   available_ = false;
   halted_ = true;
   reachable_ = {};

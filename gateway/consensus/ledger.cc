@@ -11,12 +11,12 @@ namespace {
 constexpr std::size_t kJournalLength = 256;
 constexpr std::size_t kKeysInPage = 500;
 
-std::string value_of(const table::Change& change) {
-  return std::string(as_text(table::encode_change(change).cbor));
+std::string value_of(const tables::Change& change) {
+  return std::string(as_text(tables::encode_change(change).cbor));
 }
 
-Result<table::Change> change_from(std::string_view value) {
-  Result<table::Change> change = table::decode_change(as_bytes(value));
+Result<tables::Change> change_from(std::string_view value) {
+  Result<tables::Change> change = tables::decode_change(as_bytes(value));
   if (change.ok() && !change->snapshot_of) return change;
   return {Errc::malformed, "etcd has a value that this version of Dunlin cannot read"};
 }
@@ -86,7 +86,7 @@ Result<Etcd::Answer> Ledger::send(const Etcd::Txn& txn) {
 Result<Ledger::News> Ledger::news_in(const Etcd::Answer& answer, const Head& known,
                                      const Head* own) {
   News news{answer.succeeded ? known : Head(), answer.cluster, answer.revision};
-  std::vector<table::Change> changes;
+  std::vector<tables::Change> changes;
   std::optional<Head> reached;
   if (answer.succeeded || known.revision == 0) reached = known;
   bool rival = false;
@@ -120,7 +120,7 @@ Result<Ledger::News> Ledger::news_since(const Head& known) {
 
 Result<Ledger::News> Ledger::append(const Head& known, const Decision& write) {
   const std::uint64_t revision = write.head.revision;
-  const table::Change& change = write.change;
+  const tables::Change& change = write.change;
   Etcd::Txn txn = compare_with(known);
   txn.puts = {{prefix_ + "head", write.head.text()},
               {numbered("journal/", revision), write.encode()}};
@@ -130,10 +130,10 @@ Result<Ledger::News> Ledger::append(const Head& known, const Decision& write) {
     txn.puts.push_back({numbered("state/definitions/", revision),
                         value_of({.time = change.time, .definitions = change.definitions})});
   }
-  for (const table::Change::Part& part : change.parts) {
-    for (const table::Change::Row& row : part.rows) {
+  for (const tables::Change::Part& part : change.parts) {
+    for (const tables::Change::Row& row : part.rows) {
       txn.puts.push_back(
-          {numbered("state/rows/", part.table) + "/" + to_hex(table::encode_key(row.key)),
+          {numbered("state/rows/", part.table) + "/" + to_hex(tables::encode_key(row.key)),
            value_of({.time = change.time, .parts = {{part.table, part.columns, {row}}}})});
     }
   }
@@ -145,7 +145,7 @@ Result<Ledger::News> Ledger::append(const Head& known, const Decision& write) {
 }
 
 Result<void> Ledger::read_state(
-    const News& news, const std::function<Result<void>(std::vector<table::Change>)>& take) {
+    const News& news, const std::function<Result<void>(std::vector<tables::Change>)>& take) {
   // In ASCII, '0' follows '/', so this range has exactly the keys that begin with "state/".
   Etcd::Range range{prefix_ + "state/", prefix_ + "state0", page_limit_, news.etcd_revision};
   while (true) {
@@ -154,7 +154,7 @@ Result<void> Ledger::read_state(
       if (page.error().code == Errc::not_connected) page_limit_ = (page_limit_ + 1) / 2;
       return page.error();
     }
-    std::vector<table::Change> changes;
+    std::vector<tables::Change> changes;
     for (const Etcd::Pair& pair : page->pairs) {
       DUNLIN_ASSIGN(changes.emplace_back(), change_from(pair.value));
       range.from = pair.key + '\0';

@@ -25,7 +25,7 @@ struct Head {
 // One write, as the journal in etcd has it.
 struct Decision {
   Head head;
-  table::Change change;
+  tables::Change change;
 
   std::string encode() const;
   static Result<Decision> decode(std::string_view value);
@@ -47,7 +47,7 @@ class Ledger {
     std::string cluster;              // the id of the cluster that answered
     std::uint64_t etcd_revision = 0;  // read_state() reads at this revision
     // The writes from the known head to `head`. Absent if the journal does not lead there.
-    std::optional<std::vector<table::Change>> changes = {};
+    std::optional<std::vector<tables::Change>> changes = {};
     bool written = false;  // etcd has stored the write that append() sent
   };
   Result<News> news_since(const Head& known);
@@ -56,7 +56,7 @@ class Ledger {
   // Reads all definitions and then all rows, as of `news.etcd_revision`. Passes them to `take`, one
   // page at a time.
   Result<void> read_state(const News& news,
-                          const std::function<Result<void>(std::vector<table::Change>)>& take);
+                          const std::function<Result<void>(std::vector<tables::Change>)>& take);
 
  private:
   std::string numbered(const char* folder, std::uint64_t revision) const;

@@ -9,7 +9,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-using table::Change;
+using tables::Change;
 
 // Small changes or rows are joined into one change of up to this size. The limit also keeps a
 // joined change below 1,000 rows.
@@ -24,15 +24,15 @@ Error foreign_change() {
 
 std::string name_of(const AgreedRow& row) {
   return "revision " + std::to_string(row.revision) + " of " + row.table->name + " [" +
-         table::key_text(row.key) + "]";
+         tables::key_text(row.key) + "]";
 }
 
 std::size_t size_of(const Change& change) {
-  return table::encode_change(change).cbor.size();
+  return tables::encode_change(change).cbor.size();
 }
 
 // Returns one table's part of a change. Values that equal their column's default are left out.
-Change::Part part_with(const table::Table& table, const std::map<Bytes, const AgreedRow*>& rows) {
+Change::Part part_with(const tables::Table& table, const std::map<Bytes, const AgreedRow*>& rows) {
   Change::Part part{.table = table.id};
   for (const auto& [key, row] : rows)
     part.rows.push_back({.generation = row->generation(), .key = row->key});
@@ -52,9 +52,9 @@ Change::Part part_with(const table::Table& table, const std::map<Bytes, const Ag
 
 }  // namespace
 
-Result<AgreedRow> AgreedRow::read(table::Store& store, table::Table& table,
-                                  std::vector<table::Value> key) {
-  DUNLIN_ASSIGN(const table::RowState state, store.read_state(table, table::encode_key(key)));
+Result<AgreedRow> AgreedRow::read(tables::Store& store, tables::Table& table,
+                                  std::vector<tables::Value> key) {
+  DUNLIN_ASSIGN(const tables::RowState state, store.read_state(table, tables::encode_key(key)));
   AgreedRow row{&table, std::move(key), {}, state.exists(), state.generation / 2};
   if (row.exists) {
     DUNLIN_ASSIGN(row.values, store.read_values(table, row.key));
@@ -64,28 +64,28 @@ Result<AgreedRow> AgreedRow::read(table::Store& store, table::Table& table,
 
 void AgreedRow::set_revision(std::uint64_t number) {
   revision = number;
-  if (const auto column = table->column(table::kRevisionColumn); column && exists)
+  if (const auto column = table->column(tables::kRevisionColumn); column && exists)
     values[*column] = number;
 }
 
 Change change_with(const std::vector<AgreedRow>& rows) {
-  std::map<table::DefinitionId, std::map<Bytes, const AgreedRow*>> sorted;
-  for (const AgreedRow& row : rows) sorted[row.table->id][table::encode_key(row.key)] = &row;
+  std::map<tables::DefinitionId, std::map<Bytes, const AgreedRow*>> sorted;
+  for (const AgreedRow& row : rows) sorted[row.table->id][tables::encode_key(row.key)] = &row;
   Change change{.time = std::max<UtcMicros>(utc_now(), 1)};
   for (const auto& [id, of_table] : sorted)
     change.parts.push_back(part_with(*of_table.begin()->second->table, of_table));
   return change;
 }
 
-LocalCopy& LocalCopy::of(table::Tables& tables) {
+LocalCopy& LocalCopy::of(tables::Tables& tables) {
   std::any& attached = tables.attachment();
   if (!attached.has_value()) attached = std::make_shared<LocalCopy>(tables);
   return *std::any_cast<std::shared_ptr<LocalCopy>&>(attached);
 }
 
-LocalCopy::LocalCopy(table::Tables& tables)
+LocalCopy::LocalCopy(tables::Tables& tables)
     : tables_(tables), store_(tables.store()), id_(security::random_u64()) {
-  store_.on_agreed_row = [this](const table::Table& table, const Bytes& key) {
+  store_.on_agreed_row = [this](const tables::Table& table, const Bytes& key) {
     if (adopting_) return;
     missing_.erase({table.id, key});
     arrived_.insert({table.id, key});
@@ -103,17 +103,18 @@ void LocalCopy::report_if_dropped(const Change::Part& part, const Change::Row& i
   if (!kept.ok() || kept->revision / kRevisionJump <= revision / kRevisionJump) return;
   lost->set_revision(kept->revision);
   if (lost->exists == kept->exists && lost->values == kept->values) return;
-  const std::string key = table::key_text(in.key), &name = lost->table->name;
+  const std::string key = tables::key_text(in.key), &name = lost->table->name;
   const auto repeated = dropped_.pass(name + " " + key, steady_now());
   if (!repeated) return;
-  log::error("consensus_row_dropped",
-             {{"table", name}, {"key", key}, {"revision", revision}, {"repeated", *repeated}});
+  telemetry::error(
+      "consensus_row_dropped",
+      {{"table", name}, {"key", key}, {"revision", revision}, {"repeated", *repeated}});
 }
 
 // Leaves out indexes without UNIQUE, because they do not change the outcome of a write.
-std::vector<table::Definition> LocalCopy::unconfirmed_definitions() {
-  std::vector<table::Definition> found;
-  const auto add = [&](table::DefinitionId id, const auto& definition) {
+std::vector<tables::Definition> LocalCopy::unconfirmed_definitions() {
+  std::vector<tables::Definition> found;
+  const auto add = [&](tables::DefinitionId id, const auto& definition) {
     if (!confirmed_definitions_.contains(id)) found.emplace_back(definition);
   };
   for (const auto& table : store_.schema().tables()) {
@@ -121,7 +122,7 @@ std::vector<table::Definition> LocalCopy::unconfirmed_definitions() {
     add(table->id, table->definition);
     for (std::size_t i = 0; i < table->columns.size(); ++i)
       add(table->sql_columns[i].id, table->columns[i].definition);
-    for (const table::IndexDefinition& index : table->unique) add(table::id_of(index), index);
+    for (const tables::IndexDefinition& index : table->unique) add(tables::id_of(index), index);
   }
   return found;
 }
@@ -147,7 +148,7 @@ Result<void> LocalCopy::begin_check(bool all) {
   return {};
 }
 
-Result<table::Written> LocalCopy::adopt(std::span<const Change> changes, std::size_t& taken) {
+Result<tables::Written> LocalCopy::adopt(std::span<const Change> changes, std::size_t& taken) {
   taken = 1;
   if (!changes.front().definitions.empty()) return adopt_definitions(changes.front());
   std::size_t bytes = size_of(changes.front());
@@ -158,24 +159,24 @@ Result<table::Written> LocalCopy::adopt(std::span<const Change> changes, std::si
   for (const Change& change : changes.first(taken)) {
     for (const Change::Part& part : change.parts) DUNLIN_TRY(confirm_rows(part, fresh));
   }
-  if (fresh.empty()) return table::Written{};
+  if (fresh.empty()) return tables::Written{};
   adopting_ = true;
-  Result<table::Written> written = tables_.adopt(change_with(fresh));
+  Result<tables::Written> written = tables_.adopt(change_with(fresh));
   adopting_ = false;
   return written;
 }
 
-Result<table::Written> LocalCopy::adopt_definitions(const Change& change) {
+Result<tables::Written> LocalCopy::adopt_definitions(const Change& change) {
   if (!change.parts.empty()) return foreign_change();
   Change fresh{.time = std::max<UtcMicros>(utc_now(), 1)};
   for (const Change::Defined& defined : change.definitions) {
-    const table::DefinitionId id = table::id_of(defined.definition);
+    const tables::DefinitionId id = tables::id_of(defined.definition);
     confirmed_definitions_.insert(id);
     std::erase(missing_definitions_, defined.definition);
     if (!store_.schema().time_of(id)) fresh.definitions.push_back(defined);
   }
-  if (fresh.definitions.empty()) return table::Written{};
-  DUNLIN_ASSIGN(table::Written written, tables_.adopt(fresh));
+  if (fresh.definitions.empty()) return tables::Written{};
+  DUNLIN_ASSIGN(tables::Written written, tables_.adopt(fresh));
   for (const Change::Defined& defined : fresh.definitions) {
     if (!store_.schema().is_agreed(defined.definition)) {
       tables_.roll_back();
@@ -186,7 +187,7 @@ Result<table::Written> LocalCopy::adopt_definitions(const Change& change) {
 }
 
 Result<AgreedRow> LocalCopy::row_in(const Change::Part& part, const Change::Row& in) {
-  table::Table* const table = store_.schema().find(part.table);
+  tables::Table* const table = store_.schema().find(part.table);
   if (table == nullptr || !table->definition.agreed() ||
       in.key.size() != table->definition.key.size())
     return foreign_change();
@@ -208,7 +209,7 @@ Result<void> LocalCopy::confirm_rows(const Change::Part& part, std::vector<Agree
     DUNLIN_ASSIGN(const AgreedRow local, AgreedRow::read(store_, *row.table, in.key));
     const bool same = local.generation() == row.generation() && local.values == row.values;
     if (!same && local.revision >= row.revision) continue;
-    const RowId id{row.table->id, table::encode_key(in.key)};
+    const RowId id{row.table->id, tables::encode_key(in.key)};
     missing_.erase(id);
     arrived_.erase(id);
     if (!same) fresh.push_back(std::move(row));
@@ -217,9 +218,9 @@ Result<void> LocalCopy::confirm_rows(const Change::Part& part, std::vector<Agree
 }
 
 Result<AgreedRow> LocalCopy::read(const RowId& id) {
-  table::Table* const table = store_.schema().find(id.first);
+  tables::Table* const table = store_.schema().find(id.first);
   if (table == nullptr) return {Errc::corrupt, "a row without its table"};
-  DUNLIN_ASSIGN(std::vector<table::Value> key, table::decode_key(id.second));
+  DUNLIN_ASSIGN(std::vector<tables::Value> key, tables::decode_key(id.second));
   return AgreedRow::read(store_, *table, std::move(key));
 }
 
@@ -247,10 +248,10 @@ Result<std::uint64_t> LocalCopy::revision_of_missing() {
 Result<void> LocalCopy::report_twins(const AgreedRow& row) {
   for (std::size_t i = 0; row.exists && i < row.table->unique.size(); ++i) {
     DUNLIN_ASSIGN(const auto twins, store_.twins(*row.table, i, row.key));
-    for (const std::vector<table::Value>& twin : twins) {
-      log::error("consensus_unique_broken", {{"table", row.table->name},
-                                             {"key", table::key_text(row.key)},
-                                             {"other_key", table::key_text(twin)}});
+    for (const std::vector<tables::Value>& twin : twins) {
+      telemetry::error("consensus_unique_broken", {{"table", row.table->name},
+                                                   {"key", tables::key_text(row.key)},
+                                                   {"other_key", tables::key_text(twin)}});
     }
   }
   return {};
@@ -258,8 +259,8 @@ Result<void> LocalCopy::report_twins(const AgreedRow& row) {
 
 Result<Change> LocalCopy::snapshot_of_missing(std::uint64_t revision) {
   Change change = change_with({});
-  for (const table::Definition& definition : missing_definitions_) {
-    const auto time = store_.schema().time_of(table::id_of(definition));
+  for (const tables::Definition& definition : missing_definitions_) {
+    const auto time = store_.schema().time_of(tables::id_of(definition));
     change.definitions.push_back({definition, time.value_or(change.time)});
     if (size_of(change) > kJoinedBytesMax) break;
   }

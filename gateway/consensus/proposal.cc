@@ -12,8 +12,8 @@ namespace dunlin::gateway {
 
 namespace {
 
-using table::Table;
-using table::Value;
+using tables::Table;
+using tables::Value;
 
 // The limit for one write. It is well below the limit for a log entry, because gateways encode the
 // rows again for their logs, and the size may then differ.
@@ -37,7 +37,7 @@ class Touches {
 
   // Starts to record which rows the calling thread's statements touch. First creates the SQL
   // functions and triggers for that, if they are missing.
-  Result<void> start(table::Store& store) {
+  Result<void> start(tables::Store& store) {
     sqlite3* const db = store.db().raw();
     if (!store.db().prepare("SELECT dunlin_expect()").ok() &&
         (sqlite3_create_function(db, "dunlin_touch", -1, SQLITE_UTF8, {}, touch, {}, {}) != 0 ||
@@ -58,7 +58,7 @@ class Touches {
       std::string sql = "CREATE TEMP TRIGGER IF NOT EXISTS dunlin_" + action + number + " BEFORE " +
                         action + " ON main.\"" + table.name + "\" BEGIN SELECT dunlin_touch(" +
                         number;
-      for (const table::TableDefinition::Key& key : table.definition.key)
+      for (const tables::TableDefinition::Key& key : table.definition.key)
         sql += (action == "INSERT" ? ", NEW.\"" : ", OLD.\"") + key.name + '"';
       DUNLIN_TRY(db.run(sql + "); END"));
     }
@@ -69,7 +69,7 @@ class Touches {
     if (recording_ == nullptr || count == 0) return;
     Row& row = recording_->last.emplace(Row());
     row.table = static_cast<std::uint32_t>(sqlite3_value_int(values[0]));
-    for (int i = 1; i < count; ++i) row.key.push_back(table::read_value(values[i]));
+    for (int i = 1; i < count; ++i) row.key.push_back(tables::read_value(values[i]));
     if (!recording_->conditional_) return;
     std::vector<Row>& rows = recording_->conditions.back().rows;
     if (rows.size() < Ledger::kRowsMax) return rows.push_back(row);
@@ -81,7 +81,7 @@ class Touches {
     if (count > 0 && recording_->conditions.size() == Ledger::kRowsMax)
       return sqlite3_result_error(context, "a write has IF REVISION over 100 times", -1);
     recording_->conditional_ = count > 0;
-    if (count > 0) recording_->conditions.push_back({table::read_value(values[0])});
+    if (count > 0) recording_->conditions.push_back({tables::read_value(values[0])});
   }
 
   // Null unless this thread is recording. The triggers outlive this object, and also fire when the
@@ -91,10 +91,10 @@ class Touches {
 };
 
 // Replaces each IF REVISION with a call of dunlin_expect() before its statement.
-Result<table::Sql> with_expectations(const table::Sql& sql) {
-  table::Sql out{"", sql.values};
-  for (const std::string_view statement : table::split_statements(sql.text)) {
-    const table::Conditional parts = table::split_condition(statement);
+Result<tables::Sql> with_expectations(const tables::Sql& sql) {
+  tables::Sql out{"", sql.values};
+  for (const std::string_view statement : tables::split_statements(sql.text)) {
+    const tables::Conditional parts = tables::split_condition(statement);
     const std::string revision(parts.revision.value_or(""));
     const std::size_t digits = revision.starts_with('?') ? 1 : 0;
     if (parts.revision && (revision.size() == digits ||
@@ -129,25 +129,26 @@ Error with_present_row(Error error, const AgreedRow& row) {
   return error;
 }
 
-Result<AgreedRow> read_touched(table::Store& store, Touches::Row row) {
+Result<AgreedRow> read_touched(tables::Store& store, Touches::Row row) {
   Table* const table = store.schema().find_number(row.table);
   if (table == nullptr || !table->definition.agreed() ||
       row.key.size() != table->definition.key.size())
     return {Errc::invalid_argument, "functions whose names begin with dunlin_ are internal"};
   for (std::size_t i = 0; i < row.key.size(); ++i) {
-    if (table->definition.key[i].type == table::Type::real) row.key[i] = table::as_real(row.key[i]);
+    if (table->definition.key[i].type == tables::Type::real)
+      row.key[i] = tables::as_real(row.key[i]);
   }
   return AgreedRow::read(store, *table, std::move(row.key));
 }
 
 // Checks one IF REVISION against the rows as they were before the write. `finished` says that the
 // statement ran to its end.
-Result<void> check_condition(table::Store& store, const Touches::Condition& condition,
+Result<void> check_condition(tables::Store& store, const Touches::Condition& condition,
                              bool finished) {
   if (condition.revision.kind != Value::Kind::integer)
     return {Errc::invalid_argument, "IF REVISION needs an integer"};
   const std::string stale =
-      "the write is stale: it expects revision " + table::to_text(condition.revision);
+      "the write is stale: it expects revision " + tables::to_text(condition.revision);
   if (condition.rows.empty() && finished)
     return with_present_row({Errc::stale, stale + ", but no row matches"}, {});
   for (const Touches::Row& touched : condition.rows) {
@@ -159,7 +160,7 @@ Result<void> check_condition(table::Store& store, const Touches::Condition& cond
 }
 
 // Tests a table's CHECK constraints on the row with this key, or on all rows if `key` is empty.
-Result<void> check_checks(table::Tables& tables, const Table& table,
+Result<void> check_checks(tables::Tables& tables, const Table& table,
                           const std::vector<Value>& key) {
   for (const std::string& check : table.definition.checks) {
     DUNLIN_ASSIGN(const bool found,
@@ -168,7 +169,7 @@ Result<void> check_checks(table::Tables& tables, const Table& table,
                                       check + ")",
                                   key}));
     if (found) {
-      return {Errc::invalid_argument, table.name + " [" + table::key_text(key) +
+      return {Errc::invalid_argument, table.name + " [" + tables::key_text(key) +
                                           "]: the write breaks CHECK(" + check + ")"};
     }
   }
@@ -176,11 +177,11 @@ Result<void> check_checks(table::Tables& tables, const Table& table,
 }
 
 // Checks that the present rows satisfy a new definition.
-Result<void> check_defined(table::Tables& tables, const table::Definition& definition) {
-  table::Store& store = tables.store();
-  if (std::holds_alternative<table::TableDefinition>(definition))
-    return check_checks(tables, *store.schema().find(table::id_of(definition)), {});
-  const auto* const index = std::get_if<table::IndexDefinition>(&definition);
+Result<void> check_defined(tables::Tables& tables, const tables::Definition& definition) {
+  tables::Store& store = tables.store();
+  if (std::holds_alternative<tables::TableDefinition>(definition))
+    return check_checks(tables, *store.schema().find(tables::id_of(definition)), {});
+  const auto* const index = std::get_if<tables::IndexDefinition>(&definition);
   if (index == nullptr || !index->unique) return {};
   const std::string& name = store.schema().find(index->table)->name;
   std::string filled = "1", columns;
@@ -197,23 +198,23 @@ Result<void> check_defined(table::Tables& tables, const table::Definition& defin
 }
 
 // Builds the proposal from SQL that has just run on trial. Its transaction must still be open.
-Result<Proposal> read_rehearsal(table::Tables& tables, const table::Written& written,
+Result<Proposal> read_rehearsal(tables::Tables& tables, const tables::Written& written,
                                 std::uint64_t revision) {
-  table::Store& store = tables.store();
+  tables::Store& store = tables.store();
   if (!written.op) return Proposal{.returned = written.returned};
   // The rows get their revision after the statements have run, so these would return an old one.
-  if (std::ranges::count(written.returned.columns, table::kRevisionColumn) > 0)
+  if (std::ranges::count(written.returned.columns, tables::kRevisionColumn) > 0)
     return {Errc::invalid_argument,
             "a write cannot return the column revision; query it afterwards"};
   if (written.rows > Ledger::kRowsMax)
     return {Errc::too_large, "a write changes at most 100 rows of agreed tables; split it"};
-  DUNLIN_ASSIGN(const table::Change change, table::decode_change(written.op->cbor));
-  for (const table::Change::Defined& defined : change.definitions)
+  DUNLIN_ASSIGN(const tables::Change change, tables::decode_change(written.op->cbor));
+  for (const tables::Change::Defined& defined : change.definitions)
     DUNLIN_TRY(check_defined(tables, defined.definition));
   std::vector<AgreedRow> rows;
-  for (const table::Change::Part& part : change.parts) {
+  for (const tables::Change::Part& part : change.parts) {
     Table& table = *store.schema().find(part.table);
-    for (const table::Change::Row& row : part.rows) {
+    for (const tables::Change::Row& row : part.rows) {
       DUNLIN_TRY(check_checks(tables, table, row.key));
       DUNLIN_ASSIGN(rows.emplace_back(), AgreedRow::read(store, table, row.key));
       rows.back().set_revision(revision);
@@ -222,20 +223,20 @@ Result<Proposal> read_rehearsal(table::Tables& tables, const table::Written& wri
   Proposal proposal{change_with(rows), rows.size()};
   proposal.change.definitions = change.definitions;
   proposal.returned = written.returned;
-  if (table::encode_change(proposal.change).cbor.size() <= kWriteBytesMax) return proposal;
+  if (tables::encode_change(proposal.change).cbor.size() <= kWriteBytesMax) return proposal;
   return {Errc::too_large, "the changed rows of agreed tables take more than 32 KiB together"};
 }
 
 }  // namespace
 
-Result<Proposal> propose(table::Tables& tables, const table::Sql& sql, std::uint64_t revision,
+Result<Proposal> propose(tables::Tables& tables, const tables::Sql& sql, std::uint64_t revision,
                          bool describe) {
-  table::Store& store = tables.store();
+  tables::Store& store = tables.store();
   const bool defines = query::kind_of_statement(sql.text) == query::StatementKind::defines;
   Touches touches;
   DUNLIN_TRY(touches.start(store));
-  DUNLIN_ASSIGN(const table::Sql plain, defines ? sql : with_expectations(sql));
-  const Result<table::Written> written = tables.rehearse(plain, defines, utc_now());
+  DUNLIN_ASSIGN(const tables::Sql plain, defines ? sql : with_expectations(sql));
+  const Result<tables::Written> written = tables.rehearse(plain, defines, utc_now());
   Result<Proposal> proposal =
       written.ok() ? read_rehearsal(tables, *written, revision) : written.error();
   if (proposal.ok() && describe) proposal->description = tables.describe(*written);
@@ -247,12 +248,12 @@ Result<Proposal> propose(table::Tables& tables, const table::Sql& sql, std::uint
   }
   // The only UNIQUE constraint that SQLite itself checks is the primary key. SQLite stops at the
   // offending row, so the error can show the row that was touched last.
-  if (proposal.ok() || !touches.last || proposal.error().reason != table::kDuplicateKey)
+  if (proposal.ok() || !touches.last || proposal.error().reason != tables::kDuplicateKey)
     return proposal;
   DUNLIN_ASSIGN(const AgreedRow row, read_touched(store, *touches.last));
-  return with_present_row(
-      {Errc::exists, "a row of " + row.table->name + " has this key already", table::kDuplicateKey},
-      row);
+  return with_present_row({Errc::exists, "a row of " + row.table->name + " has this key already",
+                           tables::kDuplicateKey},
+                          row);
 }
 
 }  // namespace dunlin::gateway

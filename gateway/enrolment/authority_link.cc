@@ -188,7 +188,7 @@ Result<void> AuthorityLink::welcome(const NodeId& node, const json& device) {
                         node.to_string(), user});
   const std::string old = text_of(device, "replaces");
   if (old.empty()) return {};
-  const query::Replacements replaced = api::replacements_of(context_.log_path());
+  const series::Replacements replaced = api::replacements_of(context_.log_path());
   if (replaced.present(old) != old) return {};
   DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(old));
   return fleet::PlanWriter{*context_.tables(), user, utc_now()}.replace_board(

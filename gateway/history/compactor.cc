@@ -74,11 +74,11 @@ bool Compactor::Log::wants_tidying(Instant now) const {
           since_tidied >= std::max(threshold() / 2, kHeadReadingsMin));
 }
 
-Compactor::Compactor(const std::string& path, query::Follower follower, Options options)
+Compactor::Compactor(const std::string& path, series::Follower follower, Options options)
     : path_(path), follower_(std::move(follower)), watch_(path), options_(std::move(options)) {}
 
 Result<Compactor> Compactor::open(const std::string& path, Options options) {
-  DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
+  DUNLIN_ASSIGN(series::Follower follower, series::Follower::open(path));
   return Compactor(path, std::move(follower), std::move(options));
 }
 
@@ -90,9 +90,9 @@ void Compactor::set_retention(Retention retention) {
 Result<void> Compactor::refresh() {
   DUNLIN_ASSIGN(corrections_, watch_.get({}));
   if (!replaced_read_ || now_ >= *replaced_read_ + seconds(10)) {
-    DUNLIN_ASSIGN(query::Replacements replaced, query::Replacements::beside(path_));
+    DUNLIN_ASSIGN(series::Replacements replaced, series::Replacements::beside(path_));
     if (replaced != replaced_) {
-      DUNLIN_ASSIGN(follower_, query::Follower::open(path_));
+      DUNLIN_ASSIGN(follower_, series::Follower::open(path_));
     }
     replaced_ = std::move(replaced);
     replaced_read_ = now_;
@@ -147,7 +147,7 @@ WHERE compacted = 0 AND id > ?1 AND id <= ?2 AND readings > 0 GROUP BY log)sql")
 Result<void> Compactor::follow_catalog(Job& job) {
   if (followed_.lock() == catalog_) return {};
   std::uint64_t stamp = 0;
-  for (const query::Correction& each : *corrections_)
+  for (const series::Correction& each : *corrections_)
     stamp = xxh64(as_bytes(each.id), stamp + (each.undone ? 1 : 0) + (each.purged ? 2 : 0));
   for (const auto& [name, stream] : catalog_->streams())
     stamp += 2 * stream.corrections.size() + (stream.joins ? 1 : 0);
@@ -157,7 +157,7 @@ Result<void> Compactor::follow_catalog(Job& job) {
   if (stamp != followed_stamp_) {
     DUNLIN_TRY(find_outdated(job));
     // Only chunks can be purged.
-    if (std::ranges::any_of(*corrections_, &query::Correction::purged))
+    if (std::ranges::any_of(*corrections_, &series::Correction::purged))
       DUNLIN_TRY(compact_head(job, Haste::all));
   }
   DUNLIN_TRY(place_untimed(job));
@@ -268,7 +268,7 @@ Result<void> Compactor::expire(Job& job, bool now) {
 // unless a purge concerns them.
 Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
   constexpr std::size_t kPurgedAgainMax = 16;
-  const auto purges = std::ranges::count_if(*corrections_, &query::Correction::purged);
+  const auto purges = std::ranges::count_if(*corrections_, &series::Correction::purged);
   std::set<NodeId> nodes = catalog_->over_quota(), purged;
   const Duration pause = std::chrono::minutes(nodes.empty() ? 60 : 1);
   if (!now && marked_ && now_ < *marked_ + pause && purges == marked_purges_) return {};
@@ -281,7 +281,7 @@ Result<void> Compactor::mark_unused_definitions(Job& job, bool now) {
       count += log.definitions->size();
       for (const auto& [id, shape] : *log.definitions) {
         if (!shapes.insert(shape).second) continue;
-        if (std::ranges::any_of(shape->stream->corrections, &query::Correction::purged))
+        if (std::ranges::any_of(shape->stream->corrections, &series::Correction::purged))
           purged.insert(node);
         cost += definition_cost(StreamSchema{shape->written, shape->as_written()});
       }
@@ -385,17 +385,17 @@ Result<void> Compactor::keep_bound(Job& job) {
 Result<void> Compactor::find_repeats(Job& job) {
   if (repeats_read_ && now_ < *repeats_read_ + kSettle) return {};
   repeats_read_ = now_;
-  query::Snapshot snapshot;
+  series::Snapshot snapshot;
   snapshot.db = &job.db;
   snapshot.catalog = &job.catalog;
   snapshot.expired = [] { return false; };
-  DUNLIN_ASSIGN(repeating_, query::note_repeats(snapshot, {}));
+  DUNLIN_ASSIGN(repeating_, series::note_repeats(snapshot, {}));
   check_copies(snapshot);
   return {};
 }
 
 // Checks the few logs that are most overdue. A log without copies is checked less and less often.
-void Compactor::check_copies(query::Snapshot& snapshot) {
+void Compactor::check_copies(series::Snapshot& snapshot) {
   constexpr Duration kPauseMax = std::chrono::hours(6);
   constexpr int kLogsMax = 4;
   std::map<std::string_view, std::vector<const Catalog::Log*>> devices;
@@ -421,7 +421,7 @@ void Compactor::check_copies(query::Snapshot& snapshot) {
     if (left-- == 0 || snapshot.expired()) break;
     CopyCheck& check = copies_[log->log];
     // Queries and the scrub report readings that cannot be read.
-    if (const auto found = query::find_copies(snapshot, *log); found.ok()) check.found = *found;
+    if (const auto found = series::find_copies(snapshot, *log); found.ok()) check.found = *found;
     check.pause =
         std::clamp(2 * check.pause, kSettle, check.found.empty() ? kPauseMax : 12 * kSettle);
     check.due = now_ + check.pause;

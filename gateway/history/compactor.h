@@ -11,7 +11,7 @@ namespace dunlin::gateway::history {
 // is one for each database, and nothing else writes its history.
 class Compactor {
  public:
-  // Returns the errors of query::Follower::open().
+  // Returns the errors of series::Follower::open().
   static Result<Compactor> open(const std::string& path, Options options);
   void set_retention(Retention retention);
   const Retention& retention() const { return retention_; }
@@ -49,7 +49,7 @@ class Compactor {
   // Which logs a round compacts.
   enum class Haste { due, all, all_and_merge };
 
-  Compactor(const std::string& path, query::Follower follower, Options options);
+  Compactor(const std::string& path, series::Follower follower, Options options);
   Result<void> refresh();
   Result<void> count_arrivals(std::int64_t up_to);
   Result<void> follow_catalog(Job& job);
@@ -63,19 +63,19 @@ class Compactor {
   Result<void> mark_unused_definitions(Job& job, bool now);
   Result<void> shrink();
   Result<void> find_repeats(Job& job);
-  void check_copies(query::Snapshot& snapshot);
+  void check_copies(series::Snapshot& snapshot);
 
   std::string path_;
-  query::Follower follower_;
-  query::CorrectionWatch watch_;
+  series::Follower follower_;
+  series::CorrectionWatch watch_;
   Options options_;
   Retention retention_;
   std::stop_token stop_;
   Instant now_{};
 
-  query::Replacements replaced_;
+  series::Replacements replaced_;
   std::optional<Instant> replaced_read_;
-  std::shared_ptr<const query::Corrections> corrections_;
+  std::shared_ptr<const series::Corrections> corrections_;
   std::shared_ptr<const Catalog> catalog_;
   std::weak_ptr<const Catalog> followed_;        // follow_catalog() has seen this one
   std::optional<std::uint64_t> followed_stamp_;  // a hash of all that its stamps depend on
@@ -92,7 +92,7 @@ class Compactor {
   struct CopyCheck {
     Instant due{};
     Duration pause{};
-    std::string found;  // see query::find_copies()
+    std::string found;  // see series::find_copies()
   };
   std::map<LogId, CopyCheck> copies_;  // for the devices with several epochs
   bool behind_ = false, freed_ = true, over_bound_ = false;

@@ -90,7 +90,7 @@ Result<void> remove_sent(Job& job, const std::set<NodeId>& senders) {
     DUNLIN_TRY(job.commit_if_large());
   }
   if (!sent.empty() || !chunks.empty())
-    log::warn("copied_history_removed", {{"logs", sent.size()}});
+    telemetry::warn("copied_history_removed", {{"logs", sent.size()}});
   return {};
 }
 
@@ -366,7 +366,7 @@ Result<void> Copier::take_page(Job& job, Peer& peer, RecordPage page) {
   // A peer that has passed the new chunks would find neither them nor the gap.
   if (transfer.fills_gap()) generation_ += 1;
   if (!transfer.fills_gap() || !transfer.leaves_gaps()) retry_at_.erase(transfer_key_);
-  log::info("history_copied", {{"log", log.to_string()}, {"peer", peer.gateway.name}});
+  telemetry::info("history_copied", {{"log", log.to_string()}, {"peer", peer.gateway.name}});
   last_copied_ = log;
   DUNLIN_ASSIGN(const LocalLog local, LocalLog::read(job, log));
   DUNLIN_TRY(release_copied(job, local));

@@ -18,7 +18,7 @@ Result<void> mark_purged_definitions(Job& job, const NodeId& node) {
   std::set<const Catalog::Shape*> used, purged;
   for (const Catalog::Log& log : job.catalog.logs_of(node)) {
     for (const auto& [id, shape] : *log.definitions) {
-      if (std::ranges::any_of(shape->stream->corrections, &query::Correction::purged))
+      if (std::ranges::any_of(shape->stream->corrections, &series::Correction::purged))
         (storage::has_definition(unused, log.log.epoch, id) ? purged : used).insert(shape);
     }
   }
@@ -28,7 +28,7 @@ Result<void> mark_purged_definitions(Job& job, const NodeId& node) {
   std::set<std::string> needed;
   for (const Gap& gap : gaps) {
     if (gap.log && gap.series.stream.empty()) return {};  // readings of any stream may yet come
-    if (!query::is_dropped(gap, job.catalog.corrections())) needed.insert(gap.series.stream);
+    if (!series::is_dropped(gap, job.catalog.corrections())) needed.insert(gap.series.stream);
   }
   for (const Catalog::Shape* const shape : used) needed.erase(shape->written);
   std::erase_if(purged, [&](const Catalog::Shape* shape) {

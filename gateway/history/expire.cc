@@ -38,7 +38,7 @@ class Expirer {
     ChunkRows written;
     std::optional<UtcMicros> started = {};
     ResolvedChunk* resolved = nullptr;  // null if it gets no rollups
-    query::Resolver::States states = {};
+    series::Resolver::States states = {};
 
     UtcMicros time(std::size_t row) const {
       return started ? saturating_add(written.times[row], *started) : info.times.last;
@@ -110,7 +110,7 @@ Result<void> Expirer::load(const SeriesInfo& series, const ChunkInfo& info) {
     if (!held.contains(storage::loaded(source.written.entries[row]))) continue;
     const UtcMicros time = source.time(row);
     UtcMicros& first =
-        stays_from_.try_emplace(round_down(time, query::kHourMicros), time).first->second;
+        stays_from_.try_emplace(round_down(time, series::kHourMicros), time).first->second;
     first = std::min(first, time);
   }
   if (expiry_.how == Expiry::How::erase || series.key.is_mixed()) return {};
@@ -119,7 +119,7 @@ Result<void> Expirer::load(const SeriesInfo& series, const ChunkInfo& info) {
   if (!chunk) return {};
   source.resolved = &resolved_.emplace_back(ResolvedChunk{*chunk, *record});
   DUNLIN_ASSIGN(source.states,
-                job_.resolver().resolve(*chunk, *record, query::PointReplay::everything({}),
+                job_.resolver().resolve(*chunk, *record, series::PointReplay::everything({}),
                                         source.resolved->rows));
   return {};
 }
@@ -143,7 +143,7 @@ Result<bool> Expirer::keep_if_sparse() {
 void Expirer::take(Source& source) {
   using enum ChunkInfo::State;
   std::vector<std::uint32_t> staying;
-  std::vector<query::SegmentRows::Change> not_taken;
+  std::vector<series::SegmentRows::Change> not_taken;
   Gap gone{.series = source.series->key,
            .reason = expiry_.reason,
            .rolled_up = source.resolved != nullptr};
@@ -153,7 +153,7 @@ void Expirer::take(Source& source) {
                                                                               : source.info.state;
   for (std::uint32_t row = 0; row < source.written.times.size(); ++row) {
     const UtcMicros time = source.time(row);
-    const auto waits = stays_from_.find(round_down(time, query::kHourMicros));
+    const auto waits = stays_from_.find(round_down(time, series::kHourMicros));
     if (!slice_.contains(time) || (waits != stays_from_.end() && time >= waits->second)) {
       staying.push_back(row);
       not_taken.push_back({0, row, true, {}});
@@ -403,7 +403,7 @@ class Oldest {
     constexpr std::size_t kItemsMax = 100'000;
     Item item{chunk.times, chunk.times, chunk.series, room_of(chunk)};
     const Catalog::Log* const log = job.catalog.find(chunk.log);
-    if (log != nullptr && chunk.times.first > job.now.utc + 366 * query::kDayMicros) {
+    if (log != nullptr && chunk.times.first > job.now.utc + 366 * series::kDayMicros) {
       DUNLIN_ASSIGN(const auto ranges,
                     job.history.ranges(log->id, {chunk.entries.last, chunk.entries.last}));
       // A clock that has not been set says nothing about the future.

@@ -30,7 +30,7 @@ const char* test_pack_file() {
 // Runs the compactor on a thread of its own.
 class Compaction {
  public:
-  Compaction(Context& context, query::OnRewrite on_rewrite)
+  Compaction(Context& context, series::OnRewrite on_rewrite)
       : context_(context),
         on_rewrite_(std::move(on_rewrite)),
         rules_(*context.find<retention::Rules>()),
@@ -95,10 +95,10 @@ class Compaction {
 
   void follow_rules() {
     // After an error, the former rules are not current, so nothing expires by them.
-    Result<query::RetentionRules> present = rules_.get();
+    Result<series::RetentionRules> present = rules_.get();
     if (!present.ok() || (compactor_->retention().keep && *present == followed_)) return;
     followed_ = *std::move(present);
-    compactor_->set_retention({.keep = std::bind_front(&query::RetentionRules::keep, &followed_),
+    compactor_->set_retention({.keep = std::bind_front(&series::RetentionRules::keep, &followed_),
                                .shortest = followed_.shortest(),
                                .is_current = [this] { return rules_.are_current(followed_); }});
   }
@@ -128,7 +128,7 @@ class Compaction {
       const bool fails =
           !done.ok() && (done.error().code != Errc::backpressure || retries > kRetriesMax);
       if (fails) {
-        if (!failed) log::warn("compaction_failed", {{"error", done.error().message()}});
+        if (!failed) telemetry::warn("compaction_failed", {{"error", done.error().message()}});
         problems.push_back(make_problem(
             "storage_failed", "Dunlin cannot compact or delete readings: " + done.error().context));
       }
@@ -148,14 +148,14 @@ class Compaction {
   }
 
   Context& context_;
-  const query::OnRewrite on_rewrite_;
+  const series::OnRewrite on_rewrite_;
   std::unique_ptr<history::PeerLink> peers_;
   history::Scrubber scrubber_{context_.log_path(), [this](const auto& task) {
                                 return context_.disk().use_store(task, false);
                               }};
   retention::Rules& rules_;
   const std::uint64_t series_quota_;
-  query::RetentionRules followed_;
+  series::RetentionRules followed_;
   std::optional<history::Compactor> compactor_;
   std::atomic<std::size_t> pending_ = 1;
   std::jthread thread_;
@@ -165,7 +165,7 @@ class Compaction {
 
 // Stores readings by series and time (docs/internals/history.md).
 Feature history_feature(config::Table&) {
-  const auto on_rewrite = std::make_shared<query::OnRewrite>();
+  const auto on_rewrite = std::make_shared<series::OnRewrite>();
   const auto start = [on_rewrite](Context& context) -> Result<void> {
     Compaction& compaction = context.keep(std::make_unique<Compaction>(context, *on_rewrite));
     context.on_metrics([&compaction](telemetry::MetricsPage& page) {

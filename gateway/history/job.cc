@@ -80,17 +80,17 @@ Result<void> Job::commit_if_large() {
   return large || stop_.stop_requested() ? commit() : Result<void>();
 }
 
-query::Resolver& Job::resolver() {
+series::Resolver& Job::resolver() {
   if (resolver_) return *resolver_;
-  resolver_.emplace(snapshot_, query::WantedFields(), false).on_split(options.on_split);
+  resolver_.emplace(snapshot_, series::WantedFields(), false).on_split(options.on_split);
   resolver_->on_rewrite(options.on_rewrite);
   return *resolver_;
 }
 
-Result<std::optional<query::StoredSeries>> Job::open(const SeriesInfo& series) {
+Result<std::optional<series::StoredSeries>> Job::open(const SeriesInfo& series) {
   const auto [log, shape] = catalog.find(series.key.node, series.key.stream);
   if (log == nullptr) return {std::nullopt};
-  DUNLIN_ASSIGN(query::StoredSeries found, resolver().series(series, *log, *shape));
+  DUNLIN_ASSIGN(series::StoredSeries found, resolver().series(series, *log, *shape));
   return std::optional(std::move(found));
 }
 
@@ -103,7 +103,7 @@ Result<std::vector<SeriesInfo>> Job::related(const storage::SeriesKey& key) {
     return all;
   }
   DUNLIN_ASSIGN(const auto found, resolver().related(*log, *shape, key.tags));
-  for (const query::StoredSeries& each : found) {
+  for (const series::StoredSeries& each : found) {
     DUNLIN_ASSIGN(std::optional<SeriesInfo> info, history.series(each.id));
     if (info) all.push_back(*std::move(info));
   }
@@ -119,7 +119,7 @@ Result<std::optional<ChunkRecord>> Job::read(const SeriesInfo& series, const Chu
   }
   if (record.ok()) return std::optional(*std::move(record));
   if (record.error().code != Errc::corrupt) return record.error();
-  log::error("chunk_damaged", {{"stream", series.key.stream}, {"readings", chunk.readings}});
+  telemetry::error("chunk_damaged", {{"stream", series.key.stream}, {"readings", chunk.readings}});
   remove(chunk);
   add(Gap{.series = series.key,
           .times = chunk.times,

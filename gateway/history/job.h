@@ -9,7 +9,7 @@
 // The steps of compaction (docs/internals/history.md).
 namespace dunlin::gateway::history {
 
-using query::Catalog;
+using series::Catalog;
 using storage::ChunkInfo;
 using storage::ChunkRecord;
 using storage::Gap;
@@ -45,9 +45,9 @@ class Job {
   bool has_written() const { return has_written_; }
   void note_written() { has_written_ = true; }  // for changes that bypass commit()
 
-  query::Resolver& resolver();  // valid until the next commit
+  series::Resolver& resolver();  // valid until the next commit
   // Returns nothing if the catalog lacks the series' stream, as after a revocation.
-  Result<std::optional<query::StoredSeries>> open(const SeriesInfo& series);
+  Result<std::optional<series::StoredSeries>> open(const SeriesInfo& series);
   // Returns the stored series whose points may replace those of `key`, including that one.
   Result<std::vector<SeriesInfo>> related(const storage::SeriesKey& key);
   // Returns the record of a chunk. If it is damaged, writes a gap in its place and returns nothing.
@@ -64,8 +64,8 @@ class Job {
  private:
   const std::uint64_t rollbacks_;
   const std::stop_token stop_;
-  query::Snapshot snapshot_;
-  std::optional<query::Resolver> resolver_;
+  series::Snapshot snapshot_;
+  std::optional<series::Resolver> resolver_;
   std::vector<Change> changes_;
   std::size_t bytes_ = 0;
   bool has_written_ = false;
@@ -134,9 +134,9 @@ Result<void> limit_raw_bytes(Job& job, Track track, std::uint64_t bytes_max);
 
 // The readings of a chunk as queries show them, with all columns.
 struct ResolvedChunk {
-  query::Chunk chunk;
+  series::Chunk chunk;
   ChunkRecord record;
-  query::SegmentRows rows = {};
+  series::SegmentRows rows = {};
   TimeSpan shadowed = {};  // covers the hidden readings that go with them
 };
 // Returns the rollups that stand for the parts of some chunks. These are all that related series
@@ -145,7 +145,7 @@ Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChun
 // Merges short rollups among some neighbouring chunks of a series.
 Result<void> merge_rollups(Job& job, const SeriesInfo& series, std::span<const ChunkInfo> chunks);
 // Stores what the corrections make of a chunk of rollups.
-Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Chunk& chunk);
+Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const series::Chunk& chunk);
 // Version 0.3.0 applied conditions and updates to rollups, and cached the results. Writes these
 // results into the records. Call it before any step that drops caches.
 Result<void> upgrade_rollups(Job& job);

@@ -9,7 +9,7 @@
 
 namespace dunlin::gateway::history {
 
-using query::Keep;
+using series::Keep;
 
 struct Retention {
   // `stream` and `database` (the tag `_db`, or "") are as queries show them. Without a database,
@@ -44,7 +44,7 @@ struct Options {
   // Learns of a stream in which the writes of a point remain several rows. May be empty.
   std::function<void(const std::string&)> on_split = {};
   // Learns of replaced values of points, at times more than once. May be empty.
-  query::OnRewrite on_rewrite = {};
+  series::OnRewrite on_rewrite = {};
 };
 
 }  // namespace dunlin::gateway::history

@@ -79,7 +79,7 @@ Result<void> PeerLink::step(Compactor& compactor, const std::vector<PeerMessage>
     if (message.ok()) {
       received.push_back(*std::move(message));
     } else {
-      log::debug("history_message_refused", {{"error", message.error().message()}});
+      telemetry::debug("history_message_refused", {{"error", message.error().message()}});
     }
   }
   // Unlike compaction, a copy must not use the reserve of the disk.
@@ -108,7 +108,7 @@ void PeerLink::serve(Compactor& compactor, Duration pause, const std::stop_token
     lock.unlock();
     const Result<void> done = step(compactor, received);
     if (!done.ok() && done.error().code != Errc::backpressure && !stop.stop_requested()) {
-      if (!failure_) log::warn("history_copy_failed", {{"error", done.error().message()}});
+      if (!failure_) telemetry::warn("history_copy_failed", {{"error", done.error().message()}});
       failure_ = {steady_now() + std::chrono::seconds(70), done.error()};
     }
     if (failure_ && steady_now() >= failure_->first) failure_.reset();

@@ -20,9 +20,9 @@ void append_needed(const EntryRange& range, const EntryClocks& clocks,
     if (seq > range.entries.last) break;
     const Seq first = std::max(seq, range.entries.first);
     if (!out.empty() && out.back().first == first) out.pop_back();
-    const UtcMicros now = query::micros_of(clock);
-    const UtcMicros before = out.empty() ? 0 : query::micros_of(out.back().second);
-    if (out.empty() || now - before >= query::kHourMicros ||
+    const UtcMicros now = series::micros_of(clock);
+    const UtcMicros before = out.empty() ? 0 : series::micros_of(out.back().second);
+    if (out.empty() || now - before >= series::kHourMicros ||
         limits.upper_bound(before) != limits.upper_bound(now))
       out.emplace_back(first, clock);
   }
@@ -49,15 +49,15 @@ Result<void> thin_ranges(Job& job, const Catalog::Log& log, bool short_of_room) 
           "SELECT record FROM history_ranges WHERE log = ?1 AND arrived <= ?2 ORDER BY first",
           log.id, (job.now.running - (short_of_room ? Duration() : kExactClocksFor)).count()));
   std::set<UtcMicros> limits;
-  for (const query::Correction& each : job.catalog.corrections())
-    limits.insert(query::clock_for(each, log));
+  for (const series::Correction& each : job.catalog.corrections())
+    limits.insert(series::clock_for(each, log));
   // A moved point must keep its place among the points of this log.
   if (log.began != 0 && !ranges.empty()) {
     for (const Catalog::Log& other : job.catalog.logs()) {
       if (other.log.node != log.log.node) continue;
       DUNLIN_ASSIGN(const auto moved,
-                    query::Corrector(job.db, job.catalog).moved(other, {1, kSeqMax}));
-      for (const auto& [seq, clock] : moved) limits.insert(query::micros_of(clock) + 1);
+                    series::Corrector(job.db, job.catalog).moved(other, {1, kSeqMax}));
+      for (const auto& [seq, clock] : moved) limits.insert(series::micros_of(clock) + 1);
     }
   }
   for (std::size_t begin = 0, end = 1; begin < ranges.size(); begin = end++) {

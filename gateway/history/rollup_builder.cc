@@ -2,7 +2,7 @@
 
 #include "common/series/rollups/counter.h"
 
-namespace dunlin::query {
+namespace dunlin::gateway::history {
 
 namespace {
 
@@ -17,11 +17,11 @@ struct CounterEnds {
 // Marks the strays as WindowState finds them, and at least `edge` items at each edge.
 void mark_strays(std::vector<CounterEnds>& all, std::size_t edge) {
   const std::size_t size = all.size();
-  ReboundDetector rebounds;
+  series::ReboundDetector rebounds;
   std::vector<std::size_t> accepted{0};  // all but the outliers
   for (std::size_t i = 1; i < size; ++i) {
     const double from = all[accepted.back()].last, to = all[i].first;
-    all[i].stray = all[i].single && i + 1 < size && is_outlier(from, to, all[i + 1].first);
+    all[i].stray = all[i].single && i + 1 < size && series::is_outlier(from, to, all[i + 1].first);
     if (all[i].stray) continue;
     for (std::size_t off = rebounds.step(from, to); off > 0; --off)
       all[accepted[accepted.size() - off]].stray = true;
@@ -30,10 +30,11 @@ void mark_strays(std::vector<CounterEnds>& all, std::size_t edge) {
   }
   // A jump near an edge may be one half of a rebound.
   const auto jumps = [&all](std::size_t i) {
-    return is_reset(all[i - 1].last, all[i].first) || is_reset(all[i].first, all[i - 1].last);
+    return series::is_reset(all[i - 1].last, all[i].first) ||
+           series::is_reset(all[i].first, all[i - 1].last);
   };
   std::size_t front = edge, back = edge;
-  for (std::size_t n = edge + 1; n <= ReboundDetector::kValuesMax && n < size; ++n) {
+  for (std::size_t n = edge + 1; n <= series::ReboundDetector::kValuesMax && n < size; ++n) {
     if (jumps(n) && std::ranges::all_of(std::span(all).first(n), &CounterEnds::single)) front = n;
     if (jumps(size - n) && std::ranges::all_of(std::span(all).last(n), &CounterEnds::single))
       back = n;
@@ -54,11 +55,11 @@ double rises_per_fall(std::span<const TimedValue> values) {
 }
 
 // Returns a - b without the error that decimals have as doubles.
-double exact_difference(const Datum& a, const Datum& b) {
+double exact_difference(const series::Datum& a, const series::Datum& b) {
   const std::uint8_t decimals = std::max(a.decimals, b.decimals);
   const double plain = a.number() - b.number();
-  if (decimals == 0 || decimals >= kPowersOfTen.size()) return plain;
-  return std::rint(plain * kPowersOfTen[decimals]) / kPowersOfTen[decimals];
+  if (decimals == 0 || decimals >= series::kPowersOfTen.size()) return plain;
+  return std::rint(plain * series::kPowersOfTen[decimals]) / series::kPowersOfTen[decimals];
 }
 
 // Lets doubles count as decimals if all have few places, because integers take far less room.
@@ -66,43 +67,45 @@ void find_decimals(std::span<TimedValue> numbers) {
   constexpr std::uint8_t kPlacesMax = 9;
   std::uint8_t places = 0;
   for (const TimedValue& each : numbers) {
-    while (each.value.decimals == kNoDecimals && !mantissa_of(each.value.real, places)) {
+    while (each.value.decimals == series::kNoDecimals &&
+           !series::mantissa_of(each.value.real, places)) {
       if (++places > kPlacesMax) return;
     }
   }
   for (TimedValue& each : numbers) {
-    if (each.value.decimals == kNoDecimals) each.value.decimals = places;
+    if (each.value.decimals == series::kNoDecimals) each.value.decimals = places;
   }
 }
 
 // Adds the step from the last value of a rollup to a further one.
-void step_to(Rollup& run, UtcMicros time, const Datum& value) {
+void step_to(series::Rollup& run, UtcMicros time, const series::Datum& value) {
   const std::int64_t pause = time - run.times.last;
   run.pause = std::max(run.pause, pause);
   run.area += exact_difference(run.last, run.first) * static_cast<double>(pause);
-  if (is_reset(run.last.number(), value.number())) run.resets += run.last.number();
+  if (series::is_reset(run.last.number(), value.number())) run.resets += run.last.number();
   run.times.last = time;
   run.last = value;
   run.single = false;
 }
 
-Rollup run_of(std::span<const TimedValue> numbers, Detail detail) {
+series::Rollup run_of(std::span<const TimedValue> numbers, series::Detail detail) {
   constexpr double kDegreesMax = 1080;  // larger numbers are no directions, which saves their room
   const auto& [time, first, owner] = numbers.front();
-  Rollup run{.field = owner, .times = {time, time}, .first = first, .last = first, .single = true};
+  series::Rollup run{
+      .field = owner, .times = {time, time}, .first = first, .last = first, .single = true};
   for (const TimedValue& each : numbers) run.totals.add(each.value);
   for (const TimedValue& each : numbers.subspan(1)) step_to(run, each.time, each.value);
-  if (detail < Detail::moments) return run;
+  if (detail < series::Detail::moments) return run;
   if (std::max(-run.totals.min, run.totals.max) <= kDegreesMax) run.direction = 0;
   const double mean = std::clamp(run.totals.mean(), run.totals.min, run.totals.max);
   for (const TimedValue& each : numbers) {
     run.squares += (each.value.number() - mean) * (each.value.number() - mean);
-    if (run.direction) *run.direction += unit_vector(each.value.number());
+    if (run.direction) *run.direction += series::unit_vector(each.value.number());
   }
   return run;
 }
 
-void join_two(Rollup& run, const Rollup& next) {
+void join_two(series::Rollup& run, const series::Rollup& next) {
   if (run.totals.numbers > 0) {
     const bool known = run.resets >= 0 && next.resets >= 0;
     step_to(run, next.times.first, next.first);
@@ -111,7 +114,7 @@ void join_two(Rollup& run, const Rollup& next) {
     run.area += next.area + exact_difference(next.first, run.first) *
                                 static_cast<double>(next.times.last - next.times.first);
     run.last = next.last;
-    Moments both = run.moments();
+    series::Moments both = run.moments();
     both.add(next.moments());
     run.squares = both.squares;
     run.direction = both.direction;
@@ -121,31 +124,32 @@ void join_two(Rollup& run, const Rollup& next) {
 }
 
 // Takes the words out of some values and returns their rollups. Other texts become numbers.
-std::vector<Rollup> take_words(std::vector<TimedValue>& values) {
-  std::map<std::pair<UtcMicros, std::size_t>, Rollup> hours;
+std::vector<series::Rollup> take_words(std::vector<TimedValue>& values) {
+  std::map<std::pair<UtcMicros, std::size_t>, series::Rollup> hours;
   for (TimedValue& each : values) {
-    if (each.value.kind != Datum::Kind::text) continue;
-    each.value = meaning_of(each.value.text(), {.name = {}, .type = FieldType::text}, true);
+    if (each.value.kind != series::Datum::Kind::text) continue;
+    each.value = series::meaning_of(each.value.text(), {.name = {}, .type = FieldType::text}, true);
     if (!each.value.is_null()) continue;
-    Rollup& hour = hours[{start_of_hour(each.time), each.owner}];
+    series::Rollup& hour = hours[{series::start_of_hour(each.time), each.owner}];
     hour.field = each.owner;
     hour.times.extend({each.time, each.time});
     hour.totals.count += 1;
   }
   std::erase_if(values, [](const TimedValue& each) { return each.value.is_null(); });
-  std::vector<Rollup> out;
+  std::vector<series::Rollup> out;
   for (const auto& [key, hour] : hours) out.push_back(hour);
   return out;
 }
 
 // Appends one rollup for each owner, if the owners of an hour take turns too often to keep their
 // order. Queries see that these overlap.
-bool add_interleaved(std::span<TimedValue> hour, Detail detail, std::vector<Rollup>& out) {
+bool add_interleaved(std::span<TimedValue> hour, series::Detail detail,
+                     std::vector<series::Rollup>& out) {
   constexpr std::size_t kTurnsMax = 16;
   std::size_t turns = 0;
   for (std::size_t i = 1; i < hour.size(); ++i) turns += hour[i].owner != hour[i - 1].owner;
   if (turns <= kTurnsMax) return false;
-  const bool resets = run_of(hour, Detail::order).resets != 0;
+  const bool resets = run_of(hour, series::Detail::order).resets != 0;
   std::ranges::stable_sort(hour, {}, &TimedValue::owner);
   for (auto begin = hour.begin(), end = begin; begin != hour.end(); begin = end) {
     while (end != hour.end() && end->owner == begin->owner) ++end;
@@ -155,15 +159,15 @@ bool add_interleaved(std::span<TimedValue> hour, Detail detail, std::vector<Roll
   return true;
 }
 
-void join_neighbours(std::span<const Rollup> rollups, std::vector<Rollup>& out) {
+void join_neighbours(std::span<const series::Rollup> rollups, std::vector<series::Rollup>& out) {
   std::vector<CounterEnds> ends;
-  for (const Rollup& each : rollups)
+  for (const series::Rollup& each : rollups)
     ends.push_back({each.first.number(), each.last.number(), each.single});
   mark_strays(ends, 2);
   const auto alone = [&ends](std::size_t i) { return ends[i].stray || ends[i].edge; };
   for (std::size_t i = 0; i < rollups.size(); ++i) {
     if (i > 0 && !alone(i - 1) && !alone(i) &&
-        start_of_hour(rollups[i].times.first) <= out.back().times.first) {
+        series::start_of_hour(rollups[i].times.first) <= out.back().times.first) {
       join_two(out.back(), rollups[i]);
     } else {
       out.push_back(rollups[i]);
@@ -177,11 +181,11 @@ struct RowsOfHour {
   std::size_t begin, end;
 };
 
-std::vector<Rollup> totals_of(const FieldColumn& column, const Field& declared,
-                              std::span<const RowsOfHour> hours) {
-  std::vector<Rollup> out;
+std::vector<series::Rollup> totals_of(const series::FieldColumn& column, const Field& declared,
+                                      std::span<const RowsOfHour> hours) {
+  std::vector<series::Rollup> out;
   for (const auto& [hour, begin, end] : hours) {
-    Totals totals;
+    series::Totals totals;
     totals.add(column, declared, begin, end);
     const std::uint64_t words = std::exchange(totals.count, totals.numbers) - totals.numbers;
     if (totals.numbers > 0) out.push_back({.times = {hour, hour}, .totals = totals});
@@ -191,17 +195,17 @@ std::vector<Rollup> totals_of(const FieldColumn& column, const Field& declared,
 }
 
 // Returns the values of a field if it is a counter, and else none.
-std::vector<TimedValue> counter_in(const SegmentRows& chunk, std::size_t field) {
-  const SegmentRows::Columns& columns = chunk.chunk();
+std::vector<TimedValue> counter_in(const series::SegmentRows& chunk, std::size_t field) {
+  const series::SegmentRows::Columns& columns = chunk.chunk();
   const Field& declared = columns.shape->fields[field];
   if (declared.type == FieldType::text) return {};
   std::vector<TimedValue> values;
   values.reserve(columns.rows);
   std::size_t falls = 0, before = 0;
-  for (const SegmentRows::Part& part : chunk.parts()) {
+  for (const series::SegmentRows::Part& part : chunk.parts()) {
     for (std::size_t row = part.begin; row < part.end; ++row) {
       const TimedValue next{*part.time(row),
-                            meaning_of(columns.fields[field], row, declared, false)};
+                            series::meaning_of(columns.fields[field], row, declared, false)};
       if (next.value.is_null()) continue;
       if (!values.empty()) {
         const TimedValue& last = values.back();
@@ -220,18 +224,18 @@ std::vector<TimedValue> counter_in(const SegmentRows& chunk, std::size_t field) 
 
 }  // namespace
 
-std::vector<Rollup> roll_up_values(std::vector<TimedValue> values, Detail detail) {
-  std::vector<Rollup> out = take_words(values);
-  if (detail == Detail::moments) find_decimals(values);
+std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, series::Detail detail) {
+  std::vector<series::Rollup> out = take_words(values);
+  if (detail == series::Detail::moments) find_decimals(values);
   std::vector<CounterEnds> ends;
   ends.reserve(values.size());
   for (const TimedValue& each : values) ends.push_back({each.value.number(), each.value.number()});
-  mark_strays(ends, detail == Detail::moments ? 2 : 1);
+  mark_strays(ends, detail == series::Detail::moments ? 2 : 1);
   // Noise rises as often as it falls. Its rollups must stay small, so its increase becomes unknown.
   const bool noisy =
       std::ranges::count_if(ends, &CounterEnds::stray) > 8 && rises_per_fall(values) < 1.5;
   for (std::size_t begin = 0, stop = 0; begin < values.size(); begin = stop) {
-    const UtcMicros next_hour = start_of_hour(values[begin].time) + kHourMicros;
+    const UtcMicros next_hour = series::start_of_hour(values[begin].time) + series::kHourMicros;
     while (stop < values.size() && values[stop].time < next_hour) ++stop;
     if (add_interleaved(std::span(values).subspan(begin, stop - begin), detail, out)) continue;
     const auto hour = std::span(ends).subspan(begin, stop - begin);
@@ -250,14 +254,16 @@ std::vector<Rollup> roll_up_values(std::vector<TimedValue> values, Detail detail
   return out;
 }
 
-std::vector<Rollup> join_rollups(std::vector<Rollup> rollups, std::span<const TimeSpan> others) {
-  const auto of_words = [](const Rollup& each) { return each.totals.numbers == 0; };
-  std::ranges::stable_sort(
-      rollups, {}, [&](const Rollup& each) { return std::pair(of_words(each), each.times.first); });
-  std::vector<Rollup> out;
+std::vector<series::Rollup> join_rollups(std::vector<series::Rollup> rollups,
+                                         std::span<const TimeSpan> others) {
+  const auto of_words = [](const series::Rollup& each) { return each.totals.numbers == 0; };
+  std::ranges::stable_sort(rollups, {}, [&](const series::Rollup& each) {
+    return std::pair(of_words(each), each.times.first);
+  });
+  std::vector<series::Rollup> out;
   UtcMicros reached = kAllTimes.first;
   for (std::size_t begin = 0, end = 1; begin < rollups.size(); ++end) {
-    const Rollup& before = rollups[end - 1];
+    const series::Rollup& before = rollups[end - 1];
     reached = std::max(reached, before.times.last);
     if (end < rollups.size() && of_words(rollups[end]) == of_words(before)) {
       const TimeSpan between{before.times.last, rollups[end].times.first};
@@ -271,31 +277,34 @@ std::vector<Rollup> join_rollups(std::vector<Rollup> rollups, std::span<const Ti
   return out;
 }
 
-Bytes cached_hours(const SegmentRows& chunk) {
+Bytes cached_hours(const series::SegmentRows& chunk) {
   std::vector<RowsOfHour> hours;
-  for (const SegmentRows::Part& part : chunk.parts()) {
+  for (const series::SegmentRows::Part& part : chunk.parts()) {
     for (std::size_t row = part.begin; row < part.end; ++row) {
       const std::optional<UtcMicros> time = part.time(row);
-      if (!time || is_open_end(*time) || (!hours.empty() && *time < hours.back().hour)) return {};
-      if (row == part.begin || *time >= hours.back().hour + kHourMicros)
-        hours.push_back({start_of_hour(*time), row, row});
+      if (!time || series::is_open_end(*time) || (!hours.empty() && *time < hours.back().hour))
+        return {};
+      if (row == part.begin || *time >= hours.back().hour + series::kHourMicros)
+        hours.push_back({series::start_of_hour(*time), row, row});
       hours.back().end += 1;
     }
   }
   Bytes out;
   if (hours.empty()) return out;
-  const SegmentRows::Columns& columns = chunk.chunk();
+  const series::SegmentRows::Columns& columns = chunk.chunk();
   for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
     const Field& declared = columns.shape->fields[i];
     if (declared.type == FieldType::tag || columns.fields[i].cells().only == CellTag::missing)
       continue;
     if (std::vector<TimedValue> counter = counter_in(chunk, i); !counter.empty()) {
-      append_field(out, i, roll_up_values(std::move(counter), Detail::order), Detail::order);
+      series::append_field(out, i, roll_up_values(std::move(counter), series::Detail::order),
+                           series::Detail::order);
     } else {
-      append_field(out, i, totals_of(columns.fields[i], declared, hours), Detail::totals);
+      series::append_field(out, i, totals_of(columns.fields[i], declared, hours),
+                           series::Detail::totals);
     }
   }
   return out;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::gateway::history

@@ -3,25 +3,27 @@
 #include "common/series/rollups/rollup_codec.h"
 
 // Turns values into rollups, and joins rollups.
-namespace dunlin::query {
+namespace dunlin::gateway::history {
 
 // One value of a field, as it is stored.
 struct TimedValue {
   UtcMicros time = 0;
-  Datum value = {};
+  series::Datum value = {};
   std::size_t owner = 0;  // any number; values of different owners never share a rollup
 };
 // Returns the rollups of all values that a series has in some time, which come in their order.
 // Rollup::field is the owner. The values that a query must judge itself stay single: strays of a
 // counter, and those at both edges, whose neighbours only the query knows.
-std::vector<Rollup> roll_up_values(std::vector<TimedValue> values, Detail detail = Detail::moments);
+std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values,
+                                           series::Detail detail = series::Detail::moments);
 
 // Sorts the rollups of a field, and joins those of one hour. The series has further values at most
 // within `others`, and no join reaches across these.
-std::vector<Rollup> join_rollups(std::vector<Rollup> rollups, std::span<const TimeSpan> others);
+std::vector<series::Rollup> join_rollups(std::vector<series::Rollup> rollups,
+                                         std::span<const TimeSpan> others);
 
 // Returns the hours that are cached beside the readings of a chunk, whose fields are all decoded.
 // Only counters get more than their totals.
-Bytes cached_hours(const SegmentRows& chunk);
+Bytes cached_hours(const series::SegmentRows& chunk);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::gateway::history

@@ -8,15 +8,15 @@ namespace dunlin::gateway::history {
 
 namespace {
 
-using query::RolledHours;
-using query::RolledPoints;
-using query::RollupBody;
+using series::RolledHours;
+using series::RolledPoints;
+using series::RollupBody;
 
 // A revocation or a fork among the entries of a record loses all of it. So only tiny records reach
 // across these periods.
 using Period = std::pair<std::int64_t, std::int64_t>;
 Period period_of(UtcMicros time) {
-  return {window_of(time), query::day_of(time) >> 5};
+  return {window_of(time), series::day_of(time) >> 5};
 }
 
 // A decoded record.
@@ -30,7 +30,7 @@ struct Rollups {
   static Result<Rollups> decode(ChunkRecord from) {
     DUNLIN_ASSIGN(RolledPoints rolled, RolledPoints::of_record(from));
     DUNLIN_ASSIGN(RollupBody body, RollupBody::of_record(std::exchange(from.body, {})));
-    DUNLIN_ASSIGN(RolledHours all, query::decode_hours(body.series[0].hours));
+    DUNLIN_ASSIGN(RolledHours all, series::decode_hours(body.series[0].hours));
     return Rollups{std::move(from), body.series[0].tags, std::move(body.followed), std::move(all),
                    std::move(rolled)};
   }
@@ -46,7 +46,7 @@ struct Rollups {
       out.times.extend(hour.fields.empty() ? TimeSpan{any, any} : hour.times());
       out.readings += hour.readings;
     }
-    RollupBody body{followed, {{tags, query::encode_hours(hours)}}};
+    RollupBody body{followed, {{tags, series::encode_hours(hours)}}};
     for (auto& [id, changed] : body.followed)
       out.times.extend(changed = changed.intersection(record.times));
     out.times.extend(points.merged.intersection(record.times));
@@ -101,7 +101,7 @@ Result<std::optional<Rollups>> read_rollups(Job& job, const SeriesInfo& series,
 
 // Returns the steps that may select some rollups and are not a part of them. `like` is any chunk of
 // their series, log and schema.
-Result<std::vector<const Catalog::Step*>> open_steps(Job& job, query::Chunk like,
+Result<std::vector<const Catalog::Step*>> open_steps(Job& job, series::Chunk like,
                                                      const Rollups& rollups) {
   like.info = {rollups.record};
   return rollups.points.steps(job.resolver().corrector(), job.catalog, like, rollups.followed);
@@ -111,17 +111,17 @@ Result<std::vector<const Catalog::Step*>> open_steps(Job& job, query::Chunk like
 
 struct PointWrite {
   std::pair<UtcMicros, std::int64_t> time;  // with the nanoseconds
-  const query::Chunk* chunk;
+  const series::Chunk* chunk;
   Seq seq;
 };
 
 // Returns the corrections without which the points of two chunks may be of different series.
-std::vector<const query::Correction*> joins_of(const query::Chunk& a, const query::Chunk& b) {
-  std::vector<const query::Correction*> joins;
+std::vector<const series::Correction*> joins_of(const series::Chunk& a, const series::Chunk& b) {
+  std::vector<const series::Correction*> joins;
   if (!a.series.corrections || !b.series.corrections) return joins;
   std::array names{a.shape->written, b.shape->written};
-  for (const query::Correction* const each : a.shape->stream->corrections) {
-    if (each->action != query::Correction::Action::rename_stream || names[0] == names[1]) continue;
+  for (const series::Correction* const each : a.shape->stream->corrections) {
+    if (each->action != series::Correction::Action::rename_stream || names[0] == names[1]) continue;
     for (std::string& name : names) {
       if (!std::ranges::binary_search(each->streams, name)) continue;
       name = each->new_name;
@@ -129,9 +129,9 @@ std::vector<const query::Correction*> joins_of(const query::Chunk& a, const quer
     }
   }
   if (a.series.corrections->tags == b.series.corrections->tags) return joins;
-  for (const query::Chunk* const chunk : {&a, &b}) {
+  for (const series::Chunk* const chunk : {&a, &b}) {
     for (const std::size_t i : chunk->series.corrections->steps) {
-      const query::Correction* const each = chunk->shape->steps[i].correction;
+      const series::Correction* const each = chunk->shape->steps[i].correction;
       if (each->sets_tags() || !tag_value(chunk->series.corrections->tags, each->old_name).empty())
         joins.push_back(each);
     }
@@ -145,7 +145,7 @@ std::vector<PointWrite> point_writes(const std::deque<ResolvedChunk>& chunks) {
   for (const ResolvedChunk& each : chunks) {
     const Catalog::Log& log = *each.chunk.log;
     if (!each.chunk.shape->has_points() || each.record.entries.first > log.last) continue;
-    const query::SegmentRows::Columns& columns = each.rows.chunk();
+    const series::SegmentRows::Columns& columns = each.rows.chunk();
     const UtcMicros started = each.record.times.first - columns.times[0];
     for (std::size_t row = 0; row < columns.rows; ++row) {
       const auto seq = static_cast<Seq>(columns.entries[row]);
@@ -160,13 +160,13 @@ std::vector<PointWrite> point_writes(const std::deque<ResolvedChunk>& chunks) {
 // Rolls up the readings of one period.
 class PeriodRoller {
  public:
-  void add(const ResolvedChunk& source, const query::SegmentRows::Part& part, std::size_t row,
+  void add(const ResolvedChunk& source, const series::SegmentRows::Part& part, std::size_t row,
            std::uint64_t series, std::span<const PointWrite> writes) {
     const UtcMicros time = *part.time(row);
     const auto nanos = static_cast<std::uint16_t>(part.columns->nanos(row));
-    const query::Provenance from{source.chunk.log, part.seq_at(row), 0, nanos};
+    const series::Provenance from{source.chunk.log, part.seq_at(row), 0, nanos};
     const std::size_t owner = owner_of(source, series, row, {time, time}, {from.seq, from.seq});
-    owners_[owner].rollups.hours[query::start_of_hour(time)].readings += 1;
+    owners_[owner].rollups.hours[series::start_of_hour(time)].readings += 1;
     readings_[series].push_back({time, from, part.columns, row, owner});
     const std::pair<UtcMicros, std::int64_t> at(time, nanos);
     const std::span same(std::ranges::lower_bound(writes, at, {}, &PointWrite::time),
@@ -193,7 +193,7 @@ class PeriodRoller {
         owner.rollups.followed[step->correction->id] = changed_by(*step, owner);
       }
       for (const auto& [other, times] : owner.joined) {
-        for (const query::Correction* const each : joins_of(*owner.like, *other)) {
+        for (const series::Correction* const each : joins_of(*owner.like, *other)) {
           if (each->times().overlaps(times))
             owner.rollups.followed[each->id].extend(each->times().intersection(times));
         }
@@ -206,11 +206,11 @@ class PeriodRoller {
  private:
   // The readings that may share a record.
   struct Owner {
-    const query::Chunk* like;
+    const series::Chunk* like;
     Rollups rollups;
     TimeSpan shadowed = {};
     bool patched = false;  // some cells may differ from the written ones
-    std::map<const query::Chunk*, TimeSpan> joined = {};  // other series with the same points
+    std::map<const series::Chunk*, TimeSpan> joined = {};  // other series with the same points
 
     void remember(std::span<const PointWrite> same) {
       for (const PointWrite& each : same) {
@@ -222,8 +222,8 @@ class PeriodRoller {
   };
   struct Reading {
     UtcMicros time;
-    query::Provenance from;
-    const query::SegmentRows::Columns* columns;
+    series::Provenance from;
+    const series::SegmentRows::Columns* columns;
     std::size_t row, owner;
   };
 
@@ -252,8 +252,8 @@ class PeriodRoller {
 
   // Returns the times of the readings that would differ without a step.
   static TimeSpan changed_by(const Catalog::Step& step, const Owner& owner) {
-    using enum query::Correction::Action;
-    const query::Correction& correction = *step.correction;
+    using enum series::Correction::Action;
+    const series::Correction& correction = *step.correction;
     const ChunkRecord& record = owner.rollups.record;
     if (correction.purged) return {};
     if (correction.action == rename_field && step.fields.empty() && step.totals.empty()) {
@@ -262,7 +262,7 @@ class PeriodRoller {
     }
     TimeSpan times = correction.times();
     const bool summaries = owner.like->shape->summary.has_value();
-    if (summaries) times.first = saturating_add(times.first, -query::kSummaryMicrosMax);
+    if (summaries) times.first = saturating_add(times.first, -series::kSummaryMicrosMax);
     const bool sets = owner.patched && (correction.action != remove || summaries);
     return times.intersection(sets ? record.times : owner.shadowed);
   }
@@ -281,17 +281,18 @@ class PeriodRoller {
       }
     }
     for (const auto& [name, places] : fields) {
-      std::vector<query::TimedValue> values;
+      std::vector<TimedValue> values;
       for (const auto& [time, from, columns, row, owner] : readings) {
         const auto place = places.find(owner);
         if (place == places.end() || place->second >= columns->fields.size()) continue;
-        const query::Datum value = query::meaning_of(columns->fields[place->second], row,
-                                                     columns->shape->fields[place->second], false);
+        const series::Datum value = series::meaning_of(
+            columns->fields[place->second], row, columns->shape->fields[place->second], false);
         if (!value.is_null()) values.push_back({time, value, owner});
       }
-      for (const query::Rollup& each : query::roll_up_values(std::move(values))) {
+      for (const series::Rollup& each : roll_up_values(std::move(values))) {
         RolledHours& hours = owners_[each.field].rollups.hours;
-        hours[query::start_of_hour(each.times.first)].fields[places.at(each.field)].push_back(each);
+        hours[series::start_of_hour(each.times.first)].fields[places.at(each.field)].push_back(
+            each);
       }
     }
   }
@@ -310,7 +311,7 @@ class PeriodRoller {
 struct MergedRollups {
   Rollups all;
   std::vector<ChunkInfo> sources = {};
-  std::map<std::size_t, std::vector<query::Rollup>> fields = {};
+  std::map<std::size_t, std::vector<series::Rollup>> fields = {};
 
   void add(const ChunkInfo& source, const Rollups& next) {
     sources.push_back(source);
@@ -339,8 +340,8 @@ struct MergedRollups {
       }
     }
     for (auto& [field, rollups] : fields) {
-      for (const query::Rollup& each : query::join_rollups(std::move(rollups), others))
-        all.hours[query::start_of_hour(each.times.first)].fields[field].push_back(each);
+      for (const series::Rollup& each : join_rollups(std::move(rollups), others))
+        all.hours[series::start_of_hour(each.times.first)].fields[field].push_back(each);
     }
     std::vector<ChunkRecord> records;
     append_records(std::move(all), records);
@@ -361,9 +362,9 @@ Result<void> merge_records(Job& job, const SeriesInfo& series, std::span<const C
   for (const ChunkInfo& chunk : chunks) {
     like->info = chunk;
     DUNLIN_ASSIGN(const std::optional<Rollups> next, read_rollups(job, series, chunk));
-    if (!next || next->points.revoked(job.catalog, *like) != query::Reach::none) continue;
+    if (!next || next->points.revoked(job.catalog, *like) != series::Reach::none) continue;
     // Within one record, readers could not see that points count twice.
-    DUNLIN_ASSIGN(const auto doubled, query::doubling_undos(job.resolver(), job.db, *like));
+    DUNLIN_ASSIGN(const auto doubled, series::doubling_undos(job.resolver(), job.db, *like));
     if (!doubled.empty()) continue;
     DUNLIN_ASSIGN(const auto steps, open_steps(job, *like, *next));
     alike
@@ -398,12 +399,12 @@ Result<void> merge_tier(Job& job, const SeriesInfo& series, std::span<const Chun
 
 // This version leaves a chunk unresolved if it cannot follow a correction. So if such a chunk is
 // resolved, 0.3.0 has applied the correction exactly.
-Result<void> upgrade_record(Job& job, const SeriesInfo& series, const query::Chunk& chunk) {
+Result<void> upgrade_record(Job& job, const SeriesInfo& series, const series::Chunk& chunk) {
   DUNLIN_ASSIGN(std::optional<Rollups> stored, read_rollups(job, series, chunk.info));
   if (!stored) return {};
   DUNLIN_ASSIGN(const auto steps, open_steps(job, chunk, *stored));
   if (steps.empty()) return {};
-  RollupBody body{stored->followed, {{stored->tags, query::encode_hours(stored->hours)}}};
+  RollupBody body{stored->followed, {{stored->tags, series::encode_hours(stored->hours)}}};
   DUNLIN_ASSIGN(const auto found, job.resolver().corrector().rollups(chunk, body));
   if (found.ignored.empty()) return {};
   if (chunk.info.has_hours) {
@@ -416,9 +417,9 @@ Result<void> upgrade_record(Job& job, const SeriesInfo& series, const query::Chu
         chunk.info.has_hours ? step->correction->times() : TimeSpan();
   }
   std::vector<ChunkRecord> records;
-  for (const query::TaggedHours& each : body.series) {
+  for (const series::TaggedHours& each : body.series) {
     stored->tags = each.tags;
-    DUNLIN_ASSIGN(stored->hours, query::decode_hours(each.hours));
+    DUNLIN_ASSIGN(stored->hours, series::decode_hours(each.hours));
     append_records(*stored, records);
   }
   job.remove(chunk.info);
@@ -466,12 +467,12 @@ Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChun
   const std::vector<PointWrite> writes = point_writes(chunks);
   for (const ResolvedChunk& each : chunks) {
     const bool deleted =
-        !each.shadowed.empty() && query::stamp_of(each.chunk) != each.chunk.log->stamp;
+        !each.shadowed.empty() && series::stamp_of(each.chunk) != each.chunk.log->stamp;
     if (each.rows.parts().empty() && each.shadowed.empty()) continue;
     const std::vector<std::uint64_t> hashes = each.rows.chunk().series_hashes({}, false);
-    for (const query::SegmentRows::Part& part : each.rows.parts()) {
+    for (const series::SegmentRows::Part& part : each.rows.parts()) {
       for (std::size_t row = part.begin; row < part.end; ++row) {
-        if (const auto time = part.time(row); time && !query::is_open_end(*time))
+        if (const auto time = part.time(row); time && !series::is_open_end(*time))
           periods[period_of(*time)].add(each, part, row, hashes[row], writes);
       }
     }
@@ -524,18 +525,18 @@ Result<void> merge_rollups(Job& job, const SeriesInfo& series, std::span<const C
   return {};
 }
 
-Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Chunk& chunk) {
+Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const series::Chunk& chunk) {
   DUNLIN_ASSIGN(std::optional<Rollups> stored, read_rollups(job, series, chunk.info));
   if (!stored) return {};
-  DUNLIN_ASSIGN(const auto found, query::correct_rollups(job.resolver(), job.db, chunk));
+  DUNLIN_ASSIGN(const auto found, series::correct_rollups(job.resolver(), job.db, chunk));
   bool purges = !found.purged.empty();
   for (const UtcMicros hour : found.purged)
     job.removed[series.key.node].extend(stored->hours.extract(hour).mapped().times());
-  for (const query::Correction* const each : chunk.shape->stream->corrections) {
+  for (const series::Correction* const each : chunk.shape->stream->corrections) {
     if (each->purged && stored->followed.contains(each->id))
       purges = !std::exchange(stored->followed[each->id], {}).empty() || purges;
   }
-  query::Chunk left = chunk;
+  series::Chunk left = chunk;
   std::optional<ChunkRecord> rest;
   if (purges) {
     if (stored->hours.empty()) stored->points = {};
@@ -545,11 +546,11 @@ Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Ch
   }
   const bool only_purged = purges && found.series.size() == 1 &&
                            found.series[0].tags == stored->tags &&
-                           found.series[0].hours == query::encode_hours(stored->hours);
+                           found.series[0].hours == series::encode_hours(stored->hours);
   std::uint64_t fields = 0;
-  for (const query::TaggedHours& each : found.series) {
+  for (const series::TaggedHours& each : found.series) {
     if (found.changed) {
-      DUNLIN_ASSIGN(stored->hours, query::decode_hours(each.hours));
+      DUNLIN_ASSIGN(stored->hours, series::decode_hours(each.hours));
     }
     for (const auto& [start, hour] : stored->hours) {
       for (const auto& [field, rollups] : hour.fields) fields |= std::uint64_t{1} << field % 64;
@@ -557,7 +558,7 @@ Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Ch
   }
   // Readers resolve what is not exact themselves, and so get the warnings.
   const bool exact = found.ignored.empty() && found.irreversible.empty() && found.doubled.empty();
-  const storage::Stamp stamp = exact ? query::stamp_of(left) : storage::kUnresolved;
+  const storage::Stamp stamp = exact ? series::stamp_of(left) : storage::kUnresolved;
   const Bytes cached =
       exact && found.changed && !only_purged ? RollupBody{{}, found.series}.encode() : Bytes();
   const auto store = [=, known = chunk.info](History& to) -> Result<void> {
@@ -572,7 +573,7 @@ Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const query::Ch
 
 Result<std::pair<ChunkRecord, TimeSpan>> trim_rollups(ChunkRecord record, UtcMicros time) {
   DUNLIN_ASSIGN(Rollups rest, Rollups::decode(std::move(record)));
-  const TimeSpan gone = rest.take_before(query::start_of_hour(time + 1)).encode().times;
+  const TimeSpan gone = rest.take_before(series::start_of_hour(time + 1)).encode().times;
   ChunkRecord left = rest.encode();
   if (left.times.empty()) left.times = rest.record.times;
   return std::pair(std::move(left), gone);
@@ -584,7 +585,7 @@ Result<std::vector<ChunkRecord>> split_rollups(ChunkRecord record,
   std::vector<ChunkRecord> parts;
   for (const UtcMicros start : without) {
     append_records(rest.take_before(start), parts);
-    rest.take_before(saturating_add(start, query::kHourMicros));
+    rest.take_before(saturating_add(start, series::kHourMicros));
   }
   append_records(std::move(rest), parts);
   return parts;

@@ -70,7 +70,7 @@ Result<bool> repair_in_place(const Scrubber::UseStore& use_store, std::uint32_t 
   if (!repaired.ok() && repaired.error().code == Errc::corrupt) storage::LogStore::suspect(path);
   if (!repaired.ok()) return repaired.error();
   if (*repaired == 0) return false;
-  log::error("pages_repaired", {{"first", first}, {"pages", *repaired}});
+  telemetry::error("pages_repaired", {{"first", first}, {"pages", *repaired}});
   return true;
 }
 
@@ -85,7 +85,8 @@ Result<bool> repair_met_page(const Scrubber::UseStore& use_store) {
 
 void Scrubber::give_up(const Error& error) {
   if (needs_salvage_) return;
-  log::error("database_damaged", {{"error", error.message()}, {"next", "restart the program"}});
+  telemetry::error("database_damaged",
+                   {{"error", error.message()}, {"next", "restart the program"}});
   needs_salvage_ = error.context;
   storage::LogStore::suspect(path_);
 }

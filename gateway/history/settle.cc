@@ -9,17 +9,17 @@ namespace dunlin::gateway::history {
 
 namespace {
 
-using query::SegmentRows;
-using query::StoredSeries;
+using series::SegmentRows;
+using series::StoredSeries;
 using State = ChunkInfo::State;
 
-const query::WantedFields kValues{.entries = true, .no_tags = true};
+const series::WantedFields kValues{.entries = true, .no_tags = true};
 
 // Readers resolve mixed series themselves, so only purges concern their chunks.
 storage::Stamp stamp_for(const StoredSeries& series) {
   if (!series.mixed) return series.stamp();
   return 2 * static_cast<storage::Stamp>(std::ranges::count(series.shape->stream->corrections, true,
-                                                            &query::Correction::purged));
+                                                            &series::Correction::purged));
 }
 
 // ---- merging ----
@@ -129,19 +129,19 @@ Result<void> merge_series(Job& job, const SeriesInfo& series, bool eagerly) {
 Bytes describe(const SegmentRows& rows, ChunkInfo& info) {
   constexpr std::uint64_t kReadingsPerHour = 16;
   info.fields = 0;
-  for (std::size_t i = 0; const query::FieldColumn& field : rows.chunk().fields) {
+  for (std::size_t i = 0; const series::FieldColumn& field : rows.chunk().fields) {
     const bool has = field.decoded() && field.cells().only != CellTag::missing;
     info.fields |= std::uint64_t{has} << i++ % 64;
   }
   const auto hours =
-      static_cast<std::uint64_t>((info.times.last - info.times.first) / query::kHourMicros);
+      static_cast<std::uint64_t>((info.times.last - info.times.first) / series::kHourMicros);
   if ((hours + 8) * kReadingsPerHour > info.readings) return {};
-  return query::cached_hours(rows);
+  return cached_hours(rows);
 }
 
 // Splits a chunk by the states and the shown tags of its readings, and stores their changed cells.
-Result<void> store_resolved(Job& job, const query::Chunk& chunk, const ChunkRecord& record,
-                            const SegmentRows& resolved, const query::Resolver::States& states) {
+Result<void> store_resolved(Job& job, const series::Chunk& chunk, const ChunkRecord& record,
+                            const SegmentRows& resolved, const series::Resolver::States& states) {
   const SegmentRows::Columns& columns = resolved.chunk();
   DUNLIN_ASSIGN(const ChunkRows written, ChunkRows::decode(record.body));
   ChunkRows shown({written.shape.stream, written.shape.boot, columns.fields.size()});
@@ -159,13 +159,13 @@ Result<void> store_resolved(Job& job, const query::Chunk& chunk, const ChunkReco
   }
   if (groups.size() > 1) job.remove(chunk.info);
   for (const auto& [kind, order] : groups) {
-    query::Chunk part = chunk;
+    series::Chunk part = chunk;
     std::optional<ChunkRecord> split;
     if (groups.size() > 1) {
       split = storage::record_of(record, written, order, started_of(record, written));
       part.info = {*split};
     }
-    part.info.stamp = chunk.series.mixed ? stamp_for(chunk.series) : query::stamp_of(part);
+    part.info.stamp = chunk.series.mixed ? stamp_for(chunk.series) : series::stamp_of(part);
     part.info.state = kind.first;
     part.info.shown_tags.clear();
     Bytes patch, hours;
@@ -192,7 +192,7 @@ Result<void> store_resolved(Job& job, const query::Chunk& chunk, const ChunkReco
 }
 
 // Returns whether the chunk may now merge with other ones than before.
-Result<bool> resolve_chunk(Job& job, const SeriesInfo& series, const query::Chunk& chunk,
+Result<bool> resolve_chunk(Job& job, const SeriesInfo& series, const series::Chunk& chunk,
                            SegmentRows& rows) {
   DUNLIN_ASSIGN(const std::optional<ChunkRecord> record, job.read(series, chunk.info));
   if (!record) return false;
@@ -208,7 +208,7 @@ Result<bool> resolve_chunk(Job& job, const SeriesInfo& series, const query::Chun
     return false;
   }
   // A rename of a tag's key changes no cell, and so leaves no states.
-  if (states.empty() && chunk.shape->stream->joins && query::stamp_of(chunk) != 0 &&
+  if (states.empty() && chunk.shape->stream->joins && series::stamp_of(chunk) != 0 &&
       !chunk.series.mixed)
     states.assign(rows.chunk().rows, State::visible);
   if (!states.empty()) {
@@ -216,7 +216,7 @@ Result<bool> resolve_chunk(Job& job, const SeriesInfo& series, const query::Chun
     return true;
   }
   ChunkInfo info = chunk.info;
-  info.stamp = chunk.series.mixed ? stamp_for(chunk.series) : query::stamp_of(chunk);
+  info.stamp = chunk.series.mixed ? stamp_for(chunk.series) : series::stamp_of(chunk);
   info.state = State::visible;
   info.shown_tags.clear();
   const Bytes hours = chunk.series.mixed ? Bytes() : describe(rows, info);
@@ -235,7 +235,7 @@ Result<bool> resolve_series(Job& job, const SeriesInfo& series) {
     DUNLIN_ASSIGN(const std::vector<ChunkInfo> chunks, job.history.next(page));
     more = std::ssize(chunks) == page.limit;
     for (const ChunkInfo& info : chunks) {
-      const std::optional<query::Chunk> chunk = job.resolver().chunk(*stored, info);
+      const std::optional<series::Chunk> chunk = job.resolver().chunk(*stored, info);
       if (!chunk || chunk->resolved || (stored->mixed && info.stamp == stamp_for(*stored)))
         continue;
       if (chunk->has_readings()) {
@@ -259,7 +259,7 @@ Result<void> delete_purged(Job& job, const SeriesInfo& series) {
   };
   const Catalog::Shape* const shape = job.catalog.find(series.key.node, series.key.stream).second;
   if (shape == nullptr ||
-      std::ranges::none_of(shape->stream->corrections, &query::Correction::purged))
+      std::ranges::none_of(shape->stream->corrections, &series::Correction::purged))
     return {};
   DUNLIN_ASSIGN(const std::vector<ChunkInfo> own, purged_in(series));
   if (own.empty()) return {};
@@ -280,7 +280,7 @@ Result<void> delete_purged(Job& job, const SeriesInfo& series) {
 
 // ---- the newest values ----
 
-using NewestValues = std::map<std::string_view, query::Newest>;  // by field
+using NewestValues = std::map<std::string_view, series::Newest>;  // by field
 
 // Adds the newest values of the chunks of some times. Returns false if only rollups have one, or
 // if a chunk is unresolved.
@@ -290,7 +290,7 @@ Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
   for (History::Page page{series.id, series.span_max, times, true, 256};;) {
     DUNLIN_ASSIGN(const std::vector<ChunkInfo> chunks, job.history.next(page));
     for (const ChunkInfo& info : chunks) {
-      const std::optional<query::Chunk> chunk = job.resolver().chunk(series, info);
+      const std::optional<series::Chunk> chunk = job.resolver().chunk(series, info);
       if (!chunk || (info.state != State::visible && info.has_readings())) continue;
       if (info.has_readings() && info.stamp == storage::kUnresolved) return false;
       bool decoded = false;
@@ -303,7 +303,7 @@ Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
         if (!std::exchange(decoded, true) && !job.resolver().read(*chunk, kValues, rows).ok())
           return false;
         if (i >= rows.chunk().fields.size()) break;
-        query::Point point = query::newest_in(rows, *chunk->log, i);
+        series::Point point = series::newest_in(rows, *chunk->log, i);
         if (point.exists() && (known == out.end() || known->second.point.order() < point.order()))
           out[field.name] = {chunk->log->id, info.definition, i, std::move(point)};
       }
@@ -316,11 +316,11 @@ Result<bool> search_newest(Job& job, const StoredSeries& series, TimeSpan times,
 Result<Bytes> find_newest(Job& job, const SeriesInfo& series, const StoredSeries& stored) {
   NewestValues values;
   std::vector<std::string_view> doubtful;
-  Result<std::vector<query::Newest>> before = query::decode_newest(series.newest);
+  Result<std::vector<series::Newest>> before = series::decode_newest(series.newest);
   bool complete = before.ok() && series.stamp == stored.stamp();
   const auto of_node = job.catalog.logs_of(series.key.node);
   for (std::size_t i = 0; complete && i < before->size(); ++i) {
-    query::Newest& value = (*before)[i];
+    series::Newest& value = (*before)[i];
     const auto log = std::ranges::find(of_node, value.log, &Catalog::Log::id);
     complete = log != of_node.end() && log->definitions->contains(value.definition) &&
                value.field < log->definitions->at(value.definition)->fields.size();
@@ -339,9 +339,9 @@ Result<Bytes> find_newest(Job& job, const SeriesInfo& series, const StoredSeries
     values.clear();
     DUNLIN_ASSIGN(complete, search_newest(job, stored, kAllTimes, values));
   }
-  std::vector<query::Newest> all;
+  std::vector<series::Newest> all;
   for (auto& [name, value] : values) all.push_back(std::move(value));
-  return complete ? query::encode_newest(all) : Bytes();
+  return complete ? series::encode_newest(all) : Bytes();
 }
 
 Result<void> finish_series(Job& job, SeriesInfo series) {
@@ -427,7 +427,7 @@ Result<void> settle(Job& job, const std::set<NodeId>& quiet) {
       DUNLIN_TRY(run_for(job, *some, failed, merge_one));
       DUNLIN_TRY(run_for(job, *some, failed, resolve_one));
     }
-    if (std::ranges::any_of(job.catalog.corrections(), &query::Correction::purged))
+    if (std::ranges::any_of(job.catalog.corrections(), &series::Correction::purged))
       DUNLIN_TRY(run_for(job, ids, failed, std::bind_front(delete_purged, std::ref(job))));
     DUNLIN_TRY(run_for(job, ids, failed, std::bind_front(finish_series, std::ref(job))));
   }

@@ -51,7 +51,7 @@ bool is_same_rollup(const ChunkInfo& own, const ChunkRecord& record) {
 }
 
 TimeSpan hour_from(UtcMicros start) {
-  return {start, saturating_add(start, query::kHourMicros - 1)};
+  return {start, saturating_add(start, series::kHourMicros - 1)};
 }
 
 // Keeps repeated transfers from multiplying gaps.
@@ -363,8 +363,8 @@ Result<Transfer::HeldHours> Transfer::held_hours(Job& job, const ChunkRecord& re
     };
     if (own->rollup) {
       const bool within = ((local_.coverage.entries & to_set(own->entries)) - counted).empty();
-      DUNLIN_ASSIGN(const auto body, query::RollupBody::of_record(own->body));
-      DUNLIN_ASSIGN(const auto hours, query::decode_hours(body.series[0].hours));
+      DUNLIN_ASSIGN(const auto body, series::RollupBody::of_record(own->body));
+      DUNLIN_ASSIGN(const auto hours, series::decode_hours(body.series[0].hours));
       for (const auto& [start, hour] : hours) {
         const TimeSpan times = hour.fields.empty() ? hour_from(start) : hour.times();
         if (!record.times.overlaps(times)) continue;
@@ -378,8 +378,8 @@ Result<Transfer::HeldHours> Transfer::held_hours(Job& job, const ChunkRecord& re
       if (!rows.is_within(row, record, counted)) continue;
       if (!rows.started) {
         held.untimed = true;
-      } else if (!query::is_open_end(rows.time(row).first)) {
-        add(query::start_of_hour(rows.time(row).first), 1);
+      } else if (!series::is_open_end(rows.time(row).first)) {
+        add(series::start_of_hour(rows.time(row).first), 1);
       }
     }
   }
@@ -392,9 +392,9 @@ Result<std::set<UtcMicros>> Transfer::find_holes(const RecordPage::Chunk& chunk,
                                                  const HeldHours& held) {
   constexpr std::size_t kSeparateGapsMax = 10'000;
   const ChunkRecord& record = chunk.record;
-  DUNLIN_ASSIGN(const auto body, query::RollupBody::of_record(record.body));
-  DUNLIN_ASSIGN(const auto hours, query::decode_hours(body.series[0].hours));
-  DUNLIN_ASSIGN(const auto points, query::RolledPoints::of_record(record));
+  DUNLIN_ASSIGN(const auto body, series::RollupBody::of_record(record.body));
+  DUNLIN_ASSIGN(const auto hours, series::decode_hours(body.series[0].hours));
+  DUNLIN_ASSIGN(const auto points, series::RolledPoints::of_record(record));
   // Equal numbers prove nothing where readings were replaced or deleted.
   TimeSpan changed = points.merged;
   for (const auto& [id, times] : body.followed) changed.extend(times);
@@ -439,8 +439,8 @@ Result<void> Transfer::clear_holes(Job& job, const ChunkRecord& record, const Ne
       std::vector<std::uint32_t> staying;
       for (std::uint32_t row = 0; row < own->readings; ++row) {
         const UtcMicros time = rows.time(row).first;
-        if (!rows.is_within(row, record, counted) || query::is_open_end(time) ||
-            !hours.contains(query::start_of_hour(time)))
+        if (!rows.is_within(row, record, counted) || series::is_open_end(time) ||
+            !hours.contains(series::start_of_hour(time)))
           staying.push_back(row);
       }
       if (!staying.empty())

@@ -53,7 +53,7 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
     if (fleet::inputs_announced(capability)) device.inputs = capability;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
-  if (is_micro(status)) device.version = fleet::kMicroVersion;
+  if (is_micro(status)) device.version = api::kMicroVersion;
   device.class_uncertified = status.certified_class == "";
   if (status.certified_class && !device.class_uncertified)
     device.device_class = *status.certified_class;
@@ -61,7 +61,7 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
 
 // Marks the devices whose hardware was replaced, and gives their names and scopes to the
 // successors.
-void hand_over(const query::Replacements& replacements, std::map<NodeId, fleet::Device>& devices) {
+void hand_over(const series::Replacements& replacements, std::map<NodeId, fleet::Device>& devices) {
   if (replacements.successors.empty()) return;
   for (auto& [node, device] : devices) {
     const std::string id = node.to_string();
@@ -209,7 +209,7 @@ void Controller::run(const std::stop_token& stop) {
     const bool passes = done.ok() || done.error().code == Errc::backpressure ||
                         done.error().code == Errc::not_connected;
     if (!passes && warnings_.pass("controller", now.mono))
-      log::warn("devices_not_managed", {{"error", done.error().message()}});
+      telemetry::warn("devices_not_managed", {{"error", done.error().message()}});
     if (passes) {
       node_.problems().clear("controller");
     } else {
@@ -240,7 +240,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
       plan_changed_ = true;
       return read.error();
     }
-    Result<query::Replacements> replacements = query::Replacements::beside(log_path_);
+    Result<series::Replacements> replacements = series::Replacements::beside(log_path_);
     const auto corrections = corrections_.applied();
     if (!replacements.ok() || !corrections.ok()) {
       lock.lock();
@@ -255,7 +255,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   }
   if (reports_ == nullptr) {
     DUNLIN_ASSIGN(reports_,
-                  query::Tail::open_track(log_path_, replication::track_of(fleet::kReports)));
+                  series::Tail::open_track(log_path_, replication::track_of(fleet::kReports)));
   }
   const std::size_t known = view_.devices.size();
   const bool reports = read_reports(now);
@@ -304,12 +304,12 @@ void Controller::read_nodes(const Moment& now) {
 bool Controller::read_reports(const Moment& now) {
   bool any = false;
   do {
-    const Result<std::vector<query::Reading>> readings = reports_->next();
+    const Result<std::vector<series::Reading>> readings = reports_->next();
     // One damaged log must not keep the gateway from managing all other devices.
     if (!readings.ok() && warnings_.pass("reports", now.mono))
-      log::warn("reports_not_read", {{"error", readings.error().message()}});
+      telemetry::warn("reports_not_read", {{"error", readings.error().message()}});
     if (!readings.ok()) continue;
-    for (const query::Reading& reading : *readings) {
+    for (const series::Reading& reading : *readings) {
       const NodeId node = NodeId::from_string(reading.node).value();
       fleet::Device& device = view_.devices.try_emplace(node, fleet::Device{node}).first->second;
       fleet::Report report = fleet::report_from(reading.fields);
@@ -327,7 +327,7 @@ Result<void> Controller::stop_rollouts() {
   for (const auto& [id, step] : view_.rollouts) {
     if (step.stop.empty()) continue;
     DUNLIN_ASSIGN(const bool was_running, fleet::halt_rollout(tables_, id, step.stop));
-    if (was_running) log::warn("rollout_stopped", {{"rollout", id}, {"reason", step.stop}});
+    if (was_running) telemetry::warn("rollout_stopped", {{"rollout", id}, {"reason", step.stop}});
   }
   return {};
 }

@@ -19,9 +19,9 @@ struct FleetView {
   bool manages = false;       // this gateway has the right to publish desired states
   std::uint64_t version = 0;  // grows whenever the view may have changed
   fleet::Plan plan;
-  query::Replacements replacements;
-  std::shared_ptr<const query::Corrections> corrections =
-      std::make_shared<const query::Corrections>();
+  series::Replacements replacements;
+  std::shared_ptr<const series::Corrections> corrections =
+      std::make_shared<const series::Corrections>();
   std::map<NodeId, fleet::Device> devices;   // all agents that are not revoked
   std::map<NodeId, fleet::Device> gateways;  // those with readings of their own, for rules
   std::map<std::string, fleet::RolloutStep> rollouts;  // by id
@@ -100,10 +100,10 @@ class Controller {
 
   std::mutex view_mutex_;  // guards the members up to `mutex_`
   FleetView view_;
-  query::CorrectionWatch corrections_;
+  series::CorrectionWatch corrections_;
   LostChanges lost_changes_{options_.data_dir};
   TableWait table_wait_{false};
-  std::shared_ptr<query::Tail> reports_;
+  std::shared_ptr<series::Tail> reports_;
   std::map<NodeId, Published> published_;
   std::uint64_t connects_ = 0;
   Instant connected_at_{}, nodes_at_{};

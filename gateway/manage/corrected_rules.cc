@@ -7,7 +7,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-using CorrectionAction = query::Correction::Action;
+using CorrectionAction = series::Correction::Action;
 
 bool selects_by(const rules::Condition& condition, std::string_view tag) {
   return std::ranges::any_of(condition.comparisons, [&](const auto& each) {
@@ -16,12 +16,12 @@ bool selects_by(const rules::Condition& condition, std::string_view tag) {
 }
 
 // Returns whether a device, which knows only the old names, would come to other results.
-bool changes_results(const rules::Condition& condition, const query::Correction& rename) {
+bool changes_results(const rules::Condition& condition, const series::Correction& rename) {
   if (rename.action == CorrectionAction::rename_stream)
     return !condition.any_stream || selects_by(condition, rules::kStreamTag);
   if (rename.action == CorrectionAction::rename_tag) {
     return std::ranges::any_of(rename.set, [&](const auto& each) {
-      const query::Correction::Column* const column = rename.column(each.column);
+      const series::Correction::Column* const column = rename.column(each.column);
       return selects_by(condition, each.column) ||
              (column != nullptr && selects_by(condition, column->declared));
     });
@@ -46,7 +46,7 @@ bool selects_value(const rules::Condition& condition, std::string_view tag,
 
 // Returns the old names of a rename that the condition uses.
 std::set<std::string> old_names_in(const rules::Condition& condition,
-                                   const query::Correction& rename) {
+                                   const series::Correction& rename) {
   std::set<std::string> names;
   for (const std::string& stream : rename.streams) {
     if (!condition.concerns(stream)) continue;
@@ -59,7 +59,7 @@ std::set<std::string> old_names_in(const rules::Condition& condition,
       names.insert(rename.old_name);
   }
   for (const auto& assignment : rename.set) {
-    const query::Correction::Column* const column = rename.column(assignment.column);
+    const series::Correction::Column* const column = rename.column(assignment.column);
     for (const auto& tag : rename.tags) {
       if (tag.key != assignment.column && (column == nullptr || tag.key != column->declared))
         continue;
@@ -75,7 +75,7 @@ std::set<std::string> old_names_in(const rules::Condition& condition,
 
 }  // namespace
 
-bool concerns(const rules::Condition& condition, const query::Correction& correction) {
+bool concerns(const rules::Condition& condition, const series::Correction& correction) {
   if (correction.action == CorrectionAction::rename_stream &&
       condition.concerns(correction.new_name))
     return true;
@@ -83,10 +83,10 @@ bool concerns(const rules::Condition& condition, const query::Correction& correc
                              [&](const std::string& stream) { return condition.concerns(stream); });
 }
 
-std::string former_name_in(const rules::Condition& condition, const query::Corrections& corrections,
-                           UtcMicros since) {
+std::string former_name_in(const rules::Condition& condition,
+                           const series::Corrections& corrections, UtcMicros since) {
   std::set<std::string> former;
-  for (const query::Correction& each : corrections) {
+  for (const series::Correction& each : corrections) {
     if (each.undone || !each.is_standing() || each.time < since || !concerns(condition, each))
       continue;
     former.merge(old_names_in(condition, each));
@@ -96,10 +96,10 @@ std::string former_name_in(const rules::Condition& condition, const query::Corre
   return former.empty() ? "" : *former.begin();
 }
 
-void mark_renamed_rules(const query::Corrections& corrections, fleet::Plan& plan) {
+void mark_renamed_rules(const series::Corrections& corrections, fleet::Plan& plan) {
   for (fleet::Plan::ScopedRule& rule : plan.rules) {
     const Result<rules::Condition> condition = rules::Condition::parse(rule.rule.condition);
-    for (const query::Correction& each : corrections) {
+    for (const series::Correction& each : corrections) {
       if (!condition.ok() || each.undone || !each.is_standing() ||
           each.action == CorrectionAction::unknown || !concerns(*condition, each))
         continue;

@@ -9,13 +9,13 @@
 namespace dunlin::gateway {
 
 // Returns whether a correction is about a stream that the condition may test.
-bool concerns(const rules::Condition& condition, const query::Correction& correction);
+bool concerns(const rules::Condition& condition, const series::Correction& correction);
 
 // Returns a name in the condition that a rename after `since` has taken away, or "".
-std::string former_name_in(const rules::Condition& condition, const query::Corrections& corrections,
-                           UtcMicros since);
+std::string former_name_in(const rules::Condition& condition,
+                           const series::Corrections& corrections, UtcMicros since);
 
 // Sets `renamed` and `series_renamed` in each rule of the plan.
-void mark_renamed_rules(const query::Corrections& corrections, fleet::Plan& plan);
+void mark_renamed_rules(const series::Corrections& corrections, fleet::Plan& plan);
 
 }  // namespace dunlin::gateway

@@ -31,7 +31,7 @@ void watch_metadata(Context& context) {
   });
   context.on_status([&context, &checked](feature::Status& status) {
     if (!checked.current.exchange(true)) {
-      const Result<query::Metadata> metadata = query::Metadata::beside(context.log_path());
+      const Result<series::Metadata> metadata = series::Metadata::beside(context.log_path());
       if (metadata.ok()) checked.invalid = metadata->invalid();
       if (!metadata.ok()) checked.current = false;
     }
@@ -53,13 +53,13 @@ Result<std::vector<Problem>> untimed_problems(const Context& context) {
   }
   std::vector<Problem> problems;
   if (boards.empty()) return problems;
-  const auto find = [&](query::Snapshot& snapshot) -> Result<void> {
-    query::ScanFilter filter;
-    filter.logs = [boards](const query::Catalog::Log& log) {
+  const auto find = [&](series::Snapshot& snapshot) -> Result<void> {
+    series::ScanFilter filter;
+    filter.logs = [boards](const series::Catalog::Log& log) {
       return boards.contains(log.log.node);
     };
     filter.untimed = true;
-    query::SegmentScan scan(snapshot);
+    series::SegmentScan scan(snapshot);
     DUNLIN_TRY(scan.start(std::move(filter)));
     for (;; scan.skip_log()) {
       DUNLIN_ASSIGN(const bool more, scan.next());
@@ -95,7 +95,8 @@ void watch_untimed(Context& context) {
     if (!lock || began < watch.due) return;
     Result<std::vector<Problem>> problems = untimed_problems(context);
     watch.due = began + std::chrono::seconds(10) + 200 * (steady_now() - began);
-    if (!problems.ok()) return log::warn("boots_not_read", {{"error", problems.error().message()}});
+    if (!problems.ok())
+      return telemetry::warn("boots_not_read", {{"error", problems.error().message()}});
     const std::set<NodeId> before = std::exchange(watch.found, {});
     for (const Problem& each : *problems) watch.found.insert(*each.node);
     std::erase_if(*problems, [&](const Problem& each) { return !before.contains(*each.node); });

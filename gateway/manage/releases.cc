@@ -80,7 +80,7 @@ void Releases::run(const std::stop_token& stop) {
     const auto check = [&](const Result<void>& done) {
       const bool passes = done.ok() || done.error().code == Errc::backpressure;
       if (!passes && warnings_.pass(std::string(to_string(done.error().code)), steady_now()))
-        log::warn("release_not_shared", {{"error", done.error().message()}});
+        telemetry::warn("release_not_shared", {{"error", done.error().message()}});
       return done.ok();
     };
     if (stale)

@@ -33,7 +33,7 @@ Result<SqlResult> list_rules(Rules& source) {
     out.rows.push_back(
         {rule.streams,
          tag.empty() ? tag : tag.substr(0, tag.find('/')) + "/" + rules.policy_of(tag),
-         query::keep_text(rule.keep.raw), query::keep_text(rule.keep.hourly),
+         series::keep_text(rule.keep.raw), series::keep_text(rule.keep.hourly),
          std::int64_t{rule.keep.strict},
          rule.source == Source::fleet    ? "fleet"
          : rule.source == Source::stream ? "[[stream]]"
@@ -180,7 +180,7 @@ class Endpoints {
 
     RetentionRules after = before;
     const auto write = [&](bool trial) {
-      const query::RetentionWriter writer{*context_.tables(), request.user, trial};
+      const series::RetentionWriter writer{*context_.tables(), request.user, trial};
       return removes ? writer.remove(after, rule) : writer.set(after, rule, utc_now());
     };
     DUNLIN_TRY(write(true));

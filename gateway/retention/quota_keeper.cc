@@ -52,7 +52,7 @@ QuotaKeeper::QuotaKeeper(Context& context, QuotaConfig config)
       quotas_(*context.disk().options().quotas),
       drained_at_(utc_now()) {
   if (const Result<void> loaded = load(); !loaded.ok())
-    log::warn("quotas_not_loaded", {{"error", loaded.error().message()}});
+    telemetry::warn("quotas_not_loaded", {{"error", loaded.error().message()}});
 }
 
 std::uint64_t QuotaKeeper::bytes_per_day(std::uint64_t room) const {

@@ -11,7 +11,7 @@ namespace dunlin::gateway::retention {
 namespace {
 
 // Fails if tables.db lacks changes of a log whose author may be an operator (role 2).
-Result<void> check_applied(storage::Connection& tables, const query::FollowedLog& log) {
+Result<void> check_applied(storage::Connection& tables, const series::FollowedLog& log) {
   DUNLIN_ASSIGN(storage::Statement select, tables.cached(R"sql(
 SELECT role, taken FROM dunlin_logs WHERE node = ?1 AND
   iif(role = 2, epoch = ?2 AND track = ?3 AND rollbacks = ?4, bytes > 0 OR taken <> x'80'))sql"));
@@ -128,9 +128,9 @@ Result<void> Rules::check_current() {
                 storage::open_for_reading(tables_file_in(context_.config().database.data_dir)));
   for (const replication::NodeStatus& node : report.nodes) DUNLIN_TRY(check_arrived(tables, node));
   DUNLIN_ASSIGN(auto follower,
-                query::Follower::open(context_.log_path(), query::Follower::Logs::tables));
-  DUNLIN_ASSIGN(const std::vector<query::FollowedLog> logs, follower.poll());
-  for (const query::FollowedLog& log : logs) {
+                series::Follower::open(context_.log_path(), series::Follower::Logs::tables));
+  DUNLIN_ASSIGN(const std::vector<series::FollowedLog> logs, follower.poll());
+  for (const series::FollowedLog& log : logs) {
     if (log.log.track == kManagementTrack) DUNLIN_TRY(check_applied(tables, log));
   }
   return {};

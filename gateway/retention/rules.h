@@ -5,9 +5,9 @@
 
 namespace dunlin::gateway::retention {
 
-using query::Keep;
-using query::RetentionRule;
-using query::RetentionRules;
+using series::Keep;
+using series::RetentionRule;
+using series::RetentionRules;
 
 // Returns the rules that the sections [[track]] and [[stream]] of a gateway stand for.
 std::vector<RetentionRule> local_rules(const DatabaseOptions& options);
@@ -43,7 +43,7 @@ class Rules {
 
   Context& context_;
   const std::vector<RetentionRule> local_;
-  query::RetentionWatch watch_;
+  series::RetentionWatch watch_;
   std::mutex mutex_;
   CatchUp catch_up_;
   std::string awaited_ = "it has just started", doubt_;

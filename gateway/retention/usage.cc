@@ -36,11 +36,11 @@ Result<void> survey_chunks(storage::Connection& db, const RetentionRules& rules,
   return history.for_each<storage::SeriesInfo>(of_series, "SELECT record FROM history_series");
 }
 
-void survey_samples(const query::Catalog::Log& log, const Samples& samples, double bytes_each,
+void survey_samples(const series::Catalog::Log& log, const Samples& samples, double bytes_each,
                     const RetentionRules& rules, const VisitPiece& visit) {
   const auto found = log.definitions->find(samples.stream);
   if (found == log.definitions->end()) return;
-  const query::Catalog::Shape& shape = *found->second;
+  const series::Catalog::Shape& shape = *found->second;
   const Rows& rows = samples.rows;
   const bool timed = !samples.boot || log.boots->contains(*samples.boot);
   const UtcMicros started = timed && samples.boot ? log.boots->at(*samples.boot) : 0;
@@ -56,15 +56,15 @@ void survey_samples(const query::Catalog::Log& log, const Samples& samples, doub
   }
 }
 
-Result<bool> survey_head(storage::Connection& db, const query::Catalog& catalog,
+Result<bool> survey_head(storage::Connection& db, const series::Catalog& catalog,
                          const RetentionRules& rules, Instant deadline, const VisitPiece& visit) {
   DUNLIN_ASSIGN(auto select, db.prepare("SELECT first, last, readings, body FROM segments"
                                         " WHERE log = ?1 AND compacted = 0 AND readings > 0"));
-  for (const query::Catalog::Log& log : catalog.logs()) {
+  for (const series::Catalog::Log& log : catalog.logs()) {
     select.with(log.id);
     DUNLIN_FOR_EACH_ROW(select) {
       if (steady_now() > deadline) return false;
-      query::FollowedSegment segment;
+      series::FollowedSegment segment;
       segment.interval = {storage::loaded(select.integer(0)), storage::loaded(select.integer(1))};
       segment.fresh.insert(segment.interval);
       segment.body = select.blob(3);
@@ -103,7 +103,7 @@ Result<std::set<std::string>> stream_names(storage::Connection& db, const Retent
 
 Result<bool> survey(const std::string& log_path, const RetentionRules& rules, Duration head_time,
                     const VisitPiece& visit) {
-  DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(log_path));
+  DUNLIN_ASSIGN(series::Follower follower, series::Follower::open(log_path));
   DUNLIN_TRY(follower.poll());
   DUNLIN_ASSIGN(const auto catalog, follower.catalog());
   storage::Connection& db = follower.db();

@@ -143,7 +143,7 @@ void Alerts::run(const std::stop_token& stop) {
     const Result<void> done = rests ? Result<void>() : pass(changed);
     if (done.ok()) changed.clear();
     if (!done.ok() && done.error().code != Errc::backpressure && warnings_.pass("", began))
-      log::warn("rules_not_run", {{"error", done.error().message()}});
+      telemetry::warn("rules_not_run", {{"error", done.error().message()}});
     if (!rests) show_problems(done);
     const bool idle = done.ok() && manager_.rules().empty() &&
                       std::ranges::all_of(notifiers_, [&](const auto& each) {
@@ -164,7 +164,7 @@ void Alerts::run(const std::stop_token& stop) {
   for (auto& [name, notifier] : notifiers_) notifier.stop();
   manager_.save(true);
   if (const Result<void> recorded = record(steady_now()); !recorded.ok())
-    log::warn("alerts_not_recorded", {{"error", recorded.error().message()}});
+    telemetry::warn("alerts_not_recorded", {{"error", recorded.error().message()}});
 }
 
 Result<void> Alerts::pass(const std::set<std::string>& changed) {
@@ -188,7 +188,7 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   }
   for (const auto& [name, rule] : manager_.rules()) {
     if (rules_changed && !rule.condition.ok() && warnings_.pass("rule " + name, now))
-      log::warn("rule_broken", {{"rule", name}, {"error", rule.condition.error().context}});
+      telemetry::warn("rule_broken", {{"rule", name}, {"error", rule.condition.error().context}});
   }
   if (std::exchange(connects_, report.broker.connects) != report.broker.connects)
     connected_at_ = now;
@@ -233,8 +233,8 @@ void Alerts::reread_wording() {
       wanted.emplace(watched.node.to_string(), subject);
   });
   const Result<void> read = wording_.read_fields(wanted);
-  if (!read.ok() && read.error().reason == query::kCorrectionsPending) {
-    worded_at_ = steady_now() + 3 * query::CorrectionWatch::kUsualWait;  // tables are on their way
+  if (!read.ok() && read.error().reason == series::kCorrectionsPending) {
+    worded_at_ = steady_now() + 3 * series::CorrectionWatch::kUsualWait;  // tables are on their way
     return;
   }
   if (!metadata_changed_) last_wording_ = read;

@@ -3,7 +3,7 @@
 #include "common/rules/stored_samples.h"
 #include "gateway/rules/limit_tables.h"
 
-namespace dunlin::rules {
+namespace dunlin::gateway {
 
 struct PastEpisode {
   // `ended` is 0 if the episode lasts until the end of the range. `began` is 0 if this is no
@@ -12,11 +12,11 @@ struct PastEpisode {
   std::string value = {};  // the value at `fired`
 };
 using VisitEpisode =
-    std::function<void(const SeriesId&, const std::string& device, const PastEpisode&)>;
+    std::function<void(const rules::SeriesId&, const std::string& device, const PastEpisode&)>;
 
 // Runs an Engine over the stored readings of a range, beginning with the last values before it.
 // Returns whether it has tested any series. Reader::read_set() then has the warnings of the range.
-Result<bool> backtest(query::Reader& reader, const Selection& selection, const LimitTables& limits,
-                      const VisitEpisode& visit);
+Result<bool> backtest(query::Reader& reader, const rules::Selection& selection,
+                      const LimitTables& limits, const VisitEpisode& visit);
 
-}  // namespace dunlin::rules
+}  // namespace dunlin::gateway

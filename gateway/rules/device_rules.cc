@@ -59,8 +59,7 @@ Duration DeviceRules::correction() const {
 }
 
 void DeviceRules::set_limits(const std::string& condition,
-                             std::shared_ptr<const rules::LimitTables> limits,
-                             const std::string& device) {
+                             std::shared_ptr<const LimitTables> limits, const std::string& device) {
   Hosted& hosted = hosted_.at(condition);
   if (hosted.limits == limits) return;
   hosted.engine.set_limits(limits->for_device(device));
@@ -122,10 +121,10 @@ void DeviceRules::request_stored(const std::string& node, const std::set<std::st
   }
 }
 
-void DeviceRules::take(const query::Reading& reading, const Moment& now) {
+void DeviceRules::take(const series::Reading& reading, const Moment& now) {
   if (!now.synchronised || reading.withheld) return;
   if (!reading.stream.starts_with(kSummaryPrefix)) return observe(reading, now, false);
-  query::Reading sign = reading;
+  series::Reading sign = reading;
   sign.stream = summarised_stream(reading.stream);
   sign.fields.clear();
   for (const auto& [name, value] : reading.fields) {
@@ -137,7 +136,7 @@ void DeviceRules::take(const query::Reading& reading, const Moment& now) {
   observe(sign, now, true);
 }
 
-void DeviceRules::observe(const query::Reading& reading, const Moment& now, bool is_summary) {
+void DeviceRules::observe(const series::Reading& reading, const Moment& now, bool is_summary) {
   expect(reading.stream, now);
   // If the reading has no time, the device's logical clock is useless too.
   rules::Engine::Input input{reading.stream, reading.tags, reading.fields,

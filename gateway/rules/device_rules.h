@@ -37,7 +37,7 @@ class DeviceRules {
     bool knows_stored = false;           // it has got all of them
     UtcMicros clock_was = 0;             // see rules::CatchUp
     std::set<std::string> streams = {};  // those that request_stored() has seen
-    std::shared_ptr<const rules::LimitTables> limits = {};
+    std::shared_ptr<const LimitTables> limits = {};
     rules::SeriesStates ended = {};  // the ended episodes from before restart()
     rules::Untested untested = {};   // the readings that restart() has left to the new engine
     // The next outage counts from this time. It lags by what is left of the grace period.
@@ -58,7 +58,7 @@ class DeviceRules {
   void set_skew(Duration skew);
   // Sets the tables of a condition with limits. If they differ from the last ones, the next
   // decide() tests all series again.
-  void set_limits(const std::string& condition, std::shared_ptr<const rules::LimitTables> limits,
+  void set_limits(const std::string& condition, std::shared_ptr<const LimitTables> limits,
                   const std::string& device);
 
   // These two functions carry the engine of a condition over a restart.
@@ -71,7 +71,7 @@ class DeviceRules {
 
   // Takes a reading. A summary of withheld readings only ends a silence. Withheld readings are
   // history when they arrive, and are ignored.
-  void take(const query::Reading& reading, const Moment& now);
+  void take(const series::Reading& reading, const Moment& now);
   // Brings the alert states up to date. Pass all stored readings to take() first.
   void decide(const Observation& observed);
   // Returns the alert states for a followed condition. The key "" is always there, and has the
@@ -84,7 +84,7 @@ class DeviceRules {
   void start(const std::string& condition, const Moment& now);
   // Returns the skew if it is large enough to correct the times of readings.
   Duration correction() const;
-  void observe(const query::Reading& reading, const Moment& now, bool is_summary);
+  void observe(const series::Reading& reading, const Moment& now, bool is_summary);
   // Notes that the gateway listens, and returns whether a silence may still be due to its outage.
   bool in_grace(Hosted& hosted, const Observation& observed) const;
 

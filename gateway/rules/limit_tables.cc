@@ -3,7 +3,7 @@
 #include "common/base/data_files.h"
 #include "common/storage/sqlite.h"
 
-namespace dunlin::rules {
+namespace dunlin::gateway {
 
 namespace {
 
@@ -16,7 +16,7 @@ std::string as_identifier(std::string_view name) {
 }  // namespace
 
 Result<LimitTables::Column> LimitTables::read_column(const std::string& data_dir,
-                                                     const Condition::Limit& limit) {
+                                                     const rules::Condition::Limit& limit) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
   const std::string table = as_identifier(limit.table);
   DUNLIN_ASSIGN(storage::Statement columns, db.prepare("PRAGMA table_info(" + table + ")"));
@@ -49,9 +49,9 @@ Result<LimitTables::Column> LimitTables::read_column(const std::string& data_dir
   return column;
 }
 
-LimitTables LimitTables::read(const std::string& data_dir, const Condition& condition) {
+LimitTables LimitTables::read(const std::string& data_dir, const rules::Condition& condition) {
   LimitTables tables;
-  for (const Condition::Comparison& each : condition.comparisons) {
+  for (const rules::Condition::Comparison& each : condition.comparisons) {
     if (!each.limit || tables.columns_.contains({each.limit->table, each.limit->column})) continue;
     Result<Column> column = read_column(data_dir, *each.limit);
     if (column.ok()) tables.columns_[{each.limit->table, each.limit->column}] = *std::move(column);
@@ -60,8 +60,8 @@ LimitTables LimitTables::read(const std::string& data_dir, const Condition& cond
   return tables;
 }
 
-Condition::FindLimit LimitTables::for_device(std::string device) const {
-  return [this, device = std::move(device)](const Condition::Limit& limit,
+rules::Condition::FindLimit LimitTables::for_device(std::string device) const {
+  return [this, device = std::move(device)](const rules::Condition::Limit& limit,
                                             const Tags& tags) -> const SqlValue* {
     const auto column = columns_.find({limit.table, limit.column});
     if (column == columns_.end()) return nullptr;
@@ -75,4 +75,4 @@ Condition::FindLimit LimitTables::for_device(std::string device) const {
   };
 }
 
-}  // namespace dunlin::rules
+}  // namespace dunlin::gateway

@@ -35,7 +35,7 @@ Notifier::Notifications Notifier::collect(Instant now) {
     served_at_[key.rule] = now;
     if (channel_.resend > Duration()) sent_at_[key] = now;
     if (notification.resends) continue;
-    log::info(
+    telemetry::info(
         "alert_notified",
         {{"channel", name_}, {"id", notification.message.id}, {"text", notification.message.text}});
   }
@@ -52,11 +52,12 @@ Notifier::Notifications Notifier::collect(Instant now) {
       waiting_[key].failed = true;
       waiting_[key].tried_at = now;
     }
-    log::warn("alert_not_notified", {{"channel", name_},
-                                     {"rule", outcome.failed.at(0).rule},
-                                     {"error", error.message()},
-                                     {"waiting", waiting_.size()},
-                                     {"again_in_seconds", back_off_ / std::chrono::seconds(1)}});
+    telemetry::warn("alert_not_notified",
+                    {{"channel", name_},
+                     {"rule", outcome.failed.at(0).rule},
+                     {"error", error.message()},
+                     {"waiting", waiting_.size()},
+                     {"again_in_seconds", back_off_ / std::chrono::seconds(1)}});
   }
   std::erase_if(outcome.delivered, [](const auto& each) { return each.second.resends; });
   return std::move(outcome.delivered);

@@ -60,12 +60,12 @@ void keep_newest(SqlResult& table) {
 }
 
 Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
-                              const rules::LimitTables& limits, const Wording& wording) {
+                              const LimitTables& limits, const Wording& wording) {
   SqlResult table{
       {"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags", "subjects"},
       {}};
   const auto add = [&](const rules::SeriesId& series, const std::string& device,
-                       const rules::PastEpisode& episode) {
+                       const PastEpisode& episode) {
     const std::string& key = series.key;
     const char* const state = episode.began == 0   ? "no limit"
                               : episode.ended == 0 ? "firing"
@@ -80,7 +80,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
          subjects_json(selection.condition, key)});
     if (table.rows.size() > 2 * kEpisodeRowsMax) keep_newest(table);
   };
-  const Result<bool> done = rules::backtest(reader, selection, limits, add);
+  const Result<bool> done = backtest(reader, selection, limits, add);
   if (!done.ok() && done.error().code == Errc::timeout)
     return {Errc::timeout, "the test took too long; choose a shorter time or one device"};
   DUNLIN_TRY(done);
@@ -131,7 +131,7 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
     DUNLIN_ASSIGN(rule, stored_rule(controller_, *name));
   }
   DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(rule.condition));
-  const rules::LimitTables limits = rules::LimitTables::read(data_dir_, condition);
+  const LimitTables limits = LimitTables::read(data_dir_, condition);
   if (!limits.error().empty()) return {Errc::invalid_argument, limits.error()};
   rules::Selection selection{.condition = condition, .nodes = rule.nodes, .time_max = kTestTimeMax};
   const UtcMicros now = utc_now();

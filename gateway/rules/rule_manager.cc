@@ -49,7 +49,7 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   std::string obstacle = managed.row.obstacle();
   if (said.state == rules::State::broken) obstacle = "the agent cannot read this condition";
   if (!device.version.empty() && !device.managed) obstacle = "the device accepts no rules";
-  if (is_micro(device)) obstacle = fleet::micro_lacks("rules of its own");
+  if (is_micro(device)) obstacle = api::micro_lacks("rules of its own");
   AlertInstance out{
       .device = device.name, .evaluator = "gateway", .heard = !device.version.empty()};
   if (runs) {
@@ -118,7 +118,7 @@ RuleManager::RuleManager(Database& database, node::NodeView& node, Controller& c
       started_at_(steady_now()),
       listening_since_(started_at_) {
   if (!unclaimed_.ok())
-    log::error("stored_alert_states_ignored", {{"error", unclaimed_.error().message()}});
+    telemetry::error("stored_alert_states_ignored", {{"error", unclaimed_.error().message()}});
 }
 
 void RuleManager::note_changed_table(const std::string& table) {
@@ -164,14 +164,14 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   for (const auto& [node, gateway] : view.gateways) add(node, gateway);
 }
 
-void RuleManager::follow_corrections(const std::shared_ptr<const query::Corrections>& corrections,
+void RuleManager::follow_corrections(const std::shared_ptr<const series::Corrections>& corrections,
                                      const Moment& now) {
   const auto before = std::exchange(corrections_, corrections);
   if (before == nullptr || before == corrections) return;
   checked_.clear();
   streams_at_ = {};
-  for (const query::Correction& each : *corrections) {
-    const auto known = std::ranges::find(*before, each.id, &query::Correction::id);
+  for (const series::Correction& each : *corrections) {
+    const auto known = std::ranges::find(*before, each.id, &series::Correction::id);
     if (known != before->end() && known->undone == each.undone) continue;
     if (each.undone) undone_at_[each.id] = now.utc;
     for (const auto& [name, rule] : rules_) {
@@ -183,7 +183,7 @@ void RuleManager::follow_corrections(const std::shared_ptr<const query::Correcti
 
 bool RuleManager::is_corrected(const rules::Condition& condition, const NodeId& node,
                                const std::string& series, UtcMicros began) const {
-  return std::ranges::any_of(*corrections_, [&](const query::Correction& each) {
+  return std::ranges::any_of(*corrections_, [&](const series::Correction& each) {
     if (!concerns(condition, each)) return false;
     if (each.undone) return undone_at_.contains(each.id) && undone_at_.at(each.id) >= began;
     const auto is_node = [&](const std::string& author) {
@@ -194,8 +194,8 @@ bool RuleManager::is_corrected(const rules::Condition& condition, const NodeId& 
     if (each.time < began || !reaches ||
         (!each.nodes.empty() && std::ranges::none_of(each.nodes, is_node)))
       return false;
-    const query::Reading reading{.tags = rules::tags_of_series(series)};
-    return query::has_tags(reading, each.tags) &&
+    const series::Reading reading{.tags = rules::tags_of_series(series)};
+    return series::has_tags(reading, each.tags) &&
            (!condition.any_stream || series.empty() ||
             std::ranges::count(each.streams, tag_value(reading.tags, rules::kStreamTag)) > 0);
   });
@@ -226,7 +226,8 @@ void RuleManager::check_reported_episodes(ManagedRule& rule, const Moment& now) 
   };
   const Result<void> stored = engines.empty() ? Result<void>() : read();
   if (!stored.ok() && warnings_.pass("corrected", now.mono))
-    log::warn("rule_series_not_read", {{"rule", rule.name()}, {"error", stored.error().message()}});
+    telemetry::warn("rule_series_not_read",
+                    {{"rule", rule.name()}, {"error", stored.error().message()}});
   for (auto& [id, checked] : suspects) {
     if (engines.contains(id.first) && stored.ok())
       checked.is_void = !may_fire(engines.at(id.first), id.second);
@@ -255,9 +256,9 @@ void RuleManager::follow_limits() {
       if (before.contains(text)) limits = before.at(text);
       const auto is_named = std::bind_front(names_table, std::cref(*rule.condition));
       if (limits == nullptr || !limits->error().empty() || std::ranges::any_of(changed, is_named)) {
-        auto read = rules::LimitTables::read(options_.data_dir, *rule.condition);
+        auto read = LimitTables::read(options_.data_dir, *rule.condition);
         if (limits == nullptr || read != *limits)
-          limits = std::make_shared<const rules::LimitTables>(std::move(read));
+          limits = std::make_shared<const LimitTables>(std::move(read));
       }
     }
     rule.problems.push_back(limits->error());
@@ -276,7 +277,7 @@ void RuleManager::observe_broker() {
 
 Result<void> RuleManager::follow_evaluated(Instant now) {
   if (readings_ == nullptr) {
-    DUNLIN_ASSIGN(readings_, query::Tail::open_by_author(database_.path()));
+    DUNLIN_ASSIGN(readings_, series::Tail::open_by_author(database_.path()));
     streams_at_ = {};
   }
   std::set<NodeId> evaluated;
@@ -303,7 +304,7 @@ bool RuleManager::is_current() {
 Result<void> RuleManager::update(bool fresh) {
   const Moment now = node::Node::now();
   if (fresh) streams_at_ = {};
-  std::shared_ptr<const query::Corrections> corrections;
+  std::shared_ptr<const series::Corrections> corrections;
   const auto list = [&](const FleetView& view) {
     list_instances(view, now);
     corrections = view.corrections;
@@ -365,7 +366,7 @@ Result<void> RuleManager::evaluate(const Moment& now) {
   observe_broker();
   DUNLIN_ASSIGN(const bool read_all, read_readings());
   if (!read_all && warnings_.pass("behind", now.mono))
-    log::warn("rules_behind", {{"error", "readings arrive faster than rules can test them"}});
+    telemetry::warn("rules_behind", {{"error", "readings arrive faster than rules can test them"}});
   Duration buffered = options_.tracks.empty() ? TrackOptions().flush_interval : Duration();
   for (const TrackOptions& track : options_.tracks)
     buffered = std::max(buffered, track.flush_interval);
@@ -396,7 +397,7 @@ Result<void> RuleManager::evaluate(const Moment& now) {
 Result<bool> RuleManager::read_readings() {
   const Instant until = steady_now() + kReadAtMost;
   do {
-    DUNLIN_ASSIGN(const std::vector<query::Reading> readings, readings_->next());
+    DUNLIN_ASSIGN(const std::vector<series::Reading> readings, readings_->next());
     for (const auto& [stream, time] : readings_->take_missed())
       missed_[stream] = std::max(missed_[stream], time);
     if (readings.empty()) continue;
@@ -404,7 +405,7 @@ Result<bool> RuleManager::read_readings() {
     const auto evaluator = evaluators_.find(node);
     if (evaluator == evaluators_.end()) continue;
     const Moment now = node::Node::now();
-    for (const query::Reading& reading : readings) evaluator->second.take(reading, now);
+    for (const series::Reading& reading : readings) evaluator->second.take(reading, now);
   } while (readings_->has_more() && steady_now() < until);
   return !readings_->has_more();
 }
@@ -437,8 +438,8 @@ Result<void> RuleManager::read_streams(bool has_new) {
   if (evaluators_.empty() && std::ranges::none_of(rules_, has_several_fields)) return {};
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database_.path()));
   std::map<NodeId, std::set<std::string>> streams;
-  DUNLIN_TRY(reader.scan(std::chrono::seconds(10), [&](query::Snapshot& context) {
-    for (const query::Catalog::Log& log : context.catalog->logs()) {
+  DUNLIN_TRY(reader.scan(std::chrono::seconds(10), [&](series::Snapshot& context) {
+    for (const series::Catalog::Log& log : context.catalog->logs()) {
       const Result<NodeId> node = NodeId::from_string(log.node);
       if (!node.ok() || !evaluators_.contains(*node)) continue;
       for (const auto& [id, shape] : *log.definitions) streams[*node].insert(shape->stream->name);
@@ -453,8 +454,8 @@ Result<void> RuleManager::read_streams(bool has_new) {
   if (!unmatched_.empty()) streams_at_ = steady_now() + kStreamsSoon;
   // A stream with deleted readings may have been dropped, so only its stored series count.
   std::set<std::string> deleted_from;
-  for (const query::Correction& each : *corrections_) {
-    if (each.action == query::Correction::Action::remove && !each.undone)
+  for (const series::Correction& each : *corrections_) {
+    if (each.action == series::Correction::Action::remove && !each.undone)
       deleted_from.insert(each.streams.begin(), each.streams.end());
   }
   fleet::NotifiedAlerts notified;
@@ -497,7 +498,7 @@ void RuleManager::read_stored(query::Reader& reader, const std::string& text,
   }
   const Result<void> read = rules::catch_up(reader, request);
   if (!read.ok())
-    log::warn("rule_series_not_read", {{"condition", text}, {"error", read.error().context}});
+    telemetry::warn("rule_series_not_read", {{"condition", text}, {"error", read.error().context}});
   for (const auto* const each : firing)
     request.devices.at(each->first.node).engine->adopt(each->first.series, each->second);
   for (const auto& [node, device] : request.devices) {
@@ -534,7 +535,7 @@ std::map<std::string, std::string> RuleManager::saved_keys() const {
   for (const auto& [name, rule] : rules_) {
     if (!rule.condition.ok()) continue;
     std::size_t changes = 0;
-    for (const query::Correction& each : *corrections_) {
+    for (const series::Correction& each : *corrections_) {
       if (concerns(*rule.condition, each)) changes += each.undone ? 2U : 1U;
     }
     keys[rule.condition_text()] = " " + std::to_string(changes) + " " + rule.condition_text();
@@ -597,7 +598,7 @@ void RuleManager::save(bool at_once) {
   }
   const Result<std::size_t> size = rules::write_state_file(options_.data_dir, std::move(states));
   if (!size.ok() && last_save_.ok())
-    log::warn("alert_states_not_stored", {{"error", size.error().message()}});
+    telemetry::warn("alert_states_not_stored", {{"error", size.error().message()}});
   last_save_ = size.ok() ? Result<void>() : size.error();
   unsaved_ = size.ok() ? Change::none : Change::alerts;
   save_at_ = steady_now() +

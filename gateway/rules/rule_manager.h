@@ -73,7 +73,7 @@ class RuleManager {
   };
 
   // Restarts the evaluation of the conditions whose corrections have changed.
-  void follow_corrections(const std::shared_ptr<const query::Corrections>& corrections,
+  void follow_corrections(const std::shared_ptr<const series::Corrections>& corrections,
                           const Moment& now);
   void follow_limits();
   // Withdraws the episodes that devices report, if the corrected readings do not bear them out.
@@ -105,7 +105,7 @@ class RuleManager {
   std::map<std::string, ManagedRule> rules_;
   std::uint64_t view_version_ = 0;
   node::NodeReport nodes_;
-  query::Replacements replacements_;
+  series::Replacements replacements_;
   std::map<NodeId, DeviceRules> evaluators_;
   // The saved engines whose devices the gateway has not listed since its start.
   Result<rules::SavedStates> unclaimed_;
@@ -115,7 +115,7 @@ class RuleManager {
   Result<void> last_save_;
   // Null while the fleet has no rule. A device's first readings may arrive before its evaluator
   // exists.
-  std::shared_ptr<query::Tail> readings_;
+  std::shared_ptr<series::Tail> readings_;
   std::map<std::string, UtcMicros> missed_;  // see Tail::take_missed()
   Instant streams_at_{};                     // when to ask again which devices have which streams
   Instant skip_at_{};  // when to skip the readings that wait for an evaluator in vain
@@ -125,12 +125,12 @@ class RuleManager {
   bool stayed_ = false;      // the link has been up since the previous update
 
   // These two maps are by condition.
-  std::map<std::string, std::shared_ptr<const rules::LimitTables>> limits_;
+  std::map<std::string, std::shared_ptr<const LimitTables>> limits_;
   std::map<std::string, std::string> unmatched_;  // why it names fields that no series has
   std::set<std::string> changed_tables_;
 
-  std::shared_ptr<const query::Corrections> corrections_;  // null before the first update
-  std::map<std::string, UtcMicros> undone_at_;             // by id; only since the start
+  std::shared_ptr<const series::Corrections> corrections_;  // null before the first update
+  std::map<std::string, UtcMicros> undone_at_;              // by id; only since the start
   // The reported episodes that a correction may have voided, by rule, node and series.
   std::map<std::string, std::map<std::pair<NodeId, std::string>, Checked>> checked_;
   Instant check_at_{};  // when to check the void episodes again

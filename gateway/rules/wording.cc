@@ -84,14 +84,14 @@ std::string subjects_json(const rules::Condition& condition, const std::string& 
 }
 
 Result<void> Wording::read_metadata() {
-  DUNLIN_ASSIGN(metadata_, query::Metadata::beside(log_path_));
+  DUNLIN_ASSIGN(metadata_, series::Metadata::beside(log_path_));
   return {};
 }
 
 Result<void> Wording::read_fields(const std::set<NodeSubject>& wanted) {
   if (wanted.empty()) return {};
   std::map<NodeSubject, Declared> found;
-  const auto note = [&](const std::string& node, const query::Catalog::Shape& shape) {
+  const auto note = [&](const std::string& node, const series::Catalog::Shape& shape) {
     const std::string& stream = shape.stream->name;
     for (auto each = wanted.lower_bound({node, stream});
          each != wanted.end() && each->first == node && each->second.starts_with(stream); ++each) {
@@ -109,7 +109,7 @@ Result<void> Wording::read_fields(const std::set<NodeSubject>& wanted) {
       if (known.field.type != field->type) known.field.type = FieldType::float64;
     }
   };
-  const auto scan = [&](query::Snapshot& snapshot) -> Result<void> {
+  const auto scan = [&](series::Snapshot& snapshot) -> Result<void> {
     std::set<std::string> nodes;
     for (const NodeSubject& each : wanted) nodes.insert(each.first);
     for (const std::string& node : nodes) {

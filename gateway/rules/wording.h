@@ -44,7 +44,7 @@ class Wording {
 
   const std::string log_path_;
   const bool alone_;
-  query::Metadata metadata_;
+  series::Metadata metadata_;
   std::map<NodeSubject, Declared> declared_;
 };
 

@@ -27,7 +27,7 @@ std::string identifier_with_hash(std::string_view name) {
 std::int64_t Block::nanos(std::size_t at) const {
   const auto field = std::ranges::find(fields(), kNanosField, &Field::name);
   if (field == fields().end()) return 0;
-  const query::FieldColumn* const cells =
+  const series::FieldColumn* const cells =
       values(static_cast<std::size_t>(field - fields().begin()));
   if (cells == nullptr || cells->tag(at) != CellTag::integer) return 0;
   return std::clamp<std::int64_t>(cells->integer(at), 0, 999);

@@ -28,10 +28,10 @@ struct RefusedReadings {
 // Readings of one stream that a device appended together. They are the rows [part.begin, part.end)
 // of part.columns. The log's id, part.seq and row() identify a reading on every gateway.
 struct Block {
-  const query::Catalog::Log* log = nullptr;
-  query::SegmentRows::Part part;
+  const series::Catalog::Log* log = nullptr;
+  series::SegmentRows::Part part;
   // The next two members are set only if the schema has the tag that makes readings points.
-  const query::FieldColumn* databases = nullptr;  // the values of that tag
+  const series::FieldColumn* databases = nullptr;  // the values of that tag
   std::int64_t logged = 0;  // the logical time of the entry, in 4096ths of a millisecond
 
   // Returns the tags and fields. A tag has the type FieldType::tag. A field that a correction has
@@ -39,7 +39,7 @@ struct Block {
   const std::vector<Field>& fields() const { return part.columns->shape->fields; }
   // Returns the values of fields()[field], or null if the block has none. A value may have another
   // type than its field.
-  const query::FieldColumn* values(std::size_t field) const {
+  const series::FieldColumn* values(std::size_t field) const {
     return field < part.columns->fields.size() ? &part.columns->fields[field] : nullptr;
   }
   std::uint64_t row(std::size_t at) const { return part.row_at(at); }
@@ -73,8 +73,8 @@ struct Batch {
   std::set<std::string> lacking;   // the streams of these readings
 
   // The blocks point into these objects.
-  std::shared_ptr<const query::Catalog> catalog;
-  std::vector<std::unique_ptr<query::SegmentRows>> segments;
+  std::shared_ptr<const series::Catalog> catalog;
+  std::vector<std::unique_ptr<series::SegmentRows>> segments;
 };
 
 // Present rows of a replicated table: all of them, or those that have changed.

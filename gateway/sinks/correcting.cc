@@ -31,8 +31,8 @@ Result<IntervalSet> intervals_from(std::string_view text) {
   return entries.ok() ? entries : storage::as_corrupt(entries.error());
 }
 
-using query::Correction;
-using query::Corrections;
+using series::Correction;
+using series::Corrections;
 using Action = Correction::Action;
 
 constexpr UtcMicros kFailureShownFor = 7 * kUtcDay;
@@ -119,7 +119,7 @@ std::set<std::string> related_names(const Corrections& all, const std::vector<st
 }
 
 // Adds the streams with the summaries of these streams, if any of them has summaries.
-std::set<std::string> with_summaries(std::set<std::string> names, const query::Catalog& catalog) {
+std::set<std::string> with_summaries(std::set<std::string> names, const series::Catalog& catalog) {
   std::set<std::string> summaries;
   for (const std::string& name : names) summaries.insert(summary_stream_of(name));
   const auto exists = [&](const std::string& name) { return catalog.streams().contains(name); };
@@ -156,19 +156,19 @@ TimeSpan times_of(const Correction& correction) {
 }
 
 // Returns whether a log defines one of the streams, or with `points`, one with points.
-bool defines(const query::Catalog::Log& log, const std::set<std::string>& streams, bool points) {
+bool defines(const series::Catalog::Log& log, const std::set<std::string>& streams, bool points) {
   return std::ranges::any_of(*log.definitions, [&](const auto& each) {
     return streams.contains(each.second->stream->name) && (!points || each.second->has_points());
   });
 }
 
 // A purge may have taken the definitions of its streams before the output has followed it.
-bool concerns_log(const Correction& correction, const query::Catalog::Log& log,
+bool concerns_log(const Correction& correction, const series::Catalog::Log& log,
                   const std::set<std::string>& streams) {
   return defines(log, streams, false) || (correction.purged && log.purged && !streams.empty());
 }
 
-bool has_points(const query::Catalog& catalog, const std::set<std::string>& streams) {
+bool has_points(const series::Catalog& catalog, const std::set<std::string>& streams) {
   return std::ranges::any_of(catalog.logs(),
                              [&](const auto& log) { return defines(log, streams, true); });
 }
@@ -179,7 +179,7 @@ std::set<std::string> names_in(const Correction& correction, bool reads) {
   for (const auto& [name, value] : correction.set) names.insert(correction.column(name)->declared);
   if (reads) {
     for (const Correction::Column& column : correction.columns) names.insert(column.declared);
-    for (const query::TagCondition& tag : correction.tags) names.insert(tag.key);
+    for (const series::TagCondition& tag : correction.tags) names.insert(tag.key);
   }
   names.erase("");
   return names;
@@ -420,7 +420,7 @@ Result<void> Correcting::plan(Due& due, const Entries& in_time, const ProgressBy
   }
   pass.streams.insert(taken.begin(), taken.end());
   for (const auto& [id, stored] : pass.logs) {
-    const query::Catalog::Log* const log = pass.probe->catalog().find(id);
+    const series::Catalog::Log* const log = pass.probe->catalog().find(id);
     const auto sent = progress.find(id);
     if (log == nullptr || stored.excluded || sent == progress.end() ||
         !concerns_log(correction, *log, taken))
@@ -451,9 +451,9 @@ Result<void> Correcting::probe(const Means& means) {
   Batch batch;
   DUNLIN_ASSIGN(const Entries unreadable, collect_some(*pass.probe, pass.logs, pass.to_probe,
                                                        pass.streams, means.weight_max, batch));
-  std::map<const query::SegmentRows::Columns*, std::vector<bool>> kept;
+  std::map<const series::SegmentRows::Columns*, std::vector<bool>> kept;
   for (const auto& segment : batch.segments) {
-    for (const query::SegmentRows::Part& part : segment->parts()) {
+    for (const series::SegmentRows::Part& part : segment->parts()) {
       kept[part.columns].resize(part.columns->rows);
       for (std::size_t at = part.begin; at < part.end; ++at) kept[part.columns][at] = true;
     }
@@ -472,8 +472,8 @@ Result<void> Correcting::probe(const Means& means) {
       bool changes = false;
       for (std::size_t at = block.part.begin; at < block.part.end && !changes; ++at) {
         const UtcMicros time = block.part.time(at).value_or(correction.time_min);
-        const auto head =
-            block.part.columns->shape->summary ? query::summary_head(block.part, at) : std::nullopt;
+        const auto head = block.part.columns->shape->summary ? series::summary_head(block.part, at)
+                                                             : std::nullopt;
         changes = (stays.empty() || !stays[at] || (head && head->corrected)) &&
                   (head ? head->last : time) >= correction.time_min && time <= correction.time_max;
       }
@@ -559,10 +559,10 @@ Result<bool> Correcting::finish(const Means& means) {
     const std::string& failure = pass_->outcomes->at(id).failure;
     delivered_before_.erase(id);
     if (failure.empty()) continue;
-    log::warn("sink_not_corrected",
-              {{"sink", config_.name}, {"correction", id}, {"error", failure}});
+    telemetry::warn("sink_not_corrected",
+                    {{"sink", config_.name}, {"correction", id}, {"error", failure}});
   }
-  log::info("sink_corrected", {{"sink", config_.name}, {"corrections", pass_->due.size()}});
+  telemetry::info("sink_corrected", {{"sink", config_.name}, {"corrections", pass_->due.size()}});
   std::unique_lock lock(mutex_);
   outcomes_ = *std::move(pass_->outcomes);
   lock.unlock();
@@ -579,7 +579,7 @@ Result<Correcting::Unsent> Correcting::unsent_of(const Due& due) {
   for (const auto& [log, entries] : pass.unreadable) add_entries(all, log, entries);
   Unsent unsent;
   for (auto& [id, entries] : all) {
-    const query::Catalog::Log* const log = pass.probe->catalog().find(id);
+    const series::Catalog::Log* const log = pass.probe->catalog().find(id);
     if (!pass.probe->selects(correction, id) ||
         (log != nullptr && !concerns_log(correction, *log, due.streams)))
       continue;
@@ -655,7 +655,7 @@ Result<Correcting::Outcome> Correcting::outcome_of(const Due& due, Output& outpu
 Entries Correcting::earlier_entries(const Due& due) const {
   Entries earlier;
   for (const auto& [id, entries] : *delivered_before_.at(due.correction->id)) {
-    const query::Catalog::Log* const log = pass_->probe->catalog().find(id);
+    const series::Catalog::Log* const log = pass_->probe->catalog().find(id);
     if (due.changed.contains(id) ||
         (pass_->probe->selects(*due.correction, id) &&
          (log == nullptr || concerns_log(*due.correction, *log, due.streams))))
@@ -719,8 +719,8 @@ Result<void> Correcting::correct_in_output(const Due& due, const Unsent& unsent,
     for (const Entries* const entries : {&unsent.covered, &unsent.doubtful}) {
       if (entries->empty()) continue;
       Selection selection{stream, *entries, times_of(correction)};
-      if (of_summaries && !query::is_open_end(selection.times.first))
-        selection.times.first -= query::kSummaryMicrosMax;
+      if (of_summaries && !series::is_open_end(selection.times.first))
+        selection.times.first -= series::kSummaryMicrosMax;
       if (!depends) selection.tags = correction.tags;
       DUNLIN_ASSIGN(const std::optional<TimeSpan> span, output.find(selection));
       if (!span) continue;
@@ -771,8 +771,8 @@ Correcting::Outcomes Correcting::outcomes() const {
 }
 
 std::string Correcting::screen(const Outcomes& outcomes, const Corrections& corrections,
-                               const query::Replacements& replaced,
-                               const query::Archive::Question& question,
+                               const series::Replacements& replaced,
+                               const series::Archive::Question& question,
                                std::vector<Output::Line>& lines) {
   const std::set<std::string> streams = related_names(corrections, {question.stream});
   const auto is_asked = [&streams](const std::string& name) { return streams.contains(name); };

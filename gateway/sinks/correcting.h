@@ -34,7 +34,7 @@ class Correcting {
   // Takes the text that the sink has saved in its progress.db.
   void restore(const std::string& saved);
   // Takes the present corrections.
-  void learn(std::shared_ptr<const query::Corrections> corrections);
+  void learn(std::shared_ptr<const series::Corrections> corrections);
   // Reads which corrections the output has followed. Call it whenever the cursors are read anew.
   Result<void> read(Output& output, const std::string& writer);
   // Notes that the output will get `entries` again, and then with the present corrections.
@@ -64,14 +64,14 @@ class Correcting {
   // Removes the lines of an answer that may contradict the corrections. Returns a sentence without
   // subject if the answer may lack readings for that reason, else "".
   // Take `outcomes` before you ask the output.
-  static std::string screen(const Outcomes& outcomes, const query::Corrections& corrections,
-                            const query::Replacements& replaced,
-                            const query::Archive::Question& question,
+  static std::string screen(const Outcomes& outcomes, const series::Corrections& corrections,
+                            const series::Replacements& replaced,
+                            const series::Archive::Question& question,
                             std::vector<Output::Line>& lines);
 
  private:
   struct Due {
-    const query::Correction* correction;
+    const series::Correction* correction;
     std::set<std::string> streams;  // all names that its streams have ever had
     Entries changed = {};
   };
@@ -92,7 +92,7 @@ class Correcting {
     Entries covered, doubtful;
   };
 
-  bool is_due(const query::Correction& correction) const;
+  bool is_due(const series::Correction& correction) const;
   void review();
   Result<void> begin(const Means& means);
   Result<void> plan(Due& due, const Entries& in_time, const ProgressByLog& progress);
@@ -116,7 +116,7 @@ class Correcting {
   std::map<std::string, std::shared_ptr<const Entries>> delivered_before_;
 
   mutable std::mutex mutex_;  // the sink's thread needs it only to write the members below
-  std::shared_ptr<const query::Corrections> corrections_ = std::make_shared<query::Corrections>();
+  std::shared_ptr<const series::Corrections> corrections_ = std::make_shared<series::Corrections>();
   Outcomes outcomes_;
   std::optional<Instant> due_since_;
 };

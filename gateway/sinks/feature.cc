@@ -54,7 +54,7 @@ class Sinks {
   Result<SqlResult> list() const;
   Result<SqlResult> check(const http::Request& request);
   Result<SqlResult> replay(const http::Request& request);
-  query::Archive::Answer ask(const Sink* sink, const query::Archive::Question& question) const;
+  series::Archive::Answer ask(const Sink* sink, const series::Archive::Question& question) const;
 
   const std::vector<SinkConfig> configs_;
   std::string log_path_;
@@ -69,7 +69,7 @@ void Sinks::prepare(Setup& setup) {
     sinks_.push_back(std::make_unique<Sink>(config, setup.database));
   follows_history_ = setup.on_rewrite != nullptr;
   if (follows_history_ && !sinks_.empty()) {
-    *setup.on_rewrite = [this](const query::Rewrite& rewrite) {
+    *setup.on_rewrite = [this](const series::Rewrite& rewrite) {
       for (const std::unique_ptr<Sink>& sink : sinks_) sink->point_rewritten(rewrite);
     };
   }
@@ -247,7 +247,7 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
   DUNLIN_ASSIGN(const Entries entries, logs->entries_since(from));
   DUNLIN_ASSIGN(const std::uint64_t count, sink->replay(entries, again == "true"));
   if (count > 0 && sink->config().output.keeps != OutputConfig::Keeps::last_write) {
-    DUNLIN_ASSIGN(const auto corrections, query::CorrectionWatch(log_path_).get());
+    DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(log_path_).get());
     logs->follow(corrections);
     DUNLIN_TRY(logs->changed(true));
     DUNLIN_TRY(logs->find_rewrites(from, std::bind_front(&Sink::point_rewritten, sink)));
@@ -255,8 +255,8 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
   return SqlResult{{"entries"}, {{static_cast<std::int64_t>(count)}}};
 }
 
-query::Archive::Answer Sinks::ask(const Sink* sink,
-                                  const query::Archive::Question& question) const {
+series::Archive::Answer Sinks::ask(const Sink* sink,
+                                   const series::Archive::Question& question) const {
   const std::string subject = "the sink " + sink->config().name + " ";
   const Deadline deadline(kArchiveTimeout, stopping_);
   const Correcting::Outcomes followed = sink->correcting().outcomes();
@@ -269,10 +269,10 @@ query::Archive::Answer Sinks::ask(const Sink* sink,
     return {.failure =
                 subject + "did not answer" + (late ? " in time" : ": " + lines.error().context)};
   }
-  if (lines->size() >= query::Archive::kLinesMax) return {.lines = *std::move(lines), .cut = true};
+  if (lines->size() >= series::Archive::kLinesMax) return {.lines = *std::move(lines), .cut = true};
   // Read the corrections anew, because the sink may not have noticed the latest one yet.
-  const auto corrections = query::CorrectionWatch(log_path_).get();
-  const auto replaced = query::Replacements::beside(log_path_);
+  const auto corrections = series::CorrectionWatch(log_path_).get();
+  const auto replaced = series::Replacements::beside(log_path_);
   if (!corrections.ok() || !replaced.ok()) return {.failure = "the corrections cannot be read"};
   const std::string doubt =
       Correcting::screen(followed, **corrections, *replaced, question, *lines);

@@ -84,7 +84,7 @@ class Output {
     return Refused{};
   }
   // Removes what the output keeps for series that a correction, or its undoing, drops or renames.
-  virtual Result<void> end_series(const query::Correction&) { return {}; }
+  virtual Result<void> end_series(const series::Correction&) { return {}; }
   // Deletes the selected readings, or only some of their fields. Returns false if the output
   // cannot.
   virtual Result<bool> remove(const Selection&, const FieldNames& /*only*/) { return false; }
@@ -106,9 +106,9 @@ class Output {
   using Counts = std::map<LogId, std::uint64_t>;
   virtual Result<std::optional<Counts>> count(const Entries&) { return {std::nullopt}; }
 
-  using Line = query::Archive::Line;
+  using Line = series::Archive::Line;
   // Returns at most Archive::kLinesMax lines in any order, and none for an unknown stream or field.
-  virtual Result<std::vector<Line>> series(const query::Archive::Question&) {
+  virtual Result<std::vector<Line>> series(const series::Archive::Question&) {
     return std::vector<Line>();
   }
 };

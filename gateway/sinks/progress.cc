@@ -40,7 +40,8 @@ Result<ProgressFile> ProgressFile::open(const std::string& path, ProgressByLog& 
   Result<ProgressFile> file = open_once(path, progress);
   if (file.ok() || file.error().code != Errc::corrupt) return file;
   DUNLIN_ASSIGN(const std::string kept, storage::set_aside(path, storage::Keep::first_and_last));
-  log::error("sink_progress_damaged", {{"error", file.error().message()}, {"set_aside", kept}});
+  telemetry::error("sink_progress_damaged",
+                   {{"error", file.error().message()}, {"set_aside", kept}});
   progress.clear();
   return open_once(path, progress);
 }

@@ -56,7 +56,7 @@ void Quota::charge(const Charge& charge) {
 Quota::Needs Quota::needs_of(const Batch& batch, UtcMicros now) const {
   Needs needs;
   for (const auto& [stream, blocks] : batch.streams) {
-    std::set<const query::Catalog::Shape*> complete;  // these have their table and their columns
+    std::set<const series::Catalog::Shape*> complete;  // these have their table and their columns
     for (const Block& block : blocks) {
       std::set<Object> missing;
       const auto need = [&](Object object) {

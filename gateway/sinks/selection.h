@@ -19,7 +19,7 @@ struct Selection {
   std::string stream;
   Entries entries;
   TimeSpan times = {};  // unless it is unbounded, it leaves out readings without a time
-  std::vector<query::TagCondition> tags = {};
+  std::vector<series::TagCondition> tags = {};
 };
 
 using FieldNames = std::set<std::string>;

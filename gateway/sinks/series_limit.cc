@@ -121,7 +121,7 @@ bool SeriesLimit::use(const Record& record) {
   return true;
 }
 
-bool SeriesLimit::admit(const query::Catalog::Log& device, const std::string& stream,
+bool SeriesLimit::admit(const series::Catalog::Log& device, const std::string& stream,
                         const Tags& tags, std::string_view id) {
   const std::uint64_t of_stream = short_hash(stream);
   if (use({device.log.node, tags.empty() ? 0 : of_stream, of_stream ^ short_hash(id), today_}))

@@ -28,7 +28,7 @@ class SeriesLimit {
 
   // Returns whether a series was admitted before, or is admitted now. `id` identifies the series
   // within its device and stream.
-  bool admit(const query::Catalog::Log& device, const std::string& stream, const Tags& tags,
+  bool admit(const series::Catalog::Log& device, const std::string& stream, const Tags& tags,
              std::string_view id);
   // Names the streams whose series were refused since the last call, each with the tag that has the
   // most values. Returns "" if no series was refused.

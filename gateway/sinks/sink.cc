@@ -76,7 +76,7 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
     if (stop.stop_requested()) break;
     output_.reset();
     if (const auto repeated = failures_.pass(done.error().context, steady_now())) {
-      log::warn(
+      telemetry::warn(
           "sink_failed",
           {{"sink", config_.name}, {"error", done.error().message()}, {"repeated", *repeated}});
     }
@@ -248,7 +248,7 @@ Result<void> Sink::heartbeat() {
                 output_->heartbeat(behind && steady_now() - last_write_ < kStuckAfter));
   next_heartbeat_ = steady_now() + kHeartbeatEvery;
   if (heartbeat.rewound || !cursors_read_) correcting_.rewind();
-  if (heartbeat.rewound) log::warn("sink_rewound", {{"sink", config_.name}});
+  if (heartbeat.rewound) telemetry::warn("sink_rewound", {{"sink", config_.name}});
   const bool regrouped =
       locked([&](Backlog& backlog) { return backlog.set_others(heartbeat.others); });
   const Instant now = steady_now();
@@ -280,9 +280,9 @@ Result<void> Sink::heartbeat() {
         " to the one with the sink " +
         query::printable(*absent_.begin());
   if (!state_.up || regrouped) {
-    log::info("sink_connected", {{"sink", config_.name},
-                                 {"gateways", heartbeat.others.size() + 1},
-                                 {"skipped_entries", state_.skipped_entries}});
+    telemetry::info("sink_connected", {{"sink", config_.name},
+                                       {"gateways", heartbeat.others.size() + 1},
+                                       {"skipped_entries", state_.skipped_entries}});
   }
   state_.up = true;
   state_.gateways = heartbeat.others.size() + 1;
@@ -372,7 +372,7 @@ Result<void> Sink::erase() {
     return erased;
   }
   locked([&](Backlog& backlog) { backlog.erased(invalid); });
-  log::info("sink_erased", {{"sink", config_.name}, {"logs", invalid.size()}});
+  telemetry::info("sink_erased", {{"sink", config_.name}, {"logs", invalid.size()}});
   next_scan_ = {};  // makes the next step() save the progress
   return {};
 }
@@ -426,7 +426,7 @@ void Sink::review() {
   const std::lock_guard lock(mutex_);
   const Backlog::Totals totals = backlog_->review(steady_now());
   if (totals.lost > state_.lost_entries && warnings_.pass("lost", steady_now()))
-    log::error("sink_lost_entries", {{"sink", config_.name}, {"entries", totals.lost}});
+    telemetry::error("sink_lost_entries", {{"sink", config_.name}, {"entries", totals.lost}});
   state_.waiting_entries = totals.waiting;
   state_.replay_entries = totals.replaying;
   state_.skipped_entries = totals.skipped;
@@ -550,7 +550,8 @@ Result<void> Sink::copy_tables() {
 
 void Sink::complain(const std::string& what) {
   if (const auto repeated = warnings_.pass("problem", steady_now()))
-    log::warn("sink_problem", {{"sink", config_.name}, {"error", what}, {"repeated", *repeated}});
+    telemetry::warn("sink_problem",
+                    {{"sink", config_.name}, {"error", what}, {"repeated", *repeated}});
   const std::lock_guard lock(mutex_);
   state_.problem = what;
   complained_at_ = steady_now();
@@ -561,7 +562,7 @@ void Sink::readings_stored() {
   if (!std::exchange(stored_, true)) wake_.notify_one();
 }
 
-void Sink::point_rewritten(const query::Rewrite& rewrite) {
+void Sink::point_rewritten(const series::Rewrite& rewrite) {
   using enum OutputConfig::Keeps;
   if (config_.output.keeps == last_write || (config_.output.keeps == any_write && !rewrite.differs))
     return;

@@ -41,7 +41,7 @@ class Sink {
   void readings_stored();
   void table_changed(const std::string& table) { tables_.changed(table); }
   // Sets SinkState::rewritten if the output may keep the replaced value.
-  void point_rewritten(const query::Rewrite& rewrite);
+  void point_rewritten(const series::Rewrite& rewrite);
 
   const SinkConfig& config() const { return config_; }
   SinkState state() const;
@@ -97,8 +97,8 @@ class Sink {
   // Only the thread of run() uses these members.
   ProgressByLog at_start_;  // the progress of a new sink
   std::unique_ptr<StoredLogs> logs_;
-  query::CorrectionWatch watch_{log_path_};
-  std::shared_ptr<const query::Corrections> corrections_;  // those that `logs_` follows
+  series::CorrectionWatch watch_{log_path_};
+  std::shared_ptr<const series::Corrections> corrections_;  // those that `logs_` follows
   Instant next_correction_{};
   std::unique_ptr<Output> output_;
   bool cursors_read_ = false;  // the backlog has the cursors of this connection

@@ -13,7 +13,7 @@ struct DeviceCounts {
 
 // Counts the readings of some entries that pass the filter. Removes those from `entries` that
 // cannot be read, or that retention has deleted meanwhile.
-Result<std::int64_t> count_readings_of(StoredLogs& logs, const query::FollowedLog& log,
+Result<std::int64_t> count_readings_of(StoredLogs& logs, const series::FollowedLog& log,
                                        IntervalSet& entries, const std::stop_token& stop) {
   StoredLogs::Request request{log, entries, entries, 1'000'000, false};
   entries = {};
@@ -52,7 +52,7 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
                              const std::stop_token& stop) {
   DUNLIN_ASSIGN(const std::unique_ptr<Output> output, sink.connect(stop));
   DUNLIN_ASSIGN(const auto logs, StoredLogs::open(log_path, sink.config().filter));
-  DUNLIN_ASSIGN(const auto corrections, query::CorrectionWatch(log_path).get());
+  DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(log_path).get());
   logs->follow(corrections);
   DUNLIN_ASSIGN(const std::vector<StoredLog> stored, logs->changed(true));
   DUNLIN_ASSIGN(Entries recent, logs->entries_since(from));

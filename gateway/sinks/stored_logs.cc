@@ -21,9 +21,9 @@ constexpr std::size_t kTextBytesPerWeight = 256;
 
 // Returns the size of a part's texts in an output's request. That can far exceed the size of the
 // segment, which stores a repeated text only once.
-std::size_t text_bytes_of(const query::SegmentRows::Part& part) {
+std::size_t text_bytes_of(const series::SegmentRows::Part& part) {
   std::size_t bytes = 0;
-  for (const query::FieldColumn& values : part.columns->fields) {
+  for (const series::FieldColumn& values : part.columns->fields) {
     if (values.cells().texts.empty()) continue;
     for (std::size_t at = part.begin; at < part.end; ++at)
       bytes += values.tag(at) == CellTag::text ? values.text(at).size() : 0;
@@ -32,7 +32,7 @@ std::size_t text_bytes_of(const query::SegmentRows::Part& part) {
 }
 
 // Returns the values of the tag that makes readings points, or null if they have no such tag.
-const query::FieldColumn* databases_of(const query::SegmentRows::Columns& columns) {
+const series::FieldColumn* databases_of(const series::SegmentRows::Columns& columns) {
   if (columns.shape->summary) return nullptr;
   for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
     const Field& field = columns.shape->fields[i];
@@ -44,9 +44,9 @@ const query::FieldColumn* databases_of(const query::SegmentRows::Columns& column
 // Returns the logical time of each unprocessed entry in 4096ths of a millisecond. Only this time
 // orders the writes of different epochs. After a clock was ahead, only the counter grows for a
 // while. ClickHouse stores the time as a double, which has room for 12 bits of that counter.
-Result<std::map<Seq, std::int64_t>> logged_times(const query::FollowedSegment& segment,
-                                                 const query::Catalog::Log& log,
-                                                 query::Corrector corrector) {
+Result<std::map<Seq, std::int64_t>> logged_times(const series::FollowedSegment& segment,
+                                                 const series::Catalog::Log& log,
+                                                 series::Corrector corrector) {
   DUNLIN_ASSIGN(const std::vector<Entry> entries, segment.entries());
   std::map<Seq, std::int64_t> times;
   for (const Entry& entry : entries) {
@@ -67,7 +67,7 @@ bool lacks_any(const std::set<std::string>& lacking, const std::set<std::string>
 }  // namespace
 
 Result<std::unique_ptr<StoredLogs>> StoredLogs::open(const std::string& path, SinkFilter filter) {
-  DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
+  DUNLIN_ASSIGN(series::Follower follower, series::Follower::open(path));
   return std::unique_ptr<StoredLogs>(new StoredLogs(path, std::move(follower), std::move(filter)));
 }
 
@@ -100,20 +100,20 @@ FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)sql"));
   return now - gap.since < std::chrono::days(1);
 }
 
-void StoredLogs::follow(std::shared_ptr<const query::Corrections> corrections) {
+void StoredLogs::follow(std::shared_ptr<const series::Corrections> corrections) {
   corrections_changed_ = corrections_changed_ || corrections != corrections_;
   corrections_ = std::move(corrections);
 }
 
-bool StoredLogs::selects(const query::Correction& correction, const LogId& log) const {
+bool StoredLogs::selects(const series::Correction& correction, const LogId& log) const {
   const std::string node = log.node.to_string();
   return (correction.entries.empty() || correction.entries.contains(log)) &&
          (correction.nodes.empty() || std::ranges::count(correction.nodes, node) > 0 ||
           std::ranges::count(correction.nodes, replaced_.present(node)) > 0);
 }
 
-Result<std::optional<bool>> StoredLogs::is_before(const query::FollowedLog& log, Seq seq,
-                                                  const query::Correction& correction) {
+Result<std::optional<bool>> StoredLogs::is_before(const series::FollowedLog& log, Seq seq,
+                                                  const series::Correction& correction) {
   DUNLIN_ASSIGN(const std::optional<Hlc> written, follower_.clock_of(log, seq));
   if (!written) return {std::nullopt};
   const auto lag = correction.lags.find(log.log.node.to_string());
@@ -123,22 +123,22 @@ Result<std::optional<bool>> StoredLogs::is_before(const query::FollowedLog& log,
   return std::optional(clock + behind < correction.written_before);
 }
 
-std::set<std::string> StoredLogs::lacking(const LogId& log, const query::Lack& lack) const {
+std::set<std::string> StoredLogs::lacking(const LogId& log, const series::Lack& lack) const {
   std::set<std::string> names;
   for (const std::string& written : lack.streams) {
-    const query::Catalog::Shape* const shape = catalog_->find(log.node, written).second;
+    const series::Catalog::Shape* const shape = catalog_->find(log.node, written).second;
     const std::string& name = shape != nullptr ? shape->stream->name : written;
     if (name.empty() || filter_.takes_stream(name)) names.insert(name);
   }
   return names;
 }
 
-Result<IntervalSet> StoredLogs::incomplete(const query::FollowedLog& log,
+Result<IntervalSet> StoredLogs::incomplete(const series::FollowedLog& log,
                                            const IntervalSet& entries,
                                            const std::set<std::string>* streams) {
   DUNLIN_ASSIGN(const auto found, follower_.incomplete(log, entries));
   IntervalSet all;
-  for (const query::IncompleteEntries& each : found) {
+  for (const series::IncompleteEntries& each : found) {
     const std::set<std::string> names = lacking(log.log, each.lack);
     if (streams != nullptr ? lacks_any(names, *streams) : !names.empty()) all.insert(each.entries);
   }
@@ -147,7 +147,7 @@ Result<IntervalSet> StoredLogs::incomplete(const query::FollowedLog& log,
 
 Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
   if (all) follower_.rescan();
-  DUNLIN_ASSIGN(std::vector<query::FollowedLog> logs, follower_.poll());
+  DUNLIN_ASSIGN(std::vector<series::FollowedLog> logs, follower_.poll());
   // Limit how often the catalog is loaded. Loading is slow in a large fleet, and any device can
   // make the catalog stale at any time.
   const Instant began = steady_now();
@@ -159,22 +159,22 @@ Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
     catalog_version_ = follower_.catalog_version();
   }
   if (all && corrections_ != nullptr && !corrections_->empty()) {
-    DUNLIN_ASSIGN(replaced_, query::Replacements::beside(path_));
+    DUNLIN_ASSIGN(replaced_, series::Replacements::beside(path_));
   }
   std::vector<StoredLog> out;
-  for (query::FollowedLog& log : logs) {
-    const query::Catalog::Log* const known = catalog_->find(log.log);
+  for (series::FollowedLog& log : logs) {
+    const series::Catalog::Log* const known = catalog_->find(log.log);
     out.push_back({std::move(log), known != nullptr && !filter_.devices.matches(known->name)});
   }
   return out;
 }
 
-Result<std::vector<query::SegmentRows::Part>> StoredLogs::decode(
-    const query::FollowedSegment& segment, const query::Catalog::Log& log, bool values,
-    query::SegmentRows& rows) {
+Result<std::vector<series::SegmentRows::Part>> StoredLogs::decode(
+    const series::FollowedSegment& segment, const series::Catalog::Log& log, bool values,
+    series::SegmentRows& rows) {
   // Outputs get the board that took a reading, but corrections name devices as queries do.
-  std::optional<query::Catalog::Log> shown;
-  query::Corrector corrector(follower_.db(), *catalog_);
+  std::optional<series::Catalog::Log> shown;
+  series::Corrector corrector(follower_.db(), *catalog_);
   bool touched = false;
   if (log.corrected) {
     shown = log;
@@ -186,17 +186,17 @@ Result<std::vector<query::SegmentRows::Part>> StoredLogs::decode(
   DUNLIN_TRY(
       rows.decode(segment, log,
                   {.columns = std::vector<bool>(values ? 0 : 1), .times = values, .rows = values}));
-  std::vector<query::SegmentRows::Part> parts = rows.parts();
+  std::vector<series::SegmentRows::Part> parts = rows.parts();
   if (touched) DUNLIN_TRY(corrector.apply(*shown, rows));
   return parts;
 }
 
-std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment,
+std::optional<std::size_t> StoredLogs::add(const series::FollowedSegment& segment,
                                            const Request& request, Batch& batch, Collected& out) {
-  const query::Catalog::Log* const log = catalog_->find(request.log.log);
+  const series::Catalog::Log* const log = catalog_->find(request.log.log);
   if (log != nullptr && !filter_.devices.matches(log->name)) return kSegmentWeight;
-  auto rows = std::make_unique<query::SegmentRows>();
-  std::vector<query::SegmentRows::Part> written;
+  auto rows = std::make_unique<series::SegmentRows>();
+  std::vector<series::SegmentRows::Part> written;
   if (log != nullptr) {
     auto decoded = decode(segment, *log, request.values, *rows);
     if (!decoded.ok()) {
@@ -207,7 +207,7 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
   }
   std::uint64_t defined = 0;
   bool timed = true;
-  for (const query::SegmentRows::Part& part : written) {
+  for (const series::SegmentRows::Part& part : written) {
     defined += part.end - part.begin;
     timed = timed && (part.started || !segment.fresh.contains(part.seq));
   }
@@ -234,16 +234,16 @@ std::optional<std::size_t> StoredLogs::add(const query::FollowedSegment& segment
     logged = *std::move(times);
   }
   std::size_t weight = kSegmentWeight;
-  for (const query::SegmentRows::Part& part : written) {
+  for (const series::SegmentRows::Part& part : written) {
     // Count the readings that are not wanted, too, because the batch keeps the whole segment.
     weight += (part.end - part.begin) * (1 + part.columns->fields.size() / kFieldsPerWeight);
     weight += text_bytes_of(part) / kTextBytesPerWeight;
     if (request.with_deleted && segment.fresh.contains(part.seq))
       batch.with_deleted.push_back({log, part});
   }
-  const query::SegmentRows::Columns* columns = nullptr;
+  const series::SegmentRows::Columns* columns = nullptr;
   std::vector<Block>* blocks = nullptr;
-  for (const query::SegmentRows::Part& part : rows->parts()) {
+  for (const series::SegmentRows::Part& part : rows->parts()) {
     if (!segment.fresh.contains(part.seq)) continue;
     if (std::exchange(columns, part.columns) != part.columns) {
       const std::string& stream = columns->shape->stream->name;
@@ -330,11 +330,11 @@ WHERE track NOT IN (0, 2) AND (time_max >= ?1 AND time_min <= min(?2, time_max) 
   return entries;
 }
 
-Result<void> StoredLogs::find_rewrites(UtcMicros time, const query::OnRewrite& tell) {
+Result<void> StoredLogs::find_rewrites(UtcMicros time, const series::OnRewrite& tell) {
   DUNLIN_ASSIGN(const bool has_history, storage::has_history(follower_.db()));
   if (!has_history) return {};
   const auto report = [&](const storage::ChunkInfo& chunk) -> Result<void> {
-    const query::Catalog::Shape* const shape =
+    const series::Catalog::Shape* const shape =
         catalog_->definition(chunk.log.node, chunk.log.epoch, chunk.definition);
     if (shape != nullptr && shape->has_points())
       tell({shape->stream->name, name_of(chunk.log.node), chunk.log, chunk.entries.last, true});

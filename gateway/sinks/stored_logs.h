@@ -9,7 +9,7 @@
 namespace dunlin::gateway {
 
 // What the gateway stores of one log of readings.
-struct StoredLog : query::FollowedLog {
+struct StoredLog : series::FollowedLog {
   bool excluded = false;  // the sink's filter leaves the device out
 };
 
@@ -24,16 +24,16 @@ class StoredLogs {
   // removed.
   Result<std::vector<StoredLog>> changed(bool all);
   // Makes collect() apply these corrections, from the next changed() on.
-  void follow(std::shared_ptr<const query::Corrections> corrections);
-  const query::Catalog& catalog() const { return *catalog_; }  // as of the last changed()
+  void follow(std::shared_ptr<const series::Corrections> corrections);
+  const series::Catalog& catalog() const { return *catalog_; }  // as of the last changed()
   // Returns whether a correction selects a log, be it under the id of a later board.
-  bool selects(const query::Correction& correction, const LogId& log) const;
+  bool selects(const series::Correction& correction, const LogId& log) const;
   // Returns whether a stored entry was written before a correction; nothing if it is not stored.
-  Result<std::optional<bool>> is_before(const query::FollowedLog& log, Seq seq,
-                                        const query::Correction& correction);
+  Result<std::optional<bool>> is_before(const series::FollowedLog& log, Seq seq,
+                                        const series::Correction& correction);
   // Returns those of some entries that may lack readings which pass the filter. Only the output
   // has these readings, if anybody. `streams`, if given, narrows the filter.
-  Result<IntervalSet> incomplete(const query::FollowedLog& log, const IntervalSet& entries,
+  Result<IntervalSet> incomplete(const series::FollowedLog& log, const IntervalSet& entries,
                                  const std::set<std::string>* streams = nullptr);
   // Counts how often streams, clocks or names of devices have changed.
   std::uint64_t catalog_version() const { return catalog_version_; }
@@ -44,7 +44,7 @@ class StoredLogs {
   Result<bool> awaits_anchors(const LogId& log, Instant now);
 
   struct Request {
-    query::FollowedLog log;
+    series::FollowedLog log;
     IntervalSet wanted;
     // collect() adds these entries even if their readings have no time.
     IntervalSet overdue = {};
@@ -62,7 +62,7 @@ class StoredLogs {
     bool more = false;       // the call stopped at weight_max
     IntervalSet unready;     // entries with readings whose time or stream is still unknown
     IntervalSet gone;        // entries of which history has lost all readings
-    bool continues = false;  // as in query::FollowedSegment
+    bool continues = false;  // as in series::FollowedSegment
     std::string damage;      // why a segment cannot be decoded; its entries are in `unready`
   };
   // Adds the wanted entries of one log to a batch, lowest first. Do not call changed() between two
@@ -73,30 +73,30 @@ class StoredLogs {
   Result<Entries> entries_since(UtcMicros time, UtcMicros until = TimeSpan().last);
   // Reports the newest hidden points of each series from `time` on. History does not record why it
   // hides them, so they may also be deleted, or merged without a change. Call changed() first.
-  Result<void> find_rewrites(UtcMicros time, const query::OnRewrite& tell);
+  Result<void> find_rewrites(UtcMicros time, const series::OnRewrite& tell);
 
  private:
-  StoredLogs(std::string path, query::Follower follower, SinkFilter filter)
+  StoredLogs(std::string path, series::Follower follower, SinkFilter filter)
       : path_(std::move(path)), follower_(std::move(follower)), filter_(std::move(filter)) {}
   // Adds a segment's readings to the batch, and returns their weight. Returns nothing if the
   // segment is damaged, or if a time or a stream definition is still unknown.
-  std::optional<std::size_t> add(const query::FollowedSegment& segment, const Request& request,
+  std::optional<std::size_t> add(const series::FollowedSegment& segment, const Request& request,
                                  Batch& batch, Collected& out);
 
   // Returns the present names of those streams of a Lack that pass the filter; "" stands for any.
-  std::set<std::string> lacking(const LogId& log, const query::Lack& lack) const;
+  std::set<std::string> lacking(const LogId& log, const series::Lack& lack) const;
   // Decodes and corrects a segment. Returns the parts as they were before any was deleted.
-  Result<std::vector<query::SegmentRows::Part>> decode(const query::FollowedSegment& segment,
-                                                       const query::Catalog::Log& log, bool values,
-                                                       query::SegmentRows& rows);
+  Result<std::vector<series::SegmentRows::Part>> decode(const series::FollowedSegment& segment,
+                                                        const series::Catalog::Log& log,
+                                                        bool values, series::SegmentRows& rows);
 
   const std::string path_;
-  query::Follower follower_;
+  series::Follower follower_;
   const SinkFilter filter_;
-  std::shared_ptr<const query::Catalog> catalog_;
-  std::shared_ptr<const query::Corrections> corrections_;
+  std::shared_ptr<const series::Catalog> catalog_;
+  std::shared_ptr<const series::Corrections> corrections_;
   bool corrections_changed_ = false;
-  query::Replacements replaced_;  // read only if there are corrections
+  series::Replacements replaced_;  // read only if there are corrections
   std::uint64_t catalog_version_ = 0;
   Instant next_load_{};
   struct ControlGap {

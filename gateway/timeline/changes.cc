@@ -18,19 +18,19 @@ namespace {
 
 // The key and the written cells of one changed row, by the names of their columns.
 struct WrittenRow {
-  std::map<std::string, table::Value> cells;
+  std::map<std::string, tables::Value> cells;
   bool deleted = false;
   UtcMicros time = 0;
 
   bool has(const char* column) const { return cells.contains(column); }
   std::int64_t number(const char* column) const {
-    const bool is_number = has(column) && cells.at(column).kind == table::Value::Kind::integer;
+    const bool is_number = has(column) && cells.at(column).kind == tables::Value::Kind::integer;
     return is_number ? cells.at(column).number : 0;
   }
   std::string text(const char* column) const {
     if (!has(column) || cells.at(column).is_null()) return "";
-    const table::Value& value = cells.at(column);
-    return value.kind == table::Value::Kind::text ? value.bytes : table::to_text(value);
+    const tables::Value& value = cells.at(column);
+    return value.kind == tables::Value::Kind::text ? value.bytes : tables::to_text(value);
   }
 };
 
@@ -123,8 +123,8 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.subject = row.text("id");
     out.detail = row.text("name") + prefixed(" ", row.text("argument"));
   } else if (name == "fleet_retention") {
-    const query::Keep keep{Duration(row.number("raw")), Duration(row.number("hourly")),
-                           row.number("strict") != 0};
+    const series::Keep keep{Duration(row.number("raw")), Duration(row.number("hourly")),
+                            row.number("strict") != 0};
     out.kind = "retention";
     out.action = row.deleted ? "removed" : "set";
     out.subject = row.text("streams");
@@ -143,13 +143,13 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
   return out;
 }
 
-TimelineEntry entry_of_change(const table::Table& changed, const table::Author& author,
-                              const table::Change& change, const table::Change::Part& part,
-                              const table::Change::Row& row) {
+TimelineEntry entry_of_change(const tables::Table& changed, const tables::Author& author,
+                              const tables::Change& change, const tables::Change::Part& part,
+                              const tables::Change::Row& row) {
   WrittenRow written{{}, row.generation % 2 == 0, change.time};
   for (std::size_t i = 0; i < row.key.size(); ++i)
     written.cells[changed.definition.key[i].name] = row.key[i];
-  for (const table::Change::Cell& cell : row.cells) {
+  for (const tables::Change::Cell& cell : row.cells) {
     if (const auto column = changed.column(part.columns[cell.column]))
       written.cells[changed.sql_columns[*column].name] = cell.value;
   }
@@ -157,14 +157,14 @@ TimelineEntry entry_of_change(const table::Table& changed, const table::Author& 
   UtcMicros stamp = row.time;
   if (change.snapshot_of) {
     std::set<UtcMicros> stamps;
-    for (const table::Change::Cell& cell : row.cells) stamps.insert(cell.time);
+    for (const tables::Change::Cell& cell : row.cells) stamps.insert(cell.time);
     if (!stamps.empty()) stamp = written.has("manifest") ? *stamps.begin() : *stamps.rbegin();
-    written.time = stamp % table::kGatewayStamps;
+    written.time = stamp % tables::kGatewayStamps;
   } else {
-    stamp = table::stamp_of(changed.definition, author.rank(), change.time, row);
+    stamp = tables::stamp_of(changed.definition, author.rank(), change.time, row);
   }
   TimelineEntry entry = entry_of_row(changed.name, written);
-  const Bytes key = table::encode_key(row.key);
+  const Bytes key = tables::encode_key(row.key);
   entry.identity = changed.name + " " + std::string(key.begin(), key.end()) + " " +
                    std::to_string(row.generation) + " " + std::to_string(stamp);
   return entry;
@@ -174,38 +174,39 @@ TimelineEntry entry_of_change(const table::Table& changed, const table::Author& 
 
 Result<void> ChangeRecorder::read_logs() {
   if (!logs_) {
-    DUNLIN_ASSIGN(logs_, table::TableLogs::open(data_dir_));
+    DUNLIN_ASSIGN(logs_, tables::TableLogs::open(data_dir_));
   }
-  DUNLIN_ASSIGN(const std::vector<query::FollowedLog> changed, logs_->follower.poll());
-  for (const query::FollowedLog& log : changed) {
+  DUNLIN_ASSIGN(const std::vector<series::FollowedLog> changed, logs_->follower.poll());
+  for (const series::FollowedLog& log : changed) {
     if (log.log.track == kManagementTrack) unread_[log.log] = log;
   }
   for (auto each = unread_.begin(); each != unread_.end();) {
     // A log waits until its author's certificate is here.
-    DUNLIN_ASSIGN(const std::optional<table::Author> author, logs_->author_of(each->first));
+    DUNLIN_ASSIGN(const std::optional<tables::Author> author, logs_->author_of(each->first));
     if (author) DUNLIN_TRY(read_log(each->second, *author));
     each = author ? unread_.erase(each) : std::next(each);
   }
   return read_revocations(logs_->follower.db());
 }
 
-Result<void> ChangeRecorder::read_log(const query::FollowedLog& log, const table::Author& author) {
+Result<void> ChangeRecorder::read_log(const series::FollowedLog& log,
+                                      const tables::Author& author) {
   if (!logs_) return {};
   DUNLIN_ASSIGN(auto db,
                 storage::Connection::open(tables_file_in(data_dir_), SQLITE_OPEN_READONLY));
-  table::Schema schema(db);
+  tables::Schema schema(db);
   DUNLIN_TRY(schema.load());
   if (schema.find_name("fleet_rollouts") == nullptr)
     return {Errc::closed, "the tables do not exist yet"};
-  const auto add = [&](const table::Change& change, const table::Change::Part& part) {
-    const table::Table* const changed = schema.find(part.table);
-    for (const table::Change::Row& row : part.rows) {
+  const auto add = [&](const tables::Change& change, const tables::Change::Part& part) {
+    const tables::Table* const changed = schema.find(part.table);
+    for (const tables::Change::Row& row : part.rows) {
       if (changed == nullptr || row.key.size() != changed->definition.key.size() ||
-          !table::may_write(changed->definition, author, log.log.node, row.key).ok())
+          !tables::may_write(changed->definition, author, log.log.node, row.key).ok())
         continue;
       TimelineEntry entry = entry_of_change(*changed, author, change, part, row);
       if (!entry.kind.empty() && entry.requested_by.empty())
-        entry.requested_by = table::RecentAuthors::of_process().user_of(
+        entry.requested_by = tables::RecentAuthors::of_process().user_of(
             [&](const auto& write) { return write.time == entry.time; });
       if (!entry.kind.empty()) store_.add(std::move(entry));
     }
@@ -221,9 +222,9 @@ Result<void> ChangeRecorder::read_log(const query::FollowedLog& log, const table
     Result<void> saved;
     for (const Entry& entry : entries) {
       const auto bytes = entry.ops.empty() ? std::nullopt : change_in(entry.ops[0]);
-      const Result<table::Change> change = table::decode_change(bytes ? bytes->cbor : ByteView());
+      const Result<tables::Change> change = tables::decode_change(bytes ? bytes->cbor : ByteView());
       if (!change.ok()) continue;
-      for (const table::Change::Part& part : change->parts) add(*change, part);
+      for (const tables::Change::Part& part : change->parts) add(*change, part);
       // A flood must not fill the store's buffer, which would drop the changes after it.
       if (saved.ok()) saved = store_.save();
     }
@@ -252,9 +253,9 @@ Result<void> ChangeRecorder::read_revocations(storage::Connection& db) {
 Result<void> ChangeRecorder::read_rows() {
   DUNLIN_ASSIGN(auto db,
                 storage::Connection::open(tables_file_in(data_dir_), SQLITE_OPEN_READONLY));
-  DUNLIN_ASSIGN(const query::Corrections all, query::read_corrections(db, "main"));
+  DUNLIN_ASSIGN(const series::Corrections all, series::read_corrections(db, "main"));
   std::map<std::string, std::string> descriptions;
-  for (const query::Correction& each : all) descriptions[each.id] = each.describe();
+  for (const series::Correction& each : all) descriptions[each.id] = each.describe();
   DUNLIN_ASSIGN(auto select, db.prepare(R"sql(
 SELECT id, time, CASE action WHEN 'undo' THEN 'undone' WHEN 'purge' THEN 'purged' ELSE 'made' END,
   iif(action IN ('undo', 'purge'), details, id), reason, requested_by
@@ -301,7 +302,7 @@ Result<void> ChangeRecorder::read_replacements(storage::Connection& db) {
   for (const auto& [key, state] : gone) {
     const std::string old_node = key.substr(prefix.size());
     const UtcMicros since = utc_now() - Duration(std::chrono::seconds(10)).count();
-    const std::string user = table::RecentAuthors::of_process().user_of([&](const auto& write) {
+    const std::string user = tables::RecentAuthors::of_process().user_of([&](const auto& write) {
       return write.time >= since && write.replaced.find(old_node) != std::string::npos;
     });
     store_.erase(key);

@@ -22,14 +22,14 @@ class ChangeRecorder {
   Result<void> read_rows();
 
  private:
-  Result<void> read_log(const query::FollowedLog& log, const table::Author& author);
+  Result<void> read_log(const series::FollowedLog& log, const tables::Author& author);
   Result<void> read_revocations(storage::Connection& db);
   Result<void> read_replacements(storage::Connection& db);
 
   TimelineStore& store_;
   const std::string data_dir_;
-  std::optional<table::TableLogs> logs_;
-  std::map<LogId, query::FollowedLog> unread_;
+  std::optional<tables::TableLogs> logs_;
+  std::map<LogId, series::FollowedLog> unread_;
   std::map<LogId, storage::Cursor> cursors_;
   std::int64_t revocations_ = 0;  // how many the last look has found
 };

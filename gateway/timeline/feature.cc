@@ -85,10 +85,10 @@ class FleetTimeline {
                        // The holder of a join token must not displace the changes of people.
                        .is_change = change.action != "joined"});
     if (stored.ok()) return;
-    log::error("timeline_not_recorded",
-               {{"error", stored.error().message()},
-                {"change", change.kind + " " + change.subject + " " + change.action},
-                {"user", change.user}});
+    telemetry::error("timeline_not_recorded",
+                     {{"error", stored.error().message()},
+                      {"change", change.kind + " " + change.subject + " " + change.action},
+                      {"user", change.user}});
   }
 
   void run(const std::stop_token& stop) {
@@ -97,7 +97,7 @@ class FleetTimeline {
       const Result<void> done = record();
       failures = done.ok() ? 0 : std::min(failures + 1, kQuietFailures + 1);
       if (failures == kQuietFailures)
-        log::warn("timeline_not_recorded", {{"error", done.error().message()}});
+        telemetry::warn("timeline_not_recorded", {{"error", done.error().message()}});
       std::unique_lock lock(mutex_);
       problem_ = failures >= kQuietFailures ? done.error().context : "";
       sleeper.wait_for(lock, stop, kTimelineTick, [] { return false; });

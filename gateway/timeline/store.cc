@@ -57,11 +57,11 @@ std::string json_list(const std::vector<std::string>& texts) {
 // because a setting may be a secret.
 void log_change(const TimelineEntry& entry) {
   if (!entry.is_change) return;
-  log::info("change_recorded", {{"kind", entry.kind},
-                                {"action", entry.action},
-                                {"scope", entry.scope},
-                                {"subject", entry.subject},
-                                {"by", entry.requested_by}});
+  telemetry::info("change_recorded", {{"kind", entry.kind},
+                                      {"action", entry.action},
+                                      {"scope", entry.scope},
+                                      {"subject", entry.subject},
+                                      {"by", entry.requested_by}});
 }
 
 }  // namespace
@@ -98,7 +98,8 @@ void TimelineStore::discard_if_damaged(const Error& error) {
   if (error.code != Errc::corrupt) return;
   db_.reset();
   const Result<std::string> kept = storage::set_aside(path_, storage::Keep::first_and_last);
-  if (kept.ok()) log::error("timeline_damaged", {{"error", error.message()}, {"set_aside", *kept}});
+  if (kept.ok())
+    telemetry::error("timeline_damaged", {{"error", error.message()}, {"set_aside", *kept}});
 }
 
 void TimelineStore::add(TimelineEntry entry) {

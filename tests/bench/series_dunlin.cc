@@ -155,12 +155,12 @@ class SeriesRun {
     constexpr std::int64_t kTicksPerFlush = 540;  // about a thousand readings
     constexpr std::size_t kInFlight = 32;
     test::Publisher publisher(link_url(), "trucks");
-    DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(gateway().database()));
+    DUNLIN_ASSIGN(series::Follower follower, series::Follower::open(gateway().database()));
     std::map<LogId, Seq> awaited;
     const auto await_at_most = [&](std::size_t logs) {
       const auto few = [&] {
         const auto changed = follower.poll();
-        for (const auto& log : changed.ok() ? *changed : std::vector<query::FollowedLog>()) {
+        for (const auto& log : changed.ok() ? *changed : std::vector<series::FollowedLog>()) {
           const auto last = awaited.find(log.log);
           if (last != awaited.end() && log.held.contains(last->second)) awaited.erase(last);
         }

@@ -352,7 +352,7 @@ Figures rate_figures(const std::string& engine, const std::string& rival,
 }
 
 Result<Figures> run_sinks(const SinksOptions& options) {
-  log::set_level(log::Level::warn);
+  telemetry::set_level(telemetry::Level::warn);
   if (options.output == "clickhouse") return clickhouse_rate(options.readings);
   Figures all;
   for (const std::string& part : options.parts) {

@@ -99,7 +99,7 @@ class LocalNode {
         database_,
         Database::open(
             {.name = "bench", .role = Role::gateway, .data_dir = data_dir_, .bytes_max = 0}));
-    tables_ = table::TableService::start(node::Node::of(*database_), data_dir_);
+    tables_ = tables::TableService::start(node::Node::of(*database_), data_dir_);
     return {};
   }
   Result<void> write(const std::string& sql, std::int64_t parameter) {
@@ -136,7 +136,7 @@ class LocalNode {
  private:
   const std::string data_dir_;
   std::unique_ptr<Database> database_;
-  std::unique_ptr<table::TableService> tables_;
+  std::unique_ptr<tables::TableService> tables_;
 };
 
 Result<storage::Connection> open_plain(const test::TempDir& folder) {
@@ -405,10 +405,10 @@ Result<void> measure_newcomers(bool tls, Figures& out) {
 Result<std::vector<SegmentRecord>> make_backlog(std::int64_t changes) {
   test::TempDir folder;
   test::SegmentMaker device;
-  DUNLIN_ASSIGN(const auto tables, table::Tables::open(folder.file("tables.db"),
-                                                       {.log = device.log(kTablesTrack)}, {}));
+  DUNLIN_ASSIGN(const auto tables, tables::Tables::open(folder.file("tables.db"),
+                                                        {.log = device.log(kTablesTrack)}, {}));
   std::vector<SegmentRecord> segments{device.open()};
-  const auto add = [&](const Result<table::Written>& written) -> Result<void> {
+  const auto add = [&](const Result<tables::Written>& written) -> Result<void> {
     if (!written.ok()) return written.error();
     segments.push_back(device.change(*written->op));
     return tables->commit(segments.size() - 1);
@@ -416,7 +416,7 @@ Result<std::vector<SegmentRecord>> make_backlog(std::int64_t changes) {
   DUNLIN_TRY(add(tables->define(kStock, utc_now())));
   for (const std::string& sql : {insert_of(kRows), update_of(kRows)}) {
     for (std::int64_t first = 0; first < changes / 2; first += kRows)
-      DUNLIN_TRY(add(tables->write(table::Sql{sql, {first}}, utc_now())));
+      DUNLIN_TRY(add(tables->write(tables::Sql{sql, {first}}, utc_now())));
   }
   return segments;
 }

@@ -3,8 +3,8 @@
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {
-  const Result<table::Change> change = table::decode_change(input);
+  const Result<tables::Change> change = tables::decode_change(input);
   if (!change.ok()) return;
-  const Bytes again = table::encode_change(*change).cbor;
+  const Bytes again = tables::encode_change(*change).cbor;
   DUNLIN_CHECK(std::equal(again.begin(), again.end(), input.begin(), input.end()));
 }

@@ -10,16 +10,16 @@ namespace dunlin::fuzz {
 
 namespace {
 
-using Kind = table::Alteration::Kind;
+using Kind = tables::Alteration::Kind;
 constexpr UtcMicros kNow = GatewayFiles::kStart;
 const std::map<std::string, Kind> kKinds = {{"default", Kind::default_value},
                                             {"fill", Kind::fill},
                                             {"check", Kind::check},
                                             {"view", Kind::view}};
 
-table::Change change_of(Kind kind, const std::string& sql, const table::Table& target) {
-  table::Alteration made{kind, target.id, {target.sql_columns[0].id}, "", sql};
-  if (kind == Kind::fill || kind == Kind::check) made.ids.push_back(table::key_id(target.id, 0));
+tables::Change change_of(Kind kind, const std::string& sql, const tables::Table& target) {
+  tables::Alteration made{kind, target.id, {target.sql_columns[0].id}, "", sql};
+  if (kind == Kind::fill || kind == Kind::check) made.ids.push_back(tables::key_id(target.id, 0));
   if (kind == Kind::view) made = {kind, 0, {}, "v", sql};
   return {.time = kNow, .definitions = {{made, kNow}}};
 }
@@ -40,26 +40,26 @@ void take(ByteView input) {
   if (const Result<Entry> entry = decode_entry(input); entry.ok()) return define_streams(*entry);
   const std::string text(as_text(input)), kind = text.substr(0, text.find('\n'));
   const std::string rest = text.substr(std::min(text.size(), kind.size() + 1));
-  Result<table::Change> change = table::decode_change(input);
-  if (!change.ok() && !kKinds.contains(kind) && !query::Correction::action_of(kind)) return;
+  Result<tables::Change> change = tables::decode_change(input);
+  if (!change.ok() && !kKinds.contains(kind) && !series::Correction::action_of(kind)) return;
 
   GatewayFiles gateway;
-  const table::Author self{{NodeId{{1}}, Epoch{1}, kTablesTrack}, table::Role::fleet_operator};
-  const table::Author other{{NodeId{{2}}, Epoch{1}, kTablesTrack}, table::Role::gateway};
+  const tables::Author self{{NodeId{{1}}, Epoch{1}, kTablesTrack}, tables::Role::fleet_operator};
+  const tables::Author other{{NodeId{{2}}, Epoch{1}, kTablesTrack}, tables::Role::gateway};
   const auto open = [&] {
-    return table::Tables::open(gateway.folder_.file("tables.db"), self, {}).value();
+    return tables::Tables::open(gateway.folder_.file("tables.db"), self, {}).value();
   };
   auto tables = open();
   Seq seq = 0;
-  const auto write = [&](const std::string& sql, const std::vector<table::Value>& values = {}) {
+  const auto write = [&](const std::string& sql, const std::vector<tables::Value>& values = {}) {
     return tables->define(sql, kNow, values).ok() && tables->commit(++seq).ok();
   };
   DUNLIN_CHECK(write("CREATE TABLE t(k PRIMARY KEY, c); INSERT INTO t(k) VALUES(1), ('{')"));
   if (kKinds.contains(kind))
     change = change_of(kKinds.at(kind), rest, *tables->store().schema().find_name("t"));
   if (change.ok()) {
-    const Entry entry{1, Hlc{}, {table::encode_change(*change)}};
-    const Result<table::Applied> applied = tables->apply(other, 0, {&entry, 1});
+    const Entry entry{1, Hlc{}, {tables::encode_change(*change)}};
+    const Result<tables::Applied> applied = tables->apply(other, 0, {&entry, 1});
     DUNLIN_CHECK(applied.ok() || applied.error().code == Errc::timeout);
   } else {
     write(

@@ -24,7 +24,7 @@ constexpr UtcMicros kNow = 1'800'000'000'000'000;
 class OpenFleet {
  public:
   OpenFleet() {
-    log::set_level(log::Level::error);
+    telemetry::set_level(telemetry::Level::error);
     DUNLIN_CHECK(cli::Fleet::create(folder_, {"mountain", {"broker"}}, kNow).ok());
     open();
   }

@@ -18,7 +18,7 @@ std::string_view next_line(std::string_view& text) {
   return line;
 }
 
-long double real(const DecimalNumber& number) {
+long double real(const formats::DecimalNumber& number) {
   return static_cast<long double>(number.mantissa) * std::pow(10.0L, -number.decimals);
 }
 
@@ -29,9 +29,9 @@ void scale(std::string_view text) {
   const int shift = static_cast<unsigned char>(text[0]) % 7 - 3;
   const auto decimals = static_cast<std::uint8_t>(static_cast<unsigned char>(text[1]) % 10);
   text.remove_prefix(2);
-  const auto raw = parse_decimal(next_line(text));
-  const auto offset = parse_decimal(next_line(text));
-  const auto factor = parse_decimal(next_line(text));
+  const auto raw = formats::parse_decimal(next_line(text));
+  const auto offset = formats::parse_decimal(next_line(text));
+  const auto factor = formats::parse_decimal(next_line(text));
   if (!raw || !offset || !factor) return;
   const auto mantissa =
       inputs::to_mantissa(inputs::IioValue{*raw, *offset, *factor, shift}, decimals);

@@ -16,7 +16,7 @@ void dunlin::fuzz::take(ByteView input) {
   };
   const std::string_view pattern = line();
   auto zone = TimeZone::from(line());
-  const auto format = TimeFormat::from(pattern, zone.ok() ? *std::move(zone) : TimeZone());
+  const auto format = formats::TimeFormat::from(pattern, zone.ok() ? *std::move(zone) : TimeZone());
   if (!format.ok()) return;
   const auto time = format->parse(text);
   // A time zone's offset is less than a week.

@@ -32,11 +32,11 @@ void take(ByteView input) {
     const auto again = BrokerUrl::parse((url->tls ? "mqtts://" : "mqtt://") + url->address());
     DUNLIN_CHECK(again.ok() && again->address() == url->address());
   }
-  if (const auto spec = parse_field_spec(first); spec.ok()) {
-    NamedValue value;
+  if (const auto spec = formats::parse_field_spec(first); spec.ok()) {
+    formats::NamedValue value;
     value.field = spec->field;
     // Ignore a parse error, because read_value() sets `value` even then.
-    (void)read_value(topic, value);
+    (void)formats::read_value(topic, value);
     DUNLIN_CHECK(value.cell.kind != Cell::Kind::text || value.text == topic);
   }
 }

@@ -16,7 +16,7 @@
 namespace dunlin {
 namespace {
 
-using query::Value;
+using series::Value;
 using test::Fleet;
 using test::Member;
 using test::Talker;

@@ -223,7 +223,7 @@ std::int64_t Member::sql_integer(const std::string& query) const {
   return value == nullptr ? 0 : *value;
 }
 
-std::vector<std::vector<query::Value>> Member::samples(const std::string& node) const {
+std::vector<std::vector<series::Value>> Member::samples(const std::string& node) const {
   // An agent may write a report at any time, so only the readings of sensors count.
   auto rows = sql("SELECT * FROM (SELECT seq, row, epoch, node, stream, time, field, value FROM "
                   "samples" +

@@ -83,7 +83,7 @@ class Member {
   query::Table sql(const std::string& query) const;
   std::int64_t sql_integer(const std::string& query) const;
   // Returns the readings of `node`, or of all nodes by default, independent of segment boundaries.
-  std::vector<std::vector<query::Value>> samples(const std::string& node = {}) const;
+  std::vector<std::vector<series::Value>> samples(const std::string& node = {}) const;
   // Returns the number of different readings in the database.
   std::int64_t readings(const std::string& node = {}) const;
 

@@ -14,9 +14,9 @@ namespace dunlin::test {
 // Sends the log lines of this process to a file while the object lives.
 class LogFile {
  public:
-  LogFile() { log::set_output(output_); }
+  LogFile() { telemetry::set_output(output_); }
   ~LogFile() {
-    log::set_output(STDERR_FILENO);
+    telemetry::set_output(STDERR_FILENO);
     ::close(output_);
   }
   LogFile(const LogFile&) = delete;

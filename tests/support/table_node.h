@@ -25,10 +25,10 @@ class TableNode {
     auto node = node::Node::start(options, *std::move(opened), {}, *key_, *verifier_);
     ASSERT_TRUE(node.ok()) << node.error().message();
     node_ = *std::move(node);
-    tables_ = table::TableService::start(*node_, folder_.path());
+    tables_ = tables::TableService::start(*node_, folder_.path());
     const auto missing =
         std::make_shared<node::MissingReadingsWatch>(*node_, folder_.file("log.db"), role_);
-    ASSERT_TRUE(table::serve_locally(*tables_, folder_.path(), missing).ok());
+    ASSERT_TRUE(tables::serve_locally(*tables_, folder_.path(), missing).ok());
   }
   void stop() {
     tables_.reset();
@@ -41,7 +41,7 @@ class TableNode {
   std::unique_ptr<security::NodeKey> key_ = security::NodeKey::generate().value();
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
   std::unique_ptr<node::Node> node_;
-  std::unique_ptr<table::TableService> tables_;
+  std::unique_ptr<tables::TableService> tables_;
 };
 
 }  // namespace dunlin::test

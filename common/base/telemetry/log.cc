@@ -18,7 +18,7 @@
 #include "common/base/wall_clock.h"
 #include "dunlin/bytes.h"
 
-namespace dunlin::log {
+namespace dunlin::telemetry {
 
 namespace {
 
@@ -232,4 +232,4 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
   errno = caller_errno;
 }
 
-}  // namespace dunlin::log
+}  // namespace dunlin::telemetry

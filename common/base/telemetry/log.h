@@ -9,12 +9,12 @@
 #include <string_view>
 #include <variant>
 
-namespace dunlin::log {
+namespace dunlin::telemetry {
 
 // Logs structured events to standard error, where journald and Docker read them. Each event is one
 // line and one write(2):
 //
-//   log::warn("broker_lost", {{"url", url}, {"attempt", 3}});
+//   telemetry::warn("broker_lost", {{"url", url}, {"attempt", 3}});
 //   time=2025-03-01T12:00:00.123Z level=warn event=broker_lost url=mqtt://10.0.0.1:1883 attempt=3
 //
 // Name an event with a short snake_case name that people can search for, and put variable parts
@@ -101,4 +101,4 @@ inline void error(std::string_view name, Fields fields = {}) {
 std::string format_line(Format format, std::int64_t time_us, Level level, std::string_view event,
                         Fields fields);
 
-}  // namespace dunlin::log
+}  // namespace dunlin::telemetry

@@ -14,7 +14,7 @@ namespace dunlin {
 
 // Keeps frequent events from filling the journal: each key passes once per interval. Thread-safe.
 //
-//   if (auto silent = limit.pass(peer, now)) log::warn("refused", {{"repeated", *silent}});
+//   if (auto silent = limit.pass(peer, now)) telemetry::warn("refused", {{"repeated", *silent}});
 //
 // Remembers at most `keys_max` keys. Beyond that limit, new keys share one entry, so that untrusted
 // input cannot grow the memory or the log.

@@ -8,6 +8,7 @@
 
 #include "common/base/files.h"
 #include "common/formats/number.h"
+#include "common/inputs/format_names.h"
 
 namespace dunlin::inputs {
 

@@ -9,6 +9,7 @@
 
 #include "common/formats/field_spec.h"
 #include "common/formats/number.h"
+#include "common/inputs/format_names.h"
 
 namespace dunlin::inputs {
 

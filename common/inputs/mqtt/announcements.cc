@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "common/daemon/broker_access.h"
 #include "common/formats/field_spec.h"
+#include "common/inputs/format_names.h"
 #include "common/inputs/name_pattern.h"
 
 namespace dunlin::inputs {

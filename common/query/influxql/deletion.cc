@@ -8,7 +8,7 @@ namespace dunlin::influxql {
 
 namespace {
 
-using query::Correction;
+using series::Correction;
 
 std::string sql_literal(std::string_view text) {
   std::string quoted = "'";
@@ -24,7 +24,7 @@ Error only_tags() {
 Result<std::string> device_tag_in_sql(const std::string& key, const Measurement& measurement) {
   std::set<std::string> others;
   bool shows_author = false;
-  DUNLIN_TRY(measurement.for_each_series({}, [&](const query::SeriesName& series,
+  DUNLIN_TRY(measurement.for_each_series({}, [&](const series::SeriesName& series,
                                                  const SeriesTags& tags) {
     const std::string_view shown = tags.value(key);
     const std::string prefix = std::string(series.device) + "/";
@@ -34,7 +34,7 @@ Result<std::string> device_tag_in_sql(const std::string& key, const Measurement&
                                     (measurement.is_shared() || key == measurement.device_key()));
     return true;
   }));
-  const std::string column = double_quoted(query::Catalog::tag_column(key));
+  const std::string column = double_quoted(series::Catalog::tag_column(key));
   const std::string plain = "coalesce(" + column + (shows_author ? ", device)" : ", '')");
   if (others.empty()) return plain;
   std::string list;
@@ -49,7 +49,7 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
   if (name.text == kDeviceTag && (name.cast == Cast::none || name.cast == Cast::tag))
     return std::string("device");
   const auto& columns = measurement.stream().columns;
-  const auto column = std::ranges::find(columns, name.text, &query::Catalog::Column::name);
+  const auto column = std::ranges::find(columns, name.text, &series::Catalog::Column::name);
   const bool known = column != columns.end() && name.text != kDatabaseTag;
   if (!known && name.text == "_name") return invalid("a deletion cannot select by _name; use FROM");
   const bool of_device = measurement.names_device(name.text);
@@ -60,14 +60,14 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
         "fields not supported in WHERE clause during deletion; `dunlin reading delete --where` has "
         "them");
   // SQL ignores case, so it might read the other column.
-  const auto is_twin = [&name](const query::Catalog::Column& other) {
+  const auto is_twin = [&name](const series::Catalog::Column& other) {
     return other.name != name.text && lower(other.name) == lower(name.text);
   };
   if (known && column->is_tag && std::ranges::any_of(columns, is_twin))
     return invalid("a deletion cannot select by a tag if another key differs from it only in case");
   if (!known || !column->is_tag) return std::string(of_device ? "device" : "''");
   if (of_device) return device_tag_in_sql(name.text, measurement);
-  return "coalesce(" + double_quoted(query::Catalog::tag_column(name.text)) + ", '')";
+  return "coalesce(" + double_quoted(series::Catalog::tag_column(name.text)) + ", '')";
 }
 
 Result<std::string> condition_in_sql(const Expr& condition, const Measurement& measurement) {
@@ -133,7 +133,7 @@ Result<std::set<std::string>> databases_in(const Measurement& measurement, const
 }  // namespace
 
 Result<Deletion> plan_deletion(const Statement& statement, const Request& request,
-                               query::Snapshot& context) {
+                               series::Snapshot& context) {
   Writer unused({});
   bool expired = false;
   Session session{request, context, unused, [&] {

@@ -8,14 +8,14 @@ namespace dunlin::influxql {
 // What a DELETE or DROP stands for. It deletes only points, because the readings of inputs belong
 // to no database.
 struct Deletion {
-  std::vector<query::Correction> corrections;  // they have only their action and their selection
-  std::string warning;                         // may be empty
+  std::vector<series::Correction> corrections;  // they have only their action and their selection
+  std::string warning;                          // may be empty
 };
 
 // Translates a statement that deletes(), on a snapshot (query::Reader::scan()). Returns
 // `invalid_argument` for a condition on a field, and if the statement could match only readings of
 // inputs.
 Result<Deletion> plan_deletion(const Statement& statement, const Request& request,
-                               query::Snapshot& context);
+                               series::Snapshot& context);
 
 }  // namespace dunlin::influxql

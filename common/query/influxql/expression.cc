@@ -60,7 +60,7 @@ Datum calculate_integers(Op op, std::int64_t left, std::int64_t right) {
 
 // Integers wrap around as in InfluxDB. Long ones must not, because a field of floats may have them.
 bool needs_float(Op op, std::int64_t a, std::int64_t b) {
-  if (!query::is_long_integer(a) && !query::is_long_integer(b)) return false;
+  if (!series::is_long_integer(a) && !series::is_long_integer(b)) return false;
   std::int64_t result = 0;
   return (op == Op::add && __builtin_add_overflow(a, b, &result)) ||
          (op == Op::subtract && __builtin_sub_overflow(a, b, &result)) ||

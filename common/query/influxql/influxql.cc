@@ -48,7 +48,7 @@ std::vector<std::string> CreatedDatabases::names(const std::string& client) cons
   return all;
 }
 
-bool run(std::span<const Statement> statements, const Request& request, query::Snapshot& context,
+bool run(std::span<const Statement> statements, const Request& request, series::Snapshot& context,
          Writer& out, bool failed) {
   bool expired = false;
   Session session{request, context, out, [&] {

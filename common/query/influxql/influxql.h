@@ -36,14 +36,14 @@ struct Request {
   std::string client = {};                 // for `created`
   // If set, it returns the warnings of a SELECT, whose scans are in Snapshot::read_set.
   std::function<Warnings()> warnings = {};
-  query::RetentionWatch::Rules policies = std::make_shared<const query::RetentionRules>();
+  series::RetentionWatch::Rules policies = std::make_shared<const series::RetentionRules>();
 };
 
 // Runs statements on a snapshot (query::Reader::scan()), and writes their results. The error of a
 // statement becomes a part of its result, and the later statements do not run. The caller finishes
 // `out`. Returns whether a statement has failed, or `failed` was set. For deletions, see
 // deletion.h.
-bool run(std::span<const Statement> statements, const Request& request, query::Snapshot& context,
+bool run(std::span<const Statement> statements, const Request& request, series::Snapshot& context,
          Writer& out, bool failed = false);
 
 }  // namespace dunlin::influxql

@@ -13,7 +13,7 @@ namespace dunlin::influxql {
 
 namespace {
 
-using query::Catalog;
+using series::Catalog;
 
 constexpr std::size_t kSeparateScansMax = 32;
 
@@ -32,7 +32,7 @@ std::size_t slot_for(std::vector<Item>& items, const Item& item) {
 }
 
 // Returns the slot of a field. With `stored`, its texts stay texts even among numbers.
-std::size_t field_slot(query::ChosenFields& fields, std::size_t column, bool stored) {
+std::size_t field_slot(series::ChosenFields& fields, std::size_t column, bool stored) {
   std::size_t at = 0;
   while (at < fields.columns.size() &&
          (fields.columns[at] != column || fields.stored.contains(at) != stored))
@@ -66,7 +66,7 @@ std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std:
 
 }  // namespace
 
-Result<void> SeriesTags::read(const query::SeriesName& series, const Measurement& measurement) {
+Result<void> SeriesTags::read(const series::SeriesName& series, const Measurement& measurement) {
   prefixed_.clear();
   pairs_.clear();
   std::string_view json = series.tags;
@@ -135,13 +135,13 @@ Result<std::vector<Measurement>> Measurement::find(const Statement& statement, S
     const auto add = [&](const Catalog::Stream& stream, const std::string& name) -> Result<void> {
       const auto known = found.try_emplace(name, session, stream, name, database, all_policies);
       if (known.first->second.database_ == database) return {};
-      return invalid("a statement can read " + excerpt(name) +
+      return invalid("a statement can read " + formats::excerpt(name) +
                      " from only one database and policy; send a statement for each");
     };
     if (source.pattern == nullptr && !statement.sources.empty()) {
       auto stream = streams.find(source.name);
       if (stream == streams.end()) {  // an input may have changed the name, but a point keeps it
-        stream = streams.find(stream_name_from(source.name));
+        stream = streams.find(formats::stream_name_from(source.name));
         if (stream != streams.end() &&
             std::ranges::count(stream->second.columns, kDatabaseTag, &Catalog::Column::name) > 0)
           continue;
@@ -183,9 +183,9 @@ Result<void> Measurement::choose_device_keys(std::span<Measurement> all, Session
   }
   if (doubtful.empty()) return {};
   // This search covers all times and devices, so its warnings are not those of the answer.
-  query::ReadSet asked = session.context.read_set;
+  series::ReadSet asked = session.context.read_set;
   Result<void> searched = for_all_series(
-      doubtful, [&](const Measurement& whole, const query::SeriesName&, const SeriesTags& tags) {
+      doubtful, [&](const Measurement& whole, const series::SeriesName&, const SeriesTags& tags) {
         const bool has_own = std::ranges::count(tags.pairs(), std::string_view("device"),
                                                 &SeriesTags::Pair::first) > 1;
         if (has_own) originals.at(&whole)->device_key_ = "device_name";
@@ -202,7 +202,7 @@ Measurement::Measurement(Session& session, const Catalog::Stream& stream, std::s
       name_(std::move(name)),
       database_(std::move(database)),
       all_policies_(all_policies) {
-  query::warn_of_hidden_columns(session.context, stream);
+  series::warn_of_hidden_columns(session.context, stream);
   for (const Catalog::Column& column : stream.columns) {
     if (column.is_tag && column.name == "device") device_key_ = "device_name";
   }
@@ -266,7 +266,7 @@ std::set<Type> Measurement::types_of(std::size_t column) const {
   return types;
 }
 
-Datum Measurement::datum_of(const query::Value& value, std::size_t column) const {
+Datum Measurement::datum_of(const series::Value& value, std::size_t column) const {
   const auto* integer = std::get_if<std::int64_t>(&value);
   if (integer == nullptr) return Datum::of(value);
   // SQL's values have no booleans, so only the schemas tell them from integers.
@@ -385,7 +385,7 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
   request.label =
       [this, condition, &slots, label = std::move(label), tags = SeriesTags(),
        values = std::vector<Datum>(),
-       calls = 0U](const query::SeriesName& series) mutable -> Result<std::optional<std::string>> {
+       calls = 0U](const series::SeriesName& series) mutable -> Result<std::optional<std::string>> {
     if (++calls % 64 == 0) DUNLIN_TRY(session_->check_time());
     DUNLIN_TRY(tags.read(series, *this));
     if (!is_in_database(tags.value(kDatabaseTag))) return {std::nullopt};
@@ -401,7 +401,7 @@ query::SeriesRequest Measurement::request(TimeRange range, const Expr* condition
 // The index keeps a series whose readings were deleted one by one, so this looks for a value.
 Result<void> Measurement::for_each_series_left(const Where& where, const Take& take) const {
   const bool may_be_gone =
-      !std::ranges::all_of(stream_->corrections, &query::Correction::has_time_range);
+      !std::ranges::all_of(stream_->corrections, &series::Correction::has_time_range);
   DUNLIN_ASSIGN(const bool is_left, may_be_gone ? session_->streams_left.has(*stream_) : true);
   if (!is_left) return {};
   Slots slots{{stream_, {}}};
@@ -412,33 +412,33 @@ Result<void> Measurement::for_each_series_left(const Where& where, const Take& t
       slots.fields.columns.push_back(i);
   }
   slots.fields.show_all_as_stored();
-  const auto apart = [](const query::SeriesName& series, const SeriesTags&) {
+  const auto apart = [](const series::SeriesName& series, const SeriesTags&) {
     return std::string(series.node) + std::string(series.tags);
   };
   bool wants_more = true;
-  const auto take_now = [&](const query::SeriesName& series, const SeriesTags& tags) {
+  const auto take_now = [&](const series::SeriesName& series, const SeriesTags& tags) {
     wants_more = wants_more && take(series, tags);
     return std::nullopt;
   };
   const auto offer = request({}, condition ? &*condition : nullptr, slots, take_now).label;
-  query::SeriesCursor::Hints hints{.order = query::SeriesCursor::Order::latest};
+  series::SeriesCursor::Hints hints{.order = series::SeriesCursor::Order::latest};
   // The index would count the nanoseconds of a point as a value.
   if (where.range.is_open() && !has_nanos()) {
-    hints.with_values = [&offer](const query::SeriesName& series) -> Result<void> {
+    hints.with_values = [&offer](const series::SeriesName& series) -> Result<void> {
       DUNLIN_TRY(offer(series));
       return {};
     };
   }
-  query::SeriesCursor cursor(session_->context,
-                             request(where.range, condition ? &*condition : nullptr, slots, apart),
-                             slots.fields, hints);
+  series::SeriesCursor cursor(session_->context,
+                              request(where.range, condition ? &*condition : nullptr, slots, apart),
+                              slots.fields, hints);
   SeriesTags tags;
   while (true) {
     DUNLIN_ASSIGN(const bool more, cursor.next_group());
     if (!more || !wants_more) return {};
-    const query::Series& series = *cursor.group().front();
+    const series::Series& series = *cursor.group().front();
     if (cursor.latest(series).empty()) continue;
-    const query::SeriesName name{series.log->node, series.log->name, series.tags};
+    const series::SeriesName name{series.log->node, series.log->name, series.tags};
     DUNLIN_TRY(tags.read(name, *this));
     if (!take(name, tags)) return {};
   }
@@ -449,7 +449,7 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
   if (preloaded_ && !where.rest && where.range.is_open()) {
     SeriesTags tags;
     for (const auto& [node, device, json] : *preloaded_) {
-      const query::SeriesName series{node, device, json};
+      const series::SeriesName series{node, device, json};
       DUNLIN_TRY(tags.read(series, *this));
       if (!take(series, tags)) break;
     }
@@ -459,8 +459,8 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
   Slots slots{{stream_, {}}};
   std::optional<Expr> condition = where.rest;
   if (condition) bind(*condition, slots, true);
-  std::optional<query::SeriesCursor> cursor;
-  const auto label = [&](const query::SeriesName& series, const SeriesTags& tags) {
+  std::optional<series::SeriesCursor> cursor;
+  const auto label = [&](const series::SeriesName& series, const SeriesTags& tags) {
     if (!take(series, tags)) cursor->stop();
     return std::nullopt;
   };
@@ -468,37 +468,37 @@ Result<void> Measurement::for_each_series(const Where& where, const Take& take) 
   cursor.emplace(session_->context,
                  request(where.range, condition ? &*condition : nullptr, slots, label),
                  slots.fields,
-                 query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::any,
-                                            .accepts = [](const query::Rollup&) { return true; },
-                                            .expired = true});
+                 series::SeriesCursor::Hints{.order = series::SeriesCursor::Order::any,
+                                             .accepts = [](const series::Rollup&) { return true; },
+                                             .expired = true});
   return cursor->read_all();
 }
 
 Result<void> Measurement::for_all_series(std::span<const Measurement* const> all,
                                          const TakeOf& take) {
   const Slots none{{nullptr, {}}};
-  std::deque<query::SeriesCursor> cursors;
+  std::deque<series::SeriesCursor> cursors;
   std::size_t done = 0;
   for (const Measurement* const each : all) {
     const bool withheld =
         each->session_->context.catalog->streams().contains(summary_stream_of(each->stream_->name));
     if (all.size() <= kSeparateScansMax || withheld || each->has_deletions()) {
       DUNLIN_TRY(each->for_each_series(
-          Where(), [&](const query::SeriesName& series, const SeriesTags& tags) {
+          Where(), [&](const series::SeriesName& series, const SeriesTags& tags) {
             return take(*each, series, tags);
           }));
       continue;
     }
-    const auto label = [&, each, index = cursors.size()](const query::SeriesName& series,
+    const auto label = [&, each, index = cursors.size()](const series::SeriesName& series,
                                                          const SeriesTags& tags) {
       if (!take(*each, series, tags)) cursors[index - done].stop();
       return std::nullopt;
     };
     cursors.emplace_back(each->session_->context, each->request({}, nullptr, none, label),
-                         query::ChosenFields{each->stream_, {}},
-                         query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::latest});
+                         series::ChosenFields{each->stream_, {}},
+                         series::SeriesCursor::Hints{.order = series::SeriesCursor::Order::latest});
   }
-  DUNLIN_TRY(query::SeriesCursor::read_together(cursors));
+  DUNLIN_TRY(series::SeriesCursor::read_together(cursors));
   for (; !cursors.empty(); ++done) {
     DUNLIN_TRY(all.front()->session_->check_time());
     DUNLIN_TRY(cursors.front().next_group());
@@ -518,7 +518,8 @@ Result<void> Measurement::preload_series(std::span<const Measurement> all) {
   }
   if (of_points.size() <= kSeparateScansMax) return {};
   std::size_t bytes = 0;
-  const auto keep = [&](const Measurement& each, const query::SeriesName& name, const SeriesTags&) {
+  const auto keep = [&](const Measurement& each, const series::SeriesName& name,
+                        const SeriesTags&) {
     auto& list = found[&each];
     if (list && (list->size() == kSeriesOfEachMax || bytes > kBytesMax)) list.reset();
     if (!list) return false;
@@ -535,7 +536,7 @@ Result<void> Measurement::preload_series(std::span<const Measurement> all) {
 Result<bool> Measurement::shows_device() const {
   if (!declared().by_others || !has_points()) return declared().by_others;
   bool found = false;
-  DUNLIN_TRY(for_each_series({}, [&](const query::SeriesName& series, const SeriesTags&) {
+  DUNLIN_TRY(for_each_series({}, [&](const series::SeriesName& series, const SeriesTags&) {
     found = series.node != session_->request.self;
     return !found;
   }));
@@ -553,7 +554,7 @@ Result<std::set<std::string>> Measurement::tag_keys(const Where& where) const {
   }
   bool found = declared_suffice;
   if (!found) {
-    DUNLIN_TRY(for_each_series(where, [&](const query::SeriesName&, const SeriesTags& tags) {
+    DUNLIN_TRY(for_each_series(where, [&](const series::SeriesName&, const SeriesTags& tags) {
       found = true;
       for (const auto& pair : std::span(tags.pairs()).first(tags.pairs().size() - 1)) {
         if (pair.first != kDatabaseTag && !keys.contains(pair.first)) keys.emplace(pair.first);

@@ -17,7 +17,7 @@ inline constexpr std::string_view kDeviceTag = "_device";
 
 // The fields and tags that some expressions read, in the order of their slots.
 struct Slots {
-  query::ChosenFields fields;
+  series::ChosenFields fields;
   std::vector<std::string> tags = {};
 };
 
@@ -29,7 +29,7 @@ class SeriesTags {
   using Pair = std::pair<std::string_view, std::string_view>;
   // Replaces the tags, and adds the name of the device. A series' own tag `device` stays, but gets
   // the prefix "AUTHOR/" if it is the name of another device. So does `device_name`.
-  Result<void> read(const query::SeriesName& series, const Measurement& measurement);
+  Result<void> read(const series::SeriesName& series, const Measurement& measurement);
   std::string_view value(std::string_view key) const;  // "" if there is no such tag
   // Puts the values of some tags into `out`, for Row::tags.
   void select(const std::vector<std::string>& keys, std::vector<Datum>& out) const;
@@ -48,11 +48,11 @@ class Measurement {
   // SHOW covers all policies of the database unless it names one.
   static Result<std::vector<Measurement>> find(const Statement& statement, Session& session);
   // `database` is a value of the tag `_db`. If it is absent, the measurement has all series.
-  Measurement(Session& session, const query::Catalog::Stream& stream, std::string name,
+  Measurement(Session& session, const series::Catalog::Stream& stream, std::string name,
               std::optional<std::string> database, bool all_policies);
 
   const std::string& name() const { return name_; }  // as the statement has written it
-  const query::Catalog::Stream& stream() const { return *stream_; }
+  const series::Catalog::Stream& stream() const { return *stream_; }
   const std::string& device_key() const { return device_key_; }  // `device` or `device_name`
   bool has_points() const;                                       // the stream has the tag `_db`
   bool has_nanos() const;                                        // it has the field `_ns`
@@ -73,18 +73,18 @@ class Measurement {
 
   // Returns the label of a series that a request selects, or nothing to leave it out.
   using Label =
-      std::function<std::optional<std::string>(const query::SeriesName&, const SeriesTags&)>;
+      std::function<std::optional<std::string>(const series::SeriesName&, const SeriesTags&)>;
   // Returns a request for the series of this database for which a bound condition may hold.
   // `condition` may be null. It must outlive the request, and so must `slots` and this object.
   query::SeriesRequest request(TimeRange range, const Expr* condition, const Slots& slots,
                                Label label) const;
 
   // Calls `take` at least once for each series whose tags match, until it returns false.
-  using Take = std::function<bool(const query::SeriesName&, const SeriesTags&)>;
+  using Take = std::function<bool(const series::SeriesName&, const SeriesTags&)>;
   Result<void> for_each_series(const Where& where, const Take& take) const;
   // Does the same for all series of several measurements, and reads the head only once.
   using TakeOf =
-      std::function<bool(const Measurement&, const query::SeriesName&, const SeriesTags&)>;
+      std::function<bool(const Measurement&, const series::SeriesName&, const SeriesTags&)>;
   static Result<void> for_all_series(std::span<const Measurement* const> all, const TakeOf& take);
   // Speeds up for_each_series() without a condition, if it follows for each of many measurements.
   static Result<void> preload_series(std::span<const Measurement> all);
@@ -94,11 +94,11 @@ class Measurement {
   // Returns whether another node than the answering one has readings in this measurement.
   Result<bool> shows_device() const;
   // Converts a value that a scan has found in a column.
-  Datum datum_of(const query::Value& value, std::size_t column) const;
+  Datum datum_of(const series::Value& value, std::size_t column) const;
 
  private:
   struct Declared {
-    std::set<const query::Catalog::Shape*> shapes;
+    std::set<const series::Catalog::Shape*> shapes;
     bool by_others = false;
   };
   const Declared& declared() const;
@@ -111,7 +111,7 @@ class Measurement {
   void narrow(const Expr& condition, const Slots& slots, query::SeriesRequest& request) const;
 
   Session* session_;
-  const query::Catalog::Stream* stream_;
+  const series::Catalog::Stream* stream_;
   std::string name_, device_key_ = "device";
   std::optional<std::string> database_;
   bool all_policies_;

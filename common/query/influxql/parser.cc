@@ -101,7 +101,7 @@ class Parser {
   }
   Error expected(std::string what) const {
     if (token().kind == Token::Kind::bad) return fail(token().text);
-    const std::string quoted = excerpt(token().text);
+    const std::string quoted = formats::excerpt(token().text);
     const std::string found = token().kind == Token::Kind::end ? "EOF"
                               : word().empty() || !quoted.ends_with('"')
                                   ? quoted
@@ -494,7 +494,8 @@ class Parser {
       out = {.kind = Expr::Kind::duration, .value = token().value};
     } else if (token().kind == Token::Kind::parameter) {
       const auto found = parameters_.find(token().text);
-      if (found == parameters_.end()) return fail("missing parameter: " + excerpt(token().text));
+      if (found == parameters_.end())
+        return fail("missing parameter: " + formats::excerpt(token().text));
       parameter_bytes_ += found->second.text.size();
       if (parameter_bytes_ > kParameterBytesMax) return fail("the parameters are too long");
       out = found->second;

@@ -185,7 +185,7 @@ Result<void> Pass::start() {
       range_, condition_ ? &*condition_ : nullptr, slots_,
       [this](const auto&, const SeriesTags& tags) { return selection_.scope.label_of(tags); });
   request.reversed = selection_.scope.reversed;
-  query::Snapshot& context = selection_.session.context;
+  series::Snapshot& context = selection_.session.context;
   if (mode_ == Mode::totals) {
     request.bucket = plan.buckets.bucket;
     request.offset = plan.buckets.offset;
@@ -193,7 +193,7 @@ Result<void> Pass::start() {
     scan_.emplace(context, std::move(request), slots_.fields);
     return {};
   }
-  using enum query::SeriesCursor::Order;
+  using enum series::SeriesCursor::Order;
   const auto order = mode_ == Mode::latest         ? latest
                      : mode_ == Mode::newest_first ? newest_first
                                                    : oldest_first;
@@ -202,10 +202,10 @@ Result<void> Pass::start() {
   const bool plain_rows = std::ranges::all_of(
       tracks_, [](const Track* track) { return track->call.reduce == Reduce::none; });
   if (!plain_rows && mode_ != Mode::latest && !can_end_early())
-    DUNLIN_TRY(query::note_twins(context, request, slots_.fields, false));
+    DUNLIN_TRY(series::note_twins(context, request, slots_.fields, false));
   cursor_.emplace(
       context, std::move(request), slots_.fields,
-      query::SeriesCursor::Hints{.order = order, .expired = expired, .plain_rows = plain_rows});
+      series::SeriesCursor::Hints{.order = order, .expired = expired, .plain_rows = plain_rows});
   return {};
 }
 
@@ -233,7 +233,7 @@ void Pass::add_totals(Track& track) const {
   const Reduce reduce = track.call.reduce;
   track.samples.reserve(totals_->buckets.size());
   for (const auto& [start, cell] : totals_->buckets) {
-    const query::Totals& totals = totals_->totals[cell + track.call.input.slot];
+    const series::Totals& totals = totals_->totals[cell + track.call.input.slot];
     if ((reduce == Reduce::count ? totals.count : totals.numbers) == 0) continue;
     track.samples.push_back({selection_.plan.interval > 0 ? nanos_of(start) : start_of(range_),
                              reduce_totals(reduce, totals, track.type)});
@@ -242,11 +242,11 @@ void Pass::add_totals(Track& track) const {
 
 // The series stay apart until here, because InfluxQL has its own rule for equal times.
 void Pass::add_latest() {
-  for (const query::Series* const series : cursor_->group()) {
-    const std::span<const query::NearValue> points = cursor_->latest(*series);
+  for (const series::Series* const series : cursor_->group()) {
+    const std::span<const series::NearValue> points = cursor_->latest(*series);
     for (Track* const track : tracks_) {
-      if (points.empty() || points[track->call.input.slot].value == query::Value()) continue;
-      const query::Point& point = points[track->call.input.slot];
+      if (points.empty() || points[track->call.input.slot].value == series::Value()) continue;
+      const series::Point& point = points[track->call.input.slot];
       const Sample sample{nanos_of(point.time),
                           selection_.measurement->datum_of(point.value, track->column)};
       reducer_for(*track, sample).add(sample);
@@ -301,14 +301,14 @@ inline Reducer& Pass::reducer_for(Track& track, const Sample& sample) const {
 }
 
 // Returns whether a rollup has numbers, and lies in the range and in one bucket.
-bool Pass::is_whole(const query::Rollup& rollup) const {
+bool Pass::is_whole(const series::Rollup& rollup) const {
   const Plan& plan = selection_.plan;
   const auto [first, last] = rollup.times;
   return !rollup.first.is_null() && nanos_of(first) >= range_.min && nanos_of(last) <= range_.max &&
          (plan.interval == 0 || last <= plan.buckets.bucket_at(first).last);
 }
 
-void Pass::add_rollup(Track& track, const query::Rollup& rollup) {
+void Pass::add_rollup(Track& track, const series::Rollup& rollup) {
   const Plan& plan = selection_.plan;
   const Reduce reduce = track.call.reduce;
   const Sample first{nanos_of(rollup.times.first), rollup.first};
@@ -331,13 +331,13 @@ void Pass::add_rollup(Track& track, const query::Rollup& rollup) {
   reduce == Reduce::stddev ? reducer.merge(rollup.moments()) : reducer.add(sample);
 }
 
-void Pass::add_rollups(Track& track, std::span<const query::Rollup> rollups) {
+void Pass::add_rollups(Track& track, std::span<const series::Rollup> rollups) {
   if (rollups.empty()) return;
   const bool usable = takes_rollups(selection_, &track), last = track.call.reduce == Reduce::last;
   track.any_order |= usable;  // the readings of the batch may come before them
   std::set<std::pair<std::uint32_t, UtcMicros>> seen;  // for the rule of is_outranked()
   for (std::size_t i = 0; i < rollups.size(); ++i) {
-    const query::Rollup& each = rollups[last ? rollups.size() - 1 - i : i];
+    const series::Rollup& each = rollups[last ? rollups.size() - 1 - i : i];
     if (usable && each.field != track.call.input.slot) continue;
     const bool outranked =
         (last || track.call.reduce == Reduce::first) &&
@@ -350,7 +350,7 @@ void Pass::add_rollups(Track& track, std::span<const query::Rollup> rollups) {
   }
 }
 
-Result<void> Pass::select_readings(const query::Batch& batch) {
+Result<void> Pass::select_readings(const series::Batch& batch) {
   const bool by_fields = condition_ && condition_->contains(Expr::Kind::field);
   const bool with_tags = !slots_.tags.empty();
   const std::size_t width = batch.fields.size();
@@ -358,7 +358,7 @@ Result<void> Pass::select_readings(const query::Batch& batch) {
   readings_.reserve(batch.size());
   fields_.resize(batch.size() * width);
   for (std::size_t row = 0; row < batch.size(); ++row) {
-    const query::Provenance& from = batch.from[row];
+    const series::Provenance& from = batch.from[row];
     // The start of the very first microsecond does not fit a signed number.
     const auto time =
         static_cast<std::int64_t>(static_cast<std::uint64_t>(batch.times[row]) * 1000 +
@@ -366,7 +366,7 @@ Result<void> Pass::select_readings(const query::Batch& batch) {
     if (with_tags && (row == 0 || from.series != batch.from[row - 1].series)) {
       const auto [known, fresh] = series_.try_emplace(from.series);
       if (fresh) {
-        const query::Series& series = cursor_->series(from.series);
+        const series::Series& series = cursor_->series(from.series);
         DUNLIN_TRY(known->second.tags.read({series.log->node, series.log->name, series.tags},
                                            *selection_.measurement));
         known->second.tags.select(slots_.tags, known->second.values);
@@ -424,8 +424,8 @@ Result<bool> Pass::read_more() {
   if (mode_ == Mode::latest) add_latest();
   const auto has_value = [](const Track* track) { return track->bucket.has_value(); };
   const bool enough = can_end_early() && std::ranges::all_of(tracks_, has_value);
-  DUNLIN_ASSIGN(const query::Batch* const batch,
-                enough ? Result<const query::Batch*>(nullptr) : cursor_->next());
+  DUNLIN_ASSIGN(const series::Batch* const batch,
+                enough ? Result<const series::Batch*>(nullptr) : cursor_->next());
   if (batch == nullptr) {
     for (Track* const track : tracks_) finish_track(*track);
     return false;

@@ -81,11 +81,11 @@ class Pass {
   bool can_end_early() const;
   void add_totals(Track& track) const;
   void add_latest();
-  Result<void> select_readings(const query::Batch& batch);
+  Result<void> select_readings(const series::Batch& batch);
   Result<void> add_readings(Track& track, std::span<const InputRow> readings);
-  void add_rollups(Track& track, std::span<const query::Rollup> rollups);
-  bool is_whole(const query::Rollup& rollup) const;
-  void add_rollup(Track& track, const query::Rollup& rollup);
+  void add_rollups(Track& track, std::span<const series::Rollup> rollups);
+  bool is_whole(const series::Rollup& rollup) const;
+  void add_rollup(Track& track, const series::Rollup& rollup);
   Reducer& reducer_for(Track& track, const Sample& sample) const;
   void enter_bucket(Track& track, const Sample& sample) const;
   void finish_bucket(Track& track, const Sample* next) const;
@@ -100,8 +100,8 @@ class Pass {
 
   std::optional<query::AggregateScan> scan_;  // in the mode `totals`
   const query::GroupBuckets* totals_ = nullptr;
-  std::optional<query::SeriesCursor> cursor_;  // in the others
-  std::optional<SubqueryScan> subqueries_;     // in place of both
+  std::optional<series::SeriesCursor> cursor_;  // in the others
+  std::optional<SubqueryScan> subqueries_;      // in place of both
   const std::string* label_ = nullptr;
 
   std::unordered_map<std::uint32_t, KnownSeries> series_;  // by id

@@ -47,7 +47,7 @@ Result<Pattern> Pattern::compile(std::string_view text) {
   Result<storage::Regexp> regexp = storage::Regexp::compile(text);
   if (!regexp.ok()) {
     return {Errc::invalid_argument,
-            "the regular expression " + excerpt(text) + " " + regexp.error().context};
+            "the regular expression " + formats::excerpt(text) + " " + regexp.error().context};
   }
   pattern.regexp_ = *std::move(regexp);
   return pattern;

@@ -356,7 +356,7 @@ class Planner {
     buckets.bucket = plan_.interval / 1000;
     buckets.offset = offset_ % plan_.interval / 1000;
     if (!statement_.zone) return;
-    if (buckets.bucket > query::kHourMicros) {
+    if (buckets.bucket > series::kHourMicros) {
       buckets.zone = statement_.zone;
       return;
     }
@@ -401,7 +401,7 @@ class Planner {
     }
     const Step* const known = function_named(kSteps, expr.text);
     if (known == nullptr) {
-      return {Errc::unsupported, "undefined function " + excerpt(expr.text) +
+      return {Errc::unsupported, "undefined function " + formats::excerpt(expr.text) +
                                      "; Dunlin lacks sample(), holt_winters() and the technical "
                                      "analyses, and has SQL with window functions at POST /v1/sql"};
     }

@@ -49,7 +49,7 @@ class OfTotals final : public Reducer {
  private:
   const Reduce reduce_;
   const Type type_;
-  query::Totals totals_;
+  series::Totals totals_;
 };
 
 // An aggregate of numbers that means the same as in SQL.
@@ -58,7 +58,7 @@ class OfNumbers final : public Reducer {
   explicit OfNumbers(std::string_view name) : aggregate_(*query::parse_aggregate(name)) {}
 
   void add(const Sample& sample) override { running_->add(std::array{sample.value.number()}); }
-  void merge(const query::Moments& numbers) override { running_->merge(numbers); }
+  void merge(const series::Moments& numbers) override { running_->merge(numbers); }
   void finish(const Bucket& bucket, std::vector<Sample>& out) override {
     const Datum value = Datum::of(std::exchange(running_, aggregate_.accumulator())->finish());
     // A bucket with values is never filled, even if its result is null.
@@ -267,7 +267,7 @@ class Integral final : public Reducer {
 
 }  // namespace
 
-Datum reduce_totals(Reduce reduce, const query::Totals& totals, Type type) {
+Datum reduce_totals(Reduce reduce, const series::Totals& totals, Type type) {
   if (reduce == Reduce::count) return Datum::of_integer(static_cast<std::int64_t>(totals.count));
   if (reduce == Reduce::mean) return Datum::of_real(totals.mean());
   if (reduce == Reduce::sum) {

@@ -31,7 +31,7 @@ class SampleStore {
 };
 
 // Returns count, mean, sum, spread, min or max of values that have the type `type`.
-Datum reduce_totals(Reduce reduce, const query::Totals& totals, Type type);
+Datum reduce_totals(Reduce reduce, const series::Totals& totals, Type type);
 
 // Reduces the values of one bucket after the other.
 class Reducer {
@@ -54,7 +54,7 @@ class Reducer {
   // Takes a value of a type that the call takes. It is valid only during this call. Values come by
   // rising time, or in any order for a function that does not depend on it.
   virtual void add(const Sample& sample) = 0;
-  virtual void merge(const query::Moments& /*numbers*/) {}  // only for stddev()
+  virtual void merge(const series::Moments& /*numbers*/) {}  // only for stddev()
   // Appends the results of a bucket that has values, and begins the next one. Selectors give the
   // times of their readings, and the other functions the start of the bucket.
   virtual void finish(const Bucket& bucket, std::vector<Sample>& out) = 0;

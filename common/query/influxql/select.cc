@@ -103,7 +103,7 @@ class Selector final : public ResultCursor {
       track.column = slots.fields.columns[0];
       track.type = type_of_field(input, slots);
       if (!call.takes(track.type)) {
-        return invalid("the field " + excerpt(input.text) + " has " +
+        return invalid("the field " + formats::excerpt(input.text) + " has " +
                        (track.type == Type::text ? "strings" : "booleans") +
                        ", but the function needs numbers; count(), first() and last() take any");
       }

@@ -12,7 +12,7 @@ inline constexpr std::size_t kHeldBytesMax = 40 << 20;
 // What a statement needs while it runs.
 struct Session {
   const Request& request;
-  query::Snapshot& context;
+  series::Snapshot& context;
   Writer& out;
   // Returns whether the time is up. Once it has returned true, it always does.
   std::function<bool()> expired = {};

@@ -83,7 +83,7 @@ Result<void> show_databases(const Statement& statement, Session& session) {
     for (std::string& name : session.request.created->names(session.request.client))
       names.insert(std::move(name));
   }
-  for (const query::RetentionRule& rule : session.request.policies->rules) {
+  for (const series::RetentionRule& rule : session.request.policies->rules) {
     if (!rule.policy.empty()) names.insert(rule.database.substr(0, rule.database.find('/')));
   }
   // Every name works, and clients check that theirs is in the list.
@@ -96,10 +96,10 @@ Result<void> show_databases(const Statement& statement, Session& session) {
 
 Result<void> show_policies(const Statement& statement, Session& session) {
   DUNLIN_ASSIGN(const std::string database, database_of(statement, session));
-  const query::RetentionRules& rules = *session.request.policies;
+  const series::RetentionRules& rules = *session.request.policies;
   DUNLIN_ASSIGN(auto tags, stored_databases(session));
   tags.insert(database);
-  for (const query::RetentionRule& rule : rules.rules) tags.insert(rule.database);
+  for (const series::RetentionRule& rule : rules.rules) tags.insert(rule.database);
   const std::string columns[] = {"name", "duration", "shardGroupDuration", "replicaN", "default"};
   session.out.begin_series("", {}, columns);
   for (const std::string& tag : tags) {
@@ -193,7 +193,7 @@ Result<std::vector<std::string>> selected_keys(const Statement& statement, Sessi
     return named != statement.other_keys && key != kDatabaseTag;
   };
   std::vector<std::string> keys;
-  for (const query::Catalog::Column& column : measurement.stream().columns) {
+  for (const series::Catalog::Column& column : measurement.stream().columns) {
     if (column.name == "device" && measurement.device_key() == "device") continue;
     if (column.is_tag && is_wanted(column.name)) keys.push_back(column.name);
   }
@@ -243,7 +243,7 @@ class FieldSearch {
 
   // Both arguments must outlive run(), which fills `out`.
   void add(const Measurement& measurement, FieldKeys& out) {
-    const std::vector<query::Catalog::Column>& columns = measurement.stream().columns;
+    const std::vector<series::Catalog::Column>& columns = measurement.stream().columns;
     Slots& slots =
         wanted_.emplace_back(Wanted{&measurement, &out, {{&measurement.stream(), {}}}}).slots;
     for (std::size_t i = 0; i < columns.size(); ++i) {
@@ -255,21 +255,21 @@ class FieldSearch {
       slots.fields.stored.insert(slots.fields.columns.size());
       slots.fields.columns.push_back(column);
     }
-    const auto one_group = [](const query::SeriesName&, const SeriesTags&) {
+    const auto one_group = [](const series::SeriesName&, const SeriesTags&) {
       return std::string();
     };
     cursors_.emplace_back(
         session_.context, measurement.request({}, nullptr, slots, one_group), slots.fields,
-        query::SeriesCursor::Hints{.order = query::SeriesCursor::Order::latest, .joined = true});
+        series::SeriesCursor::Hints{.order = series::SeriesCursor::Order::latest, .joined = true});
   }
 
   // Reads the head once for all measurements.
   Result<void> run() {
-    const query::ReadSet asked = session_.context.read_set;
-    DUNLIN_TRY(query::SeriesCursor::read_together(cursors_));
+    const series::ReadSet asked = session_.context.read_set;
+    DUNLIN_TRY(series::SeriesCursor::read_together(cursors_));
     for (const Wanted& each : wanted_) {
       DUNLIN_TRY(session_.check_time());
-      query::SeriesCursor& cursor = cursors_.front();
+      series::SeriesCursor& cursor = cursors_.front();
       DUNLIN_ASSIGN(const bool found, cursor.next_group());
       session_.context.read_set = asked;
       if (found) each.take(cursor.latest(*cursor.group().front()));
@@ -284,7 +284,7 @@ class FieldSearch {
     FieldKeys* out;
     Slots slots;
 
-    void take(std::span<const query::NearValue> newest) const {
+    void take(std::span<const series::NearValue> newest) const {
       for (std::size_t i = 0; i < newest.size(); ++i) {
         if (!newest[i].exists()) continue;
         const std::size_t column = slots.fields.columns[i];
@@ -298,7 +298,7 @@ class FieldSearch {
 
   Session& session_;
   std::deque<Wanted> wanted_;
-  std::deque<query::SeriesCursor> cursors_;
+  std::deque<series::SeriesCursor> cursors_;
 };
 
 // Calls `take` with the fields of each measurement, in their order.
@@ -362,7 +362,7 @@ class Cardinality {
       for (const Measurement& each : all) {
         DUNLIN_TRY(each.for_each_series(
             where,
-            [&](const query::SeriesName&, const SeriesTags& tags) { return add(each, tags); }));
+            [&](const series::SeriesName&, const SeriesTags& tags) { return add(each, tags); }));
       }
     } else {
       DUNLIN_TRY(Measurement::for_all_series(
@@ -481,10 +481,10 @@ Result<std::map<std::string, Type>> Measurement::field_keys() const {
   const bool of_points = has_points();
   bool schema_suffices = !of_points;
   if (of_points && stream_->columns.size() > kNarrowColumnsMax && stream_->corrections.empty()) {
-    const query::ReadSet asked = session_->context.read_set;
+    const series::ReadSet asked = session_->context.read_set;
     const Measurement in_all_databases(*session_, *stream_, name_, std::nullopt, true);
     DUNLIN_TRY(in_all_databases.for_each_series(
-        Where(), [&, alone = true](const query::SeriesName&, const SeriesTags& tags) mutable {
+        Where(), [&, alone = true](const series::SeriesName&, const SeriesTags& tags) mutable {
           alone = alone && is_in_database(tags.value(kDatabaseTag));
           schema_suffices = alone;
           return alone;

@@ -13,7 +13,7 @@
 // nanoseconds in this folder.
 namespace dunlin::influxql {
 
-using query::Datum;
+using series::Datum;
 // The type of a field, or `null` if it is unknown. Of two types the greater one wins.
 using Type = Datum::Kind;
 

@@ -26,7 +26,8 @@ Result<std::int64_t> parse_time_text(const std::string& text, const Statement& s
   nanos.resize(3, '0');
   const std::optional<UtcMicros> micros =
       TimeParser(statement.zone.value_or(TimeZone())).parse(shorter);
-  if (!micros) return invalid(excerpt(text) + " is not a time such as '2026-01-31T12:00:00Z'");
+  if (!micros)
+    return invalid(formats::excerpt(text) + " is not a time such as '2026-01-31T12:00:00Z'");
   std::int64_t time = 0;
   if (__builtin_mul_overflow(*micros, 1000, &time) ||
       __builtin_add_overflow(time, number_from<int>(nanos).value_or(0), &time))
@@ -39,7 +40,8 @@ Result<void> resolve_calls(Expr& expr) {
   if (expr.kind == Expr::Kind::wildcard) return invalid("a condition cannot have a *");
   if (expr.kind == Expr::Kind::call) {
     DUNLIN_ASSIGN(const bool is_math, resolve_math(expr));
-    if (!is_math) return invalid("invalid function call in condition: " + excerpt(expr.text));
+    if (!is_math)
+      return invalid("invalid function call in condition: " + formats::excerpt(expr.text));
   }
   for (Expr& arg : expr.args) DUNLIN_TRY(resolve_calls(arg));
   return {};

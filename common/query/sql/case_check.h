@@ -2,6 +2,7 @@
 
 #include <span>
 
+#include "common/query/series_names.h"
 #include "common/query/sql/statement.h"
 #include "common/series/catalog.h"
 

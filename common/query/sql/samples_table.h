@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "common/query/series_names.h"
 #include "common/series/snapshot.h"
 
 namespace dunlin::query {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/query/series_names.h"
 #include "common/series/datum.h"
 
 namespace dunlin::query {

@@ -7,7 +7,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -230,4 +230,4 @@ Result<Corrections> read_corrections(storage::Connection& db, const std::string&
   return all;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -11,7 +11,7 @@
 #include "common/series/selector.h"
 #include "common/storage/sqlite.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Deletes, changes or renames stored readings, without touching the signed log. It is a row of the
 // table fleet_corrections (docs/internals/corrections.md). Corrections apply in their order, so
@@ -124,4 +124,4 @@ class CorrectionWatch {
   std::unique_ptr<Impl> impl_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -9,7 +9,7 @@
 #include "common/series/time_functions.h"
 #include "common/storage/sql_words.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -297,4 +297,4 @@ Result<CorrectionSql::Compiled*> CorrectionSql::compile(const Correction& correc
   return &compiled_.emplace(&correction, std::move(out)).first->second;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

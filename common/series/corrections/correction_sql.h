@@ -8,7 +8,7 @@
 #include "common/series/rollups/totals.h"
 #include "common/storage/sandbox.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Splits an expression of SQL at each AND that is outside of parentheses, BETWEEN and CASE. An
 // expression with OR at that level stays whole.
@@ -68,4 +68,4 @@ class CorrectionSql {
   std::map<const Correction*, Compiled> compiled_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

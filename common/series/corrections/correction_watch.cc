@@ -15,7 +15,7 @@
 #include "common/storage/log_file.h"
 #include "common/storage/meta.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -196,4 +196,4 @@ Result<std::shared_ptr<const Corrections>> CorrectionWatch::applied() {
   return impl_->applied();
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

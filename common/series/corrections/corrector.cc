@@ -20,7 +20,7 @@
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -159,7 +159,7 @@ struct FailedCorrections {
   void add(const std::string& id, const std::string& why) {
     const std::lock_guard lock(mutex);
     if (reasons.try_emplace(id, why).second)
-      log::warn("correction_failed", {{"id", id}, {"reason", why}});
+      telemetry::warn("correction_failed", {{"id", id}, {"reason", why}});
   }
 
   std::mutex mutex;
@@ -944,4 +944,4 @@ Result<Corrector::CorrectedRollups> Corrector::rollups(const Chunk& chunk, Rollu
   return out;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

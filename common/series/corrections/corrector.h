@@ -7,7 +7,7 @@
 #include "common/series/rollups/rollup_codec.h"
 #include "common/series/scan/chunk.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Says how many of some readings a correction selects. `some` also stands for "unknown".
 enum class Reach { none, some, all };
@@ -161,4 +161,4 @@ class Corrector {
   std::uint64_t failures_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -6,7 +6,7 @@
 #include "common/core/log/interval_set.h"
 #include "common/storage/sqlite.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // The entries that the repair of a restored agent has moved into one log. They are out of order,
 // and their own clocks are those of the move. Not thread-safe.
@@ -30,4 +30,4 @@ class MovedEntries {
   Hlc moved_at_{};
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -4,7 +4,7 @@
 
 #include "common/series/datum.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -377,4 +377,4 @@ Result<std::vector<std::size_t>> PointReplay::run(bool copy) {
   return purged;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -5,7 +5,7 @@
 #include "common/series/corrections/corrector.h"
 #include "common/series/corrections/rewrite.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Makes points replace each other (log/points.h), and applies corrections, in the order in which
 // all that happened. Before each correction, the writes that it covers merge, so that it sees what
@@ -81,4 +81,4 @@ class PointReplay {
   std::optional<Error> failure_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -4,7 +4,7 @@
 
 #include "common/base/data_files.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -77,4 +77,4 @@ std::string Replacements::name_of(const std::string& node, const std::string& ow
   return found == names.end() ? own : found->second;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

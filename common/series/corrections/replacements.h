@@ -5,7 +5,7 @@
 
 #include "common/storage/sqlite.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Says which board continues which, from the table fleet_replacements. Node ids are 32 hex digits.
 struct Replacements {
@@ -31,4 +31,4 @@ struct Replacements {
 // what the tables of readings show for a node. `replacements` must outlive the connection.
 Result<void> register_replacements(storage::Connection& db, Replacements& replacements);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

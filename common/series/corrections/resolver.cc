@@ -6,7 +6,7 @@
 #include "common/series/scan/scan_cache.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 using ChunkState = storage::ChunkInfo::State;
 
@@ -557,4 +557,4 @@ Result<std::vector<TaggedHours>> Resolver::rollups(const Chunk& chunk) {
   return std::vector<TaggedHours>();
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

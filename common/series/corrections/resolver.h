@@ -4,7 +4,7 @@
 #include "common/series/snapshot.h"
 #include "common/storage/history.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Returns whether a segment's column `streams` has any of some definitions, which are sorted. An
 // empty list stands for all.
@@ -131,4 +131,4 @@ class Resolver {
   std::size_t digest_bytes_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -5,7 +5,7 @@
 
 #include "common/core/log/log_id.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // A value of a point (log/points.h) that a later write has replaced.
 struct Rewrite {
@@ -16,4 +16,4 @@ struct Rewrite {
 };
 using OnRewrite = std::function<void(const Rewrite&)>;
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -14,7 +14,7 @@
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -269,4 +269,4 @@ Result<std::shared_ptr<const Catalog>> Follower::catalog(
   return catalog_;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -12,7 +12,7 @@
 #include "common/series/corrections/replacements.h"
 #include "common/storage/rollbacks.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 class Catalog;
 class RebuiltEntries;
@@ -156,4 +156,4 @@ class Follower {
   std::uint64_t catalog_version_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

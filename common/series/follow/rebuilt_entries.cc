@@ -2,7 +2,7 @@
 
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -286,4 +286,4 @@ std::vector<Entry> RebuiltEntries::entries(Interval entries) const {
   return out;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

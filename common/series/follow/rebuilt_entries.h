@@ -6,7 +6,7 @@
 
 // Reads a gateway's history by entry, for Follower (docs/internals/history.md, "Sinks"). Call the
 // functions within a read transaction. Errors are those of storage::History.
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Returns those of some entries whose ranges lack readings because of a gap, in ascending order.
 Result<std::vector<IncompleteEntries>> find_incomplete(const storage::History& history,
@@ -49,4 +49,4 @@ class RebuiltEntries : public std::enable_shared_from_this<RebuiltEntries> {
 // Returns the clock of an entry, or nothing if `clocks` begin later.
 std::optional<Hlc> clock_in(const storage::EntryClocks& clocks, Seq seq);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

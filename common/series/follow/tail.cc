@@ -10,7 +10,7 @@
 #include "common/series/warnings/long_integers.h"
 #include "common/storage/history.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -270,4 +270,4 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
   return readings;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

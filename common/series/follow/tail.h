@@ -8,7 +8,7 @@
 #include "common/series/follow/follower.h"
 #include "common/series/reading.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Follows a database like `tail -f`. It returns each reading that is stored after open() once,
 // including old readings that arrive late. It follows the corrections that exist by then.
@@ -71,4 +71,4 @@ class Tail {
   std::set<LogId> waited_;  // the logs of `unselected_` that skip_waiting() has seen before
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

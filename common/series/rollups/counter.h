@@ -7,7 +7,7 @@
 
 // How the values of a counter become its increase. docs/reference/sql.md, "Counters", has the rules
 // for users. Queries and the writer of rollups share them.
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Returns whether a counter has started again from 0. A fall by up to a tenth is only jitter.
 inline bool is_reset(double before, double after) {
@@ -79,4 +79,4 @@ class ReboundDetector {
   std::size_t low_ = kValuesMax, high_ = kValuesMax;  // the steps since the last reset, and leap
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -3,7 +3,7 @@
 #include "common/core/log/points.h"
 #include "common/series/corrections/resolver.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -228,4 +228,4 @@ Result<Corrector::CorrectedRollups> correct_rollups(Resolver& resolver, storage:
   return std::move(own.corrected);
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

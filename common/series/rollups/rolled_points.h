@@ -4,7 +4,7 @@
 
 // Points replace each other, and rollups can neither undo nor repeat that. This file finds the
 // cases in which they would have to (docs/internals/corrections.md, "After retention").
-namespace dunlin::query {
+namespace dunlin::series {
 
 class Resolver;
 
@@ -45,4 +45,4 @@ Result<std::set<std::string>> doubling_undos(Resolver& resolver, storage::Connec
 Result<Corrector::CorrectedRollups> correct_rollups(Resolver& resolver, storage::Connection& db,
                                                     const Chunk& chunk);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

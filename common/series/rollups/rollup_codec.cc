@@ -8,7 +8,7 @@
 #include "common/series/rollups/rolled_points.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -558,4 +558,4 @@ Result<RolledPoints> RolledPoints::of_record(const storage::ChunkRecord& record)
   return points;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

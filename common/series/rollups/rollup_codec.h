@@ -6,7 +6,7 @@
 
 // The bytes of rollups (docs/reference/log_format.md, "Rollups"). The functions that read take any
 // input, and return `corrupt` if it is invalid.
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Says which members of a Rollup are known. Each level includes those before it.
 enum class Detail : std::uint8_t {
@@ -69,4 +69,4 @@ constexpr UtcMicros start_of_hour(UtcMicros time) {
   return time - (time % kHourMicros + kHourMicros) % kHourMicros;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

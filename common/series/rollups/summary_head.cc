@@ -2,7 +2,7 @@
 
 #include "common/series/rollups/rollup_codec.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -62,4 +62,4 @@ SummaryHead summary_head(const Catalog& catalog, const Chunk& chunk,
   return head;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

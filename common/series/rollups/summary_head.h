@@ -2,7 +2,7 @@
 
 #include "common/series/corrections/corrector.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // No period of a summary is longer, whatever a device says.
 inline constexpr std::int64_t kSummaryMicrosMax = kUtcDay;
@@ -22,4 +22,4 @@ std::optional<SummaryHead> summary_head(const SegmentRows::Part& part, std::size
 SummaryHead summary_head(const Catalog& catalog, const Chunk& chunk,
                          const RolledHours::value_type& hour);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

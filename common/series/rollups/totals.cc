@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -124,4 +124,4 @@ void Totals::add(const FieldColumn& column, const Field& declared, std::size_t b
   }
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -7,7 +7,7 @@
 
 #include "common/series/datum.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Accumulates a sum. Integers and fixed-point decimals are summed exactly until 64 bits overflow.
 class Sum {
@@ -73,4 +73,4 @@ struct Moments {
   }
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

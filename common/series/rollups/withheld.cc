@@ -8,7 +8,7 @@
 #include "common/series/rollups/summary_head.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -278,4 +278,4 @@ Result<FetchEstimate> estimate_fetch(Snapshot& context, const NodeId& node, UtcM
   return out;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -8,7 +8,7 @@
 
 // Reads the summaries that agents send in place of withheld readings (log/summary_stream.h), and
 // decides for each batch which of its two forms counts (docs/internals/withheld.md).
-namespace dunlin::query {
+namespace dunlin::series {
 
 // The entries of one log of withheld readings, as this node has them.
 struct WithheldLog {
@@ -86,4 +86,4 @@ struct FetchEstimate {
 Result<FetchEstimate> estimate_fetch(Snapshot& context, const NodeId& node, UtcMicros first,
                                      UtcMicros last);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

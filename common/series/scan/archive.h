@@ -6,7 +6,7 @@
 #include "common/core/log/log_id.h"
 #include "common/series/selector.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // A database that a sink feeds, and that may have readings which the gateway lacks
 // (docs/internals/sinks.md, "Archives"). Any thread may call its functions.
@@ -42,4 +42,4 @@ struct Archive {
 };
 using Archives = std::vector<Archive>;
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

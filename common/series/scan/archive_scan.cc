@@ -6,7 +6,7 @@
 #include "common/base/wall_clock.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -314,4 +314,4 @@ Result<void> read_archives(SeriesSet& set, const SeriesCursor::Hints& hints,
   return {};
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

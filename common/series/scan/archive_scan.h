@@ -2,7 +2,7 @@
 
 #include "common/series/cursor.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Passes to Hints::early what the snapshot's archives have beyond the node's own readings, as
 // rollups. Leaves in `gaps` what still needs a warning. Errors are those of SeriesCursor; an
@@ -10,4 +10,4 @@ namespace dunlin::query {
 Result<void> read_archives(SeriesSet& set, const SeriesCursor::Hints& hints,
                            std::vector<ChunkIndex::FoundGap>& gaps);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

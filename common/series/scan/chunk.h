@@ -4,7 +4,7 @@
 #include "common/storage/history_records.h"
 
 // The series and chunks of a gateway's history, as one catalog sees them.
-namespace dunlin::query {
+namespace dunlin::series {
 
 // What the corrections may do to one written series.
 struct SeriesCorrections {
@@ -39,4 +39,4 @@ struct Chunk {
   bool has_readings() const { return info.has_readings(); }
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -8,7 +8,7 @@
 #include "common/storage/expired.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -451,4 +451,4 @@ Result<void> ChunkQueue::pop(std::vector<Chunk>& out) {
   return {};
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -8,7 +8,7 @@
 
 #include "common/series/corrections/resolver.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Returns whether the stream of a gap was dropped and purged later, so that nobody misses anything.
 bool is_dropped(const storage::Gap& gap, const Corrections& corrections);
@@ -152,4 +152,4 @@ class ChunkQueue {
   std::int64_t added_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

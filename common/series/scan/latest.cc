@@ -6,7 +6,7 @@
 #include "common/series/scan/newest.h"
 #include "common/storage/expired.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -316,4 +316,4 @@ Result<void> LatestValues::note_summaries(const Series& series, const Summarised
   return note_withheld(set_.context(), rest);
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

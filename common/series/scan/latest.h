@@ -2,7 +2,7 @@
 
 #include "common/series/scan/nearest.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Finds the newest value of each field of each series. It takes them from the index of series where
 // it can, and from the summaries of withheld readings where it must. A part of SeriesCursor.
@@ -38,4 +38,4 @@ class LatestValues {
   std::map<const Series*, Summarised> summarised_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

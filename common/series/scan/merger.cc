@@ -1,6 +1,6 @@
 #include "common/series/scan/merger.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 Result<bool> add_accepted_rollups(SeriesSet& set, const SeriesChunk& source, bool ordered,
                                   const AcceptRollup& accepts, std::vector<Rollup>& out) {
@@ -255,4 +255,4 @@ Result<bool> Merger::next(Batch& out) {
   return true;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

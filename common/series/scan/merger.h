@@ -2,7 +2,7 @@
 
 #include "common/series/scan/series_set.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Says whether a rollup is as good as its readings. It also gets those outside the range.
 using AcceptRollup = std::function<bool(const Rollup&)>;
@@ -90,4 +90,4 @@ class Merger {
   std::size_t batch_bytes_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -1,6 +1,6 @@
 #include "common/series/scan/nearest.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 NearestValues::NearestValues(SeriesSet& set, TimeSpan times, bool newest, std::size_t count)
     : set_(set), times_(times), newest_(newest), count_(count), batch_(set.new_batch()) {}
@@ -234,4 +234,4 @@ void NearestValues::add_rollups(const Series& series, std::vector<Rollup>& out) 
   }
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

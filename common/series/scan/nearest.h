@@ -2,7 +2,7 @@
 
 #include "common/series/scan/series_set.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // A value that NearestValues has found.
 struct NearValue : Point {
@@ -63,4 +63,4 @@ class NearestValues {
   std::vector<std::size_t> best_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

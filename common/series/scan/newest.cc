@@ -4,7 +4,7 @@
 #include "common/series/warnings/long_integers.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -106,4 +106,4 @@ Result<std::vector<Newest>> decode_newest(ByteView bytes) {
   return values;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -2,7 +2,7 @@
 
 #include "common/series/batch.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // The newest value of one field of a series. Of a long text only the time and the entry are kept,
 // so its value is NULL after decoding.
@@ -21,4 +21,4 @@ inline bool has_newest(ByteView bytes) {
   return !bytes.empty() && bytes[0] != 0;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -1,6 +1,6 @@
 #include "common/series/scan/scan_cache.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 Result<std::shared_ptr<ScanCache>> ScanCache::open(storage::Connection& db) {
   DUNLIN_ASSIGN(storage::Statement select, db.cached(R"sql(
@@ -33,4 +33,4 @@ std::shared_ptr<const SegmentRows> ScanCache::find(std::int64_t segment) const {
   return found == segments_.end() ? nullptr : found->second.rows;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -6,7 +6,7 @@
 #include "common/series/scan/segment_rows.h"
 #include "common/storage/history.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // What the scans of one read transaction on a gateway share. A query for a hundred streams has a
 // hundred scans, and each would look for the same gaps and decode the same segments.
@@ -33,4 +33,4 @@ class ScanCache {
   std::size_t bytes_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

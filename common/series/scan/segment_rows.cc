@@ -11,7 +11,7 @@
 #include "common/core/codec/wrapping.h"
 #include "common/series/follow/rebuilt_entries.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -453,4 +453,4 @@ void SegmentRows::set_values(FieldColumn& column, std::size_t rows,
   column.index();
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

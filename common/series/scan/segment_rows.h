@@ -14,7 +14,7 @@ namespace dunlin {
 struct ChunkRows;
 }
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 struct FollowedSegment;
 
@@ -214,4 +214,4 @@ class SegmentRows {
   std::size_t changes_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -4,7 +4,7 @@
 
 #include "common/core/log/limits.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 Result<void> SegmentScan::start(ScanFilter filter, Enough enough) {
   if (segments_.prepared()) segments_.reset();
@@ -171,4 +171,4 @@ Result<bool> SegmentScan::next_segment() {
   return false;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -2,7 +2,7 @@
 
 #include "common/series/scan/chunk_index.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // The location of one reading within a decoded segment or chunk.
 struct ReadingPlace {
@@ -68,4 +68,4 @@ class SegmentScan {
   std::size_t next_part_ = 0;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -5,7 +5,7 @@
 #include "common/series/scan/newest.h"
 #include "common/storage/row_values.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -518,4 +518,4 @@ Result<bool> SeriesChunks::pop(std::vector<SeriesChunk>& out) {
   return true;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

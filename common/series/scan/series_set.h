@@ -8,7 +8,7 @@
 #include "common/series/scan/segment_scan.h"
 #include "common/series/snapshot.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Fields of a stream or table, by their index in Catalog::Stream::columns.
 struct ChosenFields {
@@ -215,4 +215,4 @@ class SeriesChunks {
   std::vector<Chunk> chunks_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -4,7 +4,7 @@
 
 #include "common/core/log/limits.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 std::int64_t TimeScan::key_of(UtcMicros time) const {
   if (order_ == Order::newest_first) return time;
@@ -272,4 +272,4 @@ Result<bool> TimeScan::next_untimed() {
   return true;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

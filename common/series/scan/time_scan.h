@@ -7,7 +7,7 @@
 
 #include "common/series/scan/segment_scan.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Iterates over readings in ascending or descending time order, decoding them lazily. Readings
 // without a UTC timestamp sort as the oldest, like NULL in SQL.
@@ -96,4 +96,4 @@ class TimeScan {
   ReadingPlace place_;
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

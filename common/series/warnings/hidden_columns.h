@@ -2,7 +2,7 @@
 
 #include "common/series/snapshot.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Warns if a stream or table of the snapshot's catalog has no room for some of its fields.
 inline void warn_of_hidden_columns(Snapshot& snapshot, const Catalog::Stream& stream) {
@@ -15,4 +15,4 @@ inline void warn_of_hidden_columns(Snapshot& snapshot, const Catalog::Stream& st
       stream.declared);
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -2,7 +2,7 @@
 
 #include "common/series/datum.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Returns whether a double may round the integer.
 inline bool is_long_integer(std::int64_t number) {
@@ -22,4 +22,4 @@ inline bool is_long_integer(std::int64_t number) {
   return meaning_of(column, row, declared, numeric);
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

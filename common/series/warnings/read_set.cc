@@ -3,7 +3,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -111,4 +111,4 @@ Warnings ReadSet::warnings() const {
   return all;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

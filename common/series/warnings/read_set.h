@@ -11,7 +11,7 @@
 #include "common/storage/history_records.h"
 #include "dunlin/sql.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // The streams, devices and times that some scans have asked for. It may cover more than they did,
 // because it keeps one range of time, and a bounded number of names.
@@ -104,4 +104,4 @@ struct ReadSet {
   std::map<std::string, std::set<std::string>> units_;    // by field
 };
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -10,7 +10,7 @@
 #include "common/series/scan/segment_scan.h"
 #include "dunlin/role.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 namespace {
 
@@ -290,4 +290,4 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
   return devices;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -2,7 +2,7 @@
 
 #include "common/series/scan/chunk_index.h"
 
-namespace dunlin::query {
+namespace dunlin::series {
 
 // Warns in `context.read_set` if a filter selects readings that a restored agent may have sent
 // twice (log/repeat_marks.h). Returns the names of these agents. Errors are those of SegmentScan.
@@ -24,4 +24,4 @@ Result<void> note_twins(Snapshot& context, const Selector& selector, const Chose
 Result<void> note_latest_twins(Snapshot& context, const Selector& selector,
                                const ChosenFields& fields);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::series

@@ -5,7 +5,7 @@
 #include "common/tables/tables.h"
 #include "dunlin/tables.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // The result of a write to the tables, or of its dry run.
 struct WriteOutcome {
@@ -31,4 +31,4 @@ class Agreement {
 };
 using StartAgreement = std::function<std::unique_ptr<Agreement>(RunTableStep)>;
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -8,7 +8,7 @@
 
 #include "common/core/codec/cbor.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -149,4 +149,4 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
   return read;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -9,7 +9,7 @@
 #include "common/storage/sqlite.h"
 #include "dunlin/tables.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Reads the recent row changes recorded in tables.db. Another process may write to the file
 // concurrently. Not thread-safe.
@@ -29,4 +29,4 @@ class ChangeReader {
   std::optional<storage::Connection> db_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 void EventThread::set(OnEvent callback) {
   const std::lock_guard one_at_a_time(setting_);
@@ -37,4 +37,4 @@ void EventThread::run(const OnEvent& callback, const std::stop_token& stop) {
   }
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -7,7 +7,7 @@
 
 #include "dunlin/event.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Returns the `error` event that tells a slow receiver that events were dropped.
 inline Event events_dropped() {
@@ -32,4 +32,4 @@ class EventThread {
   std::jthread thread_;      // guarded by setting_
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

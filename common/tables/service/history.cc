@@ -12,7 +12,7 @@
 #include "common/tables/service/table_logs.h"
 #include "common/tables/tables.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -20,7 +20,7 @@ namespace {
 class History {
  public:
   struct Log {
-    query::FollowedLog feed;
+    series::FollowedLog feed;
     Author author;
   };
   using Take = std::function<Result<void>(std::vector<Entry>)>;
@@ -28,8 +28,8 @@ class History {
   Result<void> open(const std::string& data_dir) {
     DUNLIN_ASSIGN(stored_, TableLogs::open(data_dir));
     DUNLIN_TRY(stored_->follower.db().execute("BEGIN"));
-    DUNLIN_ASSIGN(const std::vector<query::FollowedLog> all, stored_->follower.poll());
-    for (const query::FollowedLog& log : all) {
+    DUNLIN_ASSIGN(const std::vector<series::FollowedLog> all, stored_->follower.poll());
+    for (const series::FollowedLog& log : all) {
       DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
       if (author) logs.push_back({log, *author});
     }
@@ -194,4 +194,4 @@ Result<SqlResult> outbox(const std::string& data_dir) {
   return result;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

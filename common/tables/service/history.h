@@ -3,7 +3,7 @@
 #include "common/base/time.h"
 #include "dunlin/tables.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // These functions reconstruct table history from a node's logs, even while the node runs. History
 // is available back to each log's last compaction. Timestamps come from the writers' clocks.
@@ -22,4 +22,4 @@ Result<SqlResult> row_history(const std::string& data_dir, const std::string& ta
 // `change`. Returns `closed` if the node is not running.
 Result<SqlResult> outbox(const std::string& data_dir);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

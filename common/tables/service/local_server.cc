@@ -10,7 +10,7 @@
 #include "common/query/output/format_table.h"
 #include "common/tables/service/table_endpoints.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -40,7 +40,7 @@ Result<http::Response> answer_sql(SharedTables& tables, const std::string& path,
 Result<http::Response> answer_completeness(const std::string& path,
                                            node::MissingReadingsWatch& missing,
                                            const http::Request& request) {
-  DUNLIN_ASSIGN(const query::ReadSet question, read_set_of(request));
+  DUNLIN_ASSIGN(const series::ReadSet question, read_set_of(request));
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
   const std::optional<std::string> id = request.parameter("snapshot");
   const auto state = id ? missing.snapshot(*id) : missing.get();
@@ -82,4 +82,4 @@ Result<void> serve_locally(TableService& service, const std::string& data_dir,
   return {};
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -7,7 +7,7 @@
 
 #include "common/base/time.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Remembers who has made the latest writes to the tables fleet_*, because a deleted row has no
 // `requested_by`. Thread-safe.
@@ -45,4 +45,4 @@ class RecentAuthors {
   std::deque<Write> writes_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

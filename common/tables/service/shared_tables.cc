@@ -14,7 +14,7 @@ namespace dunlin {
 
 namespace {
 
-using query::Value;
+using series::Value;
 
 Result<void> check_key(const std::string& key) {
   const bool control = std::ranges::any_of(
@@ -42,13 +42,13 @@ Result<SqlResult> read_builtin(SharedTables& tables, const std::string& sql,
 
 // Two locks, so that a long query does not delay the change feed.
 struct SharedTables::Readers {
-  table::ChangeReader changes;
+  tables::ChangeReader changes;
   std::optional<query::Reader> rows = {};
   std::mutex changes_mutex = {}, rows_mutex = {};
 };
 
 SharedTables::SharedTables(const std::string& data_dir)
-    : data_dir_(data_dir), readers_(new Readers{table::ChangeReader(data_dir)}) {}
+    : data_dir_(data_dir), readers_(new Readers{tables::ChangeReader(data_dir)}) {}
 SharedTables::~SharedTables() = default;
 
 Result<SharedTables::Written> SharedTables::write_as(const std::string&, const std::string& sql,

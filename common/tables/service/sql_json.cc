@@ -6,7 +6,7 @@
 #include "common/http/json_text.h"
 #include "common/query/warnings_json.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 nlohmann::json exact_json(const SqlValue& value) {
   if (const auto* integer = std::get_if<std::int64_t>(&value)) return *integer;
@@ -54,4 +54,4 @@ Result<SqlResult> rows_in(const nlohmann::json& answer) {
   }
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

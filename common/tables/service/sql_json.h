@@ -7,7 +7,7 @@
 
 // The JSON of POST /v1/sql, for the server and the client (docs/reference/http.md, "SQL").
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // The reason with which a node without tables refuses requests for them.
 inline constexpr const char* kNoTables = "no_tables";
@@ -18,4 +18,4 @@ nlohmann::json exact_json(const SqlValue& value);
 Result<SqlValue> value_in(const nlohmann::json& value);
 Result<SqlResult> rows_in(const nlohmann::json& answer);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -9,7 +9,7 @@
 #include "common/tables/service/event_thread.h"
 #include "common/tables/service/sql_json.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -145,7 +145,7 @@ std::string EventBuffer::lines_after(std::uint64_t& seen) {
   return lines;
 }
 
-Result<query::ReadSet> read_set_of(const http::Request& request) {
+Result<series::ReadSet> read_set_of(const http::Request& request) {
   std::vector<std::string> streams, devices;
   UtcMicros from = std::numeric_limits<UtcMicros>::min(),
             to = std::numeric_limits<UtcMicros>::max();
@@ -158,9 +158,9 @@ Result<query::ReadSet> read_set_of(const http::Request& request) {
     DUNLIN_ASSIGN(end, micros ? Result<UtcMicros>(*micros) : parse_time_argument(value));
   }
   if (from > to) return {Errc::invalid_argument, "from is later than to"};
-  query::ReadSet read_set;
+  series::ReadSet read_set;
   read_set.add({streams, devices, from, to});
   return read_set;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

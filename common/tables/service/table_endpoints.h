@@ -12,7 +12,7 @@
 // The HTTP handlers that SharedTables::connect() needs. The programs serve them with all other
 // endpoints, and a program with our library serves only these (local_server.h).
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // A request to POST /v1/sql.
 struct SqlRequest {
@@ -52,6 +52,6 @@ class EventBuffer {
 };
 
 // Returns the question of GET /v1/completeness.
-Result<query::ReadSet> read_set_of(const http::Request& request);
+Result<series::ReadSet> read_set_of(const http::Request& request);
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -10,7 +10,7 @@
 #include "common/storage/set_aside.h"
 #include "common/tables/layout.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -25,10 +25,10 @@ bool is_near(std::int64_t used, std::int64_t quota) {
 Result<bool> has_stream_named(const std::string& log_file, storage::Connection& tables,
                               const std::string& name) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file));
-  const auto corrections = std::make_shared<query::Corrections>();
-  DUNLIN_ASSIGN(*corrections, query::read_corrections(tables, "main"));
+  const auto corrections = std::make_shared<series::Corrections>();
+  DUNLIN_ASSIGN(*corrections, series::read_corrections(tables, "main"));
   DUNLIN_TRY(db.execute("BEGIN"));
-  DUNLIN_ASSIGN(const auto catalog, query::Catalog::load(db, {}, corrections, &name));
+  DUNLIN_ASSIGN(const auto catalog, series::Catalog::load(db, {}, corrections, &name));
   const auto found = catalog->tables().find("stream_" + name);
   return found != catalog->tables().end() && !found->second.dropped;
 }
@@ -91,7 +91,7 @@ Result<void> add_repeated_migration(Store& store, UtcMicros now, std::vector<Pro
 }
 
 // Returns whether a revocation of the last week has taken back stored entries of a log.
-Result<bool> was_cut_recently(storage::Connection& db, const query::FollowedLog& log,
+Result<bool> was_cut_recently(storage::Connection& db, const series::FollowedLog& log,
                               UtcMicros now) {
   DUNLIN_ASSIGN(storage::Statement select,
                 db.cached("SELECT hlc FROM main.revocations WHERE node = ?1 AND"
@@ -117,7 +117,7 @@ Result<void> TableFeed::open_tables() {
   DUNLIN_ASSIGN(std::optional<Author> author, stored_.author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
   author->as_agent = stored_.open_fleet && !options_.gateway;
-  TablesOptions options{.add_functions = query::register_time_functions};
+  TablesOptions options{.add_functions = series::register_time_functions};
   options.is_stream = std::bind_front(has_stream_named, log_file_in(options_.data_dir));
   options.read_readings = [file = log_file_in(options_.data_dir)](
                               const std::string& sql,
@@ -134,7 +134,7 @@ Result<void> TableFeed::open_tables() {
 
 Result<void> TableFeed::begin_anew(const Error& why) {
   if (!options_.may_rebuild()) return why;
-  log::warn("tables_rebuilt", {{"reason", why.message()}});
+  telemetry::warn("tables_rebuilt", {{"reason", why.message()}});
   tables_.reset();
   if (why.code == Errc::corrupt) {
     DUNLIN_TRY(storage::set_aside(path(), storage::Keep::first_and_last));
@@ -151,8 +151,8 @@ Result<void> TableFeed::begin_anew(const Error& why) {
 }
 
 Result<void> TableFeed::poll() {
-  DUNLIN_ASSIGN(const std::vector<query::FollowedLog> changed, stored_.follower.poll());
-  for (const query::FollowedLog& log : changed) {
+  DUNLIN_ASSIGN(const std::vector<series::FollowedLog> changed, stored_.follower.poll());
+  for (const series::FollowedLog& log : changed) {
     const Result<void> added = add(log);
     if (added.ok()) continue;
     if (added.error().code != Errc::revoked) return added;
@@ -282,7 +282,7 @@ Result<std::vector<Problem>> TableFeed::problems() {
 // Queues a log's new entries for applying to the tables. Returns `revoked` if the tables contain
 // entries that the log no longer has, for example after a rollback or a certificate revocation.
 // Also does so if a new certificate has changed which of the entries count.
-Result<void> TableFeed::add(const query::FollowedLog& log) {
+Result<void> TableFeed::add(const series::FollowedLog& log) {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_.author_of(log.log));
   // The author's certificate may not have arrived yet. In that case, try this log again later.
   if (!author) {
@@ -330,7 +330,7 @@ Result<bool> TableFeed::next_batch() {
     const auto own = due_.lower_bound({self().node, {}, {}});
     const LogId id = own != due_.end() && own->node == self().node ? *own : *due_.begin();
     Log& log = logs_.at(id);
-    DUNLIN_ASSIGN(const std::optional<query::FollowedSegment> segment,
+    DUNLIN_ASSIGN(const std::optional<series::FollowedSegment> segment,
                   stored_.follower.next(log.feed, log.seen));
     if (segment) {
       log.seen.insert(segment->fresh);
@@ -434,4 +434,4 @@ Result<void> TableFeed::complete_own(const std::stop_token& stop) {
   return {};
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -16,7 +16,7 @@
 #include "common/tables/service/table_logs.h"
 #include "common/tables/tables.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Applies the table changes in a node's log.db to its tables.db, step by step. Rebuilds
 // tables.db when it is damaged or contains changes that are no longer valid. Not thread-safe.
@@ -28,7 +28,7 @@ class TableFeed {
     bool gateway = false;  // a gateway never continues or repairs the logs of its former epochs
     std::function<UtcMicros()> now = utc_now;
     std::function<std::uint64_t()> random = security::random_u64;
-    OnEvent on_event = {};  // receives the tables' events; see table::Tables::on_event()
+    OnEvent on_event = {};  // receives the tables' events; see tables::Tables::on_event()
     replication::TableLogLimits limits = {};
     TableLogs::RoleOf role_of = {};  // see TableLogs::open()
     // Asked before each rebuild, so that neither a fault nor another node can cause them without
@@ -60,7 +60,7 @@ class TableFeed {
 
  private:
   struct Log {
-    query::FollowedLog feed;
+    series::FollowedLog feed;
     Author author;
     IntervalSet seen;    // entries that need not be read again
     bool waits = false;  // some entries need a table definition that has not arrived
@@ -76,7 +76,7 @@ class TableFeed {
       : options_(std::move(options)), stored_(std::move(stored)) {}
   std::string path() const { return tables_file_in(options_.data_dir); }
   Result<void> open_tables();
-  Result<void> add(const query::FollowedLog& log);
+  Result<void> add(const series::FollowedLog& log);
   void queue(Log& log, IntervalSet taken);
   Result<bool> next_batch();
   void set_entry_aside(Log& log, const Error& why);
@@ -113,4 +113,4 @@ class TableFeed {
   std::map<NodeId, Author> crowded_;  // the nodes that were near their quota
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

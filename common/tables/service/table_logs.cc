@@ -3,7 +3,7 @@
 #include "common/base/data_files.h"
 #include "common/security/board.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -25,8 +25,8 @@ std::optional<Role> role_in_fleet(const std::optional<security::Membership>& own
 Result<TableLogs> TableLogs::open(const std::string& data_dir,
                                   std::optional<replication::TableLogLimits> limits,
                                   RoleOf role_of) {
-  DUNLIN_ASSIGN(query::Follower follower,
-                query::Follower::open(log_file_in(data_dir), query::Follower::Logs::tables));
+  DUNLIN_ASSIGN(series::Follower follower,
+                series::Follower::open(log_file_in(data_dir), series::Follower::Logs::tables));
   TableLogs logs(std::move(follower));
   if (!role_of) {
     DUNLIN_ASSIGN(std::optional<security::Membership> own, security::load_membership(data_dir));
@@ -55,4 +55,4 @@ Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   return std::optional(author);
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -7,7 +7,7 @@
 #include "common/series/follow/follower.h"
 #include "common/tables/access.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Reads log.db to determine which logged table changes are authorised. The node may be running
 // concurrently. Not thread-safe.
@@ -26,14 +26,14 @@ class TableLogs {
   // the certificate has not arrived yet.
   Result<std::optional<Author>> author_of(const LogId& log);
 
-  query::Follower follower;  // follows the logs of table changes
-  bool open_fleet = false;   // the fleet has no certificates
+  series::Follower follower;  // follows the logs of table changes
+  bool open_fleet = false;    // the fleet has no certificates
 
  private:
-  explicit TableLogs(query::Follower logs) : follower(std::move(logs)) {}
+  explicit TableLogs(series::Follower logs) : follower(std::move(logs)) {}
 
   std::optional<replication::TableLogLimits> limits_;
   RoleOf role_of_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -8,7 +8,7 @@
 #include "common/query/sql/statement.h"
 #include "common/tables/service/recent_authors.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 namespace {
 
@@ -78,7 +78,7 @@ Result<TableService::Outcome> TableService::execute(const std::string& user,
   const auto step = [sql, defines, dry](Tables& tables) {
     const RequestBudget::Scope scope;
     const UtcMicros now = utc_now();
-    Result<table::Written> written =
+    Result<tables::Written> written =
         defines ? tables.define(sql->text, now, sql->values) : tables.write(*sql, now);
     if (written.ok() && !dry) note_author(tables, *sql, *written, now);
     return written;
@@ -165,7 +165,7 @@ void TableService::publish(const Event& event) {
 void TableService::warn(std::string_view name, const Error& error) {
   const auto repeated = warnings_.pass(std::string(name), steady_now());
   if (!repeated) return;
-  log::warn(name, {{"reason", error.message()}, {"repeated", *repeated}});
+  telemetry::warn(name, {{"reason", error.message()}, {"repeated", *repeated}});
   publish({Event::Kind::error, "", error.context});
 }
 
@@ -221,8 +221,8 @@ Result<void> TableService::open_feed() {
                               ? warnings_.pass(event.subject, steady_now())
                               : std::nullopt;
     if (repeated)
-      log::warn("change_refused",
-                {{"node", event.subject}, {"reason", event.detail}, {"repeated", *repeated}});
+      telemetry::warn("change_refused",
+                      {{"node", event.subject}, {"reason", event.detail}, {"repeated", *repeated}});
     publish(event);
   };
   const auto may_rebuild = [this] { return rebuilds_.take(steady_now(), kRebuildCost); };
@@ -259,7 +259,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
       feed_.reset();
       return applied.error();
     }
-    const Result<table::Written> written = job.step(feed_->tables());
+    const Result<tables::Written> written = job.step(feed_->tables());
     if (!written.ok() && written.error().code == Errc::corrupt && !std::exchange(rebuilt, true)) {
       // tables.db is damaged. Rebuild it now, because the background work may never read the
       // damaged page and so would never start a rebuild.
@@ -295,7 +295,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
 bool TableService::compact(const std::stop_token& stop) {
   if (!wrote_) return false;
   const auto step = [&]() -> Result<void> {
-    DUNLIN_ASSIGN(const table::Written written, feed_->tables().compact({}));
+    DUNLIN_ASSIGN(const tables::Written written, feed_->tables().compact({}));
     if (written.op) DUNLIN_TRY(append(written, stop));
     return {};
   }();
@@ -310,7 +310,7 @@ bool TableService::compact(const std::stop_token& stop) {
 
 // Appends a change durably to this node's log, then commits the open transaction of tables.db.
 // Rolls the transaction back if the append fails.
-Result<Seq> TableService::append(const table::Written& written, const std::stop_token& stop) {
+Result<Seq> TableService::append(const tables::Written& written, const std::stop_token& stop) {
   const LogId log{feed_->self().node, feed_->self().epoch, written.track};
   const Result<Seq> entry = log_.change(log, *written.op, stop);
   if (!entry.ok()) {
@@ -333,4 +333,4 @@ void TableService::rescan() {
   changed_ = true;
 }
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -15,7 +15,7 @@
 #include "common/tables/service/event_thread.h"
 #include "common/tables/service/table_feed.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 
 // Maintains the shared tables of a running node. A worker thread
 // alternates between applying logged changes to tables.db and executing local writes. A backlog
@@ -74,7 +74,7 @@ class TableService final : public SharedTables {
   bool compact(const std::stop_token& stop);
   void rescan();
   void note_problems(const Result<bool>& applied);
-  Result<Seq> append(const table::Written& written, const std::stop_token& stop);
+  Result<Seq> append(const tables::Written& written, const std::stop_token& stop);
 
   node::ChangeLog& log_;
   Query query_;
@@ -101,4 +101,4 @@ class TableService final : public SharedTables {
   std::jthread thread_;
 };
 
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -71,7 +71,7 @@ json link_of(const NodeStatus& node) {
 }
 
 http::Response nodes(NodeReport report, const OneNode& only, const std::string& log_path) {
-  const query::Replacements replaced = replacements_of(log_path);
+  const series::Replacements replaced = replacements_of(log_path);
   json out = json::array();
   for (const NodeStatus& node : report.nodes) {
     if (node.node != only.value_or(node.node)) continue;
@@ -322,7 +322,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
          });
        }});
   get("/v1/holders", [tables](const Request& request) {
-    return tables == nullptr ? Queries::no_tables() : table::answer_holders(*tables, request);
+    return tables == nullptr ? Queries::no_tables() : tables::answer_holders(*tables, request);
   });
   add_key_values(routes, queries, tables);
   add_correction_endpoints(routes, queries, tables, node);

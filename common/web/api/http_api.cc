@@ -311,7 +311,7 @@ class Serving final : public HttpApi {
   std::mutex urls_mutex_;
   std::string http_url_, https_url_;
   Metrics metrics_;
-  table::EventBuffer table_events_;
+  tables::EventBuffer table_events_;
   Readings newest_{context_.log_path(), config_.http_readings};
   EventStream events_{context_, [this] { wake_streams(); }};
   // Set once the servers have started. Only then may other threads use the HTTPS server.

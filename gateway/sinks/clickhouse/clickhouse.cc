@@ -222,7 +222,7 @@ class ClickHouse final : public Output {
     return {std::move(counts)};
   }
 
-  Result<std::vector<Line>> series(const query::Archive::Question& question) override {
+  Result<std::vector<Line>> series(const series::Archive::Question& question) override {
     return readings_.series(question);
   }
 

@@ -46,7 +46,7 @@ class ReadingsBlock {
 
   // Returns false if the table has no room for one of the fields, which is then left out.
   bool add(const Block& block) {
-    const query::SegmentRows::Part& part = block.part;
+    const series::SegmentRows::Part& part = block.part;
     const auto add_to_each_row = [&](NativeBlock::Column& column, const auto& add_once) {
       const std::size_t from = column.data.size();
       add_once();
@@ -100,7 +100,7 @@ class ReadingsBlock {
   Place* place_of(const std::string& field) {
     const std::string name = number_column(field);
     if (!known_.contains(name) && !known_.contains(name + kTextSuffix)) {
-      if (known_.size() >= query::Catalog::kColumnsMax) return nullptr;
+      if (known_.size() >= series::Catalog::kColumnsMax) return nullptr;
       known_.insert(name);
     }
     return &places_.try_emplace(name, Place{name}).first->second;
@@ -123,7 +123,7 @@ class ReadingsBlock {
       column(tags_place_, true).at(native.rows + i).add_text(list->second);
   }
 
-  void add_tags(const query::FieldColumn& values, const query::SegmentRows::Part& part,
+  void add_tags(const series::FieldColumn& values, const series::SegmentRows::Part& part,
                 Place& place) {
     for (std::size_t at = part.begin, row = native.rows; at < part.end; ++at, ++row) {
       const std::string_view value = values.tag_value(at);
@@ -131,8 +131,8 @@ class ReadingsBlock {
     }
   }
 
-  void add_values(const query::FieldColumn& values, const Field& field,
-                  const query::SegmentRows::Part& part, Place& place) {
+  void add_values(const series::FieldColumn& values, const Field& field,
+                  const series::SegmentRows::Part& part, Place& place) {
     if (field.type == FieldType::tag) return add_tags(values, part, place);
     const std::uint8_t decimals = field.type == FieldType::decimal ? field.decimals : 0;
     const std::int64_t exact_max = decimals == 0 ? 1LL << 53 : 999'999'999'999'999;
@@ -147,20 +147,20 @@ class ReadingsBlock {
       numbers.pad(native.rows);
       numbers.nulls.append(part.end - part.begin, '\0');
       return numbers.add_each(part.begin, part.end, [&](std::size_t at) {
-        return query::decimal_value(cells.integers[at], decimals);
+        return series::decimal_value(cells.integers[at], decimals);
       });
     }
     for (std::size_t at = part.begin, row = native.rows; at < part.end; ++at, ++row) {
       const CellTag tag = values.tag(at);
       if (tag == CellTag::integer) {
         const std::int64_t mantissa = values.integer(at);
-        column(place, false).at(row).add(query::decimal_value(mantissa, decimals));
+        column(place, false).at(row).add(series::decimal_value(mantissa, decimals));
         if (!is_exact(mantissa))
           column(place, true).at(row).add_text(exact_text(mantissa, decimals));
       } else if (tag == CellTag::text) {
         column(place, true).at(row).add_text(values.text(at));
         // A decimal with more digits than its field allows was stored as text.
-        const query::Datum value = query::meaning_of(values, at, field, false);
+        const series::Datum value = series::meaning_of(values, at, field, false);
         if (value.is_number()) column(place, false).at(row).add(value.number());
       } else if (tag != CellTag::missing) {
         const double flag = tag == CellTag::yes ? 1 : 0;
@@ -172,8 +172,8 @@ class ReadingsBlock {
   const UtcMicros now_ = utc_now();
   std::set<std::string> known_;
   std::map<std::string, Place> places_;
-  std::map<const query::Catalog::Shape*, std::vector<Place*>> places_of_shape_;
-  std::map<const query::Catalog::Shape*, std::string> tag_lists_;
+  std::map<const series::Catalog::Shape*, std::vector<Place*>> places_of_shape_;
+  std::map<const series::Catalog::Shape*, std::string> tag_lists_;
   Place tags_place_{kTagsColumn}, logged_place_{kLoggedColumn};
   Place unused_place_{.name = "", .end = SIZE_MAX};  // of fields that were joined into others
   NativeBlock::Column &time_ = native.add("time", "DateTime"),
@@ -241,7 +241,7 @@ std::string is_one_of(const std::string& value, const std::vector<std::string>& 
 }
 
 // Returns the clauses that select the readings of a request, or nothing if no row can match.
-std::optional<std::string> selection_of(const query::Archive::Question& request,
+std::optional<std::string> selection_of(const series::Archive::Question& request,
                                         const std::set<std::string>& columns) {
   // The condition on `time` lets ClickHouse skip whole months.
   std::vector<std::string> wanted{
@@ -253,7 +253,7 @@ std::optional<std::string> selection_of(const query::Archive::Question& request,
   // PREWHERE drops rows before FINAL merges them, which is about ten times faster. That is safe,
   // because all copies of a reading have the same text.
   std::vector<std::string> early;
-  for (const query::TagCondition& condition : request.where) {
+  for (const series::TagCondition& condition : request.where) {
     const bool needs_tag = std::ranges::count(condition.values, std::string()) == 0;
     if (const std::optional<std::string> tag = tag_sql(column_of_field(condition.key), columns)) {
       wanted.push_back(is_one_of(*tag, condition.values));
@@ -276,7 +276,7 @@ std::string condition_sql(const Selection& selection, const std::set<std::string
            std::to_string(std::max(selection.times.first, -INT64_MAX)) +
            " AND assumeNotNull(time__us) <= " + std::to_string(selection.times.last);
   }
-  for (const query::TagCondition& condition : selection.tags) {
+  for (const series::TagCondition& condition : selection.tags) {
     const std::string tag = tag_sql(column_of_field(condition.key), columns).value_or("''");
     sql += " AND " + (condition.values.empty() ? "0" : is_one_of(tag, condition.values));
   }
@@ -343,7 +343,7 @@ Result<void> Readings::write_units(const Batch& batch) {
   NativeBlock block;
   auto &streams = block.add("stream", "String"), &fields = block.add("field", "String"),
        &units = block.add("unit", "String"), &places = block.add("place", "String");
-  std::set<const query::Catalog::Shape*> seen;
+  std::set<const series::Catalog::Shape*> seen;
   for (const auto& [stream, blocks] : batch.streams) {
     const std::string table = table_of_stream(stream);
     if (!schema_.streams().contains(table)) continue;
@@ -520,7 +520,7 @@ Result<Output::Counts> Readings::count(const Entries& entries) {
   return counts;
 }
 
-Result<std::vector<Output::Line>> Readings::series(const query::Archive::Question& request) {
+Result<std::vector<Output::Line>> Readings::series(const series::Archive::Question& request) {
   DUNLIN_TRY(schema_.read(client_));
   std::vector<Output::Line> lines;
   const auto table = schema_.streams().find(table_of_stream(request.stream));
@@ -539,7 +539,7 @@ Result<std::vector<Output::Line>> Readings::series(const query::Archive::Questio
   }
   for (const std::string& field : request.fields) {
     const std::string column = number_column(field);
-    if (!table->second.contains(column) || lines.size() >= query::Archive::kLinesMax) continue;
+    if (!table->second.contains(column) || lines.size() >= series::Archive::kLinesMax) continue;
     const std::string from = client_.table(schema_.all(table->first)) + " FINAL" + *wanted;
     DUNLIN_ASSIGN(
         const std::vector<Row> rows,
@@ -548,7 +548,7 @@ Result<std::vector<Output::Line>> Readings::series(const query::Archive::Questio
                            " max(value__), sum(value__)" +
                            tag_cells + " FROM (" + values_sql(from, column, tags, table->second) +
                            ") WHERE NOT isNaN(value__) GROUP BY " + groups + " LIMIT " +
-                           std::to_string(query::Archive::kLinesMax - lines.size()),
+                           std::to_string(series::Archive::kLinesMax - lines.size()),
                        kFirstTagCell + tags.size()));
     for (const Row& row : rows) {
       DUNLIN_ASSIGN(lines.emplace_back(), line_of(row, field, tags));

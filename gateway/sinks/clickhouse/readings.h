@@ -22,7 +22,7 @@ class Readings {
   Result<bool> is_changing();
   Result<std::optional<TimeSpan>> find(const Selection& selection);
   Result<Output::Counts> count(const Entries& entries);
-  Result<std::vector<Output::Line>> series(const query::Archive::Question& request);
+  Result<std::vector<Output::Line>> series(const series::Archive::Question& request);
   // Makes the next write() store the units of its fields again.
   void forget_units() { units_.clear(); }
 

@@ -166,8 +166,8 @@ Result<void> Schema::on_each_server(const std::function<Result<void>(Client&)>& 
     skipped_ = before;
     return *failure;
   }
-  log::warn("sink_problem",
-            {{"sink", sink_}, {"error", "the sink continues without " + failure->context}});
+  telemetry::warn("sink_problem",
+                  {{"sink", sink_}, {"error", "the sink continues without " + failure->context}});
   return {};
 }
 

@@ -50,10 +50,10 @@ std::vector<Field> with_tags_first(std::vector<Field> fields) {
 // Returns the tags and fields that any device has declared for a stream. As in `dunlin reading
 // export`, a name counts as a tag if it is one in any version, and a field with several types as a
 // double.
-std::vector<Field> declared_fields(const query::Catalog& catalog, const std::string& stream) {
-  std::set<const query::Catalog::Shape*> seen;
+std::vector<Field> declared_fields(const series::Catalog& catalog, const std::string& stream) {
+  std::set<const series::Catalog::Shape*> seen;
   std::map<std::size_t, Field> by_column;
-  for (const query::Catalog::Log& log : catalog.logs()) {
+  for (const series::Catalog::Log& log : catalog.logs()) {
     for (const auto& [id, shape] : *log.definitions) {
       if (shape->stream->name != stream || !seen.insert(shape).second) continue;
       for (std::size_t column = 0; column < shape->stream->columns.size(); ++column) {
@@ -315,12 +315,12 @@ class Files final : public Output {
       if (days == nullptr) days = &by_header[style.header()];
       for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
         const std::optional<UtcMicros> time = block.part.time(at);
-        query::Reading reading{time ? query::Value(*time) : query::Value(), stream, block.log->node,
-                               block.log->name};
+        series::Reading reading{time ? series::Value(*time) : series::Value(), stream,
+                                block.log->node, block.log->name};
         reading.tags = block.tags(at);
         for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
           if (block.fields()[i].type == FieldType::tag) continue;
-          query::Value value =
+          series::Value value =
               query::exact_meaning_of(*block.values(i), at, block.fields()[i], false).value();
           if (!std::holds_alternative<std::monostate>(value))
             reading.fields.emplace_back(block.fields()[i].name, std::move(value));
@@ -385,9 +385,9 @@ class Files final : public Output {
   const OutputUser user_;
   const std::string folder_, own_;  // both end with a slash
   UtcMicros last_heartbeat_ = 0;
-  std::shared_ptr<const query::Catalog> catalog_;  // the catalog from which the formats were made
+  std::shared_ptr<const series::Catalog> catalog_;  // the catalog from which the formats were made
   std::map<std::string, query::ExportFormat> formats_;
-  std::map<const query::Catalog::Shape*, query::ExportFormat> own_formats_;
+  std::map<const series::Catalog::Shape*, query::ExportFormat> own_formats_;
 };
 
 }  // namespace

@@ -96,7 +96,7 @@ struct Announced {
     }
     return false;
   }
-  bool meets(const query::TagCondition& condition) const {
+  bool meets(const series::TagCondition& condition) const {
     return std::ranges::any_of(condition.values, [&](const std::string& value) {
       return value.empty() ? !has_tag(condition.key + "=", false)
                            : has_tag(condition.key + "=" + value, true);
@@ -106,9 +106,9 @@ struct Announced {
 
 // Returns whether a correction, or its undoing, ends an entity. `path` is the topic of its state
 // from the node on, and `shown` is the time of that state.
-bool ends_entity(const query::Correction& correction, const std::string& path, UtcMicros shown,
+bool ends_entity(const series::Correction& correction, const std::string& path, UtcMicros shown,
                  const Announced& entity) {
-  using Action = query::Correction::Action;
+  using Action = series::Correction::Action;
   const std::string node = path.substr(0, path.find('/'));
   const auto is_in = [&](const std::string& stream, const std::string& field = "") {
     return (path + "/").starts_with(node + "/" + identifier(stream) + "/" + field);
@@ -153,7 +153,7 @@ std::string home_json(const nlohmann::ordered_json& json) {
 }
 
 // Returns null for a value that Home Assistant would refuse for this kind of field.
-nlohmann::ordered_json home_value(const query::Value& value, FieldType type) {
+nlohmann::ordered_json home_value(const series::Value& value, FieldType type) {
   if (const auto* text = std::get_if<std::string>(&value); text && type == FieldType::text)
     return text->substr(0, kStateTextMax);
   if (const auto* integer = std::get_if<std::int64_t>(&value)) {
@@ -204,7 +204,7 @@ class HomeAssistant final : public Output, private TransportEvents {
   Result<Heartbeat> heartbeat(bool) override {
     if (!transport_) DUNLIN_TRY(connect());
     if (steady_now() >= metadata_until_) {
-      DUNLIN_ASSIGN(metadata_, query::Metadata::beside(log_path_));
+      DUNLIN_ASSIGN(metadata_, series::Metadata::beside(log_path_));
       metadata_until_ = steady_now() + kMetadataAgeMax;
     }
     DUNLIN_TRY(flush());
@@ -256,7 +256,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     return refused;
   }
 
-  Result<void> end_series(const query::Correction& correction) override {
+  Result<void> end_series(const series::Correction& correction) override {
     std::unique_lock lock(mutex_);
     const std::map<std::string, Announced> all = announced_;
     lock.unlock();
@@ -336,7 +336,7 @@ class HomeAssistant final : public Output, private TransportEvents {
                                   ? Recency{time, block.nanos(at), block.write_order(at)}
                                   : Recency{time};
       if (recency <= newest) continue;
-      auto found = home_value(query::stored_value(*block.values(index), at, field), field.type);
+      auto found = home_value(series::stored_value(*block.values(index), at, field), field.type);
       if (!found.is_null()) {
         value = std::move(found);
         newest = recency;
@@ -524,7 +524,7 @@ class HomeAssistant final : public Output, private TransportEvents {
       "and read " +
       options_.topic + "/# and " + options_.prefix + "/#";
   std::map<std::string, Entity> configs_sent_;  // the configurations sent on this connection
-  query::Metadata metadata_;
+  series::Metadata metadata_;
   Instant metadata_until_{};
 
   std::mutex mutex_;  // guards the members up to the transport

@@ -97,7 +97,7 @@ class Postgres final : public Output {
   Result<std::optional<Notes>> followed() override;
   Result<bool> set_followed(const std::string& text) override;
   Result<std::optional<Counts>> count(const Entries& entries) override;
-  Result<std::vector<Line>> series(const query::Archive::Question& question) override {
+  Result<std::vector<Line>> series(const series::Archive::Question& question) override {
     return PgStreamTable(*db_, pg_name(schema_), question.stream).series(question);
   }
 

@@ -74,7 +74,7 @@ class TimeFormatter {
 };
 
 struct Source {
-  const query::FieldColumn* values = nullptr;
+  const series::FieldColumn* values = nullptr;
   std::size_t decimals = 0;
   bool is_tag = false;
 
@@ -142,7 +142,7 @@ void append_value(std::string& out, const Source& source, std::size_t at,
   }
 }
 
-void note_kinds(ValueKinds& kinds, const Source& source, const query::SegmentRows::Part& part) {
+void note_kinds(ValueKinds& kinds, const Source& source, const series::SegmentRows::Part& part) {
   const bool decimal = source.decimals > 0;
   for (std::size_t at = part.begin; at < part.end; ++at) {
     const CellTag tag = source.kind(at);
@@ -164,7 +164,7 @@ void note_kinds(ValueKinds& kinds, const Source& source, const query::SegmentRow
 
 TableNeeds needs_of(const std::vector<Block>& blocks) {
   TableNeeds needs;
-  const query::Catalog::Shape* shape = nullptr;
+  const series::Catalog::Shape* shape = nullptr;
   std::vector<ValueKinds*> kinds;  // for each field of `shape`
   std::optional<std::int64_t> day;
   for (const Block& block : blocks) {
@@ -225,7 +225,7 @@ Result<void> format_copy(const std::vector<Block>& blocks, const CopyLayout& lay
   std::string out, origin, ending = "\n";
   TimeFormatter times;
   std::vector<Source> sources;
-  const query::SegmentRows::Columns* segment = nullptr;
+  const series::SegmentRows::Columns* segment = nullptr;
   for (const Block& block : blocks) {
     if (std::exchange(segment, block.part.columns) != block.part.columns) {
       sources.clear();

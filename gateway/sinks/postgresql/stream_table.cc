@@ -276,7 +276,7 @@ Result<void> PgStreamTable::add_index(const std::string& column) {
       (created.error().code != Errc::too_large && created.error().code != Errc::invalid_argument))
     return created;
   // The table has too many old rows, or long texts. With ONLY, just the later months get the index.
-  log::warn("sink_partial_index", {{"table", name_}, {"column", column}});
+  telemetry::warn("sink_partial_index", {{"table", name_}, {"column", column}});
   return create("ONLY ");
 }
 
@@ -410,7 +410,7 @@ std::string PgStreamTable::tag_sql(const std::string& column) const {
   return "CASE WHEN " + is_tag_sql(column) + " THEN " + value + " END";
 }
 
-std::string PgStreamTable::condition_sql(const query::TagCondition& condition) const {
+std::string PgStreamTable::condition_sql(const series::TagCondition& condition) const {
   const std::string column = text_column(condition.key), values = pg_list(condition.values);
   const std::string exact =
       " AND coalesce(" + tag_sql(column_of_field(condition.key)) + ", '') IN " + values;
@@ -437,7 +437,7 @@ std::string PgStreamTable::selection_sql(const Selection& selection) const {
   if (selection.times != TimeSpan())
     sql += " AND t.time BETWEEN " + pg_time(selection.times.first) + " AND " +
            pg_time(selection.times.last);
-  for (const query::TagCondition& condition : selection.tags)
+  for (const series::TagCondition& condition : selection.tags)
     sql += condition.values.empty() ? " AND false" : condition_sql(condition);
   return sql;
 }
@@ -485,20 +485,20 @@ Result<bool> PgStreamTable::remove_rows(const Selection& selection, const std::s
                                                                    : done.error();
 }
 
-Result<std::vector<query::Archive::Line>> PgStreamTable::series(
-    const query::Archive::Question& request) {
+Result<std::vector<series::Archive::Line>> PgStreamTable::series(
+    const series::Archive::Question& request) {
   DUNLIN_TRY(read_columns());
   std::string values;
   for (std::size_t i = 0; i < request.fields.size(); ++i) {
     const std::string number = number_sql(request.fields[i]);
     if (!number.empty()) append_to_list(values, "(" + std::to_string(i) + ", " + number + ")");
   }
-  std::vector<query::Archive::Line> lines;
+  std::vector<series::Archive::Line> lines;
   if (values.empty()) return lines;
   std::string wanted = "v.value <> 'NaN' AND t.time BETWEEN " + pg_time(request.time_min) +
                        " AND " + pg_time(request.time_max);
   if (!request.nodes.empty()) wanted += " AND t.node IN " + pg_list(request.nodes);
-  for (const query::TagCondition& condition : request.where) wanted += condition_sql(condition);
+  for (const series::TagCondition& condition : request.where) wanted += condition_sql(condition);
   constexpr std::size_t kFirstTag = 8;  // the position in a row of the answer
   const std::vector<std::string>& tags = request.tags;
   std::string tag_values, groups = "1, 2, 4";
@@ -516,7 +516,7 @@ Result<std::vector<query::Archive::Line>> PgStreamTable::series(
               " max(t.name), v.field, count(*), min(v.value), max(v.value), sum(v.value)" +
               tag_values + " FROM " + quoted() + " t, LATERAL (VALUES " + values +
               ") v (field, value) WHERE " + wanted + " GROUP BY " + groups + " LIMIT " +
-              std::to_string(query::Archive::kLinesMax) + ") buckets"));
+              std::to_string(series::Archive::kLinesMax) + ") buckets"));
   for (const auto& row : rows) {
     // The row has the bucket twice: in microseconds, and as the inner query returns it.
     const auto cell = [&](std::size_t i) -> const std::string& { return row.at(i + 1); };

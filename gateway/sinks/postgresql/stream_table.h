@@ -25,7 +25,7 @@ class PgStreamTable {
   // Inserts blocks with COPY, and removes the values that later points replace. Pass the same
   // blocks to prepare() first. Runs the SQL `before` first, and must run in a transaction.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
-  Result<std::vector<query::Archive::Line>> series(const query::Archive::Question& request);
+  Result<std::vector<series::Archive::Line>> series(const series::Archive::Question& request);
 
   // In the next three functions, `of_entries` is a condition on the row `t`.
 
@@ -59,7 +59,7 @@ class PgStreamTable {
   // Returns SQL for the value of a tag in the row `t`; NULL if the row has no such tag. `column` is
   // the result of column_of_field().
   std::string tag_sql(const std::string& column) const;
-  std::string condition_sql(const query::TagCondition& condition) const;
+  std::string condition_sql(const series::TagCondition& condition) const;
   // Returns SQL for the number that a field has in the row `t`, or "" if no row has one.
   std::string number_sql(const std::string& field) const;
   std::string selection_sql(const Selection& selection) const;

@@ -97,7 +97,7 @@ void Markers::thin_out(std::int64_t now) {
 void Markers::save() const {
   if (const Result<void> saved = journal_ ? user_.save_state(journal_->text()) : Result<void>();
       !saved.ok())
-    log::warn("sink_problem", {{"sink", user_.sink}, {"error", saved.error().message()}});
+    telemetry::warn("sink_problem", {{"sink", user_.sink}, {"error", saved.error().message()}});
 }
 
 Result<void> Markers::erase(const Entries& entries) {

@@ -39,7 +39,7 @@ bool by_series_and_time(const Sample& a, const Sample& b) {
 }
 
 // Returns nothing for a text, and for NaN, with which Prometheus marks the end of a series.
-std::optional<double> sample_value(const query::Value& value) {
+std::optional<double> sample_value(const series::Value& value) {
   if (const auto* integer = std::get_if<std::int64_t>(&value)) return static_cast<double>(*integer);
   const double* const real = std::get_if<double>(&value);
   return real == nullptr || std::isnan(*real) ? std::nullopt : std::optional(*real);
@@ -124,7 +124,7 @@ void Samples::refuse(std::size_t reading, std::string_view reason) {
 }
 
 const std::string* Samples::series_of(const Block& block, const Tags& tags, const Field* field) {
-  const query::Catalog::Shape* const shape = block.part.columns->shape;
+  const series::Catalog::Shape* const shape = block.part.columns->shape;
   const std::string author = block.log->log.node.to_string();
   std::map<std::string_view, std::string_view> labels{
       {"__name__", field != nullptr ? "dunlin_reading" : "dunlin_reading_late"},
@@ -179,7 +179,7 @@ void Samples::add(const Block& block) {
     const std::size_t before = samples_.size();
     for (std::size_t i = 0; i < fields.size() && block.values(i) != nullptr; ++i) {
       if (!is_measured(fields[i])) continue;
-      const auto value = sample_value(query::stored_value(*block.values(i), at, fields[i]));
+      const auto value = sample_value(series::stored_value(*block.values(i), at, fields[i]));
       if (!value) continue;
       if (const std::string* const series = labels_of(i)) {
         samples_.push_back({series, time / 1000, *value, reading});

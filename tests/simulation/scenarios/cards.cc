@@ -109,7 +109,8 @@ class CardFleet {
 };
 
 CardFleet::CardFleet(const RunOptions& options) : cluster_(card_fleet_options(options)) {
-  log::set_level(log::Level::error);  // hides warnings about the expected table rebuilds
+  telemetry::set_level(
+      telemetry::Level::error);  // hides warnings about the expected table rebuilds
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
     if (has(Hazard::counters)) tables_.emplace_back(cluster_, node, true);
     if (node < cluster_.gateways()) {

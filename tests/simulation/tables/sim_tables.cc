@@ -44,13 +44,13 @@ void SimTables::on_output(const replication::Output& output) {
   }
 }
 
-std::optional<table::Role> SimTables::role_of(const NodeId& author, ByteView certificate) {
-  if (!roles_) return table::Role::fleet_operator;
+std::optional<tables::Role> SimTables::role_of(const NodeId& author, ByteView certificate) {
+  if (!roles_) return tables::Role::fleet_operator;
   const replication::ReplicaOptions& own = node().options().replica;
   const Result<Admitted> says =
       own.admission->examine(author == node().id() ? ByteView(own.certificate) : certificate);
   if (!says.ok()) return std::nullopt;
-  return says->gateway ? table::Role::fleet_operator : table::Role::agent;
+  return says->gateway ? tables::Role::fleet_operator : tables::Role::agent;
 }
 
 void SimTables::work_soon() {
@@ -83,12 +83,12 @@ Result<void> SimTables::step() {
   if (!feed_ || feed_->self() != self) {
     feed_.reset();
     DUNLIN_ASSIGN(feed_,
-                  table::TableFeed::open({.data_dir = node().store()->data_dir(),
-                                          .self = self,
-                                          .gateway = index_ < cluster_.gateways(),
-                                          .now = [this] { return node().moment().utc; },
-                                          .random = [this] { return cluster_.random().next(); },
-                                          .role_of = std::bind_front(&SimTables::role_of, this)}));
+                  tables::TableFeed::open({.data_dir = node().store()->data_dir(),
+                                           .self = self,
+                                           .gateway = index_ < cluster_.gateways(),
+                                           .now = [this] { return node().moment().utc; },
+                                           .random = [this] { return cluster_.random().next(); },
+                                           .role_of = std::bind_front(&SimTables::role_of, this)}));
     behind_ = true;
   }
   // Delete the log entries that a snapshot has replaced before applying the log to the tables. A
@@ -111,14 +111,14 @@ Result<void> SimTables::step() {
   // writes and faults happen while the snapshot is incomplete.
   while (compacts && feed_->is_built() && wrote_ && !acknowledged_ &&
          cluster_.random().below(8) != 0) {
-    DUNLIN_ASSIGN(const table::Written written, feed_->tables().compact({.bytes_min = 1000}));
+    DUNLIN_ASSIGN(const tables::Written written, feed_->tables().compact({.bytes_min = 1000}));
     wrote_ = feed_->tables().compacting();
     if (written.op) append(written, [] {});
   }
   return {};
 }
 
-void SimTables::append(const table::Written& written, std::function<void()> acknowledged) {
+void SimTables::append(const tables::Written& written, std::function<void()> acknowledged) {
   entry_.reset();
   if (node().change({{node().id(), feed_->self().epoch, written.track}, *written.op}).ok()) {
     acknowledged_ = std::move(acknowledged);
@@ -130,8 +130,8 @@ void SimTables::append(const table::Written& written, std::function<void()> ackn
 bool SimTables::write(const std::string& sql, std::function<void()> acknowledged) {
   const UtcMicros now = node().moment().utc;
   const bool defines = query::kind_of_statement(sql) == query::StatementKind::defines;
-  const Result<table::Written> written =
-      defines ? feed_->tables().define(sql, now) : feed_->tables().write(table::Sql{sql}, now);
+  const Result<tables::Written> written =
+      defines ? feed_->tables().define(sql, now) : feed_->tables().write(tables::Sql{sql}, now);
   refusal_ = written.ok() ? "" : written.error().message();
   cluster_.trace(node().client_id() + " " + sql + (written.ok() ? "" : " (" + refusal_ + ")"));
   if (!written.ok() && written.error().code == Errc::corrupt)
@@ -155,7 +155,7 @@ std::string SimTables::query(const std::string& sql) {
 
 void SimTables::check_feed() {
   using nlohmann::json;
-  table::ChangeReader reader(node().store()->data_dir());
+  tables::ChangeReader reader(node().store()->data_dir());
   auto read = reader.read("counts", cursor_);
   if (!read.ok() && read.error().code == Errc::compacted) read = reader.read("counts", "");
   if (!read.ok()) return;  // the table's definition has not arrived yet

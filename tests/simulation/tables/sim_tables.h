@@ -13,7 +13,7 @@ namespace dunlin::simulation {
 // the first value of a query.
 std::string dump_tables(const std::function<std::string(const std::string& sql)>& query);
 
-// The replicated tables of one simulated node. Does the work of table::TableService in virtual
+// The replicated tables of one simulated node. Does the work of tables::TableService in virtual
 // time. The tables are stored on the node's simulated disk, so crashes and power failures hit them.
 class SimTables {
  public:
@@ -42,15 +42,15 @@ class SimTables {
  private:
   SimNode& node() { return cluster_.node(index_); }
   Result<void> step();
-  void append(const table::Written& written, std::function<void()> acknowledged);
+  void append(const tables::Written& written, std::function<void()> acknowledged);
   void work_soon();
-  std::optional<table::Role> role_of(const NodeId& author, ByteView certificate);
+  std::optional<tables::Role> role_of(const NodeId& author, ByteView certificate);
 
   Cluster& cluster_;
   const std::size_t index_;
   const bool roles_;
   std::string refusal_;
-  std::optional<table::TableFeed> feed_;
+  std::optional<tables::TableFeed> feed_;
   std::function<void()> acknowledged_;  // called when the pending write is durable
   std::optional<Seq> entry_;            // the entry that the log assigned to the pending write
   bool wrote_ = false;

@@ -26,7 +26,8 @@ ClusterOptions table_fleet_options(const RunOptions& run,
 TableFleet::TableFleet(const RunOptions& options,
                        const std::function<void(ClusterOptions&)>& adjust, bool roles)
     : cluster_(table_fleet_options(options, adjust)), roles_(roles || options.seed % 3 == 0) {
-  log::set_level(log::Level::error);  // hides warnings about the expected table rebuilds
+  telemetry::set_level(
+      telemetry::Level::error);  // hides warnings about the expected table rebuilds
   cluster_.watch([this](std::size_t node, const auto& output) { tables(node).on_output(output); });
   // Set one node's clock to 2099. No clock needs setting back, because some agents boot in 1970.
   if (options.seed % 2 == 0 && cluster_.options().clocks)

@@ -274,13 +274,14 @@ class AccessEndpoints {
   // Logs each failure, so that fail2ban can count them; the PasswordQueue bounds their rate. The
   // log does not get the name, because people type their password there by mistake.
   http::Response refuse_guess(const http::Request& request, const Denial& why) const {
-    log::warn("sign_in_failed", {{"from", sign_in_source(request)}});
+    telemetry::warn("sign_in_failed", {{"from", sign_in_source(request)}});
     return guard_.refuse(request, why);
   }
 
   void record(const std::string& kind, const std::string& action, const std::string& name,
               const std::string& detail, const std::string& by) const {
-    log::info("access_changed", {{"kind", kind}, {"action", action}, {"name", name}, {"by", by}});
+    telemetry::info("access_changed",
+                    {{"kind", kind}, {"action", action}, {"name", name}, {"by", by}});
     record_change(context_,
                   {.kind = kind, .action = action, .subject = name, .detail = detail, .user = by});
   }
@@ -323,7 +324,7 @@ class AccessEndpoints {
   // users of the machine listen.
   http::Response begin_session(const http::Request& request, const std::string& name, bool bearer) {
     const std::string session = accounts_.open_session(name, utc_now());
-    log::info("signed_in", {{"name", name}, {"from", sign_in_source(request)}});
+    telemetry::info("signed_in", {{"name", name}, {"from", sign_in_source(request)}});
     const bool cookie = request.tls && !bearer;
     http::Response response =
         cookie ? reply(nlohmann::json::object()) : reply({{"token", session}});

@@ -410,7 +410,7 @@ void Guard::note(const std::string& code, const std::string& detail) {
     refused_[code] += 1;
   }
   if (const auto silent = logged_.pass(code, steady_now()))
-    log::warn("http_refused", {{"reason", code}, {"detail", detail}, {"repeated", *silent}});
+    telemetry::warn("http_refused", {{"reason", code}, {"detail", detail}, {"repeated", *silent}});
 }
 
 std::map<std::string, std::uint64_t> Guard::refused() const {

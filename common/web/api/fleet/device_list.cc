@@ -50,7 +50,7 @@ Result<std::optional<NodeId>> node_parameter(const http::Request& request) {
 std::optional<std::map<std::string, std::string>> label_lists(const feature::Context& context) {
   if (context.config().database.role != Role::gateway) return std::nullopt;
   const auto rows = fleet::read_labels(context.config().database.data_dir);
-  const auto replacements = query::Replacements::beside(context.log_path());
+  const auto replacements = series::Replacements::beside(context.log_path());
   if (!rows.ok() || !replacements.ok()) return std::nullopt;
   std::map<std::string, std::string> lists;
   for (const auto& [id, labels] : fleet::labels_by_node(*rows, replacements->successors)) {
@@ -82,7 +82,7 @@ http::Response list_devices(const feature::Context& context, const http::Request
         {node.node.to_string(), node.name, node.cell,
          class_of(node).empty() ? SqlValue() : SqlValue(class_of(node)),
          std::string(name_of(node.role)), std::string(name_of(node.state)), is_managed(node),
-         is_micro(node) ? SqlValue(std::string(fleet::kMicroVersion))
+         is_micro(node) ? SqlValue(std::string(api::kMicroVersion))
                         : capability_after(node, "dunlin/"),
          std::int64_t{node.last_seen}, sql_count(lag.entries),
          std::int64_t{lag.age / std::chrono::seconds(1)},
@@ -131,7 +131,7 @@ Result<SqlResult> reported_inputs(query::Reader& reader, const NodeStatus& node)
       if (const auto inputs = fleet::inputs_announced(capability)) return input_rows(*inputs, 0);
     }
   }
-  if (is_micro(node)) return {Errc::not_found, fleet::micro_lacks("inputs")};
+  if (is_micro(node)) return {Errc::not_found, api::micro_lacks("inputs")};
   return {Errc::not_found, "the node has not described its inputs"};
 }
 

@@ -45,7 +45,7 @@ Result<FetchQuestion> fetch_question_of(const http::Request& request) {
 }
 
 // Compares the cost with what the device has last reported.
-json describe_fetch(const query::FetchEstimate& estimate, const replication::NodeStatus& device,
+json describe_fetch(const series::FetchEstimate& estimate, const replication::NodeStatus& device,
                     UtcMicros now) {
   std::uint64_t entries = 0;
   for (const auto& [epoch, wanted] : estimate.wanted) entries += wanted.count();
@@ -63,7 +63,7 @@ json describe_fetch(const query::FetchEstimate& estimate, const replication::Nod
 }
 
 Result<std::string> order_fetch(const feature::Context& context, const FetchQuestion& question,
-                                const query::FetchEstimate& estimate, Duration silence_max) {
+                                const series::FetchEstimate& estimate, Duration silence_max) {
   if (estimate.wanted.empty())
     return {Errc::not_found, "the device has no withheld readings in this time that are not here"};
   std::size_t ranges = 0;
@@ -87,12 +87,12 @@ Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& 
   if (device == report.nodes.end() || device->revoked)
     return {Errc::not_found, "this node knows no such device"};
   if (is_micro(*device))
-    return {Errc::invalid_argument, fleet::micro_lacks("fetching; it withholds no readings")};
-  query::FetchEstimate estimate;
+    return {Errc::invalid_argument, api::micro_lacks("fetching; it withholds no readings")};
+  series::FetchEstimate estimate;
   reader.show_originals(false);
   DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](auto& samples) -> Result<void> {
     DUNLIN_ASSIGN(estimate,
-                  query::estimate_fetch(samples, question.node, question.from, question.to - 1));
+                  series::estimate_fetch(samples, question.node, question.from, question.to - 1));
     return {};
   }));
   json answer = describe_fetch(estimate, *device, report.now.utc);

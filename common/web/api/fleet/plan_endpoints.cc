@@ -60,7 +60,7 @@ Result<void> check_supported(const feature::Context& context,
     }
   }
   if (micro != named) return {};
-  return {Errc::invalid_argument, fleet::micro_lacks(wanted)};
+  return {Errc::invalid_argument, api::micro_lacks(wanted)};
 }
 
 SettingsCheck::Consent consent_in(Body& body) {
@@ -120,7 +120,7 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
                     "as in `dunlin label add a,b,c south`"};
     }
   }
-  DUNLIN_ASSIGN(const auto replacements, query::Replacements::beside(context.log_path()));
+  DUNLIN_ASSIGN(const auto replacements, series::Replacements::beside(context.log_path()));
   DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
   auto present = fleet::labels_by_node(rows, replacements.successors);
   std::vector<fleet::Label> changed;
@@ -143,7 +143,7 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
 }
 
 // Changes the members of `row` that the body has. Null clears a member.
-void change_metadata(Body& body, query::Metadata::Row& row) {
+void change_metadata(Body& body, series::Metadata::Row& row) {
   const auto change = [&body](const char* name, auto& member, auto parse, const char* advice) {
     if (!body.has(name)) return;
     const json value = body.take(name);
@@ -161,7 +161,7 @@ void change_metadata(Body& body, query::Metadata::Row& row) {
   };
   const auto states = [](const json& value) {
     const bool flat = std::all_of(value.begin(), value.end(), std::mem_fn(&json::is_string));
-    return query::states_from_json(flat ? value.dump() : "");
+    return series::states_from_json(flat ? value.dump() : "");
   };
   const auto position = [](const json& value) -> std::optional<std::int64_t> {
     if (!value.is_number_unsigned() || value.get<std::uint64_t>() > 10'000) return std::nullopt;
@@ -178,8 +178,8 @@ Result<json> post_metadata(const feature::Context& context, const PlanWriter& pl
                            const http::Request& request) {
   using TagMap = std::map<std::string, std::string>;
   Body body(request);
-  query::Metadata::Key key{body.get<std::string>("stream"), body.get<std::string>("field", ""),
-                           body.get<std::string>("device", "")};
+  series::Metadata::Key key{body.get<std::string>("stream"), body.get<std::string>("field", ""),
+                            body.get<std::string>("device", "")};
   for (const auto& [name, value] : body.get<TagMap>("tags", TagMap())) {
     body.require(!name.empty() && !value.empty(), "a tag needs a name and a value");
     key.tags.emplace_back(name, value);
@@ -191,11 +191,11 @@ Result<json> post_metadata(const feature::Context& context, const PlanWriter& pl
                "only a field has a unit, a kind or states");
   static std::mutex mutex;  // two requests may change different members of one row
   const std::lock_guard lock(mutex);
-  DUNLIN_ASSIGN(const query::Metadata present, query::Metadata::beside(context.log_path()));
+  DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
   const bool exists = present.rows().contains(key);
-  query::Metadata::Row row = exists ? present.rows().at(key) : query::Metadata::Row();
+  series::Metadata::Row row = exists ? present.rows().at(key) : series::Metadata::Row();
   change_metadata(body, row);
-  body.require(exists || present.rows().size() < query::Metadata::kRowsMax,
+  body.require(exists || present.rows().size() < series::Metadata::kRowsMax,
                "fleet_metadata is full");
   DUNLIN_TRY(body.check());
   DUNLIN_TRY(plan.put_metadata(present, key, row));
@@ -351,7 +351,7 @@ std::string new_id(UtcMicros now) {
 }
 
 http::Response plan_problem(Error error) {
-  if (error.reason == table::kOperatorOnly) {
+  if (error.reason == tables::kOperatorOnly) {
     error.context =
         "this node has no right to manage devices; give it to a gateway with `dunlin device renew "
         "BUNDLE --manage`, install the new bundle there, and restart it";

@@ -47,7 +47,7 @@ struct InfluxBuckets {
   }
 
   std::int64_t seconds_kept(const std::string& name) const {
-    const query::RetentionRules& rules = *influx.policies;
+    const series::RetentionRules& rules = *influx.policies;
     return rules.keep("*", rules.tag_of(name), kSamplesTrack).raw / std::chrono::seconds(1);
   }
 
@@ -67,7 +67,7 @@ struct InfluxBuckets {
     request.database = database;
     influxql::Writer writer(influxql::Format{});
     DUNLIN_TRY(
-        reader.scan(std::chrono::seconds(30), [&](query::Snapshot& snapshot) -> Result<void> {
+        reader.scan(std::chrono::seconds(30), [&](series::Snapshot& snapshot) -> Result<void> {
           influxql::run(statements, request, snapshot, writer);
           return {};
         }));
@@ -95,7 +95,7 @@ struct InfluxBuckets {
 
   // Each bucket is mapped to the database of its name, and to no other.
   nlohmann::json mapping(const std::string& name) const {
-    const query::RetentionRules& rules = *influx.policies;
+    const series::RetentionRules& rules = *influx.policies;
     return {{"id", id_for(name)},
             {"orgID", kOrganisationId},
             {"bucketID", id_for(name)},

@@ -23,13 +23,13 @@ struct InfluxQuery {
   influxql::Format format;
   std::optional<CorrectionWriter> corrector = {};  // set if a statement needs an operator
   bool lenient = false;                            // see header_suffices()
-  query::RetentionWatch* retention = nullptr;      // null on an agent
+  series::RetentionWatch* retention = nullptr;     // null on an agent
 };
 
 // What all requests have in common.
 struct InfluxState {
   influxql::CreatedDatabases databases;
-  std::optional<query::RetentionWatch> retention;
+  std::optional<series::RetentionWatch> retention;
   std::once_flag asked;
   std::string self;  // the node's id
 };
@@ -134,7 +134,7 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
 Result<influxql::Deletion> plan_deletion(const influxql::Statement& statement,
                                          const influxql::Request& request, query::Reader& reader) {
   influxql::Deletion deletion;
-  DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](query::Snapshot& context) -> Result<void> {
+  DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](series::Snapshot& context) -> Result<void> {
     DUNLIN_ASSIGN(deletion, influxql::plan_deletion(statement, request, context));
     return {};
   }));
@@ -149,7 +149,7 @@ Result<std::string> delete_points(const influxql::Statement& statement, const In
   // A statement that fails should delete nothing, so first try all its parts.
   for (const bool trial : {true, false}) {
     if (trial && deletion.corrections.size() == 1) continue;
-    for (query::Correction correction : deletion.corrections) {
+    for (series::Correction correction : deletion.corrections) {
       correction.reason = "InfluxQL";
       DUNLIN_ASSIGN(MadeCorrection made,
                     make_correction(reader, *query.corrector, {std::move(correction)}, trial));
@@ -164,10 +164,10 @@ Result<std::string> delete_points(const influxql::Statement& statement, const In
 }
 
 // Returns the rule that a CREATE or ALTER asks for.
-Result<query::RetentionRule> policy_rule(const influxql::Statement& statement,
-                                         const influxql::Request& request, query::Reader& reader) {
+Result<series::RetentionRule> policy_rule(const influxql::Statement& statement,
+                                          const influxql::Request& request, query::Reader& reader) {
   using Kind = influxql::Statement::Kind;
-  const query::RetentionRules& rules = *request.policies;
+  const series::RetentionRules& rules = *request.policies;
   const std::string& database = statement.database;
   const Duration raw(statement.duration.value_or(0) / 1000);
   if (statement.duration > 0 && raw < std::chrono::hours(1))
@@ -178,11 +178,11 @@ Result<query::RetentionRule> policy_rule(const influxql::Statement& statement,
       plan_deletion({.kind = Kind::drop_policy, .database = database, .policy = statement.policy},
                     request, reader));
   const bool exists = rules.find("*", tag) != nullptr || !points.corrections.empty();
-  const query::RetentionRule* const old = rules.find("*", tag);
-  query::RetentionRule rule =
+  const series::RetentionRule* const old = rules.find("*", tag);
+  series::RetentionRule rule =
       old != nullptr
           ? *old
-          : query::RetentionRule{.database = tag, .keep = rules.keep("*", tag, kSamplesTrack)};
+          : series::RetentionRule{.database = tag, .keep = rules.keep("*", tag, kSamplesTrack)};
   if (statement.kind == Kind::alter_policy && !exists && tag != database)
     return influxql::invalid("retention policy not found: " + statement.policy);
   if (statement.duration && raw != rule.keep.raw) {
@@ -193,7 +193,7 @@ Result<query::RetentionRule> policy_rule(const influxql::Statement& statement,
   rule.policy = statement.policy;
   if (statement.makes_default && rules.tag_of(database) != tag) {
     rule.default_since = utc_now();
-    for (const query::RetentionRule& other : rules.rules)
+    for (const series::RetentionRule& other : rules.rules)
       rule.default_since = std::max(rule.default_since, saturating_add(other.default_since, 1));
   }
   return rule;
@@ -210,15 +210,15 @@ Result<std::string> run_change(const influxql::Statement& statement, const Influ
       (statement.policy.empty() && statement.kind != Kind::drop_database))
     return delete_points(statement, query, request, reader);
   DUNLIN_ASSIGN(request.policies, query.retention->get());
-  query::RetentionRules rules = *request.policies;
+  series::RetentionRules rules = *request.policies;
   const std::string tag = rules.tag_of(database, statement.policy);
   if (!statement.policy.empty() && rules.policy_of(tag) != statement.policy)
     return influxql::invalid("this retention policy has the name " + rules.policy_of(tag));
-  const query::RetentionWriter writer{query.corrector->tables, query.corrector->user};
+  const series::RetentionWriter writer{query.corrector->tables, query.corrector->user};
   std::string warning;
   if (statement.deletes()) {
     DUNLIN_ASSIGN(warning, delete_points(statement, query, request, reader));
-    for (const query::RetentionRule& rule : request.policies->rules) {
+    for (const series::RetentionRule& rule : request.policies->rules) {
       if (statement.policy.empty() ? (rule.database + "/").starts_with(database + "/")
                                    : rule.database == tag)
         DUNLIN_TRY(writer.remove(rules, rule));
@@ -227,7 +227,7 @@ Result<std::string> run_change(const influxql::Statement& statement, const Influ
       warning += std::string(warning.empty() ? "" : " ") + "The default policy is now " +
                  rules.policy_of(rules.tag_of(database)) + ".";
   } else {
-    DUNLIN_ASSIGN(const query::RetentionRule rule, policy_rule(statement, request, reader));
+    DUNLIN_ASSIGN(const series::RetentionRule rule, policy_rule(statement, request, reader));
     // A write token can leave this name, so it must never decide which points a rule concerns.
     DUNLIN_ASSIGN(const std::string imported, query.retention->imported_policy(database));
     if (rule.redirects()) DUNLIN_TRY(query.retention->note_redirection());
@@ -240,7 +240,7 @@ Result<std::string> run_change(const influxql::Statement& statement, const Influ
                  "Points that were imported before this policy existed stay in autogen.";
     }
   }
-  request.policies = std::make_shared<const query::RetentionRules>(std::move(rules));
+  request.policies = std::make_shared<const series::RetentionRules>(std::move(rules));
   return warning;
 }
 
@@ -295,7 +295,7 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
     const auto end = std::find_if(next + 1, query.statements.end(),
                                   [](const influxql::Statement& each) { return each.changes(); });
     const Result<void> done =
-        reader.scan(kInfluxQlTimeMax, [&](query::Snapshot& context) -> Result<void> {
+        reader.scan(kInfluxQlTimeMax, [&](series::Snapshot& context) -> Result<void> {
           failed = influxql::run({next, end}, request, context, writer, failed);
           return {};
         });

@@ -28,7 +28,7 @@ node::AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always)
 }
 
 http::Response Queries::completeness(const http::Request& request) {
-  const Result<query::ReadSet> question = table::read_set_of(request);
+  const Result<series::ReadSet> question = tables::read_set_of(request);
   if (!question.ok()) return http::problem(question.error());
   return pool_.submit(QueryPool::Kind::chart,
                       [this, asked = *question, id = request.parameter("snapshot")](
@@ -73,7 +73,7 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
 }
 
 http::Response Queries::no_tables() {
-  return http::problem(404, table::kNoTables, "Not Found",
+  return http::problem(404, tables::kNoTables, "Not Found",
                        "this node keeps no tables; add [tables] to its configuration");
 }
 
@@ -111,7 +111,7 @@ Result<void> Queries::refresh(SharedTables& tables) {
 
 http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables,
                             node::NodeView* node) {
-  const Result<table::SqlRequest> sql = table::read_sql_request(request);
+  const Result<tables::SqlRequest> sql = tables::read_sql_request(request);
   if (!sql.ok()) return http::problem(sql.error());
   if (sql->writes) {
     if (request.parameter("format").value_or("json") != "json")
@@ -128,7 +128,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
                                                    " needs an administrator"});
     }
     if (tables == nullptr) return no_tables();
-    http::Response response = write([&] { return table::answer_write(*tables, user, *sql); });
+    http::Response response = write([&] { return tables::answer_write(*tables, user, *sql); });
     if (response.status != 400 || !query::may_correct(sql->sql)) return response;
     return correct_by_sql(*this, {*tables, user, node}, *sql, std::move(response));
   }

@@ -20,7 +20,7 @@ class ResultStream;
 class Queries {
  public:
   // See feature::Context for `archives` and `agreed_writes_max`. `stop` ends all running queries.
-  explicit Queries(std::string path, query::Archives archives = {},
+  explicit Queries(std::string path, series::Archives archives = {},
                    std::size_t agreed_writes_max = 0, std::stop_token stop = {},
                    const QueryPool::Options& pool = {})
       : path_(std::move(path)),

@@ -25,7 +25,7 @@ http::Response too_many_queries() {
 }  // namespace
 
 QueryPool::QueryPool(std::string path, Options options, std::stop_token stop,
-                     query::Archives archives)
+                     series::Archives archives)
     : archives_(std::move(archives)),
       path_(std::move(path)),
       options_(options),
@@ -260,7 +260,7 @@ void QueryPool::run(Worker& worker) {
     worker.job->work(*worker.reader, out, stop.get_token());
     if (!RequestBudget::outcome().ok()) worker.reader.reset();  // its caches may be incomplete
   } catch (const std::exception& e) {
-    log::error("query_failed", {{"what", e.what()}});
+    telemetry::error("query_failed", {{"what", e.what()}});
     worker.reader.reset();  // it may be inside a transaction
     out.fail(http::problem(500, "internal", http::reason_phrase(500),
                            "an internal error occurred; see the log of this program"));

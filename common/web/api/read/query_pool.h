@@ -44,7 +44,8 @@ class QueryPool {
       std::function<void(query::Reader& reader, http::Deferred& out, const std::stop_token& stop)>;
 
   // `path` is that of log.db. `stop` ends all queries.
-  QueryPool(std::string path, Options options, std::stop_token stop, query::Archives archives = {});
+  QueryPool(std::string path, Options options, std::stop_token stop,
+            series::Archives archives = {});
   ~QueryPool();  // ends all queries, and waits for the threads
 
   // Returns a deferred response at once, or `busy` if the client's queue is full. The work runs
@@ -99,7 +100,7 @@ class QueryPool {
   void serve(Worker& worker);
   void run(Worker& worker);
 
-  const query::Archives archives_;
+  const series::Archives archives_;
   const std::string path_;
   const Options options_;
   const std::stop_token stop_;

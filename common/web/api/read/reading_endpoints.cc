@@ -18,13 +18,13 @@ http::Response ReadingEndpoints::follow(const http::Request& request) {
   const std::shared_ptr<void> place(nullptr, [this](void*) { --followers_; });
   ++followers_;
   const auto tail =
-      query::Tail::open(context_.log_path(), request.parameter("stream").value_or(""));
+      series::Tail::open(context_.log_path(), request.parameter("stream").value_or(""));
   if (!tail.ok()) return http::problem(tail.error());
   const auto more = [place, tail = *tail,
                      where = tag_conditions_of(request)](bool idle) -> std::optional<std::string> {
     const auto readings = tail->next();
     if (!readings.ok()) {
-      log::warn("tail_failed", {{"error", readings.error().message()}});
+      telemetry::warn("tail_failed", {{"error", readings.error().message()}});
       return std::nullopt;
     }
     std::string lines;
@@ -35,8 +35,8 @@ http::Response ReadingEndpoints::follow(const http::Request& request) {
     };
     for (const auto& [stream, time] : tail->take_missed()) say("missed", stream);
     for (const std::string& stream : tail->take_withheld()) say("withheld", stream);
-    for (const query::Reading& reading : *readings) {
-      if (query::has_tags(reading, where)) lines += query::format_json(reading) + "\n";
+    for (const series::Reading& reading : *readings) {
+      if (series::has_tags(reading, where)) lines += query::format_json(reading) + "\n";
     }
     // An empty line keeps the connection alive, and makes the server call this function again.
     return lines.empty() && (idle || tail->has_more()) ? "\n" : lines;

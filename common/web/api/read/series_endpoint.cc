@@ -150,7 +150,7 @@ class SeriesAnswer {
         "the answer is too large; select fewer series or a shorter time, or ask without fill"};
     // How long the last value holds depends on whether the range has an end.
     const bool is_open =
-        query::is_open_end(question.time_min) && query::is_open_end(question.time_max);
+        series::is_open_end(question.time_min) && series::is_open_end(question.time_max);
     if (question.fill != SeriesRequest::Fill::none ||
         (is_open && std::ranges::any_of(question.aggregates, &query::Aggregate::holds)) ||
         question.time_max <= question.bucket_at(question.time_min).last)
@@ -200,9 +200,9 @@ class SeriesAnswer {
 
 }  // namespace
 
-std::vector<query::TagCondition> tag_conditions_of(const http::Request& request) {
+std::vector<series::TagCondition> tag_conditions_of(const http::Request& request) {
   constexpr std::string_view kPrefix = "tag.";
-  std::vector<query::TagCondition> conditions;
+  std::vector<series::TagCondition> conditions;
   for (const auto& [name, value] : request.query) {
     if (!name.starts_with(kPrefix)) continue;
     const std::string key = name.substr(kPrefix.size());

@@ -12,6 +12,6 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
                          ResultStream& out, std::size_t rows_in_memory = 100'000);
 
 // Returns the conditions of a request's parameters tag.KEY=VALUE, one for each key.
-std::vector<query::TagCondition> tag_conditions_of(const http::Request& request);
+std::vector<series::TagCondition> tag_conditions_of(const http::Request& request);
 
 }  // namespace dunlin::api

@@ -28,15 +28,15 @@ void QuotaWatch::add_to(node::NodeReport& report) {
                    "or run `dunlin device revoke NAME --invalidate-all`."}));
   }
   report.problems.insert(report.problems.end(), clashes_.begin(), clashes_.end());
-  const auto corrections = query::CorrectionWatch(database_).applied();
+  const auto corrections = series::CorrectionWatch(database_).applied();
   if (!corrections.ok() && corrections.error().code == Errc::corrupt) {
     report.problems.push_back(make_problem(
         "tables_behind", "The node cannot read its corrections: " + corrections.error().context));
   }
   if (!corrections.ok()) return;
-  for (const query::Correction& each : **corrections) {
-    const bool unknown = each.action == query::Correction::Action::unknown;
-    if (const std::string why = query::correction_failure(each.id);
+  for (const series::Correction& each : **corrections) {
+    const bool unknown = each.action == series::Correction::Action::unknown;
+    if (const std::string why = series::correction_failure(each.id);
         !why.empty() && !each.undone && !unknown) {
       report.problems.push_back(
           make_problem("correction_broken",
@@ -53,7 +53,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
 
 Result<void> QuotaWatch::refresh() {
   if (!follower_) {
-    DUNLIN_ASSIGN(follower_, query::Follower::open(database_));
+    DUNLIN_ASSIGN(follower_, series::Follower::open(database_));
   }
   DUNLIN_TRY(follower_->poll());
   DUNLIN_ASSIGN(const auto catalog, follower_->catalog());
@@ -61,23 +61,23 @@ Result<void> QuotaWatch::refresh() {
   return find_clashes(catalog);
 }
 
-Result<void> QuotaWatch::find_clashes(std::shared_ptr<const query::Catalog> catalog) {
+Result<void> QuotaWatch::find_clashes(std::shared_ptr<const series::Catalog> catalog) {
   constexpr std::size_t kListedMax = 5;
   const std::string path = std::filesystem::path(database_).replace_filename(kTablesFile);
   if (!storage::database_exists(path)) return {};
   DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
   DUNLIN_ASSIGN(const auto names, storage::shared_names(db, "main"));
-  const auto corrections = std::make_shared<query::Corrections>();
+  const auto corrections = std::make_shared<series::Corrections>();
   if (!names.empty()) {
-    DUNLIN_ASSIGN(*corrections, query::read_corrections(db, "main"));
+    DUNLIN_ASSIGN(*corrections, series::read_corrections(db, "main"));
   }
   // The shared catalog knows nothing of renamed and dropped streams.
-  const auto matters = [&names](const query::Correction& each) {
+  const auto matters = [&names](const series::Correction& each) {
     const auto is_taken = [&names](const std::string& name) { return names.contains(lower(name)); };
     return is_taken(each.new_name) || std::ranges::any_of(each.streams, is_taken);
   };
   if (std::ranges::any_of(*corrections, matters)) {
-    DUNLIN_ASSIGN(catalog, query::Catalog::load(follower_->db(), {}, corrections));
+    DUNLIN_ASSIGN(catalog, series::Catalog::load(follower_->db(), {}, corrections));
   }
   clashes_.clear();
   for (const auto& [name, wins] : names) {

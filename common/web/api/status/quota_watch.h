@@ -21,12 +21,12 @@ class QuotaWatch {
 
  private:
   Result<void> refresh();
-  Result<void> find_clashes(std::shared_ptr<const query::Catalog> catalog);
+  Result<void> find_clashes(std::shared_ptr<const series::Catalog> catalog);
 
   const std::string database_;
   std::mutex mutex_;
   Instant next_refresh_{};
-  std::optional<query::Follower> follower_;
+  std::optional<series::Follower> follower_;
   std::set<NodeId> nodes_;
   std::vector<Problem> clashes_;  // streams that have the name of a table or a view
 };

@@ -10,7 +10,7 @@
 namespace dunlin::api {
 
 using query::Table;
-using query::Value;
+using series::Value;
 using telemetry::MetricsPage;
 
 std::string scraped_label_of(const std::string& tag) {
@@ -195,7 +195,7 @@ void Readings::add_stream(const std::string& stream, const std::vector<std::stri
   }
   out.leave_out(unknown ? "unknown" : "failed", fields.size());
   if (missing_.insert(name).second)
-    log::warn("reading_missing", {{"reading", name}, {"error", done.error().message()}});
+    telemetry::warn("reading_missing", {{"reading", name}, {"error", done.error().message()}});
 }
 
 std::vector<Problem> Readings::add_to(MetricsPage& page, UtcMicros now) {

@@ -9,17 +9,17 @@
 
 namespace dunlin::api {
 
-query::Replacements replacements_of(const std::string& database) {
+series::Replacements replacements_of(const std::string& database) {
   static RateLimit warnings;
-  Result<query::Replacements> read = query::Replacements::beside(database);
+  Result<series::Replacements> read = series::Replacements::beside(database);
   if (read.ok()) return *std::move(read);
   if (warnings.pass("", steady_now()))
-    log::warn("replacements_not_read", {{"error", read.error().message()}});
+    telemetry::warn("replacements_not_read", {{"error", read.error().message()}});
   return {};
 }
 
 node::NodeReport in_service(node::NodeReport report, const std::string& database) {
-  const query::Replacements replaced = replacements_of(database);
+  const series::Replacements replaced = replacements_of(database);
   if (replaced.successors.empty()) return report;
   std::erase_if(report.nodes, [&](const replication::NodeStatus& node) {
     return !is_in_touch(node) && replaced.successors.contains(node.node.to_string());

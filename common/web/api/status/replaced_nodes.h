@@ -6,7 +6,7 @@
 namespace dunlin::api {
 
 // Reads the replacements for the log at `database`. If that fails, logs it and returns none.
-query::Replacements replacements_of(const std::string& database);
+series::Replacements replacements_of(const std::string& database);
 
 // Gives each board that replaces another the name of the device. Leaves out replaced boards unless
 // they are connected, because nobody has to look after them any more.

@@ -16,7 +16,7 @@ namespace dunlin::api {
 namespace {
 
 using nlohmann::json;
-using query::Correction;
+using series::Correction;
 
 constexpr std::size_t kReasonBytesMax = 1000;
 // The time grows even if this machine's clock is behind, because corrections apply in its order.
@@ -95,12 +95,12 @@ Result<MadeCorrection> record_correction(const CorrectionWriter& writer, query::
 }
 
 // Returns whether a correction of tags gives two series of one device the same tags.
-Result<bool> joins_series(query::Snapshot& context, const query::Catalog::Stream& stream,
+Result<bool> joins_series(series::Snapshot& context, const series::Catalog::Stream& stream,
                           const Correction& correction) {
   std::map<std::size_t, std::size_t> sources;  // the hash of the old tags by that of the new series
   bool joins = false;
-  query::Selector all{.time_min = correction.time_min, .time_max = correction.time_max};
-  all.label = [&](const query::SeriesName& series) -> Result<std::optional<std::string>> {
+  series::Selector all{.time_min = correction.time_min, .time_max = correction.time_max};
+  all.label = [&](const series::SeriesName& series) -> Result<std::optional<std::string>> {
     DUNLIN_ASSIGN(Tags tags, tags_from_json(series.tags));
     if (matches(tags, correction.tags)) {
       for (const Correction::Assignment& each : correction.set) {
@@ -116,15 +116,15 @@ Result<bool> joins_series(query::Snapshot& context, const query::Catalog::Stream
     joins = joins || known.first->second != hash(series.tags);
     return {std::nullopt};
   };
-  query::SeriesCursor cursor(context, all, {&stream, {}},
-                             {.order = query::SeriesCursor::Order::any});
+  series::SeriesCursor cursor(context, all, {&stream, {}},
+                              {.order = series::SeriesCursor::Order::any});
   DUNLIN_TRY(cursor.read_all());
   return joins;
 }
 
 // Returns whether a correction joins fields, or streams or series of points. Other readings never
 // replace each other.
-Result<bool> may_hide_values(query::Snapshot& context, const Correction& correction) {
+Result<bool> may_hide_values(series::Snapshot& context, const Correction& correction) {
   const bool of_streams = correction.action == Correction::Action::rename_stream;
   std::set<std::string> names(correction.streams.begin(), correction.streams.end());
   if (of_streams) names.insert(correction.new_name);
@@ -133,7 +133,7 @@ Result<bool> may_hide_values(query::Snapshot& context, const Correction& correct
     const auto stream = context.catalog->streams().find(name);
     if (stream == context.catalog->streams().end()) continue;
     const auto has = [&stream](std::string_view column) {
-      return std::ranges::count(stream->second.columns, column, &query::Catalog::Column::name) > 0;
+      return std::ranges::count(stream->second.columns, column, &series::Catalog::Column::name) > 0;
     };
     if (correction.action == Correction::Action::rename_field && has(correction.new_name))
       return true;
@@ -152,7 +152,7 @@ std::string correction_warning(query::Reader& reader, const query::Preview& prev
   if (!preview.correction.is_standing() && !preview.correction.sets_tags()) return text;
   bool hides = true;
   const Result<void> checked =
-      reader.scan(std::chrono::seconds(5), [&](query::Snapshot& context) -> Result<void> {
+      reader.scan(std::chrono::seconds(5), [&](series::Snapshot& context) -> Result<void> {
         DUNLIN_ASSIGN(hides, may_hide_values(context, preview.correction));
         return {};
       });
@@ -233,10 +233,10 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   return describe(made.preview, warning);
 }
 
-Result<query::Corrections> corrections_of(query::Reader& reader) {
-  query::Corrections all;
+Result<series::Corrections> corrections_of(query::Reader& reader) {
+  series::Corrections all;
   DUNLIN_TRY(
-      reader.scan(query::QueryLimits().time_max, [&all](query::Snapshot& context) -> Result<void> {
+      reader.scan(query::QueryLimits().time_max, [&all](series::Snapshot& context) -> Result<void> {
         all = context.catalog->corrections();
         return {};
       }));
@@ -251,7 +251,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
   const auto reason = body.get<std::string>("reason", "");
   body.require(reason.size() <= kReasonBytesMax, "a reason has at most 1,000 bytes");
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const query::Corrections all, corrections_of(reader));
+  DUNLIN_ASSIGN(const series::Corrections all, corrections_of(reader));
   const auto found = std::ranges::find(all, id, &Correction::id);
   if (found == all.end()) return {Errc::not_found, "there is no correction " + id};
   if (found->purged || found->undone) {
@@ -275,7 +275,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
 }
 
 Result<query::Table> list_corrections(query::Reader& reader) {
-  DUNLIN_ASSIGN(const query::Corrections all, corrections_of(reader));
+  DUNLIN_ASSIGN(const series::Corrections all, corrections_of(reader));
   query::Table out{{"id", "time", "state", "description", "readings", "requested_by", "reason",
                     "settled_time", "settled_by", "settled_reason"},
                    {}};
@@ -324,7 +324,7 @@ Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWr
   return record_correction(writer, std::move(preview), dry_run);
 }
 
-http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::SqlRequest write,
+http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables::SqlRequest write,
                               http::Response refused) {
   const auto respond = [writer = std::move(writer), write = std::move(write),
                         refused = std::move(refused)](query::Reader& reader) -> http::Response {
@@ -350,7 +350,7 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::
                                 preview.correction.describe()});
       return {.body = json_text(answer) + "\n"};
     }
-    return table::answer_written(writer.tables, write, made->written, json_text(answer) + "\n");
+    return tables::answer_written(writer.tables, write, made->written, json_text(answer) + "\n");
   };
   return queries.submit(QueryPool::Kind::other,
                         [respond](query::Reader& reader, http::Deferred& out,

@@ -29,7 +29,7 @@ Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWr
 
 // Answers a write that the shared tables have `refused`. If the statement names a stream, makes a
 // correction of it.
-http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, table::SqlRequest write,
+http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables::SqlRequest write,
                               http::Response refused);
 
 // Adds the routes below /v1/corrections (docs/reference/http.md, "Corrections").

@@ -12,9 +12,9 @@ namespace dunlin::api {
 
 Result<std::string> receipt_key(const std::string& log_path, const std::string& token,
                                 const std::string& batch) {
-  DUNLIN_ASSIGN(const auto corrections, query::CorrectionWatch(log_path).get());
+  DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(log_path).get());
   std::string text = token + '\n' + batch;
-  for (const query::Correction& each : *corrections) {
+  for (const series::Correction& each : *corrections) {
     if (!each.undone) text += '\n' + each.id;
   }
   return "batch " + to_hex(sha256(as_bytes(text))).substr(0, 24);

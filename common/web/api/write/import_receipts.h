@@ -8,7 +8,7 @@
 
 // A node keeps receipts for the last 10,000 batches of imports, so that an import can resume. They
 // are in log.db, so a restore or a repair takes them away together with the readings. The errors
-// are those of SQLite and of query::CorrectionWatch.
+// are those of SQLite and of series::CorrectionWatch.
 namespace dunlin::api {
 
 struct ImportReceipt {

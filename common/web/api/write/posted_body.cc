@@ -21,24 +21,24 @@ constexpr std::size_t kErrorsMax = 20;
 
 struct Precision {
   std::string_view name;
-  TimeUnit unit;
+  formats::TimeUnit unit;
   std::int64_t factor = 1;
   std::int64_t micros = 1;  // the length of one unit, or 1
 };
 constexpr Precision kPrecisions[] = {
-    {"", TimeUnit::by_size},
-    {"n", TimeUnit::nanos},
-    {"ns", TimeUnit::nanos},
-    {"u", TimeUnit::micros},
-    {"us", TimeUnit::micros},
-    {"ms", TimeUnit::millis, 1, 1000},
-    {"s", TimeUnit::seconds, 1, 1'000'000},
-    {"m", TimeUnit::seconds, 60, 60'000'000},
-    {"h", TimeUnit::seconds, 3600, 3'600'000'000},
+    {"", formats::TimeUnit::by_size},
+    {"n", formats::TimeUnit::nanos},
+    {"ns", formats::TimeUnit::nanos},
+    {"u", formats::TimeUnit::micros},
+    {"us", formats::TimeUnit::micros},
+    {"ms", formats::TimeUnit::millis, 1, 1000},
+    {"s", formats::TimeUnit::seconds, 1, 1'000'000},
+    {"m", formats::TimeUnit::seconds, 60, 60'000'000},
+    {"h", formats::TimeUnit::seconds, 3600, 3'600'000'000},
 };
 
 // Reads the parameters of a URL as if they were the keys of an [[input]].
-Result<JsonReader> json_reader_for(const decltype(http::Request::query)& parameters) {
+Result<formats::JsonReader> json_reader_for(const decltype(http::Request::query)& parameters) {
   std::string toml;
   const auto quoted = [](const std::string& text) {
     return nlohmann::json(text).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
@@ -59,7 +59,7 @@ Result<JsonReader> json_reader_for(const decltype(http::Request::query)& paramet
   }
   Result<config::Document> document = config::Document::parse(toml, "URL", {});
   if (!document.ok()) return {Errc::invalid_argument, document.error().context};
-  JsonReader reader = JsonReader::from(document->root(), "time");
+  formats::JsonReader reader = formats::JsonReader::from(document->root(), "time");
   const std::vector<std::string> errors = document->errors();
   if (!errors.empty()) return {Errc::invalid_argument, errors.front()};
   return reader;
@@ -70,8 +70,8 @@ Result<JsonReader> json_reader_for(const decltype(http::Request::query)& paramet
 Result<std::shared_ptr<PostedBody>> PostedBody::open(feature::Appender& appender, Options options) {
   const auto precision = std::ranges::find(kPrecisions, options.precision, &Precision::name);
   if (precision == std::end(kPrecisions)) {
-    return {Errc::invalid_argument,
-            "invalid precision " + excerpt(options.precision) + "; use ns, us, ms, s, m or h"};
+    return {Errc::invalid_argument, "invalid precision " + formats::excerpt(options.precision) +
+                                        "; use ns, us, ms, s, m or h"};
   }
   std::shared_ptr<PostedBody> body(
       new PostedBody(appender, std::move(options), precision->unit, precision->factor));
@@ -82,7 +82,7 @@ Result<std::shared_ptr<PostedBody>> PostedBody::open(feature::Appender& appender
   return body;
 }
 
-PostedBody::PostedBody(feature::Appender& appender, Options options, TimeUnit unit,
+PostedBody::PostedBody(feature::Appender& appender, Options options, formats::TimeUnit unit,
                        std::int64_t factor)
     : appender_(appender),
       options_(std::move(options)),
@@ -137,13 +137,13 @@ void PostedBody::take(std::string_view text, bool last) {
   if (state_.ok()) (void)streams_.flush(*this);  // append() keeps the errors
 }
 
-void PostedBody::take_line(std::uint64_t line, Result<Reading*> reading) {
+void PostedBody::take_line(std::uint64_t line, Result<formats::Reading*> reading) {
   if (state_.ok() && RequestBudget::exhausted()) state_ = RequestBudget::outcome();
   if (!state_.ok()) return;
   if (!reading.ok()) return refuse(line, reading.error().context);
   if (std::optional<std::int64_t>& time = (*reading)->time_us; time && factor_ > 1) {
     const Result<std::int64_t> scaled =
-        micros_from({*time / 1'000'000 * factor_, 0}, TimeUnit::seconds);
+        formats::micros_from({*time / 1'000'000 * factor_, 0}, formats::TimeUnit::seconds);
     if (!scaled.ok()) return refuse(line, scaled.error().context);
     time = *scaled;
   }
@@ -154,13 +154,13 @@ void PostedBody::take_line(std::uint64_t line, Result<Reading*> reading) {
 
 // InfluxDB takes such points, and its clients count a whole batch as failed after an error. So a
 // point loses its longest texts without one, as long as it keeps a field.
-void PostedBody::leave_out_long_texts(Reading& point) {
+void PostedBody::leave_out_long_texts(formats::Reading& point) {
   std::size_t bytes = 0;
-  for (const NamedValue& value : point.values) bytes += value.text.size();
-  const auto is_field = [](const NamedValue& value) {
+  for (const formats::NamedValue& value : point.values) bytes += value.text.size();
+  const auto is_field = [](const formats::NamedValue& value) {
     return !value.is_tag() && value.field.name != kNanosField;
   };
-  const auto length = [](const NamedValue& value) {
+  const auto length = [](const formats::NamedValue& value) {
     return value.is_tag() ? 0 : value.text.size();
   };
   while (bytes > inputs::SelfDefiningStreams::kTextBytesMax && point.values.size() <= kFieldsMax &&
@@ -168,13 +168,14 @@ void PostedBody::leave_out_long_texts(Reading& point) {
     const auto longest = std::ranges::max_element(point.values, {}, length);
     if (length(*longest) == 0) return;
     bytes -= length(*longest);
-    counts_.long_text = excerpt(longest->field.name) + " of " + excerpt(point.stream);
+    counts_.long_text =
+        formats::excerpt(longest->field.name) + " of " + formats::excerpt(point.stream);
     std::string().swap(longest->text);  // or the next value would inherit its memory
     point.values.erase(longest);
   }
 }
 
-void PostedBody::add(std::uint64_t line, Reading& reading) {
+void PostedBody::add(std::uint64_t line, formats::Reading& reading) {
   const Result<void> added = streams_.add(reading, stamp_, *this);
   if (!added.ok()) reading.complain(added.error());
   if (reading.complaint) refuse(line, reading.complaint->context);
@@ -182,7 +183,7 @@ void PostedBody::add(std::uint64_t line, Reading& reading) {
 
 Result<void> PostedBody::take_json() {
   DUNLIN_TRY(http::check_brackets(text_));
-  DUNLIN_TRY(check_not_form(text_));
+  DUNLIN_TRY(formats::check_not_form(text_));
   if (text_.find('=') < text_.find_first_of("{[\""))
     return {Errc::invalid_argument,
             "the body is not JSON; send line protocol with Content-Type: text/plain, and a text in "
@@ -194,11 +195,11 @@ Result<void> PostedBody::take_json() {
     DUNLIN_TRY(RequestBudget::check());
     return take_columns(std::move(posted.readings), posted.timed);
   }
-  DUNLIN_ASSIGN(const JsonReader reader, json_reader_for(settings));
-  std::vector<Reading> readings;
+  DUNLIN_ASSIGN(const formats::JsonReader reader, json_reader_for(settings));
+  std::vector<formats::Reading> readings;
   DUNLIN_TRY(reader.read(text_, stream == settings.end() ? "" : stream->second, true, readings));
   // The client can send JSON again after an error, so one bad value refuses the whole body.
-  for (const Reading& reading : readings) {
+  for (const formats::Reading& reading : readings) {
     if (reading.complaint) return {Errc::invalid_argument, reading.complaint->context};
     if (reading.stream.empty())
       return {Errc::invalid_argument, "name the stream in the URL, as in /v1/readings?stream=air"};

@@ -57,11 +57,12 @@ class PostedBody final : private inputs::InputSink {
  private:
   enum class Format { unknown, lines, json };
 
-  PostedBody(feature::Appender& appender, Options options, TimeUnit unit, std::int64_t factor);
+  PostedBody(feature::Appender& appender, Options options, formats::TimeUnit unit,
+             std::int64_t factor);
   void take(std::string_view text, bool last);
-  void take_line(std::uint64_t line, Result<Reading*> reading);
-  void leave_out_long_texts(Reading& point);
-  void add(std::uint64_t line, Reading& reading);
+  void take_line(std::uint64_t line, Result<formats::Reading*> reading);
+  void leave_out_long_texts(formats::Reading& point);
+  void add(std::uint64_t line, formats::Reading& reading);
   Result<void> take_json();
   Result<void> take_columns(feature::PostedReadings posted, bool timed);
   Result<std::size_t> hand_to_log(feature::PostedReadings posted);
@@ -78,10 +79,10 @@ class PostedBody final : private inputs::InputSink {
   const Options options_;
   const std::int64_t factor_;  // multiplies the times of lines, for minutes and hours
   inputs::Stamp stamp_;
-  std::optional<Gunzip> gunzip_;
+  std::optional<formats::Gunzip> gunzip_;
   Format format_;
   std::string text_;  // the JSON so far, or the blanks before the format is known
-  LineProtocolReader lines_;
+  formats::LineProtocolReader lines_;
   inputs::SelfDefiningStreams streams_{inputs::SelfDefiningStreams::Times::believed};
   static constexpr std::size_t kRoomCheckBytes = 1 << 20;
   std::size_t unchecked_ = kRoomCheckBytes;  // bytes since Appender::check_room()

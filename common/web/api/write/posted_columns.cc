@@ -149,7 +149,7 @@ Result<PostedColumns> posted_in(const json& body) {
   if (body.contains("types") && (types.size() != fields.size() || body.contains("units")))
     return {Errc::invalid_argument, "types needs one type for each field, and replaces units"};
   for (std::size_t i = 0; i < types.size(); ++i) {
-    const Result<FieldSpec> spec = parse_field_spec("field:" + types[i]);
+    const Result<formats::FieldSpec> spec = formats::parse_field_spec("field:" + types[i]);
     if (!spec.ok()) return {Errc::invalid_argument, spec.error().context};
     declared[i] = {fields[i].name, spec->field.type, spec->field.unit, spec->field.decimals};
   }
@@ -168,8 +168,8 @@ Result<PostedColumns> posted_in(const json& body) {
   }
   if (!types.empty()) fields = declared;
   const std::string& name = posted.schema.name;
-  DUNLIN_TRY(is_point(posted.schema) ? check_measurement(name) : check_stream_name(name));
-  for (const Field& field : fields) DUNLIN_TRY(check_field_name(field.name));
+  DUNLIN_TRY(is_point(posted.schema) ? formats::check_measurement(name) : check_stream_name(name));
+  for (const Field& field : fields) DUNLIN_TRY(formats::check_field_name(field.name));
   return PostedColumns{std::move(posted), timed};
 }
 
@@ -190,8 +190,9 @@ bool is_posted_columns(const std::string& body) {
 }
 
 Result<void> check_stream_name(const std::string& name) {
-  if (stream_name_from(name) == name) return {};
-  return {Errc::invalid_argument, "a stream cannot have this name; use " + stream_name_from(name)};
+  if (formats::stream_name_from(name) == name) return {};
+  return {Errc::invalid_argument,
+          "a stream cannot have this name; use " + formats::stream_name_from(name)};
 }
 
 }  // namespace dunlin::api

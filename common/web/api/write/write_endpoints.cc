@@ -68,14 +68,15 @@ Result<std::string> WriteEndpoints::database_of(const http::Request& request) {
     DUNLIN_ASSIGN(const auto policies, retention_.get_policies());
     name = policies->tag_of(given, policy);
   }
-  if (check_field_name(name).ok()) return name;
+  if (formats::check_field_name(name).ok()) return name;
   return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};
 }
 
 http::Response WriteEndpoints::begin_import(const http::Request& request) {
   const std::string database = request.parameter("db").value_or("");
   const std::string policy = request.parameter("policy").value_or("");
-  if (!check_field_name(database).ok() || (!policy.empty() && !check_field_name(policy).ok()))
+  if (!formats::check_field_name(database).ok() ||
+      (!policy.empty() && !formats::check_field_name(policy).ok()))
     return http::problem({Errc::invalid_argument, "db and policy have up to 128 printable bytes"});
   const Result<std::string> tag = retention_.begin_import(
       database, policy, request.parameter("force") == "true", writing_token(request));

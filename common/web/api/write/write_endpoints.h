@@ -43,7 +43,7 @@ class WriteEndpoints {
   void add_problem(feature::Status& status);
 
   feature::Context& context_;
-  query::RetentionWatch retention_{context_.log_path()};
+  series::RetentionWatch retention_{context_.log_path()};
   std::mutex mutex_;
   std::condition_variable_any wake_;
   std::vector<Waiting> waiting_;

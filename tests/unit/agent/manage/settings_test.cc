@@ -9,7 +9,7 @@ namespace {
 class SettingsTrial : public ManagedDevice {
  protected:
   SettingsTrial() { restart(); }
-  ~SettingsTrial() override { log::set_level(level_before_); }
+  ~SettingsTrial() override { telemetry::set_level(level_before_); }
 
   void restart() {
     settings_.reset();
@@ -23,7 +23,7 @@ class SettingsTrial : public ManagedDevice {
   }
   const DatabaseOptions& options() { return device_->config().node.database; }
 
-  const log::Level level_before_ = log::detail::level;
+  const telemetry::Level level_before_ = telemetry::detail::level;
   UtcMicros time_ = 0;
   std::optional<RemoteSettings> settings_;
 };
@@ -31,7 +31,7 @@ class SettingsTrial : public ManagedDevice {
 TEST_F(SettingsTrial, TheLogLevelChangesWhileTheDatabaseStaysOpen) {
   want({{"log.level", "error"}});
   EXPECT_FALSE(device_->reopening());
-  EXPECT_FALSE(log::enabled(log::Level::warn));
+  EXPECT_FALSE(telemetry::enabled(telemetry::Level::warn));
   EXPECT_EQ(reported("settings"), "trying");
   want({{"log.level", "error"}, {"storage.max_bytes", "40MiB"}});
   EXPECT_TRUE(device_->reopening());

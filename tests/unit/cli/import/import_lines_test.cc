@@ -125,7 +125,7 @@ TEST_F(ImportLines, NeverMergesAPolicyWithThatOfAnEarlierImport) {
     const std::string log = folder_.file(node + "log.db");
     auto db = storage::Connection::open(log, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE).value();
     EXPECT_TRUE(db.execute("CREATE TABLE IF NOT EXISTS meta(key PRIMARY KEY, value)").ok());
-    return query::RetentionWatch(log).begin_import(database, policy, forced);
+    return series::RetentionWatch(log).begin_import(database, policy, forced);
   };
   const auto import = [&](const std::string& policy, bool force = false) {
     forced = force;

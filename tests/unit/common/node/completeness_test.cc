@@ -37,7 +37,7 @@ class AnswerCompleteness : public storage::fleet::FleetTest {
 
   nlohmann::json between(UtcMicros first_minute, UtcMicros last_minute) {
     query::Reader reader = query::Reader::open(path_).value();
-    const query::Value range[] = {kStart + first_minute * kMinute, kStart + last_minute * kMinute};
+    const series::Value range[] = {kStart + first_minute * kMinute, kStart + last_minute * kMinute};
     EXPECT_TRUE(reader.query("SELECT t FROM air WHERE time BETWEEN ? AND ?", range).ok());
     const auto missing = MissingReadingsWatch(node_, path_, Role::gateway).get();
     return nlohmann::json::parse(

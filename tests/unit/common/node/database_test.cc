@@ -52,9 +52,9 @@ TEST_F(DatabaseTest, FlushedReadingsAreReadBackBySql) {
   ASSERT_TRUE((*database)->flush(10s).ok());
   const query::Table table =
       query("SELECT count(*), min(temperature), max(temperature) FROM stream_air");
-  EXPECT_EQ(table.rows[0][0], query::Value{std::int64_t{2500}});
-  EXPECT_EQ(table.rows[0][1], query::Value{20.0});
-  EXPECT_EQ(table.rows[0][2], query::Value{44.99});
+  EXPECT_EQ(table.rows[0][0], series::Value{std::int64_t{2500}});
+  EXPECT_EQ(table.rows[0][1], series::Value{20.0});
+  EXPECT_EQ(table.rows[0][2], series::Value{44.99});
 }
 
 TEST_F(DatabaseTest, NothingIsLostOrDoubledOverRestarts) {
@@ -71,10 +71,10 @@ TEST_F(DatabaseTest, NothingIsLostOrDoubledOverRestarts) {
   const query::Table table = query(
       "SELECT count(*), count(DISTINCT temperature), count(DISTINCT epoch), max(seq) FROM "
       "stream_air");
-  EXPECT_EQ(table.rows[0][0], query::Value{std::int64_t{2000}});
-  EXPECT_EQ(table.rows[0][1], query::Value{std::int64_t{2000}});
-  EXPECT_EQ(table.rows[0][2], query::Value{std::int64_t{1}});
-  EXPECT_EQ(query("SELECT count(*) FROM streams").rows[0][0], query::Value{std::int64_t{1}});
+  EXPECT_EQ(table.rows[0][0], series::Value{std::int64_t{2000}});
+  EXPECT_EQ(table.rows[0][1], series::Value{std::int64_t{2000}});
+  EXPECT_EQ(table.rows[0][2], series::Value{std::int64_t{1}});
+  EXPECT_EQ(query("SELECT count(*) FROM streams").rows[0][0], series::Value{std::int64_t{1}});
 }
 
 TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
@@ -112,7 +112,7 @@ TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
   std::sort(temperatures.begin(), temperatures.end());
   EXPECT_EQ(temperatures, (std::vector<double>{20.0, 20.1, 21.0, 21.5, 21.5001}));
   EXPECT_EQ(query("SELECT count(*) FROM streams WHERE name = 'air'").rows[0][0],
-            query::Value{std::int64_t{3}});
+            series::Value{std::int64_t{3}});
 }
 
 TEST_F(DatabaseTest, TypesWidenWithoutChangingValues) {
@@ -143,8 +143,8 @@ TEST_F(DatabaseTest, TypesWidenWithoutChangingValues) {
             "missing 537 540.5 off 3.9 3.899 3.9 1 9223372036854775807 "
             "-9.0e+15 ");
   EXPECT_EQ(query("SELECT count(*) FROM stream_x WHERE v BETWEEN 3.8995 AND 600").rows[0][0],
-            query::Value{std::int64_t{4}});
-  EXPECT_EQ(query("SELECT count(*) FROM streams").rows[0][0], query::Value{std::int64_t{5}});
+            series::Value{std::int64_t{4}});
+  EXPECT_EQ(query("SELECT count(*) FROM streams").rows[0][0], series::Value{std::int64_t{5}});
 }
 
 TEST_F(DatabaseTest, LongIntegersAmongDecimalsKeepTheirDigits) {
@@ -157,7 +157,7 @@ TEST_F(DatabaseTest, LongIntegersAmongDecimalsKeepTheirDigits) {
   ASSERT_TRUE((*database)->append({"x", {{"v", FieldType::int64, "", 0}}}, std::move(rows)).ok());
   ASSERT_TRUE((*database)->flush(10s).ok());
   EXPECT_EQ(query("SELECT v FROM stream_x WHERE v < 0").rows.at(0)[0],
-            query::Value{std::int64_t{-9'007'199'254'740'993}});
+            series::Value{std::int64_t{-9'007'199'254'740'993}});
 }
 
 TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
@@ -179,7 +179,7 @@ TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
   // file's offset only up to the sixth reading.
   ASSERT_TRUE(test::eventually([&] { return (*database)->position("file")->offset > 30; }));
   EXPECT_EQ(*(*database)->position("file"), (SourcePosition{60, 6}));
-  EXPECT_EQ(query("SELECT count(*) FROM stream_air").rows[0][0], query::Value{std::int64_t{6}});
+  EXPECT_EQ(query("SELECT count(*) FROM stream_air").rows[0][0], series::Value{std::int64_t{6}});
   database->reset();
   database = open();
   EXPECT_EQ(*(*database)->position("file"), (SourcePosition{70, 7}));
@@ -203,7 +203,7 @@ TEST_F(DatabaseTest, AnInvalidAppendFailsAndStoresNothing) {
   EXPECT_EQ((*database)->append(kAir, std::move(huge)).error().code, Errc::too_large);
   ASSERT_TRUE((*database)->flush(10s).ok());
   EXPECT_EQ(query("SELECT ifnull(sum(readings), 0) FROM segments").rows[0][0],
-            query::Value{std::int64_t{0}});
+            series::Value{std::int64_t{0}});
 }
 
 // The test machine has a correct clock, so readings stamped with the uptime soon get their UTC
@@ -217,8 +217,8 @@ TEST_F(DatabaseTest, ReadingsSinceBootGetTheirUtcAndKeepTheirOrder) {
     const query::Table table = query(
         "SELECT time > 1700000000000000, temperature FROM stream_air"
         " ORDER BY seq, temperature LIMIT 3");
-    return table.rows.size() == 3 && table.rows[0][0] == query::Value{std::int64_t{1}} &&
-           table.rows[2][0] == query::Value{std::int64_t{1}};
+    return table.rows.size() == 3 && table.rows[0][0] == series::Value{std::int64_t{1}} &&
+           table.rows[2][0] == series::Value{std::int64_t{1}};
   }));
 }
 

@@ -94,10 +94,11 @@ class LogStoreTest : public testing::Test {
     EXPECT_TRUE(outcomes.ok()) << outcomes.error().message();
     return outcomes.ok() ? outcomes->front() : WriteOutcome{};
   }
-  static std::vector<std::vector<query::Value>> ask(const LogStore& store, const std::string& sql) {
+  static std::vector<std::vector<series::Value>> ask(const LogStore& store,
+                                                     const std::string& sql) {
     const auto table = query::Reader::open(store.options().path)->query(sql);
     EXPECT_TRUE(table.ok()) << table.error().message();
-    return table.ok() ? table->rows : std::vector<std::vector<query::Value>>{};
+    return table.ok() ? table->rows : std::vector<std::vector<series::Value>>{};
   }
   static LogState state_of(LogStore& store, const LogId& id) {
     const LogStore::Contents contents = store.load().value();
@@ -277,8 +278,8 @@ TEST_F(LogStoreTest, TheBranchWithTheSmallerHashWinsInEitherOrder) {
   const auto kept = ask(late, "SELECT seq, body FROM forks ORDER BY seq");
   ASSERT_EQ(kept.size(), 2U);
   for (std::size_t i = 0; i < 2; ++i) {
-    EXPECT_EQ(kept[i][0], query::Value(static_cast<std::int64_t>(losing[i].info.first)));
-    EXPECT_EQ(kept[i][1], query::Value(*losing[i].bytes));
+    EXPECT_EQ(kept[i][0], series::Value(static_cast<std::int64_t>(losing[i].info.first)));
+    EXPECT_EQ(kept[i][1], series::Value(*losing[i].bytes));
   }
 }
 
@@ -301,7 +302,7 @@ TEST_F(LogStoreTest, EvidenceOfForksIsBounded) {
   EXPECT_EQ(commit_one(store, segment(winner, 8, 10)).kind, WriteOutcome::Kind::won);
   const auto kept = ask(store, "SELECT seq FROM forks WHERE seq > 1");
   ASSERT_EQ(kept.size(), 1U);
-  EXPECT_EQ(kept[0][0], query::Value(std::int64_t{8}));
+  EXPECT_EQ(kept[0][0], series::Value(std::int64_t{8}));
   const WriteOutcome fork = commit_one(store, segment(loser, 8, 9));
   EXPECT_EQ(fork.kind, WriteOutcome::Kind::fork);
   EXPECT_TRUE(fork.known);

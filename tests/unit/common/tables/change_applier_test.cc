@@ -7,7 +7,7 @@
 #include "tests/unit/common/tables/replica.h"
 #include "tests/vectors/golden.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using fixture::kNow;
@@ -278,4 +278,4 @@ TEST(AgreedTable, IsCompactedTogetherWithOrdinaryTables) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

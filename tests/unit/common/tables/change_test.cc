@@ -7,7 +7,7 @@
 #include "tests/unit/common/tables/replica.h"
 #include "tests/vectors/golden.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 constexpr UtcMicros kTime = 1'700'000'000'000'000;
@@ -154,4 +154,4 @@ TEST(Change, ASnapshotCannotBeginAfterItsEnd) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

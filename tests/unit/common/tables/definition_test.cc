@@ -5,7 +5,7 @@
 #include "common/tables/parse_definitions.h"
 #include "tests/unit/common/tables/replica.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 Result<std::vector<Definition>> parse_with_shelf(std::string_view sql) {
@@ -117,4 +117,4 @@ TEST(Definition, ComesBackFromItsBytes) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -11,7 +11,7 @@
 
 #include "tests/unit/common/tables/replica.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using fixture::kNow;
@@ -284,4 +284,4 @@ TEST(Merge, AStateComesBackFromItsBytes) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -9,7 +9,7 @@
 #include "common/tables/tables.h"
 #include "tests/support/temp_dir.h"
 
-namespace dunlin::table::fixture {
+namespace dunlin::tables::fixture {
 
 inline constexpr UtcMicros kNow = 1'700'000'000'000'000;
 
@@ -125,4 +125,4 @@ inline void exchange(const std::vector<Replica*>& replicas) {
   }
 }
 
-}  // namespace dunlin::table::fixture
+}  // namespace dunlin::tables::fixture

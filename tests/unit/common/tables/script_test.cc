@@ -3,7 +3,7 @@
 #include "common/tables/operator_mark.h"
 #include "tests/unit/common/tables/replica.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using fixture::exchange;
@@ -366,4 +366,4 @@ TEST_F(Scripts, RefusesWithTheReasonAndWritesNothing) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -16,7 +16,7 @@
 
 #include "tests/unit/common/tables/replica.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using storage::Connection;
@@ -191,4 +191,4 @@ TEST(Statements, SqllogictestFilesAnswerAsInPlainSqlite) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

@@ -8,7 +8,7 @@
 #include "tests/unit/common/tables/replica.h"
 #include "tests/vectors/golden.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using fixture::exchange;
@@ -573,4 +573,4 @@ TEST_F(TablesTest, ALongBacklogLetsOthersWrite) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

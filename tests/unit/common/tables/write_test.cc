@@ -4,7 +4,7 @@
 
 #include "tests/unit/common/tables/replica.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using fixture::kNow;
@@ -246,4 +246,4 @@ TEST_F(WriteTest, ACheckOfAnotherNodeRunsUnderTheLimitsOfAWrite) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

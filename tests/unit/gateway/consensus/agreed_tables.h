@@ -7,9 +7,9 @@
 namespace dunlin::gateway {
 
 // A gateway's tables with the agreed table `locks`. The test takes the place of etcd.
-class AgreedTables : public table::fixture::Replica {
+class AgreedTables : public tables::fixture::Replica {
  public:
-  explicit AgreedTables(std::uint8_t number) : Replica(number, table::Role::gateway) {
+  explicit AgreedTables(std::uint8_t number) : Replica(number, tables::Role::gateway) {
     decide(
         "CREATE TABLE locks(name TEXT PRIMARY KEY, owner TEXT UNIQUE, n INTEGER CHECK(n >= 0))"
         " MERGE agreed");
@@ -20,13 +20,13 @@ class AgreedTables : public table::fixture::Replica {
     return propose(tables(), {sql}, revision_ + 1, false);
   }
   // Applies a change as if etcd had shown it.
-  void adopt(const table::Change& change) {
+  void adopt(const tables::Change& change) {
     std::size_t taken = 0;
     keep(copy().adopt({&change, 1}, taken));
   }
   // Makes a write with the next revision. The first one has the revision 2.
-  table::Change decide(const std::string& sql) {
-    const table::Change change = proposal(sql).value().change;
+  tables::Change decide(const std::string& sql) {
+    const tables::Change change = proposal(sql).value().change;
     revision_ += 1;
     adopt(change);
     return change;

@@ -84,7 +84,7 @@ class LedgerTest : public testing::Test {
  protected:
   // Returns a write of the row with this key.
   static Decision write_of(std::uint64_t revision, std::int64_t key) {
-    const table::Change::Row row{.generation = 2 * revision + 1, .key = {key}};
+    const tables::Change::Row row{.generation = 2 * revision + 1, .key = {key}};
     return {{revision, static_cast<std::uint64_t>(key), "7"},
             {.time = 1, .parts = {{.table = 5, .rows = {row}}}}};
   }
@@ -127,8 +127,8 @@ TEST_F(LedgerTest, AHeadFromAnotherHistoryGetsNoChangesButTheWholeState) {
   const Ledger::News news = south_.news_since(write_of(1, 11).head).value();
   EXPECT_FALSE(news.changes);
   std::vector<std::uint64_t> revisions;
-  const auto take = [&](const std::vector<table::Change>& page) {
-    for (const table::Change& change : page)
+  const auto take = [&](const std::vector<tables::Change>& page) {
+    for (const tables::Change& change : page)
       revisions.push_back(change.parts.at(0).rows.at(0).generation / 2);
     return Result<void>();
   };

@@ -11,7 +11,7 @@ class LocalCopyTest : public testing::Test {
   LocalCopyTest() { south_.pull(north_); }
 
   AgreedTables north_{1}, south_{2};
-  const table::Change door_ = north_.decide("INSERT INTO locks(name, n) VALUES('door', 1)");
+  const tables::Change door_ = north_.decide("INSERT INTO locks(name, n) VALUES('door', 1)");
 };
 
 TEST_F(LocalCopyTest, ARowFromALogIsMissingUntilEtcdShowsIt) {
@@ -38,7 +38,7 @@ TEST_F(LocalCopyTest, AnOlderStateInEtcdConfirmsNothing) {
 TEST_F(LocalCopyTest, RecoveryWritesDefinitionsAndThenRowsWithANewRevision) {
   LocalCopy& copy = south_.copy();
   ASSERT_TRUE(copy.begin_check(true).ok());
-  const table::Change definitions = copy.snapshot_of_missing(50).value();
+  const tables::Change definitions = copy.snapshot_of_missing(50).value();
   EXPECT_TRUE(definitions.parts.empty());
   south_.adopt(definitions);
   south_.adopt(copy.snapshot_of_missing(51).value());
@@ -47,7 +47,7 @@ TEST_F(LocalCopyTest, RecoveryWritesDefinitionsAndThenRowsWithANewRevision) {
 }
 
 TEST_F(LocalCopyTest, EtcdCannotWriteAnOrdinaryTable) {
-  table::Change forged = door_;
+  tables::Change forged = door_;
   forged.parts[0].table = south_.tables().store().schema().find_name("kv")->id;
   std::size_t taken = 0;
   EXPECT_EQ(south_.copy().adopt({&forged, 1}, taken).error().code, Errc::malformed);

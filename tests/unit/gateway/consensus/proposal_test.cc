@@ -31,7 +31,7 @@ TEST_F(ProposalTest, AConflictCarriesThePresentRow) {
   EXPECT_EQ(refusal("DELETE FROM locks WHERE name = 'gate' IF REVISION 2").payload,
             R"({"present":null})");
   const Error taken = refusal("INSERT INTO locks(name) VALUES('door')");
-  EXPECT_EQ(taken.reason, table::kDuplicateKey);
+  EXPECT_EQ(taken.reason, tables::kDuplicateKey);
   EXPECT_EQ(taken.payload, kDoor);
 }
 

@@ -142,7 +142,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
     if (left == 0) open_as_gateway();
   }
 
-  static std::string text_of(const query::Value& value) {
+  static std::string text_of(const series::Value& value) {
     if (const auto* text = std::get_if<std::string>(&value)) return *text;
     if (const auto* number = std::get_if<std::int64_t>(&value)) return std::to_string(*number);
     const auto* real = std::get_if<double>(&value);
@@ -157,9 +157,9 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
       std::string& line = lines.emplace_back();
       for (int i = 0; i < sqlite3_column_count(row->raw()); ++i) {
         const int type = sqlite3_column_type(row->raw(), i);
-        line += text_of(type == SQLITE_NULL      ? query::Value()
-                        : type == SQLITE_TEXT    ? query::Value(std::string(row->text(i)))
-                        : type == SQLITE_INTEGER ? query::Value(row->integer(i))
+        line += text_of(type == SQLITE_NULL      ? series::Value()
+                        : type == SQLITE_TEXT    ? series::Value(std::string(row->text(i)))
+                        : type == SQLITE_INTEGER ? series::Value(row->integer(i))
                                                  : sqlite3_column_double(row->raw(), i)) +
                 "|";
       }
@@ -169,9 +169,9 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
   static std::vector<std::string> lines_of(const Result<query::Table>& table) {
     if (!table.ok()) return {table.error().message()};
     std::vector<std::string> lines;
-    for (const std::vector<query::Value>& row : table->rows) {
+    for (const std::vector<series::Value>& row : table->rows) {
       std::string& line = lines.emplace_back();
-      for (const query::Value& value : row) line += text_of(value) + "|";
+      for (const series::Value& value : row) line += text_of(value) + "|";
     }
     return lines;
   }

@@ -18,8 +18,8 @@
 namespace dunlin::gateway::history {
 namespace {
 
-using query::kDayMicros;
-using query::kHourMicros;
+using series::kDayMicros;
+using series::kHourMicros;
 using std::chrono::seconds;
 using storage::fleet::FleetTest;
 using storage::fleet::Origin;

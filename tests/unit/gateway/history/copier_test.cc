@@ -88,7 +88,7 @@ struct CopyingGateway {
 class CopierTest : public testing::Test {
  protected:
   static constexpr Seq kEntries = 48;
-  static constexpr UtcMicros kFirstHour = 472'224 * query::kHourMicros;
+  static constexpr UtcMicros kFirstHour = 472'224 * series::kHourMicros;
 
   // Each entry has an hour of two rooms, in 8 kB.
   CopierTest() : origin_(device_.store, 7) {
@@ -104,7 +104,7 @@ class CopierTest : public testing::Test {
   }
   void write(std::int64_t first) {
     for (std::int64_t hour = first - 1; hour < std::int64_t{kEntries}; ++hour) {
-      Samples samples{1, {}, kFirstHour + hour * query::kHourMicros, Rows(3)};
+      Samples samples{1, {}, kFirstHour + hour * series::kHourMicros, Rows(3)};
       for (std::int64_t row = 0; row < 1000; ++row) {
         samples.rows.begin_row(samples.base + row * 3'000'000);
         samples.rows.add_integer(hour * 1000 + row);
@@ -171,7 +171,7 @@ class CopierTest : public testing::Test {
   IntervalSet released(CopyingGateway& gateway) const {
     return gateway.store.state(log())->released();
   }
-  static UtcMicros end_of_hour(int hour) { return kFirstHour + hour * query::kHourMicros - 1; }
+  static UtcMicros end_of_hour(int hour) { return kFirstHour + hour * series::kHourMicros - 1; }
 
   CopyingGateway device_{9}, old_{1}, new_{2};
   storage::fleet::Origin origin_;
@@ -348,7 +348,7 @@ TEST_F(CopierTest, RollupsThatOverlapInPartNeverCountTwice) {
 
 TEST_F(CopierTest, FollowersLearnOfACopy) {
   join();
-  query::Follower follower = *query::Follower::open(new_.store.options().path);
+  series::Follower follower = *series::Follower::open(new_.store.options().path);
   must(follower.poll());
   pass();
   EXPECT_EQ(follower.poll()->size(), 1U);

@@ -72,10 +72,10 @@ class CorrectedReadings : public storage::fleet::FleetTest {
   Result<query::Preview> try_correct(const std::string& sql, bool standing = false) {
     DUNLIN_ASSIGN(auto request, query::correction_in_sql(reader(), sql, {}));
     if (!request) return {Errc::not_found, "not a stream"};
-    if (standing) request->correction.action = query::Correction::Action::rename_tag;
+    if (standing) request->correction.action = series::Correction::Action::rename_tag;
     request->correction.time = kStart + (static_cast<std::int64_t>(written_) + 1) * 1000 - skew_;
     DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader(), *request));
-    const query::Correction& made = preview.correction;
+    const series::Correction& made = preview.correction;
     DUNLIN_TRY(record(made.action_name(), "[\"" + made.streams.at(0) + "\"]", made.details()));
     return preview;
   }
@@ -427,7 +427,7 @@ class RolledUpPoints : public CorrectedReadings {
       const auto preview = query::preview_correction(reader(), request);
       ASSERT_FALSE(preview.ok());
       EXPECT_THAT(preview.error().context, HasSubstr("other writes"));
-      query::Correction elsewhere;
+      series::Correction elsewhere;
       elsewhere.entries = request.correction.entries;
       ASSERT_TRUE(record("delete", R"(["air"])", elsewhere.details()).ok());
       EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
@@ -545,7 +545,7 @@ TEST_F(RolledUpPoints, WarnIfTheWriteThatGotThemDeletedIsWithdrawn) {
   correct("DELETE FROM air WHERE a > 100");
   expire();
   EXPECT_THAT(warnings(), ElementsAre());
-  query::Correction withdrawal;
+  series::Correction withdrawal;
   withdrawal.entries[origin_.log()].insert(Interval{written_, written_});
   ASSERT_TRUE(record("delete", R"(["air"])", withdrawal.details()).ok());
   EXPECT_THAT(warnings(), ElementsAre(HasSubstr("cannot follow")));
@@ -555,7 +555,8 @@ TEST_F(RolledUpPoints, WarnIfAnotherGatewayAcceptsACondition) {
   define(true);
   write({{kMidnight, "hall", 1}});
   deliver();
-  const query::Correction elsewhere = try_correct("DELETE FROM air WHERE a = 1").value().correction;
+  const series::Correction elsewhere =
+      try_correct("DELETE FROM air WHERE a = 1").value().correction;
   undo(1);
   expire();
   ASSERT_TRUE(record("delete", R"(["air"])", elsewhere.details()).ok());
@@ -660,10 +661,10 @@ TEST_F(CorrectedReadings, RenamesJoinHistoriesAndCoverLaterReadings) {
   EXPECT_EQ(correct("ALTER TABLE luft RENAME TO air"), 1);
   correct("ALTER TABLE air RENAME t TO a");
   EXPECT_EQ(correct("ALTER TABLE air RENAME b TO a"), 1);
-  const auto tail = *query::Tail::open(path_, "air");
+  const auto tail = *series::Tail::open(path_, "air");
   write({{kMidnight + 3, "flur", {}, 8}}, 3);
   deliver();
-  const std::vector<query::Reading> fresh = *tail->next();
+  const std::vector<series::Reading> fresh = *tail->next();
   ASSERT_EQ(fresh.size(), 1);
   EXPECT_EQ(tags_text(fresh[0].tags), "room=hall, site=home");
   EXPECT_THAT(fresh[0].fields, ElementsAre(std::pair<std::string, SqlValue>("a", std::int64_t{8})));
@@ -758,8 +759,8 @@ TEST_F(CorrectedReadings, AnUndoMustNotChangeWhatALaterCorrectionSelects) {
   write({{kStart, "hall", 20}});
   deliver();
   const auto dependent = [&](std::size_t of) {
-    const query::Corrections all = *query::read_corrections(tables_, "main");
-    const query::Correction* const found = query::dependent_of(all.at(of - 1), all);
+    const series::Corrections all = *series::read_corrections(tables_, "main");
+    const series::Correction* const found = query::dependent_of(all.at(of - 1), all);
     return found == nullptr ? "none" : found->id;
   };
   correct("UPDATE air SET room = 'lobby' WHERE room = 'hall'", true);
@@ -805,7 +806,7 @@ TEST_F(CorrectedReadings, ACorrectionThatFailsForALateReadingLeavesItAndWarns) {
           << table;
     }
   }
-  EXPECT_NE(query::correction_failure("1"), "");
+  EXPECT_NE(series::correction_failure("1"), "");
   expire();
   EXPECT_THAT(values(), ElementsAre());
 }
@@ -815,7 +816,7 @@ TEST_F(CorrectedReadings, RollupsThatWereNotCheckedRefuseTheRequest) {
   write({{kMidnight, "hall", 1}, {kMidnight + kSecond, "hall", 2}});
   deliver();
   pack();
-  const auto use_up_time = [](query::Snapshot& context) {
+  const auto use_up_time = [](series::Snapshot& context) {
     context.expired = [] { return true; };
     return Result<void>();
   };

@@ -327,7 +327,7 @@ class Lifetime : public testing::TestWithParam<bool> {
                      : "DELETE FROM " + stream) +
         where(made.room, made.times) +
         (made.above < 0 ? "" : " AND v > " + std::to_string(made.above));
-    query::Correction checked;
+    series::Correction checked;
     for (Gateway& gateway : gateways_) {
       query::Reader reader = *query::Reader::open(gateway.path);
       query::CorrectionRequest request = **query::correction_in_sql(reader, sql, {});
@@ -367,7 +367,7 @@ class Lifetime : public testing::TestWithParam<bool> {
     std::map<LogId, Revoke::End> ends;
     for (const Changes& each : changes_) {
       const SegmentInfo& info = each.segments.at(0).info;
-      if (info.log.node == devices_[1].key->node() && query::micros_of(info.hlc_last) < from)
+      if (info.log.node == devices_[1].key->node() && series::micros_of(info.hlc_last) < from)
         ends[info.log] = {info.log.epoch, info.log.track, info.last, info.after};
     }
     Revoke revocation{devices_[1].key->node(), {}};

@@ -11,7 +11,7 @@ using std::chrono::days;
 
 std::string raw_of(const RetentionRules& rules, const char* stream,
                    std::optional<std::string_view> database = "", Track track = kSamplesTrack) {
-  return query::keep_text(rules.keep(stream, database, track).raw);
+  return series::keep_text(rules.keep(stream, database, track).raw);
 }
 
 TEST(RetentionRules, ASpecialCaseWinsAndElseTheLongerRule) {
@@ -74,7 +74,7 @@ TEST(RetentionRules, WritesWaitForTheTablesOnlyIfAPolicyRedirectsThem) {
   const std::string log = folder.file("log.db");
   auto db = storage::Connection::open(log, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE).value();
   ASSERT_TRUE(db.execute("CREATE TABLE meta(key PRIMARY KEY, value)").ok());
-  query::RetentionWatch watch(log);
+  series::RetentionWatch watch(log);
   EXPECT_TRUE(watch.get_policies().ok());
   ASSERT_TRUE(watch.note_redirection().ok());
   EXPECT_EQ(watch.get_policies().error().code, Errc::backpressure);

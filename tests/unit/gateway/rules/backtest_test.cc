@@ -11,7 +11,7 @@
 #include "gateway/rules/device_rules.h"
 #include "tests/unit/agent/manage/managed_device.h"
 
-namespace dunlin::rules {
+namespace dunlin::gateway {
 namespace {
 
 class RandomRules : public agent::ManagedDevice, public testing::WithParamInterface<unsigned> {
@@ -31,7 +31,9 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
   };
 
   static UtcMicros at(int second) { return kEarliestPlausibleUtc + second * UtcMicros{1'000'000}; }
-  static std::string key_of(int room) { return series_key({{"room", std::to_string(room)}}); }
+  static std::string key_of(int room) {
+    return rules::series_key({{"room", std::to_string(room)}});
+  }
   int below(int limit) { return static_cast<int>(random_() % static_cast<unsigned>(limit)); }
 
   Formula formula(int depth) {
@@ -57,7 +59,7 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
       if (below(2) == 0) rule.until = formula(1);
       const std::string text = rule.fires.text + " for " + std::to_string(rule.hold) + "s" +
                                (rule.until ? " until " + rule.until->text : "");
-      if (!Condition::parse(text).ok() || !rules_.emplace(text, rule).second) continue;
+      if (!rules::Condition::parse(text).ok() || !rules_.emplace(text, rule).second) continue;
       desired_.state.rules.push_back({"r" + std::to_string(rules_.size()), text, ""});
     }
   }
@@ -104,7 +106,7 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
                         "",
                         {{name, std::int64_t{*value}}},
                         static_cast<std::uint64_t>(at(second) / 1000) << 16,
-                        tags_of_series(key_of(room))});
+                        rules::tags_of_series(key_of(room))});
   }
 
   query::Reader reader() {
@@ -115,10 +117,10 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
 
   void restart_agent(bool crashes) {
     reader();  // flushes without the agent's short timeout
-    const SavedStates before = read_state_file(folder_.file("data")).value();
+    const rules::SavedStates before = rules::read_state_file(folder_.file("data")).value();
     agent_.reset();
     if (crashes) {
-      ASSERT_TRUE(write_state_file(folder_.file("data"), before).ok());
+      ASSERT_TRUE(rules::write_state_file(folder_.file("data"), before).ok());
     }
     agent_.emplace(*device_, [this] { return now_; }).desire(desired_);
   }
@@ -136,22 +138,22 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
     catch_up_gateway();
   }
   void catch_up_gateway() {
-    std::map<std::string, CatchUp> requests;
+    std::map<std::string, rules::CatchUp> requests;
     gateway_.request_stored(device_->database().node_id(), {}, requests);
     query::Reader stored = reader();
     for (auto& [text, request] : requests) {
       request.now = now_.utc;
-      ASSERT_TRUE(catch_up(stored, request).ok());
+      ASSERT_TRUE(rules::catch_up(stored, request).ok());
     }
   }
 
   void check_gateway(int second) {
     for (const auto& [text, rule] : rules_) {
-      SeriesStates states = gateway_.alert_states(text);
+      rules::SeriesStates states = gateway_.alert_states(text);
       for (int room = 0; room < kRooms; ++room) {
         SCOPED_TRACE(text + " in room " + std::to_string(room) + " at " + std::to_string(second));
         const Spans wanted = expected(rule, room, second);
-        const Episode& last = states[key_of(room)].episode;
+        const rules::Episode& last = states[key_of(room)].episode;
         ASSERT_EQ(last.count, std::ssize(wanted));
         if (wanted.empty()) continue;
         ASSERT_EQ(std::pair(last.began, last.ended), wanted.back());
@@ -204,8 +206,8 @@ class RandomRules : public agent::ManagedDevice, public testing::WithParamInterf
   Moment now_;
   std::optional<agent::Rules> agent_;
   gateway::DeviceRules gateway_;
-  std::vector<query::Reading> backlog_;
-  SavedStates saved_;
+  std::vector<series::Reading> backlog_;
+  rules::SavedStates saved_;
 };
 
 TEST_P(RandomRules, ACorrectionLosesNoEpisodeOfUntestedReadings) {
@@ -226,7 +228,7 @@ TEST_P(RandomRules, ACorrectionLosesNoEpisodeOfUntestedReadings) {
   catch_up_gateway();
   for (int room = 0; room < kRooms; ++room) {
     const Spans wanted = expected(rules_[text], room, kSeconds - 1);
-    const Episode last = gateway_.alert_states(text)[key_of(room)].episode;
+    const rules::Episode last = gateway_.alert_states(text)[key_of(room)].episode;
     EXPECT_EQ(std::pair(last.began, last.ended),
               wanted.empty() ? Spans::value_type() : wanted.back());
   }
@@ -245,18 +247,20 @@ TEST_P(RandomRules, AllHostsGiveTheEpisodesOfAPlainModel) {
   query::Reader stored = reader();
   std::size_t episodes = 0;
   for (const auto& [text, rule] : rules_) {
-    const Condition condition = Condition::parse(text).value();
+    const rules::Condition condition = rules::Condition::parse(text).value();
     std::map<std::string, Spans> of_backtest;
-    const auto keep = [&](const SeriesId& id, const std::string&, const PastEpisode& episode) {
+    const auto keep = [&](const rules::SeriesId& id, const std::string&,
+                          const PastEpisode& episode) {
       of_backtest[id.key].emplace_back(episode.began, episode.ended);
     };
     ASSERT_TRUE(backtest(stored, {condition, at(0), at(kSeconds)}, {}, keep).ok());
     const auto whole = std::exchange(of_backtest, {});
     ASSERT_TRUE(backtest(stored, {condition, at(kSeconds / 2), at(kSeconds)}, {}, keep).ok());
     auto of_second_half = std::exchange(of_backtest, whole);
-    Engine added_now(condition, at(kSeconds), {});
+    rules::Engine added_now(condition, at(kSeconds), {});
     ASSERT_TRUE(
-        catch_up(stored, {{{device_->database().node_id(), {&added_now}}}, at(kSeconds)}).ok());
+        rules::catch_up(stored, {{{device_->database().node_id(), {&added_now}}}, at(kSeconds)})
+            .ok());
     added_now.advance(at(kSeconds));
     for (int room = 0; room < kRooms; ++room) {
       SCOPED_TRACE(text + " in room " + std::to_string(room));
@@ -267,7 +271,7 @@ TEST_P(RandomRules, AllHostsGiveTheEpisodesOfAPlainModel) {
                   return span.second == 0 || span.second >= at(kSeconds / 2);
                 }));
       EXPECT_EQ(of_agent[text][key_of(room)], wanted);
-      const Series& series = added_now.series()[key_of(room)];
+      const rules::Series& series = added_now.series()[key_of(room)];
       EXPECT_EQ(series.firing(), !wanted.empty() && wanted.back().second == 0);
       EXPECT_EQ(series.alert.episode.count, series.firing() ? 1 : 0);
       episodes += wanted.size();
@@ -279,4 +283,4 @@ TEST_P(RandomRules, AllHostsGiveTheEpisodesOfAPlainModel) {
 INSTANTIATE_TEST_SUITE_P(Seed, RandomRules, testing::Range(0U, 3U));
 
 }  // namespace
-}  // namespace dunlin::rules
+}  // namespace dunlin::gateway

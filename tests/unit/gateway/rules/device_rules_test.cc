@@ -65,7 +65,7 @@ TEST_F(GatewayRules, AWordAmongNumbersIsASignOfLifeOnlyOfTheStream) {
     follow(subject + " missing for 10m");
     arrives(1, 1, 9);
     for (int minute = 2; minute <= 30; ++minute) {
-      query::Reading word{at(minute).utc, "air", "", "", {{"t", std::string("n/a")}}};
+      series::Reading word{at(minute).utc, "air", "", "", {{"t", std::string("n/a")}}};
       word.words = {"t"};
       evaluator_.take(word, at(minute));
       state(minute);
@@ -167,7 +167,7 @@ TEST_F(GatewayRules, DoesNotMissTheSeriesOfImportedHistory) {
   follow("air missing for 10m");
   arrives_from("hall", 1000, 0);
   point_arrives(1000, 1, 0);
-  query::Reading row{at(1).utc, "air", "", "", {{"t", 0.0}}};
+  series::Reading row{at(1).utc, "air", "", "", {{"t", 0.0}}};
   row.logged = static_cast<std::uint64_t>(at(1000).utc / 1000) << 16;
   row.tags = {{"room", "attic"}};
   row.imported = true;

@@ -19,7 +19,7 @@ class SeriesLimitTest : public testing::Test {
     EXPECT_EQ(limit_->maintain(folder_.path(), (20'000 + day) * kUtcDay), "");
   }
   bool admit(const std::string& stream, const Tags& tags, std::uint8_t device = 0) {
-    query::Catalog::Log log{.name = "north"};
+    series::Catalog::Log log{.name = "north"};
     log.log.node.bytes[0] = device;
     return limit_->admit(log, stream, tags, tags_json(tags));
   }

@@ -15,17 +15,17 @@ namespace {
 
 constexpr std::int64_t kTime = 1'740'830'400'123'456;  // 2025-03-01T12:00:00.123456Z
 
-std::string logfmt(log::Fields fields) {
+std::string logfmt(telemetry::Fields fields) {
   const std::string line =
-      log::format_line(log::Format::logfmt, kTime, log::Level::warn, "e", fields);
+      telemetry::format_line(telemetry::Format::logfmt, kTime, telemetry::Level::warn, "e", fields);
   const std::string start = "time=2025-03-01T12:00:00.123Z level=warn event=e";
   EXPECT_EQ(line.substr(0, start.size()), start);
   return line.size() > start.size() ? line.substr(start.size() + 1) : "";
 }
 
 std::string json_text(std::string_view text) {
-  const std::string line =
-      log::format_line(log::Format::json, kTime, log::Level::info, "e", {{"v", text}});
+  const std::string line = telemetry::format_line(telemetry::Format::json, kTime,
+                                                  telemetry::Level::info, "e", {{"v", text}});
   return nlohmann::json::parse(line).at("v");  // throws, and so fails, on invalid UTF-8
 }
 
@@ -56,15 +56,16 @@ TEST(Log, WritesEveryKindOfValue) {
 TEST(Log, JsonIsValidAndExact) {
   const double nan = std::numeric_limits<double>::quiet_NaN();
   const double infinity = std::numeric_limits<double>::infinity();
-  EXPECT_EQ(log::format_line(log::Format::json, kTime, log::Level::error, "broker_lost",
+  EXPECT_EQ(
+      telemetry::format_line(telemetry::Format::json, kTime, telemetry::Level::error, "broker_lost",
                              {{"n", -3},
                               {"x", 0.1},
                               {"ok", false},
                               {"nan", nan},
                               {"inf", -infinity},
                               {"t", "a\"b\\c\nd"}}),
-            R"({"time":"2025-03-01T12:00:00.123Z","level":"error","event":"broker_lost","n":-3,)"
-            R"("x":0.1,"ok":false,"nan":"nan","inf":"-inf","t":"a\"b\\c\nd"})");
+      R"({"time":"2025-03-01T12:00:00.123Z","level":"error","event":"broker_lost","n":-3,)"
+      R"("x":0.1,"ok":false,"nan":"nan","inf":"-inf","t":"a\"b\\c\nd"})");
 }
 
 TEST(Log, InvalidUtf8BecomesTheReplacementCharacter) {
@@ -84,33 +85,34 @@ TEST(Log, InvalidUtf8BecomesTheReplacementCharacter) {
 }
 
 TEST(Log, CutsLongTextBetweenCharacters) {
-  EXPECT_EQ(json_text(std::string(log::kTextMax, 'x')), std::string(log::kTextMax, 'x'));
-  EXPECT_EQ(json_text(std::string(10'000, 'x')), std::string(log::kTextMax, 'x') + "...");
+  EXPECT_EQ(json_text(std::string(telemetry::kTextMax, 'x')),
+            std::string(telemetry::kTextMax, 'x'));
+  EXPECT_EQ(json_text(std::string(10'000, 'x')), std::string(telemetry::kTextMax, 'x') + "...");
   std::string euros = "x";
   while (euros.size() < 10'000) euros += "\xe2\x82\xac";
   const std::string cut = json_text(euros);
   EXPECT_EQ(cut.find("\xef\xbf\xbd"), std::string::npos);
-  EXPECT_LE(cut.size(), log::kTextMax + 3);
+  EXPECT_LE(cut.size(), telemetry::kTextMax + 3);
 }
 
 TEST(Log, ParsesNamesOfLevelsAndFormats) {
-  EXPECT_EQ(log::level_from("debug"), log::Level::debug);
-  EXPECT_EQ(log::level_from("error"), log::Level::error);
-  EXPECT_FALSE(log::level_from("loud"));
-  EXPECT_EQ(log::format_from("json"), log::Format::json);
-  EXPECT_FALSE(log::format_from("xml"));
+  EXPECT_EQ(telemetry::level_from("debug"), telemetry::Level::debug);
+  EXPECT_EQ(telemetry::level_from("error"), telemetry::Level::error);
+  EXPECT_FALSE(telemetry::level_from("loud"));
+  EXPECT_EQ(telemetry::format_from("json"), telemetry::Format::json);
+  EXPECT_FALSE(telemetry::format_from("xml"));
 }
 
 // Sends log lines through a pipe while the object lives.
 class Captured {
  public:
   Captured() {
-    if (::pipe(fds_.data()) == 0) log::set_output(fds_[1]);
+    if (::pipe(fds_.data()) == 0) telemetry::set_output(fds_[1]);
   }
   ~Captured() {
-    log::set_output(STDERR_FILENO);
-    log::set_level(log::Level::info);
-    log::set_format(log::Format::logfmt);
+    telemetry::set_output(STDERR_FILENO);
+    telemetry::set_level(telemetry::Level::info);
+    telemetry::set_format(telemetry::Format::logfmt);
     ::close(fds_[0]);
     if (fds_[1] >= 0) ::close(fds_[1]);
   }
@@ -129,7 +131,7 @@ class Captured {
     EXPECT_EQ(::read(fds_[0], part.data(), bytes), static_cast<ssize_t>(bytes));
   }
   void end() {
-    log::set_output(STDERR_FILENO);
+    telemetry::set_output(STDERR_FILENO);
     ::close(fds_[1]);
     fds_[1] = -1;
   }
@@ -140,14 +142,14 @@ class Captured {
 
 TEST(Log, LevelsSwitchLive) {
   Captured captured;
-  log::debug("hidden");
-  log::info("shown", {{"n", 1}});
-  log::set_level(log::Level::error);
-  EXPECT_FALSE(log::enabled(log::Level::warn));
-  log::warn("hidden");
-  log::set_level(log::Level::debug);
-  log::set_format(log::Format::json);
-  log::debug("shown_too");
+  telemetry::debug("hidden");
+  telemetry::info("shown", {{"n", 1}});
+  telemetry::set_level(telemetry::Level::error);
+  EXPECT_FALSE(telemetry::enabled(telemetry::Level::warn));
+  telemetry::warn("hidden");
+  telemetry::set_level(telemetry::Level::debug);
+  telemetry::set_format(telemetry::Format::json);
+  telemetry::debug("shown_too");
   captured.end();
   const std::string text = captured.read_to_end();
   EXPECT_EQ(text.find("hidden"), std::string::npos);
@@ -159,7 +161,7 @@ TEST(Log, LevelsSwitchLive) {
 
 TEST(Log, LinesOfManyThreadsNeverMix) {
   Captured captured;
-  log::set_format(log::Format::json);
+  telemetry::set_format(telemetry::Format::json);
   std::string text;
   std::thread reader([&] { text = captured.read_to_end(); });
   std::vector<std::thread> writers;
@@ -168,7 +170,7 @@ TEST(Log, LinesOfManyThreadsNeverMix) {
       const std::string filler(2'000, static_cast<char>('a' + t));
       for (int i = 0; i < 100; ++i) {
         // The line is longer than PIPE_BUF, so the kernel need not write it atomically.
-        log::info("line", {{"a", filler}, {"b", filler}, {"c", filler}});
+        telemetry::info("line", {{"a", filler}, {"b", filler}, {"c", filler}});
       }
     });
   }
@@ -191,9 +193,10 @@ TEST(Log, LinesOfManyThreadsNeverMix) {
 TEST(Log, ABlockedOutputDoesNotBlockTheProgram) {
   Captured captured;
   const std::string filler(1'000, 'x');
-  for (int i = 0; i < 200; ++i) log::info("line", {{"filler", filler}});  // a pipe holds 64 KiB
+  for (int i = 0; i < 200; ++i)
+    telemetry::info("line", {{"filler", filler}});  // a pipe holds 64 KiB
   captured.drop(16 * 1024);
-  log::info("awake");
+  telemetry::info("awake");
   captured.end();
   const std::string text = captured.read_to_end();
   EXPECT_NE(text.find("event=log_lines_lost lines=1"), std::string::npos);
@@ -201,11 +204,11 @@ TEST(Log, ABlockedOutputDoesNotBlockTheProgram) {
 }
 
 TEST(Log, AnOutputThatIsGoneIsNoError) {
-  log::set_output(-1);
+  telemetry::set_output(-1);
   errno = 7;
-  log::error("nobody_reads_this");
+  telemetry::error("nobody_reads_this");
   EXPECT_EQ(errno, 7);
-  log::set_output(STDERR_FILENO);
+  telemetry::set_output(STDERR_FILENO);
 }
 
 }  // namespace

@@ -56,7 +56,7 @@ class InfluxQl : public storage::fleet::FleetTest {
     query::Reader reader = *query::Reader::open(path_);
     Writer out({.csv = true, .epoch = 1'000'000'000});
     const Request request{database, "", (kStart + 30 * kDay) * 1000, own_->node(), &created_};
-    const auto answer = [&](query::Snapshot& context) -> Result<void> {
+    const auto answer = [&](series::Snapshot& context) -> Result<void> {
       run(*statements, request, context, out);
       return {};
     };

@@ -1,6 +1,7 @@
 #include "common/series/corrections/replacements.h"
 
 #include <gtest/gtest.h>
+#include "common/query/series_names.h"
 
 namespace dunlin::query {
 namespace {

@@ -6,8 +6,8 @@
 namespace dunlin::storage::fleet {
 namespace {
 
-using query::FollowedLog;
-using query::Follower;
+using series::FollowedLog;
+using series::Follower;
 
 class FollowerTest : public FleetTest {
  protected:

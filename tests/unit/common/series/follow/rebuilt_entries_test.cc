@@ -12,7 +12,7 @@ namespace {
 
 class TruncatedLog : public FleetTest {
  protected:
-  static constexpr UtcMicros kHour = query::kHourMicros, kBegin = kStart / kHour * kHour;
+  static constexpr UtcMicros kHour = series::kHourMicros, kBegin = kStart / kHour * kHour;
   using Intervals = std::vector<Interval>;
 
   TruncatedLog() : origin_(*store_, 7) {
@@ -40,17 +40,17 @@ class TruncatedLog : public FleetTest {
 
   // Returns a line for each reading that a new follower finds.
   std::multiset<std::string> followed(IntervalSet taken, std::size_t bytes_max) {
-    query::Follower follower =
-        *query::Follower::open(path_, query::Follower::Logs::readings, bytes_max);
-    const query::FollowedLog log = follower.poll()->at(0);
+    series::Follower follower =
+        *series::Follower::open(path_, series::Follower::Logs::readings, bytes_max);
+    const series::FollowedLog log = follower.poll()->at(0);
     const auto catalog = *follower.catalog();
     std::multiset<std::string> lines;
     while (const auto segment = follower.next(log, taken).value()) {
       taken.insert(segment->fresh);
       const std::vector<Entry> entries = *segment->entries();
-      query::SegmentRows rows;
+      series::SegmentRows rows;
       EXPECT_TRUE(rows.decode(*segment, *catalog->find(log.log), {.rows = true}).ok());
-      for (const query::SegmentRows::Part& part : rows.parts()) {
+      for (const series::SegmentRows::Part& part : rows.parts()) {
         for (std::size_t at = part.begin; at < part.end && segment->fresh.contains(part.seq);
              ++at) {
           std::ostringstream line;
@@ -66,9 +66,9 @@ class TruncatedLog : public FleetTest {
   }
 
   // An archive with the readings of add_hour() for the hours 0 and 1.
-  query::Archive::Answer ask(const query::Archive::Question& question) {
+  series::Archive::Answer ask(const series::Archive::Question& question) {
     asked_ += 1;
-    query::Archive::Answer answer{.failure = failure_};
+    series::Archive::Answer answer{.failure = failure_};
     answer.whole[origin_.log()].insert(archived_);
     for (Seq seq = archived_.first; seq <= archived_.last && failure_.empty(); ++seq) {
       const UtcMicros time = kBegin + static_cast<UtcMicros>(seq - 1) * 60 * kSecond;
@@ -131,16 +131,16 @@ TEST_F(TruncatedLog, AFollowerFindsTheSameReadingsWithAnyMemory) {
 
 TEST_F(TruncatedLog, TailGetsEntriesThatCameAndWentBetweenTwoPolls) {
   add_hour(0);
-  const auto tail = *query::Tail::open(path_, "air");
+  const auto tail = *series::Tail::open(path_, "air");
   add_hour(1);
-  const std::vector<query::Reading> readings = *tail->next();
+  const std::vector<series::Reading> readings = *tail->next();
   ASSERT_EQ(readings.size(), 60U);
   EXPECT_EQ(readings[0].time, SqlValue(kBegin + kHour));
   EXPECT_TRUE(tail->next()->empty());
 }
 
 TEST_F(TruncatedLog, TailNamesTheStreamsWhoseReadingsItHasMissed) {
-  const auto air = *query::Tail::open(path_, "air"), soil = *query::Tail::open(path_, "soil");
+  const auto air = *series::Tail::open(path_, "air"), soil = *series::Tail::open(path_, "soil");
   add_hour(0);
   ASSERT_TRUE(test::roll_up_until(*store_).ok());
   EXPECT_TRUE(air->next()->empty() && soil->next()->empty());

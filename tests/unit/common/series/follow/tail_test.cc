@@ -14,11 +14,11 @@ class TailTest : public FleetTest {
     origin_.append({integers(stream, {{kStart, {value}}})});
   }
   // Returns the streams and values of all new readings.
-  static std::string news(query::Tail& tail) {
+  static std::string news(series::Tail& tail) {
     std::string text;
     do {
-      const std::vector<query::Reading> readings = tail.next().value();
-      for (const query::Reading& each : readings)
+      const std::vector<series::Reading> readings = tail.next().value();
+      for (const series::Reading& each : readings)
         text += each.stream + "=" + query::plain_text(each.fields.at(0).second) + " ";
     } while (tail.has_more());
     return text;
@@ -30,7 +30,7 @@ class TailTest : public FleetTest {
 TEST_F(TailTest, ReturnsLateReadingsOnceAndSkipsStoredOnes) {
   for (int value = 1; value <= 4; ++value) add(1, value);
   origin_.store(2, 2);
-  const auto tail = query::Tail::open(path_, "").value();
+  const auto tail = series::Tail::open(path_, "").value();
   EXPECT_EQ(news(*tail), "");
   origin_.store(4, 4);
   EXPECT_EQ(news(*tail), "air=4 ");
@@ -41,7 +41,7 @@ TEST_F(TailTest, ReturnsLateReadingsOnceAndSkipsStoredOnes) {
 
 TEST_F(TailTest, KeepsTheDigitsOfALongIntegerAmongDecimals) {
   origin_.define(2, 1, {"meter", {{"v", FieldType::decimal, "", 1}}});
-  const auto tail = query::Tail::open(path_, "").value();
+  const auto tail = series::Tail::open(path_, "").value();
   add(2, 90'071'992'547'409'930);
   origin_.flush();
   EXPECT_EQ(news(*tail), "meter=9007199254740993 ");
@@ -49,7 +49,7 @@ TEST_F(TailTest, KeepsTheDigitsOfALongIntegerAmongDecimals) {
 
 TEST_F(TailTest, KeepsTheReadingsOfANodeUntilItIsSelectedOrSkipped) {
   const std::set<NodeId> node{origin_.log().node};
-  const auto tail = query::Tail::open(path_, "").value();
+  const auto tail = series::Tail::open(path_, "").value();
   const auto read_after_skips = [&](int skips) {
     tail->select({});
     add(1, skips);
@@ -68,7 +68,7 @@ TEST_F(TailTest, KeepsTheReadingsOfANodeUntilItIsSelectedOrSkipped) {
 TEST_F(TailTest, ReadsALogThatBeganWhileItsNodeWasNotSelected) {
   Origin other{*store_, 8};
   other.define(1, 1, {"soil", {{"t", FieldType::int64}}});
-  const auto tail = query::Tail::open(path_, "").value();
+  const auto tail = series::Tail::open(path_, "").value();
   tail->select({other.log().node});
   other.append({integers(1, {{kStart, {1}}})});
   other.flush();
@@ -85,7 +85,7 @@ TEST_F(TailTest, ReadsALogThatBeganWhileItsNodeWasNotSelected) {
 }
 
 TEST_F(TailTest, WaitsForTheDefinitionOfTheChosenStream) {
-  const auto tail = query::Tail::open(path_, "soil").value();
+  const auto tail = series::Tail::open(path_, "soil").value();
   add(1, 1);
   add(2, 2);
   origin_.flush();

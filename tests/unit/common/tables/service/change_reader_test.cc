@@ -7,7 +7,7 @@
 
 #include "tests/unit/common/tables/replica.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using fixture::kNow;
@@ -164,4 +164,4 @@ TEST_F(ChangeReaderTest, KnowsTheTables) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

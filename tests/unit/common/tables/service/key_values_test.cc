@@ -6,7 +6,7 @@
 
 #include "tests/support/table_node.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using Names = std::vector<std::string>;
@@ -103,4 +103,4 @@ TEST_F(KeyValuesTest, SaysThatTheNodeKeepsNoTables) {
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables

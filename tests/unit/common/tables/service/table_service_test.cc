@@ -14,7 +14,7 @@
 #include "tests/support/segment_maker.h"
 #include "tests/support/table_node.h"
 
-namespace dunlin::table {
+namespace dunlin::tables {
 namespace {
 
 using namespace std::chrono_literals;
@@ -35,7 +35,7 @@ class TableServiceTest : public testing::Test, protected test::TableNode {
       std::filesystem::remove(folder_.file("tables.db") + end);
   }
   SharedTables::Written write(const std::string& sql,
-                              const std::vector<query::Value>& values = {}) {
+                              const std::vector<series::Value>& values = {}) {
     const Result<SharedTables::Written> written = tables_->write(sql, values);
     EXPECT_TRUE(written.ok()) << written.error().message();
     return written.ok() ? *written : SharedTables::Written{};
@@ -191,7 +191,7 @@ TEST_F(TableServiceTest, AnotherProcessWritesThroughTheSocket) {
   EXPECT_EQ(written->entry, 2u);
   const auto refused = client_->write("INSERT INTO stock VALUES('nut')");
   EXPECT_EQ(refused.error().code, Errc::exists);
-  const std::vector<query::Value> values{"screw", std::int64_t{-1}, 0.5, Bytes{0, 1}, {}};
+  const std::vector<series::Value> values{"screw", std::int64_t{-1}, 0.5, Bytes{0, 1}, {}};
   EXPECT_TRUE(client_
                   ->write("INSERT INTO stock SELECT quote(?1) || typeof(?2) || ?2 || ?3 ||"
                           " quote(?4) || quote(?5)",
@@ -546,8 +546,8 @@ TEST_F(TableServiceTest, NoQueryOfReadingsAnswersBeforeTheCorrectionsAreKnown) {
   query::Reader reader = query::Reader::open(folder_.file("log.db")).value();
   const auto refuses = [&] {
     const auto table = reader.query("SELECT count(*) FROM samples", {}, {.time_max = 1ms});
-    const auto scanned = reader.scan(1ms, [](query::Snapshot&) { return Result<void>(); });
-    const bool refused = !table.ok() && table.error().reason == query::kCorrectionsPending;
+    const auto scanned = reader.scan(1ms, [](series::Snapshot&) { return Result<void>(); });
+    const bool refused = !table.ok() && table.error().reason == series::kCorrectionsPending;
     EXPECT_EQ(scanned.ok(), !refused);
     return refused;
   };
@@ -568,9 +568,9 @@ TEST_F(TableServiceTest, NoQueryOfReadingsAnswersBeforeTheCorrectionsAreKnown) {
   std::filesystem::rename(former, file);
   EXPECT_TRUE(refuses()) << "behind";
   start();
-  EXPECT_EQ(query::CorrectionWatch(folder_.file("log.db")).get(1min).value()->size(), 1U);
+  EXPECT_EQ(series::CorrectionWatch(folder_.file("log.db")).get(1min).value()->size(), 1U);
   EXPECT_FALSE(refuses());
 }
 
 }  // namespace
-}  // namespace dunlin::table
+}  // namespace dunlin::tables
