@@ -18,7 +18,7 @@ std::string_view first_line_of(std::string_view text) {
   return text;
 }
 
-std::string_view formats::without_blanks(std::string_view text) {
+std::string_view without_blanks(std::string_view text) {
   while (text.starts_with(' ') || text.starts_with('\t')) text.remove_prefix(1);
   return text;
 }
@@ -59,12 +59,11 @@ Result<std::size_t> split_point_line(std::string_view text, PointLine& out) {
   const auto from = [text](const char* place) {
     return text.substr(static_cast<std::size_t>(place - text.data()));
   };
-  std::string_view line =
-      formats::without_blanks(first_line_of(text));  // the rest of the present line
+  std::string_view line = without_blanks(first_line_of(text));  // the rest of the present line
   out.series = line.substr(0, find_unescaped(line, ' '));
   out.fields.clear();
   out.time.reset();
-  line = formats::without_blanks(line.substr(out.series.size()));
+  line = without_blanks(line.substr(out.series.size()));
   while (true) {
     const std::string_view key = line.substr(0, find_unescaped(line, '='));
     if (key.size() == line.size() || find_unescaped(key, ' ') < key.size() ||
@@ -82,7 +81,7 @@ Result<std::size_t> split_point_line(std::string_view text, PointLine& out) {
   }
   if (!line.empty() && line[0] != ' ') return {Errc::malformed, "text follows a closing quote"};
   const std::string_view behind = from(line.data() + line.size());
-  line = formats::without_blanks(line);
+  line = without_blanks(line);
   while (line.ends_with(' ')) line.remove_suffix(1);
   if (!line.empty()) out.time = formats::parse_integer(line);
   if (!line.empty() && !out.time)

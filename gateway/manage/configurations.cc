@@ -5,9 +5,9 @@
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/micro_devices.h"
 #include "common/inputs/settings_check.h"
 #include "common/query/output/format_table.h"
-#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/settings_check.h"
 
 namespace dunlin::gateway {
@@ -17,7 +17,7 @@ namespace {
 Result<SqlResult> configuration_of(const FleetView& view, const NodeId& id) {
   if (!view.devices.contains(id)) return {Errc::invalid_argument, "no device has this id"};
   const fleet::Device& device = view.devices.at(id);
-  if (is_micro(device)) return {Errc::invalid_argument, api::micro_lacks("settings")};
+  if (is_micro(device)) return {Errc::invalid_argument, fleet::micro_lacks("settings")};
   if (device.up && !device.managed)
     return {Errc::invalid_argument,
             "the device runs no dunlin-agent, or its configuration disables [manage]"};
@@ -107,7 +107,7 @@ Result<api::SettingsCheck::Warnings> check_settings(Controller& controller,
   api::SettingsCheck::Warnings warnings;
   if (micro > 0)
     warnings.push_back("this leaves out " + count_of(micro, "device") + ", because " +
-                       api::micro_lacks("settings"));
+                       fleet::micro_lacks("settings"));
   for (auto& [scope, groups] : by_scope) {
     if (groups.empty()) groups.try_emplace(inputs::KnownDevice());
     bool accepted = false;

@@ -6,9 +6,9 @@
 #include "common/base/telemetry/log.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_states.h"
+#include "common/fleet/micro_devices.h"
 #include "common/fleet/problems.h"
 #include "common/node/topics.h"
-#include "common/web/api/fleet/micro_devices.h"
 #include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {
@@ -53,7 +53,7 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
     if (fleet::inputs_announced(capability)) device.inputs = capability;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
-  if (is_micro(status)) device.version = api::kMicroVersion;
+  if (is_micro(status)) device.version = fleet::kMicroVersion;
   device.class_uncertified = status.certified_class == "";
   if (status.certified_class && !device.class_uncertified)
     device.device_class = *status.certified_class;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/web/api/fleet/micro_devices.h"
+#include "common/fleet/micro_devices.h"
 
 namespace dunlin::gateway {
 
@@ -43,8 +43,8 @@ void add_settings(const FleetView& view, const Device& device, UtcMicros now, Sq
     const SqlValue should = value_in(wanted.settings, key), has = value_in(running, key);
     std::string state = "applied", why;
     if (is_micro(device)) {
-      state = api::kUnsupported;
-      why = api::micro_lacks("settings");
+      state = fleet::kUnsupported;
+      why = fleet::micro_lacks("settings");
     } else if (should == has && report.state == "trying") {
       state = report.state;
       why = "the device keeps it once a gateway has answered";
@@ -105,8 +105,8 @@ Answer results_of(const FleetView& view, const http::Request& request, const Mom
     } else if (scope == scopes.end()) {
       continue;
     } else if (is_micro(device)) {
-      row[1] = api::kUnsupported;
-      row[2] = api::micro_lacks("commands");
+      row[1] = fleet::kUnsupported;
+      row[2] = fleet::micro_lacks("commands");
     } else if (now.utc >= expiries.at(*scope)) {
       row[1] = "expired";
       row[2] = "the device did not report before the command expired";
@@ -155,8 +155,8 @@ SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& roll
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
     if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
     if (is_micro(device)) {
-      out.rows.push_back({device.name, api::kUnsupported, std::int64_t{0},
-                          api::micro_lacks("updates"), node.to_string()});
+      out.rows.push_back({device.name, fleet::kUnsupported, std::int64_t{0},
+                          fleet::micro_lacks("updates"), node.to_string()});
       continue;
     }
     fleet::Progress progress = fleet::progress_of(rollout, device, now.mono);

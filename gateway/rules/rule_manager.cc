@@ -4,8 +4,8 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/micro_devices.h"
 #include "common/query/sql/samples_table.h"
-#include "common/web/api/fleet/micro_devices.h"
 #include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {
@@ -49,7 +49,7 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   std::string obstacle = managed.row.obstacle();
   if (said.state == rules::State::broken) obstacle = "the agent cannot read this condition";
   if (!device.version.empty() && !device.managed) obstacle = "the device accepts no rules";
-  if (is_micro(device)) obstacle = api::micro_lacks("rules of its own");
+  if (is_micro(device)) obstacle = fleet::micro_lacks("rules of its own");
   AlertInstance out{
       .device = device.name, .evaluator = "gateway", .heard = !device.version.empty()};
   if (runs) {

@@ -127,7 +127,7 @@ Result<void> set_value(const ModbusRegister& reg, std::span<const std::uint16_t>
       rows.set_real(0, field, value);
       return {};
     }
-    const auto mantissa = dunlin::to_mantissa(value, reg.field.decimals);
+    const auto mantissa = formats::to_mantissa(value, reg.field.decimals);
     if (!mantissa) return too_large;
     rows.set_integer(0, field, *mantissa);
     return {};

@@ -6,10 +6,10 @@
 #include "common/fleet/desired_state.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_states.h"
+#include "common/fleet/micro_devices.h"
 #include "common/fleet/report.h"
 #include "common/query/output/format_table.h"
 #include "common/series/corrections/replacements.h"
-#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/replaced_nodes.h"
 
@@ -82,7 +82,7 @@ http::Response list_devices(const feature::Context& context, const http::Request
         {node.node.to_string(), node.name, node.cell,
          class_of(node).empty() ? SqlValue() : SqlValue(class_of(node)),
          std::string(name_of(node.role)), std::string(name_of(node.state)), is_managed(node),
-         is_micro(node) ? SqlValue(std::string(api::kMicroVersion))
+         is_micro(node) ? SqlValue(std::string(fleet::kMicroVersion))
                         : capability_after(node, "dunlin/"),
          std::int64_t{node.last_seen}, sql_count(lag.entries),
          std::int64_t{lag.age / std::chrono::seconds(1)},
@@ -131,7 +131,7 @@ Result<SqlResult> reported_inputs(query::Reader& reader, const NodeStatus& node)
       if (const auto inputs = fleet::inputs_announced(capability)) return input_rows(*inputs, 0);
     }
   }
-  if (is_micro(node)) return {Errc::not_found, api::micro_lacks("inputs")};
+  if (is_micro(node)) return {Errc::not_found, fleet::micro_lacks("inputs")};
   return {Errc::not_found, "the node has not described its inputs"};
 }
 

@@ -4,8 +4,8 @@
 #include "common/base/time_parser.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/link_commands.h"
+#include "common/fleet/micro_devices.h"
 #include "common/series/rollups/withheld.h"
-#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/plan_endpoints.h"
 #include "common/web/api/request_body.h"
 #include "common/web/api/status/node_state.h"
@@ -87,7 +87,7 @@ Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& 
   if (device == report.nodes.end() || device->revoked)
     return {Errc::not_found, "this node knows no such device"};
   if (is_micro(*device))
-    return {Errc::invalid_argument, api::micro_lacks("fetching; it withholds no readings")};
+    return {Errc::invalid_argument, fleet::micro_lacks("fetching; it withholds no readings")};
   series::FetchEstimate estimate;
   reader.show_originals(false);
   DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](auto& samples) -> Result<void> {

@@ -8,11 +8,11 @@
 #include "common/core/log/field_metadata.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/fleet/link_commands.h"
+#include "common/fleet/micro_devices.h"
 #include "common/rules/condition.h"
 #include "common/security/keys.h"
 #include "common/series/corrections/replacements.h"
 #include "common/tables/access.h"
-#include "common/web/api/fleet/micro_devices.h"
 #include "common/web/api/fleet/settings_check.h"
 #include "common/web/api/request_body.h"
 #include "common/web/api/status/replaced_nodes.h"
@@ -60,7 +60,7 @@ Result<void> check_supported(const feature::Context& context,
     }
   }
   if (micro != named) return {};
-  return {Errc::invalid_argument, api::micro_lacks(wanted)};
+  return {Errc::invalid_argument, fleet::micro_lacks(wanted)};
 }
 
 SettingsCheck::Consent consent_in(Body& body) {
