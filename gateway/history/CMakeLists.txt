@@ -14,7 +14,7 @@ dunlin_library(gateway_history
     rollup_builder.cc rollups.cc
     scrubber.cc
     settle.cc
-    shares.cc
+    series_room.cc
     transfer.cc
     truncate.cc
     feature.cc

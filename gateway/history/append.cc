@@ -4,7 +4,7 @@
 
 #include "common/core/codec/segment_codec.h"
 #include "common/storage/row_values.h"
-#include "gateway/history/shares.h"
+#include "gateway/history/series_room.h"
 
 namespace dunlin::gateway::history {
 

@@ -20,7 +20,7 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values,
 // Sorts the rollups of a field, and joins those of one hour. The series has further values at most
 // within `others`, and no join reaches across these.
 std::vector<series::Rollup> join_rollups(std::vector<series::Rollup> rollups,
-                                         std::span<const TimeSpan> others);
+                                         std::span<const dunlin::TimeSpan> others);
 
 // Returns the hours that are cached beside the readings of a chunk, whose fields are all decoded.
 // Only counters get more than their totals.

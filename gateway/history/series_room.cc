@@ -1,4 +1,4 @@
-#include "gateway/history/shares.h"
+#include "gateway/history/series_room.h"
 
 #include "common/core/codec/entry_codec.h"
 #include "common/storage/row_values.h"
