@@ -489,7 +489,7 @@ class Planner {
     }
     const SqlOutline outline(sql);
     for (const Catalog::Stream& table : tables_) DUNLIN_TRY(check_case(outline, table));
-    return check_times(outline, read, {}, true);
+    return check_times(outline, read);
   }
 
   Result<void> split_condition() {

@@ -457,7 +457,7 @@ Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
            table == "nodes";
   };
   DUNLIN_TRY(check_case(outline, *catalog, is_ordinary));
-  if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters));
+  if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters, &context.read_set));
   return statement;
 }
 

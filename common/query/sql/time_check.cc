@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/base/text.h"
-#include "common/query/series_names.h"
 #include "common/series/datum.h"
 
 namespace dunlin::query {
@@ -15,8 +14,8 @@ namespace {
 class TimeCheck {
  public:
   TimeCheck(const SqlOutline& outline, std::span<const ReadColumn> columns,
-            std::span<const SqlValue> parameters, bool strict)
-      : strict_(strict), sql_(outline), size_(outline.words.size()) {
+            std::span<const SqlValue> parameters, ReadSet* read_set)
+      : read_set_(read_set), sql_(outline), size_(outline.words.size()) {
     for (const ReadColumn& column : columns) {
       columns_[lower(column.name)][column.table] =
           column.holds == ReadColumn::Holds::time           ? Type::time
@@ -283,9 +282,10 @@ class TimeCheck {
     }
   }
 
-  // Refuses a likely mistake in a correction. `example` ends the sentence.
+  // Warns a query of a likely mistake, and refuses a correction. `example` ends the sentence.
   Result<void> suspect(const std::string& sentence, const std::string& example) const {
-    if (strict_) return {Errc::invalid_argument, sentence + " " + example};
+    if (read_set_ == nullptr) return {Errc::invalid_argument, sentence + " " + example};
+    read_set_->warn(Warning::Code::incomplete, sentence, example);
     return {};
   }
 
@@ -375,8 +375,15 @@ class TimeCheck {
       return {Errc::invalid_argument,
               "time is a number of microseconds, so write CAST(" + spelled(right) + " AS INTEGER)"};
     // Beside anything but the column itself, such a number may be a duration.
-    const bool is_stamped = strict_ && other == Type::stamp && is_column(left, time.end) &&
+    const bool is_stamped = other == Type::stamp && is_column(left, time.end) &&
                             sql_.words[time.end - 1].text == "time";
+    if (is_stamped && time.type == Type::time && read_set_ != nullptr) {
+      read_set_->warn(
+          Warning::Code::incomplete,
+          "time is a number of microseconds, so the query means 1970 or the far future with",
+          spelled(right));
+      return {};
+    }
     if ((other != Type::seconds && !is_stamped) || time.type != Type::time) return {};
     return {Errc::invalid_argument,
             "time is a number of microseconds, and " + spelled(right) +
@@ -450,7 +457,7 @@ class TimeCheck {
     return compare(left, at);
   }
 
-  const bool strict_;
+  ReadSet* const read_set_;
   const SqlOutline& sql_;
   const std::size_t size_;
   std::map<std::string, std::map<std::string, Type>> columns_;  // by name and table
@@ -472,8 +479,8 @@ Error text_is_no_time(const std::string& expression) {
 }
 
 Result<void> check_times(const SqlOutline& outline, std::span<const ReadColumn> columns,
-                         std::span<const SqlValue> parameters, bool strict) {
-  return TimeCheck(outline, columns, parameters, strict).run();
+                         std::span<const SqlValue> parameters, ReadSet* read_set) {
+  return TimeCheck(outline, columns, parameters, read_set).run();
 }
 
 Result<void> check_time_bound(sqlite3_value* bound) {

@@ -4,7 +4,9 @@
 
 #include <span>
 
+#include "common/query/series_names.h"
 #include "common/query/sql/statement.h"
+#include "common/series/warnings/read_set.h"
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
@@ -17,9 +19,9 @@ namespace dunlin::query {
 // Refuses SQL that compares a time with a text or with seconds, or passes it to a date function of
 // SQLite, or that takes a field of texts for numbers.
 // Follows aliases, subqueries and parameters. Accepts an operand whose type it cannot tell.
-// With `strict`, which is for corrections, also refuses likely mistakes, such as a time in 1970.
+// A number that looks like another unit may mean 1970, so with `read_set` it only gets a warning.
 Result<void> check_times(const SqlOutline& outline, std::span<const ReadColumn> columns,
-                         std::span<const SqlValue> parameters = {}, bool strict = false);
+                         std::span<const SqlValue> parameters = {}, ReadSet* read_set = nullptr);
 
 // Refuses a text as the bound of a scan, for operands whose type shows only while a query runs.
 Result<void> check_time_bound(sqlite3_value* bound);
