@@ -29,9 +29,7 @@ const std::vector<Field>& FieldKinds::declared_by(const std::string& node) {
   for (const Catalog::Shape* const shape : known->first) {
     for (const Field& field : shape->fields) {
       const Field*& best = counting[field.name];
-      // A missing kind or unit overrules no other.
-      if (best == nullptr ||
-          (best->kind == FieldKind::unknown && (field.kind != best->kind || best->unit.empty())))
+      if (best == nullptr || (best->kind == FieldKind::unknown && field.kind != best->kind))
         best = &field;
     }
   }

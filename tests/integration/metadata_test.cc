@@ -91,7 +91,7 @@ TEST(FieldMetadata, OneTokenChangesNothingForAnother) {
   write(second, "bearing");
   const std::string answer = gateway.get("/v1/series" + first + "&stream=mast&values=auto").body;
   EXPECT_THAT(answer, testing::ContainsRegex(R"("bearing",190.*"heading".*"circular_mean")"));
-  EXPECT_THAT(answer, HasSubstr("Set the kind of bearing"));
+  EXPECT_THAT(answer, testing::Not(HasSubstr("warnings"))) << "a missing unit disagrees with none";
   EXPECT_THAT(gateway.get("/v1/fields" + first).body, HasSubstr(R"("deg","",)"));
 }
 
