@@ -140,7 +140,7 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
               HasSubstr("the import doubles"));
   EXPECT_EQ(sh(setup + R"sh(dunlin token revoke mast; url=$http; write "p=$w")sh"),
             "Revoked the token mast.\n401 ");
-  EXPECT_THAT(sh("dunlin status"), HasSubstr("1 write from this machine"));
+  EXPECT_THAT(sh("dunlin doctor"), HasSubstr("1 write from this machine"));
   folder_.write("seen.log", gateway_.log());
   EXPECT_EQ(sh("grep -rlF -f w -f r -e hunter2 -D skip seen.log copy " + data), "exit 1");
 }
@@ -216,7 +216,7 @@ TEST_F(CommandLine, AnAppendedReadingSurvivesACrashAndIsExported) {
   ASSERT_TRUE(
       prints(R"sh(echo "SELECT stream, value FROM latest('*', 't')" | dunlin sql --format csv)sh",
              "air,-1.*soil,7"));
-  ASSERT_TRUE(prints("dunlin reading export air | wc -l", "type of ok.\n4\n"));
+  ASSERT_TRUE(prints("dunlin reading export air | wc -l", "type of ok. .approximate.\n4\n"));
   EXPECT_EQ(sh("dunlin reading export air --from '2026-01-01 10:30' --to 2026-01-02 | tr -d '\\r'"),
             "time,name,t,note,n,ok\n2026-01-01T10:30:00.000000Z,agent,22.5,,,\n");
   EXPECT_EQ(sh("dunlin reading export air --to '2026-01-01 10:01' --format line"),

@@ -153,7 +153,7 @@ TEST_F(FleetStatusTest, ANodeIsOfflineUnlessSomeGatewayHearsIt) {
 TEST_F(FleetStatusTest, ASleepingDeviceIsWellAndReducedReadingsAreANotice) {
   add(PeerState::asleep).silence_max = 1h;
   report_.nodes[1].logs.push_back({.reduced_readings = 7});
-  EXPECT_THAT(codes(), ElementsAre("reduced"));
+  EXPECT_THAT(codes("notices"), ElementsAre("lost"));
   EXPECT_EQ(status()["reporting"], 1);
   EXPECT_EQ(status()["nodes"][1][4], "ok");
   EXPECT_EQ(status()["nodes"][1][6], 3600);
