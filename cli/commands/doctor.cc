@@ -36,8 +36,8 @@ ReadConfig read_config_as(const std::string& path, Role role) {
   daemon::NodeConfig config = daemon::read_node_config(document->root(), role);
   if (role == Role::agent) (void)agent::read_agent_config(document->root());
   if (role == Role::gateway) (void)inputs::read_inputs(document->root());
-  // Only `dunlin-gateway check` looks into these sections, because this program has no libcurl.
-  for (const char* const section : {"channel", "sink", "consensus"})
+  // Only `dunlin-gateway check` looks into these sections, because this program lacks their code.
+  for (const char* const section : {"channel", "sink", "consensus", "backup", "quota"})
     if (role == Role::gateway) (void)document->root().has(section);
   return {std::move(config), document->errors()};
 }
@@ -72,6 +72,7 @@ class Examination {
     check_disk();
     check_certificate();
     while (!problems_.empty()) say_problem("node", problems_.begin()->first);
+    for (const json& each : notices_) say("node", "notice", each.at("cause"), each.at("advice"));
   }
 
  private:
@@ -119,6 +120,7 @@ class Examination {
     ahead_seconds_ = (status.at("time_us").get<double>() - static_cast<double>(utc_now())) / 1e6;
     for (const json& problem : status.at("problems"))
       problems_.emplace(problem.at("code"), problem);
+    notices_ = status.value("notices", json::array());
     DUNLIN_ASSIGN(const json nodes, client->ask("/v1/nodes" + only));
     self_ = nodes.at("nodes").at(0);
     alone_ = !fleet.value("has_broker", true);
@@ -273,10 +275,11 @@ class Examination {
 
   const Target& node_;
   SqlResult& findings_;
-  std::optional<daemon::NodeConfig> config_;   // set if the file is valid
-  bool alone_ = false;                         // the node has no broker
-  json self_;                                  // the running node's entry in /v1/nodes
-  std::multimap<std::string, json> problems_;  // problems not printed yet, by code
+  std::optional<daemon::NodeConfig> config_;  // set if the file is valid
+  bool alone_ = false;                        // the node has no broker
+  json self_;                                 // the running node's entry in /v1/nodes
+  std::multimap<std::string, json> problems_;
+  json notices_;  // problems not printed yet, by code
   double ahead_seconds_ = 0;
   bool stopped_ = false, connected_ = false, has_gateway_ = false;
 };

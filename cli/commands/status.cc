@@ -42,6 +42,20 @@ std::string headline_of(const json& status) {
                                       (attention == 1 ? " needs" : " need") + " attention.");
 }
 
+// A shell has no page for the events, so name the few that explain missing readings.
+std::string events_text(const json& status) {
+  constexpr int kShownMax = 3;
+  std::string text;
+  int count = 0;
+  for (const json& each : status.value("notices", json::array())) {
+    if ((each.at("code") == "lost" || each.at("code") == "sensor_silent") && ++count <= kShownMax)
+      text += "  " + query::printable(each.at("name")) + ": " + query::printable(each.at("cause")) +
+              "\n";
+  }
+  if (count > kShownMax) text += "  --json lists more.\n";
+  return text.empty() ? "" : "\nFrom the events:\n" + text;
+}
+
 Result<int> print_status(const NodeArguments& args) {
   DUNLIN_ASSIGN(const json status, report_of(args, "status"));
   if (args.format == "json") {
@@ -62,6 +76,7 @@ Result<int> print_status(const NodeArguments& args) {
   const std::int64_t more =
       status.at("problems_total").get<std::int64_t>() - std::ssize(status.at("problems"));
   if (more > 0) text += "\nThis list leaves out " + count_of(more, "less urgent problem") + ".\n";
+  text += events_text(status);
   if (const json room = status.value("storage", json::object());
       room.value("days_left", json()) > 0)
     text += std::string("\nAt the present rate, ") +

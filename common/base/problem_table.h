@@ -10,7 +10,7 @@ namespace dunlin {
 struct ProblemKind {
   std::string_view code;
   Problem::Severity severity;
-  std::string_view advice;             // the status replaces NODE_ID by the id of the node
+  std::string_view advice;             // api::problems_of() fills in NODE_ID
   std::string_view micro_advice = {};  // replaces `advice` for a microcontroller
 };
 
@@ -34,8 +34,8 @@ inline constexpr ProblemKind kRows[] = {
      "Check the disk. If it is sound, stop the node and delete tables.db. The node rebuilds that "
      "file."},
     {"broker_not_connected", critical,
-     "Check that the broker runs, and that it admits this node. Devices keep their readings "
-     "meanwhile."},
+     "Check that the broker runs, and that it admits this node. Devices keep their readings while "
+     "they have room."},
     {"consensus_halted", critical,
      "Start all gateways, and then run `dunlin sql \"CONSENSUS RECOVER\"` on one."},
     {"rule_firing", critical,
@@ -57,7 +57,7 @@ inline constexpr ProblemKind kRows[] = {
     {"offline", warning,
      "Check its power and its network. It sends its stored readings when it returns."},
     {"behind", warning,
-     "A slow link catches up by itself. If a whole cell is behind, check the broker.",
+     "A slow link catches up by itself. Otherwise check the broker, and the device's quota.",
      "Keep the device connected until it has caught up. A gap that remains closes only from "
      "another gateway or a newer backup. See `dunlin fleet gaps`."},
     {"not_acknowledged", warning,
@@ -73,7 +73,8 @@ inline constexpr ProblemKind kRows[] = {
     {"version_mismatch", warning,
      "Run the same version of Dunlin on both nodes. The guide \"Operate\" describes upgrades."},
     {"input_failing", warning,
-     "Check that its source works, and compare the source with the settings of the input."},
+     "Check that its source or broker works, and compare the source with the settings of the "
+     "input."},
     {"bad_configuration", warning,
      "Correct the node's configuration, and reload it. `dunlin doctor` checks it."},
     {"reported", warning, "Run `dunlin doctor` on the node.",
@@ -147,6 +148,7 @@ inline constexpr ProblemKind kRows[] = {
     // Data.
     {"lines_refused", warning,
      "Check what the client sends. The other lines of its requests are stored."},
+    {"readings_refused", warning, "Compare what the source sends with the settings of its input."},
     {"too_many_series", warning,
      "If that tag does not name a sensor, store it as a field, or leave it out."},
     {"readings_repeated", warning, "Find the copies, and delete them by their epoch."},
@@ -166,7 +168,7 @@ inline constexpr ProblemKind kRows[] = {
     {"forked", notice,
      "Check its data from around the restore. If nobody restored or copied its database, revoke "
      "the node."},
-    {"readings_refused", notice, "Compare what the source sends with the settings of its input."},
+    {"points_split", notice, "Write all fields of such a point again in one line."},
     {"times_uncertain", notice,
      "Let the sensors send their time in UTC, and set `time` in the [[input]]."},
     {"sensor_silent", notice,

@@ -14,6 +14,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/text.h"
+#include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
@@ -97,7 +98,7 @@ Rows without_unfit(const StreamSchema& schema, const Rows& rows, const std::stri
 }
 
 // Calls `append`, and again without the fields for which the log has no room. Then `dropped` has
-// the reason `fields_dropped`, and marks them in a payload like the log's (replication/origin.cc).
+// the reason `fields_dropped`, and marks them in a payload like the log's (origin/origin.cc).
 // If no row is left, that error is also returned.
 Result<void> append_what_fits(
     const StreamSchema& schema, const Rows& rows, Result<void>& dropped,
@@ -204,7 +205,7 @@ class Sampler::Runner final : public InputSink {
     return config::without_secrets(text, settings_);
   }
   // Notes an error for problem().
-  void note(const std::string& error);
+  void note(const std::string& error, Errc code);
   bool hangs() const { return timeout_ && !storing_ && Clock::now() - since_ > *timeout_; }
   bool fails() const {
     const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
@@ -241,13 +242,15 @@ class Sampler::Runner final : public InputSink {
   // replace them, because each change of a problem costs a message to the gateways.
   std::string first_error_, present_error_;
   std::string last_error_;
+  Recurrence bad_data_;  // of what the input could not parse or store
   Clock::time_point last_error_at_;
   // When the input started again after a failure. Empty once it has stored a reading.
   std::optional<Clock::time_point> retried_at_;
   std::uint64_t errors_in_a_row_ = 0;
   std::uint64_t out_of_range_ = 0;
   std::string first_out_of_range_;
-  std::string doubt_;  // why readings may have wrong times
+  Recurrence only_out_of_range_;  // since the latest stored reading
+  std::string doubt_;             // why readings may have wrong times
   Clock::time_point doubted_at_;
   std::uint64_t skipped_ = 0;  // readings that counted as copies, but may be new
   Clock::time_point skipped_at_;
@@ -355,6 +358,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
   since_ = Clock::now();
   if (result.ok()) {
     stored_at_ = since_;
+    only_out_of_range_ = {};
     retried_at_.reset();
     errors_in_a_row_ = 0;
     present_error_.clear();
@@ -401,6 +405,7 @@ void Sampler::Runner::discarded(const Discard& discard) {
                     {{"input", id_}, {"value", discard.text}, {"repeated", *repeated}});
   }
   const std::lock_guard lock(mutex_);
+  only_out_of_range_.add(steady_now().time_since_epoch());
   if (out_of_range_++ == 0) first_out_of_range_ = discard.text;
 }
 
@@ -421,7 +426,7 @@ bool Sampler::Runner::admits(const std::string& stream, bool quota_left) {
 
 void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
                               std::size_t readings) {
-  note(schema.name + ": " + error.context);
+  note(schema.name + ": " + error.context, error.code);
   const auto repeated = may_warn(schema.name, error);
   if (!repeated) return;
   telemetry::warn("readings_refused", {{"stream", schema.name},
@@ -438,7 +443,7 @@ std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, c
 void Sampler::Runner::report(const std::string& where, const Error& error, std::uint64_t times) {
   refused_ += times;
   const bool crowded = error.reason == kTooManyStreams;
-  if (!crowded) note(where == type_ ? error.context : where + ": " + error.context);
+  if (!crowded) note(where == type_ ? error.context : where + ": " + error.context, error.code);
   {
     const std::lock_guard lock(books_->mutex);
     books_->counts.errors[type_] += times;
@@ -450,7 +455,7 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
       node.count_refused(times);
       return Result<void>();
     };
-    if (!cut_off_) (void)gate_.try_use(count);
+    if (!cut_off_ && error.code != Errc::not_connected) (void)gate_.try_use(count);
   }
   if (const auto repeated = may_warn(source_of(where), error)) {
     telemetry::warn("input_malformed", {{"input", id_},
@@ -510,10 +515,16 @@ void Sampler::Runner::recovered() {
   present_error_.clear();
 }
 
-void Sampler::Runner::note(const std::string& error) {
+void Sampler::Runner::note(const std::string& error, Errc code) {
   const std::string what = redacted(error);
   const std::lock_guard lock(mutex_);
-  if (first_error_.empty()) first_error_ = what;
+  const bool is_of_data =
+      code == Errc::malformed || code == Errc::too_large || code == Errc::invalid_argument;
+  if (is_of_data) bad_data_.add(steady_now().time_since_epoch());
+  // A lost connection leaves nothing to tell once it is back.
+  if ((first_error_.empty() && code != Errc::not_connected) ||
+      (is_of_data && bad_data_.count() == 1))
+    first_error_ = what;
   last_error_ = what;
   last_error_at_ = Clock::now();
   if (errors_in_a_row_++ == 0) present_error_ = what;
@@ -533,9 +544,11 @@ std::optional<Problem> Sampler::Runner::problem() {
     return make_notice("sensor_silent", input + " has had no reading since it started.");
   }
   if (first_error_.empty()) return std::nullopt;
-  return make_notice(
-      "readings_refused",
-      input + " could not read or store everything. Its first error was: " + first_error_);
+  return notice_unless(
+      bad_data_.goes_on(steady_now().time_since_epoch()),
+      make_problem(
+          "readings_refused",
+          input + " could not read or store everything. Its first error was: " + first_error_));
 }
 
 fleet::InputState Sampler::Runner::state() {
@@ -581,10 +594,11 @@ void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
                    "`name`."}));
   }
   if (out_of_range_ == 0) return;
-  problems.push_back(make_notice(
-      "readings_refused", title() + " left out " + rough_count(out_of_range_) +
-                              (out_of_range_ == 1 ? " value" : " values") +
-                              " outside the valid range. The first: " + first_out_of_range_));
+  const std::string cause = title() + " left out " + rough_count(out_of_range_) +
+                            (out_of_range_ == 1 ? " value" : " values") +
+                            " outside the valid range. The first: " + first_out_of_range_;
+  problems.push_back(notice_unless(only_out_of_range_.goes_on(steady_now().time_since_epoch()),
+                                   make_problem("readings_refused", cause)));
 }
 
 std::optional<Clock::time_point> Sampler::Runner::stored_at() {

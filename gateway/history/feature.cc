@@ -73,10 +73,9 @@ class Compaction {
       context_.problems().set(
           "points",
           make_notice(
-              "readings_repeated",
+              "points_split",
               "Some points of " + foreign_text(stream) +
-                  " show as several rows, because separate writes have brought their fields.",
-              {.advice = "Write all their fields again in one line."}));
+                  " show as several rows, because separate writes have brought their fields."));
     };
     DUNLIN_ASSIGN(compactor_, history::Compactor::open(context_.log_path(), std::move(options)));
     return {};

@@ -374,6 +374,23 @@ def a_budget_is_raised(rig):
 
 # ---- readings ----
 
+@slow
+def bad_data_is_a_problem_while_it_goes_on(rig):
+    script = rig.folder / "sensors"
+    script.write_text("""echo '{"t": 20}'; echo '{"t": '""")
+    gate = Node(rig, "gateway", "gate", f"""[[input]]
+        type = "exec"
+        command = ["sh", "{script}"]
+        interval = "1s"
+        """).start()
+
+    def is_a(severity):
+        same("the severity", problem(gate, "readings_refused")["severity"], severity)
+    rig.eventually(is_a, "warning")
+    script.write_text("""echo '{"t": 20}'""")
+    rig.eventually(is_a, "notice")
+
+
 @test
 def a_refused_writer_gets_a_token(rig):
     gate = Node(rig, "gateway", "gate", "http.allow_loopback = false").start()
