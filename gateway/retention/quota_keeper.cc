@@ -26,7 +26,8 @@ Problem over_quota(const Writer& writer, double used, std::uint64_t bytes_per_da
       "over_quota",
       (is_device ? "The device" : "The token " + writer.token) + " has used " +
           std::to_string(percent) + " % of its quota, which is " +
-          std::to_string(bytes_per_day / 1000) + " kB a day for two weeks. At 100 %, " +
+          std::to_string(bytes_per_day / 1000) + " kB a day for two weeks. " +
+          (percent < 100 ? "At 100 %, " : "So ") +
           (is_device ? "further readings wait on the device." : "the gateway refuses its writes."),
       {.node = is_device ? std::optional(writer.node) : std::nullopt,
        .advice =
@@ -117,10 +118,10 @@ void QuotaKeeper::tick(std::uint64_t room) {
   const UtcMicros now = utc_now();
   quotas_.drain(bytes_per_day(room), Duration(now - std::exchange(drained_at_, now)));
   std::vector<Problem> problems;
-  for (const auto& [writer, used] : quotas_.beyond(kNearDays)) {
+  for (const auto& [writer, used] : quotas_.beyond(1)) {
     if (is_revoked(writer)) {
       quotas_.forget(writer);
-    } else {
+    } else if (used > kNearDays * static_cast<double>(bytes_per_day(room))) {
       problems.push_back(over_quota(writer, used, bytes_per_day(room)));
     }
   }
