@@ -48,7 +48,7 @@ struct Wire {
   std::function<std::size_t(std::span<char> room)> receive;
 };
 // Does the work of a Transport on a connection, which it uses up. `host` is the header Host.
-// Returns false if the answer is incomplete or malformed.
+// Returns false if the answer is malformed, or ends while `on_body` wants more.
 bool exchange(const Wire& wire, const std::string& host, const Request& request, Answer& answer,
               const std::function<bool()>& on_body);
 

@@ -62,8 +62,8 @@ class ChunkDecoder {
       line_ += bytes.substr(0, std::min(end, kChunkLineBytesMax - line_.size()));
       if (end == bytes.npos) break;
       bytes.remove_prefix(end + 1);
-      if (line_ == "0\r") return true;
       left_ = std::strtoul(line_.c_str(), nullptr, 16);  // 0 for the empty line after a chunk
+      if (left_ == 0 && line_.starts_with('0')) return true;
       line_.clear();
     }
     return false;
@@ -87,6 +87,10 @@ bool exchange(const Wire& wire, const std::string& host, const Request& request,
     if (answer.status == 0) {
       answer.body += bytes;
       take_head(answer);
+      while (answer.status / 100 == 1) {  // an interim answer of a proxy
+        answer = {.body = std::move(answer.body)};
+        take_head(answer);
+      }
       if (answer.status == 0 && answer.body.size() > kHeadBytesMax) break;
       if (answer.status == 0) continue;
       bytes = std::exchange(answer.body, {});
