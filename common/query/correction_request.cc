@@ -1085,7 +1085,7 @@ Result<void> check_undo(Reader& reader, const std::string& id) {
                "retention has deleted the original readings between " +
                    utc_second_text(lost.first) + " and " + utc_second_text(lost.last) +
                    ", so the correction " + id +
-                   " cannot be undone; a new correction can change values and names back",
+                   " cannot be undone; only a rename can be reversed, by another one",
                "retention"};
 }
 
