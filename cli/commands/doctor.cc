@@ -278,8 +278,8 @@ class Examination {
   std::optional<daemon::NodeConfig> config_;  // set if the file is valid
   bool alone_ = false;                        // the node has no broker
   json self_;                                 // the running node's entry in /v1/nodes
-  std::multimap<std::string, json> problems_;
-  json notices_;  // problems not printed yet, by code
+  std::multimap<std::string, json> problems_;  // problems not printed yet, by code
+  json notices_;
   double ahead_seconds_ = 0;
   bool stopped_ = false, connected_ = false, has_gateway_ = false;
 };

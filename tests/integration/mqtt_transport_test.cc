@@ -613,7 +613,7 @@ TEST(MqttTransportTls, TrustsItsAuthorityAndTheRightNameOnly) {
   EXPECT_EQ(system_store.connected(), 0);
 }
 
-TEST(MqttTransportTls, ReportsNoHandshakeWhileTheBrokerIsAway) {
+TEST(MqttTransportTls, NamesTheRefusalWhileTheBrokerIsAway) {
   TransportOptions options;
   options.url = "mqtts://127.0.0.1:1";  // another test may take a free port
   options.client_id = "a";
