@@ -126,6 +126,7 @@ std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
       return outline.words[at].text == table && outline.is(at + 1, "(");
     });
   };
+  const bool shows_words = std::ranges::count(outline.words, "stored", &storage::Word::text) > 0;
   std::vector<ReadColumn> columns;
   for (const auto& [schema, table, name] : reads) {
     if (schema == "temp") continue;
@@ -141,6 +142,13 @@ std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
     if (schema == "main" && stream != catalog.tables().end() && !has_arguments(column.table) &&
         std::ranges::any_of(stream->second.columns, is_text_field))
       column.holds = ReadColumn::Holds::text_field;
+    const auto is_number_field = [&column](const Catalog::Column& each) {
+      return each.name == column.name && !each.is_tag && each.has_numbers;
+    };
+    if (schema == "main" && stream != catalog.tables().end() &&
+        !(has_arguments(column.table) && shows_words) &&
+        std::ranges::any_of(stream->second.columns, is_number_field))
+      column.holds = ReadColumn::Holds::number_field;
     const char* type = nullptr;
     if (schema == "tables" &&
         sqlite3_table_column_metadata(db, "tables", table.c_str(), name.c_str(), &type, nullptr,
