@@ -319,7 +319,7 @@ class GatewayWithoutTokens(Version1Clients, Version2Clients, Server):
 
     def test_no_text_is_lost_unsaid(self):
         self.write(f'page n=1,html="{"x" * 20_000}"')
-        self.assertRegex(self.dunlin("status"), r'"html"\s+of\s+"page"')
+        self.assertRegex(self.dunlin("doctor"), r'"html"\s+of\s+"page"')
         alone = requests.post(f"{self.url}/write?db=a", f'page html="{"x" * 20_000}"')
         self.assertEqual(alone.status_code, 400)
 
