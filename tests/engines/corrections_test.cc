@@ -149,7 +149,7 @@ class CorrectedSink : public FedByGateway {
     EXPECT_EQ(charted(), "0 0 incomplete");
     ASSERT_TRUE(await_log("sink_not_corrected"));
     EXPECT_TRUE(eventually([&] { return !problems_of(*gateway_, "sink_not_corrected").empty(); }));
-    EXPECT_THAT(gateway_->dunlin({"status"}).text, HasSubstr("store cannot follow the correction"));
+    EXPECT_THAT(gateway_->dunlin({"doctor"}).text, HasSubstr("store cannot follow the correction"));
     EXPECT_THAT(gateway_->dunlin({"sink", "list"}).text, HasSubstr(hard));
     EXPECT_EQ(charted(), "0 0 incomplete");
     undo(*gateway_, hard);
