@@ -275,9 +275,9 @@ class Examination {
 
   const Target& node_;
   SqlResult& findings_;
-  std::optional<daemon::NodeConfig> config_;  // set if the file is valid
-  bool alone_ = false;                        // the node has no broker
-  json self_;                                 // the running node's entry in /v1/nodes
+  std::optional<daemon::NodeConfig> config_;   // set if the file is valid
+  bool alone_ = false;                         // the node has no broker
+  json self_;                                  // the running node's entry in /v1/nodes
   std::multimap<std::string, json> problems_;  // problems not printed yet, by code
   json notices_;
   double ahead_seconds_ = 0;
