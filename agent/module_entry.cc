@@ -2,6 +2,7 @@
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
+#include "common/base/wall_clock.h"
 
 extern "C" __attribute__((visibility("default")))
 const char* const dunlin_build[] = {dunlin::kVersion, dunlin::kRevision};
@@ -15,4 +16,9 @@ extern "C" __attribute__((visibility("default"))) void dunlin_configure_log(
 extern "C" __attribute__((visibility("default"))) void dunlin_use_budgets(
     dunlin::RequestBudget::Shared* of_program) {
   dunlin::RequestBudget::use(of_program);
+}
+
+extern "C" __attribute__((visibility("default"))) void dunlin_use_clock(
+    dunlin::UtcMicros (*of_program)()) {
+  dunlin::replace_utc_clock(of_program);
 }

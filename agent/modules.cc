@@ -9,6 +9,7 @@
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/log_modules.h"
 #include "common/base/version.h"
+#include "common/base/wall_clock.h"
 
 namespace dunlin::agent {
 
@@ -27,8 +28,9 @@ Result<void*> load(const std::string& module, const char* name) {
   const auto* const build = static_cast<const char* const*>(::dlsym(loaded, "dunlin_build"));
   void* const configure_log = ::dlsym(loaded, "dunlin_configure_log");
   void* const use_budgets = ::dlsym(loaded, "dunlin_use_budgets");
-  if (function == nullptr || use_budgets == nullptr || configure_log == nullptr ||
-      build == nullptr || std::string_view(build[0]) != kVersion ||
+  void* const use_clock = ::dlsym(loaded, "dunlin_use_clock");
+  if (function == nullptr || use_budgets == nullptr || use_clock == nullptr ||
+      configure_log == nullptr || build == nullptr || std::string_view(build[0]) != kVersion ||
       std::string_view(build[1]) != kRevision)
     return {Errc::io, path + " does not match the version of this program; restart the agent"};
   static std::mutex mutex;
@@ -37,6 +39,7 @@ Result<void*> load(const std::string& module, const char* name) {
   if (!prepared.insert(loaded).second) return function;
   telemetry::keep_configured(reinterpret_cast<telemetry::ConfigureModule>(configure_log));
   reinterpret_cast<decltype(&RequestBudget::use)>(use_budgets)(RequestBudget::shared());
+  reinterpret_cast<decltype(&replace_utc_clock)>(use_clock)(utc_now);
   return function;
 }
 

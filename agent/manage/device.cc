@@ -170,13 +170,9 @@ bool Device::store_reports() {
   for (; !unwritten_.empty(); unwritten_.pop_front()) {
     if (!node().disk_state().writable) return false;  // an append would block
     const Moment now = node::Node::now();
-    const StreamSchema& schema = fleet::report_schema();
-    Rows row = fleet::report_row(unwritten_.front(),
-                                 now.synchronised ? now.utc : now.mono.time_since_epoch().count());
-    const std::stop_token stop = session_.get_token();
-    const Result<void> done = now.synchronised
-                                  ? database_->append(schema, std::move(row), stop)
-                                  : database_->append_since_boot(schema, std::move(row), stop);
+    const Result<void> done =
+        node().append(fleet::report_schema(), fleet::report_row(unwritten_.front(), now.utc),
+                      !now.synchronised(), session_.get_token());
     if (!done.ok()) {
       telemetry::warn("report_not_stored", {{"error", done.error().message()}});
       return false;

@@ -45,8 +45,11 @@ class Device {
   void show(const std::string& source, std::optional<Problem> problem);
   // Returns the path of a file in the data directory.
   std::string file(const std::string& name) const;
-  // Returns the present time if the system clock is set or a gateway has sent the time.
-  std::optional<UtcMicros> utc() { return node().report().utc; }
+  // Returns the present time unless the node's clock is clearly wrong.
+  static std::optional<UtcMicros> utc() {
+    const Moment now = node::Node::now();
+    return now.plausible() ? std::optional(now.utc) : std::nullopt;
+  }
 
   // Opens the database with the present configuration, and starts inputs that do not run yet.
   Result<void> open();

@@ -15,7 +15,7 @@ std::string diagnosis_of(Device& device) {
   };
   line("version", std::string(kVersion) + " (" + kRevision + ")");
   line("class", device.config().device_class);
-  line("clock", utc_text(report.now.utc) + (report.now.synchronised ? "" : ", not set"));
+  line("clock", utc_text(report.now.utc) + (report.now.confirmed() ? "" : ", not confirmed"));
   line("broker address", device.config().node.database.broker_url);
   line("broker", report.broker.connected ? "connected" : report.broker.reason);
   line("connects", std::to_string(report.broker.connects));

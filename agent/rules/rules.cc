@@ -100,12 +100,12 @@ Rules::~Rules() {
 std::pair<UtcMicros, Moment> Rules::read_clock() {
   const auto has_stepped = [this](const Moment& system) {
     const Duration step(system.utc - uptime_us(system.mono) - offset_);
-    return system.synchronised && (!knows_time_ || std::chrono::abs(step) > kClockStepMin);
+    return system.plausible() && (!knows_time_ || std::chrono::abs(step) > kClockStepMin);
   };
   Moment system = clock_();
   if (has_stepped(system)) system = clock_();  // the thread may have paused between the two clocks
   if (has_stepped(system)) set_clock(system.utc, system.mono);
-  return {system.synchronised ? system.utc : uptime_us(system.mono) + offset_, system};
+  return {system.plausible() ? system.utc : uptime_us(system.mono) + offset_, system};
 }
 
 void Rules::set_clock(UtcMicros utc, Instant mono) {
@@ -208,14 +208,15 @@ void Rules::desire(const fleet::DesiredMessage& desired) {
   if (!before.empty()) unsaved_ = RuleChange::alerts;
 }
 
-void Rules::take(const StreamSchema& schema, const Rows& rows, bool since_boot) {
+void Rules::take(const StreamSchema& schema, const Rows& rows, bool provisional) {
   const std::lock_guard lock(mutex_);
   if (running_.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
   const std::pair<UtcMicros, Moment> clocks = read_clock();
   const UtcMicros now = clocks.first;
   const auto time_of = [&](UtcMicros time) {
-    if (since_boot) return std::min(time + offset_, now);
-    if (clocks.second.synchronised || (knows_time_ && time >= kEarliestPlausibleUtc)) return time;
+    // The clock may have been corrected since the input read it.
+    if (provisional) time += clocks.second.correction.count();
+    if (clocks.second.plausible()) return time;
     return std::min(time + (now - clocks.second.utc), now);
   };
   for (Running& running : running_) {
@@ -286,12 +287,8 @@ Duration Rules::evaluate() {
 
 Duration Rules::work() {
   if (!running_.empty()) {
-    const std::optional<UtcMicros> of_gateway =
-        clock_().synchronised ? std::nullopt : device_.utc();
     const std::lock_guard lock(mutex_);
-    const auto [now, system] = read_clock();
-    if (of_gateway && (!knows_time_ || std::abs(*of_gateway - now) > kRulesRetry.count()))
-      set_clock(*of_gateway, system.mono);
+    read_clock();
   }
   catch_up();
   const Duration pause = evaluate();

@@ -47,7 +47,7 @@ class Rules final : public Handler {
   rules::AlertState state_of(const Running& running, const rules::Series& series) const;
 
   // Tests new readings against the rules. Runs on the threads that append the readings.
-  void take(const StreamSchema& schema, const Rows& rows, bool since_boot);
+  void take(const StreamSchema& schema, const Rows& rows, bool provisional);
   void catch_up();
   // Brings the alert states and outputs up to date. Returns the pause until that is due again.
   Duration evaluate();

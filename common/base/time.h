@@ -22,17 +22,36 @@ using Instant = CoreClock::time_point;
 using UtcMicros = std::int64_t;
 inline constexpr UtcMicros kUtcDay = 86'400'000'000;
 
-// The current time, which the runtime or the simulator passes to every call of the replication
-// core.
-struct Moment {
-  Instant mono;              // monotonic time, which never jumps
-  UtcMicros utc = 0;         // wall-clock time, which may jump
-  bool synchronised = true;  // false: do not trust `utc` (no clock battery, no NTP yet)
-};
-
 // November 2023. A clock that shows an earlier time is assumed to be unset.
 inline constexpr UtcMicros kEarliestPlausibleUtc = 1'700'000'000'000'000;
 // The latest time that fits into a hybrid logical clock: the year 10889.
 inline constexpr UtcMicros kLatestUtc = ((UtcMicros{1} << 48) - 1) * 1000;
+
+// Says why a node trusts its clock in this boot. NodeClock decides it.
+enum class ClockSource : std::uint8_t {
+  none,         // the clock may be stale, so new readings get provisional times
+  unconfirmed,  // the node has settled on its own clock, or on an unconfirmed gateway's
+  gateway,      // the node follows a confirmed gateway
+  set,          // a person or NTP has set the system clock, but NTP does not keep it
+  ntp,          // NTP keeps the system clock
+};
+
+// The current time, which the runtime or the simulator passes to every call of the replication
+// core.
+struct Moment {
+  Instant mono;       // monotonic time, which never jumps
+  UtcMicros utc = 0;  // the node's clock, which may jump
+  ClockSource source = ClockSource::ntp;
+  // `utc` minus the provisional time, which counts on from the system clock's first value in this
+  // boot. It is 0 while the source is `none`.
+  Duration correction{};
+  Duration uncertainty = std::chrono::seconds(1);  // of `utc`, against its source
+
+  // Returns whether `utc` is final for the readings that get it.
+  bool synchronised() const { return source != ClockSource::none; }
+  bool confirmed() const { return source >= ClockSource::gateway; }
+  // Returns whether `utc` may be right. It is then good enough for anything that is not stored.
+  bool plausible() const { return utc >= kEarliestPlausibleUtc; }
+};
 
 }  // namespace dunlin

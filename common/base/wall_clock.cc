@@ -13,14 +13,32 @@ namespace dunlin {
 
 namespace {
 std::atomic<Instant (*)()> replacement = nullptr;
+std::atomic<UtcMicros (*)()> utc_replacement = nullptr;
+
+std::int64_t microseconds_of(clockid_t clock) {
+  timespec now{};
+  ::clock_gettime(clock, &now);
+  return std::int64_t{now.tv_sec} * 1'000'000 + now.tv_nsec / 1000;
+}
 }  // namespace
 
 static_assert(sizeof(timespec::tv_sec) == 8);
 
 UtcMicros utc_now() {
-  timespec now{};
-  ::clock_gettime(CLOCK_REALTIME, &now);
-  return UtcMicros{now.tv_sec} * 1'000'000 + now.tv_nsec / 1000;
+  const auto clock = utc_replacement.load();
+  return clock != nullptr ? clock() : system_utc();
+}
+
+void replace_utc_clock(UtcMicros (*clock)()) {
+  utc_replacement = clock;
+}
+
+UtcMicros system_utc() {
+  return microseconds_of(CLOCK_REALTIME);
+}
+
+Duration system_uptime() {
+  return Duration(microseconds_of(CLOCK_BOOTTIME));
 }
 
 void replace_steady_clock(Instant (*clock)()) {

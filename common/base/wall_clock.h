@@ -6,9 +6,16 @@
 
 namespace dunlin {
 
-// Returns the system time; works beyond 2038 on 32-bit processors, too. The replication core must
-// not call this function, because it has to stay deterministic.
+// Returns the node's time. That is the system clock, unless the node follows a gateway's clock. The
+// replication core must not call this function, because it has to stay deterministic.
 UtcMicros utc_now();
+// Makes utc_now() call `clock` on all threads. Null restores the system clock.
+void replace_utc_clock(UtcMicros (*clock)());
+
+// Returns the system clock; works beyond 2038 on 32-bit processors, too.
+UtcMicros system_utc();
+// Returns the time since the boot, suspends included.
+Duration system_uptime();
 
 // Returns the monotonic time, for Moment::mono. The replication core must not call this function.
 Instant steady_now();

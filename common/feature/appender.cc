@@ -63,8 +63,7 @@ class OwnLog final : public Appender {
   Now now() override {
     const std::lock_guard lock(clock_mutex_);
     const Moment clock = node::Node::now();
-    const auto uptime = std::chrono::duration_cast<Duration>(clock.mono.time_since_epoch());
-    Now now{clock.synchronised ? clock.utc : uptime.count(), !clock.synchronised};
+    Now now{clock.utc, !clock.synchronised()};
     // A clock that was set back by more than this counts as it is.
     constexpr std::int64_t kAheadMax = 1'000'000;
     if (now.time_us <= last_us_ && now.time_us > last_us_ - kAheadMax) now.time_us = last_us_ + 1;
@@ -96,7 +95,7 @@ class OwnLog final : public Appender {
               "this token has used up its quota; the gateway sets it with quota.bytes_per_day"};
     const std::uint64_t bytes = has_quota ? size_.of(posted.schema, posted.rows) : 0;
     if (on_readings_)
-      on_readings_(posted.schema, posted.rows, posted.since_boot, posted.import != 0);
+      on_readings_(posted.schema, posted.rows, posted.provisional, posted.import != 0);
     const Result<std::size_t> stored = store(std::move(posted));
     if (has_quota && stored.ok() && *stored > 0)
       node_.disk().options().quotas->charge(writer, bytes);
@@ -149,7 +148,7 @@ class OwnLog final : public Appender {
   }
 
   Result<std::size_t> store(PostedReadings posted) {
-    const bool imports = !posted.since_boot && (posted.import != 0 || posted.skip_known);
+    const bool imports = !posted.provisional && (posted.import != 0 || posted.skip_known);
     const auto named = options_.stream_tracks.find(posted.schema.name);
     if (imports && named != options_.stream_tracks.end()) {
       for (const TrackOptions& track : options_.tracks) {
@@ -169,7 +168,7 @@ class OwnLog final : public Appender {
     if ((imports || count >= kManyRows) &&
         std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
       use_openssl_sha256();
-    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), posted.since_boot, stop_,
+    DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), posted.provisional, stop_,
                             imports ? posted.import : 0, posted.token));
     return count;
   }

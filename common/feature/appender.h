@@ -14,8 +14,8 @@ namespace dunlin::feature {
 struct PostedReadings {
   StreamSchema schema;
   Rows rows;
-  bool since_boot = false;  // the times count from the boot
-  bool skip_known = false;  // do not store readings that the log has already
+  bool provisional = false;  // the times come from a Now that was provisional
+  bool skip_known = false;   // do not store readings that the log has already
   // For each row, the number of identical rows in earlier batches; see Database::append_new().
   std::vector<std::uint32_t> copies = {};
   std::int64_t import = 0;  // if not 0, the id with which the log marks them (log/import_marks.h)
@@ -31,7 +31,7 @@ class Appender {
 
   struct Now {
     std::int64_t time_us = 0;
-    bool since_boot = false;  // the clock is not set
+    bool provisional = false;  // the boot's anchor may still move the time
   };
   // Returns the time for readings without one. No two calls return the same time.
   virtual Now now() = 0;
@@ -51,7 +51,7 @@ class Appender {
 // `on_readings` may be empty. It sees the readings before they are stored. All references
 // must outlive the result.
 using OnPosted =
-    std::function<void(const StreamSchema&, const Rows&, bool since_boot, bool imported)>;
+    std::function<void(const StreamSchema&, const Rows&, bool provisional, bool imported)>;
 std::unique_ptr<Appender> make_appender(Database& database, node::Node& node,
                                         const DatabaseOptions& options, OnPosted on_readings,
                                         std::stop_token stop);

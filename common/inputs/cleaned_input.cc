@@ -55,10 +55,10 @@ class CleaningSink final : public InputSink {
     return steps_.names_stream(stream) || sink_.admits(stream, quota_left);
   }
 
-  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override {
-    if (tags_.empty()) return noted(sink_.append(schema, std::move(rows), since_boot));
+  Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override {
+    if (tags_.empty()) return noted(sink_.append(schema, std::move(rows), provisional));
     const StreamSchema wider = widened(schema);
-    return noted(sink_.append(wider, tagged(wider, rows), since_boot));
+    return noted(sink_.append(wider, tagged(wider, rows), provisional));
   }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {
     if (tags_.empty()) return noted(sink_.append_new(schema, std::move(rows)));

@@ -46,7 +46,7 @@ Deadband::Stored Deadband::stored_form(const NamedValue& value, const Stamp& sta
   double number = is_number ? parse_real(text).value_or(NAN) : NAN;
   if (kind == Cell::Kind::integer && std::fabs(number) >= kExactIntegerMax) number = NAN;
   return {number, text_hash(static_cast<std::uint64_t>(kind), text), stamp.time_us, stamp.time_us,
-          stamp.since_boot};
+          stamp.provisional};
 }
 
 std::optional<double> Deadband::width_of(const NamedValue& value) const {
@@ -56,7 +56,7 @@ std::optional<double> Deadband::width_of(const NamedValue& value) const {
 }
 
 bool Deadband::is_news(const Stored& last, const Stored& next, double width) const {
-  if (last.disturbed || next.since_boot != last.since_boot || next.time_us < last.newest_us ||
+  if (last.disturbed || next.provisional != last.provisional || next.time_us < last.newest_us ||
       lie_apart(next.time_us, last.time_us, options_.pause_max))
     return true;
   return next.exact != last.exact &&
@@ -67,7 +67,7 @@ void Deadband::remember(std::uint64_t key, const Stored& next) {
   if (const auto known = stored_.find(key); known != stored_.end()) {
     Stored& last = known->second;
     // After a longer step back, the clock has been set, and the series goes on from there.
-    const bool late = next.since_boot == last.since_boot && next.time_us < last.newest_us &&
+    const bool late = next.provisional == last.provisional && next.time_us < last.newest_us &&
                       !lie_apart(next.time_us, last.newest_us, options_.pause_max);
     if (!late) last = next;
     last.disturbed = late;

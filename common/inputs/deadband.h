@@ -40,7 +40,7 @@ class Deadband {
     std::uint64_t exact = 0;  // a hash of the value
     std::int64_t time_us = 0;
     std::int64_t newest_us = 0;  // the time of the newest reading, which may have been dropped
-    bool since_boot = false;
+    bool provisional = false;
     bool disturbed = false;  // a late reading has come in between, so store the next one
   };
 

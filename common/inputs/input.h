@@ -20,11 +20,11 @@ namespace dunlin::inputs {
 // the input again after a pause, and reports nothing.
 inline constexpr char kEndedCleanly[] = "ended_cleanly";
 
-// The current time for drivers that timestamp readings themselves. If the machine's clock is not
-// set, `time_us` counts from its boot and `since_boot` is true; replicas correct the time later.
+// The current time for drivers that timestamp readings themselves. `time_us` is the node's
+// clock. While it is `provisional`, it may be far off, and the boot's anchor corrects it later.
 struct Stamp {
   std::int64_t time_us = 0;
-  bool since_boot = false;
+  bool provisional = false;
 };
 
 // A reading or a value that the cleaning steps of an input have left out on purpose.
@@ -48,7 +48,7 @@ class InputSink {
   // Blocks while the log has no room. Returns `storage_full` and stores nothing when the disk limit
   // is reached. Returns `closed` when the agent stops. An error with the reason `fields_dropped`
   // means that the stream had no room for some fields, and that the others are stored.
-  virtual Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) = 0;
+  virtual Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) = 0;
 
   // Like append(), but skips readings whose time and values are in the log already. Each row must
   // have a time. Call position() first.

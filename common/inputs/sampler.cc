@@ -177,7 +177,7 @@ class Sampler::Runner final : public InputSink {
   std::optional<Clock::time_point> stored_at();
 
   Stamp now() override;
-  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override;
+  Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override;
   Result<void> append_new(const StreamSchema& schema, Rows rows) override;
   Result<SourcePosition> position(const std::string& source) override;
   Result<Home> home() override;
@@ -196,7 +196,7 @@ class Sampler::Runner final : public InputSink {
   Result<void> store(const StreamSchema& schema, std::size_t readings,
                      const DatabaseGate::Use& append);
   Result<void> note_backlog(Database& database, node::Node& node, const StreamSchema& schema,
-                            const Rows& rows, bool since_boot);
+                            const Rows& rows, bool provisional);
   std::string title() const {
     return "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
   }
@@ -262,14 +262,13 @@ class Sampler::Runner final : public InputSink {
 
 Stamp Sampler::Runner::now() {
   const Moment moment = node::Node::now();
-  if (moment.synchronised) return {moment.utc, false};
-  return {std::chrono::duration_cast<Duration>(moment.mono.time_since_epoch()).count(), true};
+  return {moment.utc, !moment.synchronised()};
 }
 
 Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
                                            const StreamSchema& schema, const Rows& rows,
-                                           bool since_boot) {
-  if (rows.source().empty() || (since_boot && !behind())) return {};
+                                           bool provisional) {
+  if (rows.source().empty() || (provisional && !behind())) return {};
   TimeSpan times;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     // Points replace their copies.
@@ -278,17 +277,17 @@ Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
   }
   if (times.empty()) return {};
   return books_->backlogs.note(database, node, schema.name,
-                               since_boot ? TimeSpan{0, kAllTimes.last} : times, behind());
+                               provisional ? TimeSpan{0, kAllTimes.last} : times, behind());
 }
 
-Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
+Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool provisional) {
   Result<void> dropped;
   const auto write = [&](Database& database, node::Node& node) -> Result<void> {
-    books_->on_readings(schema, rows, since_boot, false);
-    DUNLIN_TRY(note_backlog(database, node, schema, rows, since_boot));
+    books_->on_readings(schema, rows, provisional, false);
+    DUNLIN_TRY(note_backlog(database, node, schema, rows, provisional));
     return append_what_fits(schema, rows, dropped, [&](const StreamSchema& fitting, Rows kept) {
-      return since_boot ? database.append_since_boot(fitting, std::move(kept), stop_.get_token())
-                        : database.append(fitting, std::move(kept), stop_.get_token());
+      return provisional ? node.append(fitting, std::move(kept), true, stop_.get_token())
+                         : database.append(fitting, std::move(kept), stop_.get_token());
     });
   };
   DUNLIN_TRY(store(schema, rows.size(), write));
@@ -668,17 +667,17 @@ Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Book
 void Sampler::on_readings(OnReadings callback) {
   books_->on_readings = [&series = books_->series, &mixed = books_->mixed,
                          next = std::move(callback)](const StreamSchema& schema, const Rows& rows,
-                                                     bool since_boot, bool imported) {
+                                                     bool provisional, bool imported) {
     const Moment now = node::Node::now();
     // The sensors of imported history may be long gone, and would soon count as silent.
     const auto is_old = [&](UtcMicros time) {
       return time < now.utc - SilentSeries::kSilentAfter.count();
     };
     const bool are_points = std::ranges::count(schema.fields, kDatabaseTag, &Field::name) > 0;
-    if (!imported && (since_boot || !are_points || !std::ranges::all_of(rows.times(), is_old)))
+    if (!imported && (provisional || !are_points || !std::ranges::all_of(rows.times(), is_old)))
       series.take(schema, rows, now.mono);
     mixed.take(schema, rows);
-    if (next) next(schema, rows, since_boot);
+    if (next) next(schema, rows, provisional);
   };
 }
 

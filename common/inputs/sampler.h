@@ -49,11 +49,11 @@ class Sampler {
   // Sets a function that sees each batch of readings before it is stored, also if storing fails.
   // It runs on the thread of the input. Call this only while the gate is closed, or
   // before you start an input.
-  using OnReadings = std::function<void(const StreamSchema&, const Rows&, bool since_boot)>;
+  using OnReadings = std::function<void(const StreamSchema&, const Rows&, bool provisional)>;
   void on_readings(OnReadings callback);
   // Returns the function that must see the readings of other writers than inputs.
   using OnPosted =
-      std::function<void(const StreamSchema&, const Rows&, bool since_boot, bool imported)>;
+      std::function<void(const StreamSchema&, const Rows&, bool provisional, bool imported)>;
   const OnPosted& on_readings() const;
 
   // Logs inputs that hang, and reports failing inputs and silent series to the node. Call it every

@@ -34,7 +34,7 @@ Rows widened(const Rows& rows, std::size_t fields) {
 
 // Passes rows one by one through the sink's cleaning steps.
 Result<void> hand_over_readings(InputSink& sink, const StreamSchema& schema, const Rows& rows,
-                                bool since_boot, const std::string& where) {
+                                bool provisional, const std::string& where) {
   SelfDefiningStreams streams;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     Reading reading{.stream = schema.name};
@@ -43,7 +43,7 @@ Result<void> hand_over_readings(InputSink& sink, const StreamSchema& schema, con
       const std::string_view text = cell.kind == Cell::Kind::text ? rows.text(cell) : "";
       reading.values.push_back({schema.fields[i], cell, std::string(text)});
     }
-    const Result<void> added = streams.add(reading, {rows.time(row), since_boot}, sink);
+    const Result<void> added = streams.add(reading, {rows.time(row), provisional}, sink);
     if (!added.ok() && added.error().code == Errc::closed) return added;
     if (!added.ok()) reading.complain(added.error());
     if (reading.complaint) sink.report(where, *reading.complaint);
@@ -53,11 +53,11 @@ Result<void> hand_over_readings(InputSink& sink, const StreamSchema& schema, con
 
 }  // namespace
 
-Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
+Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
                        const std::string& where) {
   if (rows.empty()) return {};
-  if (sink.cleans()) return hand_over_readings(sink, schema, rows, since_boot, where);
-  Result<void> result = sink.append(schema, std::move(rows), since_boot);
+  if (sink.cleans()) return hand_over_readings(sink, schema, rows, provisional, where);
+  Result<void> result = sink.append(schema, std::move(rows), provisional);
   if (result.ok() || result.error().code == Errc::closed) return result;
   sink.report(where, result.error());
   return {};
@@ -236,7 +236,7 @@ bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stam
   const std::int64_t said = *reading.time_us;
   const bool unset =
       times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
-  return !unset && (stamp.since_boot || said < stamp.time_us + kUtcDay);
+  return !unset && (stamp.provisional || said < stamp.time_us + kUtcDay);
 }
 
 void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
@@ -286,7 +286,7 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
 }
 
 Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
-  repeated_hour_.resolve(reading, stamp.since_boot ? std::nullopt : std::optional(stamp.time_us));
+  repeated_hour_.resolve(reading, stamp.provisional ? std::nullopt : std::optional(stamp.time_us));
   if (times_ == Times::recorded && reading.time_us && !has_own_time(reading, stamp))
     return {Errc::malformed,
             "the time reads as " + utc_text(*reading.time_us) +
@@ -349,18 +349,18 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
     return placed;
   }
 
-  const bool since_boot = !reading.time_us && stamp.since_boot;
+  const bool provisional = !reading.time_us && stamp.provisional;
   // Each row has a cell for every field, so a wide stream gets short batches.
   const std::size_t rows_max = stream.rows.fields() > kFieldsMax ? 32 : kBatchRowsMax;
   const bool full = stream.rows.size() >= rows_max || stream.text_bytes >= kBatchTextBytesMax;
-  if ((!changes.empty() && !joins) || full || since_boot != stream.since_boot) {
+  if ((!changes.empty() && !joins) || full || provisional != stream.provisional) {
     const std::size_t placed_among = stream.schema.fields.size();
     DUNLIN_TRY(flush(stream, sink));
     if (stream.schema.fields.size() < placed_among) {  // the positions have changed
       defined_ -= std::min(defined_, cost);
       return add_clean(reading, stamp, sink);
     }
-    stream.since_boot = since_boot;
+    stream.provisional = provisional;
   }
   for (const std::size_t at : changes.tagged) {
     Field& field = stream.schema.fields[at];
@@ -389,9 +389,9 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
   if (stream.rows.empty()) return {};
   Rows rows = std::exchange(stream.rows, Rows(stream.schema.fields.size()));
   stream.text_bytes = 0;
-  Result<void> result = repeated_ && !stream.since_boot
+  Result<void> result = repeated_ && !stream.provisional
                             ? sink.append_new(stream.schema, std::move(rows))
-                            : sink.append(stream.schema, std::move(rows), stream.since_boot);
+                            : sink.append(stream.schema, std::move(rows), stream.provisional);
   if (result.ok() || result.error().code == Errc::closed) return result;
   if (result.error().reason == "fields_dropped") {
     // The sink has stored the rest (sampler.cc). The dropped fields give back their room and quota.

@@ -72,7 +72,7 @@ class SelfDefiningStreams {
     std::unordered_map<std::string, std::size_t> index = {};  // field name -> position
     Rows rows = {};
     std::size_t text_bytes = 0;
-    bool since_boot = false;
+    bool provisional = false;
     bool queued = false;  // whether this stream is in the list of streams to flush
     bool sparse = false;  // it has had more fields than one batch can have
   };
@@ -115,7 +115,7 @@ class SelfDefiningStreams {
 
 // Cleans and appends one batch. If the sink refuses, reports the error at `where` and drops the
 // batch. The only error returned is `closed`.
-Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
+Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool provisional,
                        const std::string& where);
 
 }  // namespace dunlin::inputs

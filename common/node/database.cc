@@ -24,6 +24,7 @@
 #include "common/node/interest.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
+#include "common/node/process_clock.h"
 #include "common/node/topics.h"
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/node/transport/mqtt/proxy.h"
@@ -125,13 +126,6 @@ std::vector<Problem> report_copy(const std::string& data_dir, const security::Bo
                        {.advice = "Run `dunlin node renew` here and `dunlin device approve` on the "
                                   "server, or join with a new "
                                   "token."})};
-}
-
-std::string boot_id() {
-  std::ifstream file("/proc/sys/kernel/random/boot_id");
-  std::string id;
-  std::getline(file, id);
-  return id;
 }
 
 Result<void> check_names(const DatabaseOptions& options) {
@@ -471,8 +465,9 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
     if (!noted.ok()) telemetry::warn("interest_not_noted", {{"error", noted.error().message()}});
   }
   replication::OriginOptions& origin = node.replica.origin;
-  origin.boot_id = boot_id();
-  DUNLIN_ASSIGN(origin.boot, store.note_boot(origin.boot_id));
+  const node::process_clock::Boot boot = node::process_clock::open(options.data_dir, gateway);
+  origin.boot_id = boot.kernel_id;
+  DUNLIN_ASSIGN(origin.boot, store.note_boot(boot.key));
   // After an error, the status errs on the safe side: it may call an imported stream silent.
   if (auto imported = node::imported_streams(impl->path, self); imported.ok()) {
     origin.imported_streams = *std::move(imported);
@@ -510,7 +505,11 @@ Result<void> Database::append(const StreamSchema& schema, Rows rows, std::stop_t
 Result<void> Database::append_since_boot(const StreamSchema& schema, Rows rows,
                                          std::stop_token stop) {
   DUNLIN_TRY(check_cells(schema, rows));
-  return impl_->node->append(schema, std::move(rows), true, std::move(stop));
+  const Moment now = node::Node::now();
+  const UtcMicros booted = now.utc - now.mono.time_since_epoch().count();
+  for (std::size_t row = 0; row < rows.size(); ++row)
+    rows.set_time(row, saturating_add(rows.time(row), booted));
+  return impl_->node->append(schema, std::move(rows), !now.synchronised(), std::move(stop));
 }
 
 Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,

@@ -8,6 +8,7 @@
 #include "common/node/peer_state.h"
 #include "common/series/corrections/moved_entries.h"
 #include "common/series/corrections/replacements.h"
+#include "common/storage/anchors.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"
@@ -118,8 +119,9 @@ Result<IntervalSet> undated_entries(storage::Connection& db, const LogId& log, s
   DUNLIN_ASSIGN(storage::Statement rows, db.cached(R"sql(
 SELECT first, last FROM segments s WHERE log = ?4 AND (time_min = -9223372036854775808
   OR EXISTS (SELECT 1 FROM boot_spans b WHERE segment = s.id AND NOT EXISTS
-    (SELECT 1 FROM anchors WHERE node = ?1 AND epoch = ?2 AND boot = b.boot))))sql"));
-  rows.with(log, id);
+    (SELECT 1 FROM anchors WHERE node = ?1 AND epoch = ?2 AND boot = b.boot
+       AND seq <> ?5))))sql"));
+  rows.with(log, id, storage::kProvisionalSeq);
   DUNLIN_FOR_EACH_ROW(rows) {
     entries.insert(Interval{storage::loaded(rows.integer(0)), storage::loaded(rows.integer(1))});
   }

@@ -8,6 +8,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/replication/envelope.h"
 #include "common/node/link_problems.h"
+#include "common/node/process_clock.h"
 #include "common/node/quotas.h"
 #include "common/node/replica_start.h"
 #include "common/node/topics.h"
@@ -98,8 +99,7 @@ std::optional<Event> event_for(const Notice& notice) {
 }  // namespace
 
 Moment Node::now() {
-  const UtcMicros utc = utc_now();
-  return {steady_now(), utc, utc >= kEarliestPlausibleUtc};
+  return process_clock::now();
 }
 
 Node::Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& signer,
@@ -213,12 +213,13 @@ void Node::run_or_post(std::unique_lock<std::mutex> lock, Task task) {
   wake_.notify_one();
 }
 
-Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop,
+Result<void> Node::append(StreamSchema schema, Rows rows, bool provisional, std::stop_token stop,
                           std::int64_t import, std::string token) {
   auto result = std::make_shared<std::promise<Result<void>>>();
   std::future<Result<void>> done = result->get_future();
   // Callers block until their batch is accepted, so at most one batch per thread is queued.
-  auto append = std::make_shared<Append>(Append{std::move(schema), std::move(rows), since_boot, 0});
+  auto append =
+      std::make_shared<Append>(Append{std::move(schema), std::move(rows), provisional, 0});
   append->import = import;
   append->token = std::move(token);
   const Task take = [this, append, result](const Moment& now) {
@@ -436,7 +437,6 @@ void Node::announce(const std::string& prefix, const std::string& capability) {
 // Returns one page of the status report: up to `nodes` nodes, starting after `after`.
 NodeReport Node::report_after(const Moment& now, const NodeId* after, std::size_t nodes) {
   NodeReport part{.now = now,
-                  .utc = replica_.utc(now),
                   .self = replica_.self(),
                   .epoch = replica_.epoch(),
                   .nodes = replica_.status(now, after, nodes),
@@ -627,6 +627,7 @@ void Node::wait_for_work(std::unique_lock<std::mutex>& lock) {
 
 void Node::run() {
   std::unique_lock turn(turn_);
+  std::pair<ClockSource, Duration> last_clock;  // a change may call for an anchor or a Hello
   while (true) {
     std::deque<Task> tasks;
     std::deque<Task> bulk;
@@ -669,7 +670,9 @@ void Node::run() {
     read_bulk();
     const Moment moment = now();
     const std::optional<Instant> deadline = replica_.next_deadline();
-    if (deadline && *deadline <= moment.mono) step(moment, DeadlinePassed{});
+    const std::pair clock(moment.source, moment.correction);
+    if (std::exchange(last_clock, clock) != clock || (deadline && *deadline <= moment.mono))
+      step(moment, DeadlinePassed{});
   }
   for (Parked& parked : parked_) parked.result->set_value({Errc::closed, "the node is stopping"});
   parked_.clear();
@@ -750,6 +753,8 @@ void Node::carry_out(const Moment& now) {
           ->set_value(changed->seq > 0 ? Result<Seq>(changed->seq) : ended);
     } else if (std::holds_alternative<TablesBehind>(*output)) {
       if (on_event_) on_event_({Event::Kind::change, ""});
+    } else if (const auto* told = std::get_if<TimeTold>(&*output)) {
+      process_clock::tell(*told);
     } else if (auto* imported = std::get_if<Imported>(&*output)) {
       std::exchange(import_, nullptr)->set_value(imported->stored);
     } else if (auto* replicated = std::get_if<Replicated>(&*output)) {

@@ -64,7 +64,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // Appends readings to the log. Returns once they are buffered in memory; flush() makes them
   // durable. Blocks if the disk cannot keep up. Returns the errors of replication::Append, or
   // `closed` if the node has stopped.
-  Result<void> append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop = {},
+  Result<void> append(StreamSchema schema, Rows rows, bool provisional, std::stop_token stop = {},
                       std::int64_t import = 0, std::string token = {});
   // Adds to the count of invalid input readings shown in the node's status. Never blocks.
   void count_refused(std::uint64_t readings);
@@ -112,6 +112,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // Flushes, disconnects from the broker and stops. Idempotent.
   void stop();
 
+  // Returns the time of this process's nodes (process_clock.h).
   static Moment now();
 
  private:

@@ -28,7 +28,6 @@ inline constexpr std::size_t kReportNodes = 1024;
 // pages, and the other fields are sampled with the last page.
 struct NodeReport {
   Moment now;
-  std::optional<UtcMicros> utc = {};  // the time, from the system clock or else from a gateway
   NodeId self;
   Epoch epoch;
   std::vector<replication::NodeStatus> nodes;

@@ -16,8 +16,7 @@ inline replication::ReplicaStart replica_start(storage::LogStore::Contents conte
                                   std::move(contents.own_streams),
                                   std::move(contents.own_lost),
                                   contents.own_hlc,
-                                  std::move(contents.own_anchors),
-                                  contents.own_timeless_boot,
+                                  std::move(contents.unanchored),
                                   std::move(contents.forked),
                                   std::move(contents.revocations)};
   start.link = std::move(contents.link);

@@ -20,6 +20,7 @@
 #include "common/core/log/summary_stream.h"
 #include "common/series/corrections/corrector.h"
 #include "common/series/metadata.h"
+#include "common/storage/anchors.h"
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"
 #include "common/storage/unused_definitions.h"
@@ -578,12 +579,19 @@ class Catalog::Builder {
         return false;
       }
       const auto boot = static_cast<std::uint64_t>(select.integer(2));
-      catalog_.boots[{node, read_epoch(select, 1)}].try_emplace(boot, select.integer(3));
+      Boots& boots = catalog_.boots[{node, read_epoch(select, 1)}];
+      const Boots::Boot first{select.integer(3), select.integer(4) != storage::kProvisionalSeq};
+      const UtcMicros utc = select.integer(5);
+      const auto uncertainty = static_cast<std::int64_t>(
+          std::min<std::uint64_t>(storage::loaded(select.integer(6)), kLatestUtc));
+      if (boots.by_number.try_emplace(boot, first).second &&
+          std::cmp_greater_equal(uncertainty, TimeAnchor::kEstimateUs))
+        boots.estimated.push_back({utc - uncertainty, saturating_add(utc, uncertainty)});
       return true;
     };
     return read_by_node(db,
-                        "SELECT node, epoch, boot, utc - monotonic FROM anchors WHERE node > ?1"
-                        " ORDER BY node, epoch, boot, seq",
+                        "SELECT node, epoch, boot, utc - monotonic, seq, utc, uncertainty"
+                        " FROM anchors WHERE node > ?1 ORDER BY node, epoch, boot, seq",
                         take);
   }
 
@@ -641,6 +649,9 @@ class Catalog::Builder {
           *log.definitions, [](const auto& each) { return !each.second->steps.empty(); });
     }
     std::erase_if(catalog_.logs, [](const Log& log) { return log.definitions == nullptr; });
+    for (std::size_t i = 0; i < catalog_.logs.size(); ++i) {
+      if (!catalog_.logs[i].boots->estimated.empty()) catalog_.with_estimates.push_back(i);
+    }
     std::unordered_map<const Stream*, Stream*> writable;
     for (auto* const all : {&catalog_.streams, &catalog_.tables}) {
       for (auto& [name, stream] : *all) writable[&stream] = &stream;

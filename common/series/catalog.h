@@ -14,6 +14,7 @@
 #include "common/base/time.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/limits.h"
+#include "common/series/boots.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/corrections/replacements.h"
 #include "common/storage/sqlite.h"
@@ -186,9 +187,6 @@ class Catalog {
     std::vector<std::uint32_t> shapes_;    // indexes in `all_`
     std::vector<std::uint32_t> by_table_;  // all places, sorted by Shape::table
   };
-  // Maps a device's boot number to the UTC time of that boot, in microseconds. If the device logged
-  // that time more than once, the first record counts.
-  using Boots = std::map<std::uint64_t, UtcMicros>;
 
   struct Log {
     std::int64_t id = 0;  // row id in the SQL table `logs`
@@ -247,6 +245,8 @@ class Catalog {
   const std::map<std::string, Stream>& tables() const { return data_->tables; }
   // Returns the nodes of which definitions, boot times or columns are left out for lack of room.
   const std::set<NodeId>& over_quota() const { return data_->over_quota; }
+  // Returns the places in logs() of those that have estimated times.
+  const std::vector<std::size_t>& with_estimates() const { return data_->with_estimates; }
   // Returns whether the database has the tables of history (storage/history.h).
   bool has_history() const { return data_->has_history; }
   bool is_partial() const { return data_->partial; }
@@ -272,6 +272,7 @@ class Catalog {
     std::map<Origin, Definitions> definitions;
     std::map<Origin, Boots> boots;
     std::vector<Log> logs;
+    std::vector<std::size_t> with_estimates;
     std::shared_ptr<const Corrections> corrections;
   };
   explicit Catalog(std::shared_ptr<const Data> data);

@@ -3,6 +3,7 @@
 #include "common/core/log/summary_stream.h"
 #include "common/series/rollups/withheld.h"
 #include "common/series/scan/archive_scan.h"
+#include "common/series/warnings/estimated_times.h"
 #include "common/series/warnings/hidden_columns.h"
 #include "common/series/warnings/repeats.h"
 
@@ -54,10 +55,11 @@ Result<void> SeriesCursor::read_together(std::deque<SeriesCursor>& cursors) {
 
 Result<void> SeriesCursor::start() {
   const Selector& selector = set_.selector();
-  ReadSet& read_set = set_.context().read_set;
-  read_set.add({std::span(&set_.fields().stream->name, 1),
-                selector.nodes.empty() ? selector.names : selector.nodes,
-                latest_ ? selector.time_max : selector.time_min, selector.time_max});
+  const ReadSet::Scan scan{std::span(&set_.fields().stream->name, 1),
+                           selector.nodes.empty() ? selector.names : selector.nodes,
+                           latest_ ? selector.time_max : selector.time_min, selector.time_max};
+  set_.context().read_set.add(scan);
+  warn_of_estimated_times(set_.context(), scan);
   warn_of_hidden_columns(set_.context(), *set_.fields().stream);
   if (latest_) DUNLIN_TRY(note_latest_twins(set_.context(), selector, set_.fields()));
   if (latest_) return latest_->start(!hints_.raw_only);

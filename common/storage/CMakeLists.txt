@@ -1,6 +1,6 @@
 dunlin_library(storage CORE
   SOURCES
-    arrivals.cc branch.cc compaction.cc compactor.cc file_version.cc forget.cc forks.cc load.cc log_file.cc log_store.cc meta.cc
+    anchors.cc arrivals.cc branch.cc compaction.cc compactor.cc file_version.cc forget.cc forks.cc load.cc log_file.cc log_store.cc meta.cc
     open.cc history.cc history_records.cc quarantine.cc table_snapshots.cc rollbacks.cc row_values.cc salvage.cc schema.cc scrub.cc set_aside.cc
     presence.cc sources.cc sql_words.cc sqlite.cc regexp.cc sandbox.cc slow_functions.cc views.cc
     backup.cc page_checksums.cc page_file.cc remains.cc repair.cc salvage_history.cc unused_definitions.cc expired.cc

@@ -32,10 +32,8 @@ struct Contents {
   // The records in which this node reported that some of its own entries are gone for good.
   std::vector<Lost> own_lost;
   Hlc own_hlc;  // the latest logical timestamp in this node's current logs
-  std::vector<TimeAnchor> own_anchors = {};  // the boot times in this node's current logs
-  // The number of the latest boot in which this node stored readings without UTC times; 0 = none.
-  std::uint64_t own_timeless_boot = 0;
-  std::vector<LogId> forked = {};  // logs of which we saw two conflicting versions
+  std::vector<UnanchoredBoot> unanchored = {};  // oldest first
+  std::vector<LogId> forked = {};               // logs of which we saw two conflicting versions
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   Bytes link = {};  // as the last write had it in Changes::link
 

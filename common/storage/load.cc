@@ -4,6 +4,7 @@
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/segment_codec.h"
+#include "common/storage/anchors.h"
 #include "common/storage/log_store.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
@@ -127,7 +128,8 @@ Result<LogStore::Contents> LogStore::load() {
   DUNLIN_ASSIGN(const std::uint64_t kept_hlc, read_meta_number(db_, "hlc"));
   contents.own_hlc = std::max(contents.own_hlc, Hlc{kept_hlc});
   own_hlc_ = std::max(own_hlc_, contents.own_hlc);
-  DUNLIN_ASSIGN(contents.own_timeless_boot, read_meta_number(db_, "timeless_boot"));
+  hlc_at_start_ = own_hlc_;
+  DUNLIN_ASSIGN(contents.unanchored, read_unanchored(db_));
   DUNLIN_ASSIGN(const std::string link, read_meta(db_, "link"));
   const Result<Bytes> bytes = from_hex(link);
   contents.link =
@@ -166,8 +168,6 @@ Result<void> LogStore::load_own_control(const LogRow& row, Contents& contents) {
           if (present) contents.own_streams.push_back(*define);
           if (inherits) contents.inherit(*define);
         }
-        if (const auto* anchor = std::get_if<TimeAnchor>(&op); anchor && present)
-          contents.own_anchors.push_back(*anchor);
         const auto* lost = std::get_if<Lost>(&op);
         if (lost == nullptr) continue;
         // A node reports the entries that it has lost, and each report includes the earlier ones.

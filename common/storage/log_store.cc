@@ -11,6 +11,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/limits.h"
+#include "common/storage/anchors.h"
 #include "common/storage/expired.h"
 #include "common/storage/history.h"
 #include "common/storage/presence.h"
@@ -126,10 +127,6 @@ Result<void> LogStore::prepare() {
       prepare_into(insert_stream_,
                    "INSERT OR IGNORE INTO streams(node, epoch, id, version, name, definition)"
                    " VALUES(?1, ?2, ?3, ?4, ?5, ?6)"));
-  DUNLIN_TRY(
-      prepare_into(insert_anchor_,
-                   "INSERT OR IGNORE INTO anchors(node, epoch, boot, seq, boot_id, monotonic,"
-                   " utc, uncertainty) VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)"));
   DUNLIN_TRY(
       prepare_into(insert_boot_span_,
                    "INSERT INTO boot_spans(segment, boot, low, high) VALUES(?1, ?2, ?3, ?4)"));
@@ -273,13 +270,12 @@ Result<void> LogStore::insert_boot_spans(std::int64_t segment, const SegmentInfo
 }
 
 // Remembers two facts from a segment that this node wrote, because the node needs them even after
-// the segment is deleted: its logical clock, and the latest boot with readings that lack UTC times.
+// the segment is deleted: its logical clock, and the boots whose readings wait for an anchor.
 Result<void> LogStore::note_own(const SegmentInfo& info) {
   own_hlc_ = std::max(own_hlc_, info.hlc_last);
-  if (info.boots.empty()) return {};
-  DUNLIN_ASSIGN(const std::uint64_t known, read_meta_number(db_, "timeless_boot"));
-  if (info.boots.back().boot <= known) return {};
-  return write_meta(db_, "timeless_boot", std::to_string(info.boots.back().boot));
+  const auto after = static_cast<UtcMicros>(hlc_at_start_.millis()) * 1000;
+  for (const BootSpan& span : info.boots) DUNLIN_TRY(note_unanchored(db_, info.log, span, after));
+  return {};
 }
 
 Result<void> LogStore::keep_own_hlc() {
@@ -338,6 +334,7 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   row.segments += 1;
   DUNLIN_TRY(note_snapshot(db_, info));
   if (has_history_) DUNLIN_TRY(mark_used(db_, info.log, info.streams));
+  DUNLIN_TRY(show_provisional_times(db_, info, is_own(info.log)));
   return insert_boot_spans(last_segment_, info);
 }
 
@@ -522,10 +519,7 @@ Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op)
                               define->schema.name, definition);
   }
   const auto* anchor = std::get_if<TimeAnchor>(&op);
-  if (anchor == nullptr || anchor->monotonic_us < 0 || anchor->utc_us < 0)
-    return {};  // ignore an impossible time
-  return insert_anchor_.run(log.node.bytes, log.epoch.value, anchor->boot, seq, anchor->boot_id,
-                            anchor->monotonic_us, anchor->utc_us, anchor->uncertainty_us);
+  return anchor == nullptr ? Result<void>() : add_anchor(db_, log, seq, *anchor);
 }
 
 // Rebuilds a node's stream definitions and boot times from its log of metadata, after a rollback
@@ -533,10 +527,11 @@ Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op)
 Result<void> LogStore::apply_definitions_again(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_TRY(storage::note_redefined(db_));
-  for (const char* sql : {"DELETE FROM streams WHERE node = ?1 AND epoch = ?2",
-                          "DELETE FROM anchors WHERE node = ?1 AND epoch = ?2"}) {
-    DUNLIN_TRY(db_.run(sql, log.node.bytes, log.epoch.value));
-  }
+  DUNLIN_TRY(db_.run("DELETE FROM streams WHERE node = ?1 AND epoch = ?2", log.node.bytes,
+                     log.epoch.value));
+  // An anchor that has dated another epoch stays, because it was right for those readings.
+  DUNLIN_TRY(db_.run("DELETE FROM anchors WHERE node = ?1 AND epoch = ?2 AND seq < ?3",
+                     log.node.bytes, log.epoch.value, kLaterEpochSeq));
   DUNLIN_ASSIGN(const std::vector<StoredSegment> newest_first,
                 read_row(row.id, {1, kSeqMax}, std::numeric_limits<std::uint64_t>::max()));
   for (auto segment = newest_first.rbegin(); segment != newest_first.rend(); ++segment) {

@@ -113,7 +113,7 @@ class LogStore {
   std::vector<LogId> logs() const;
   std::vector<LogId> logs_of(const NodeId& node) const;
 
-  // Maps the kernel's boot id to a sequential boot number. Idempotent within one boot.
+  // Maps the key of a boot to a sequential number. Idempotent within one boot.
   Result<std::uint64_t> note_boot(std::string_view boot_id);
 
   // Returns the used bytes of the database.
@@ -187,7 +187,8 @@ class LogStore {
   Epoch epoch_;
   std::map<LogId, LogRow> rows_;  // the state of each log as of the last commit
   std::map<Track, std::uint64_t> track_bytes_;
-  Hlc own_hlc_;  // logical timestamp of this node's latest entry
+  Hlc own_hlc_;       // logical timestamp of this node's latest entry
+  Hlc hlc_at_start_;  // the same when load() ran
   Arrivals arrivals_;
   std::int64_t last_segment_ = 0;    // the greatest segment id ever used
   std::int64_t scrubbed_ = 0;        // id of the segment that scrub() read last
@@ -198,7 +199,7 @@ class LogStore {
   Statement insert_segment_, insert_log_, update_log_, insert_node_, insert_member_;
   Statement insert_stream_, insert_revocation_, delete_boot_spans_;
   Statement select_earliest_, select_farthest_, select_newest_, select_oldest_, delete_range_;
-  Statement select_first_arrived_, insert_anchor_, insert_boot_span_, delete_one_, update_segment_;
+  Statement select_first_arrived_, insert_boot_span_, delete_one_, update_segment_;
 };
 
 }  // namespace dunlin::storage

@@ -81,8 +81,7 @@ Sorter::Shaped& Sorter::shaped_for(const Samples& samples) {
     shaped.rows.columns[i].by_group = tag;
     (tag ? shaped.tags : shaped.fields).push_back(i);
   }
-  if (!samples.boot || log_.boots->contains(*samples.boot))
-    shaped.started = samples.boot ? log_.boots->at(*samples.boot) : 0;
+  shaped.started = log_.boots->final_offset(samples.boot);
   memory_ += sizeof(Shaped) + samples.rows.fields() * 128;
   return shaped;
 }
@@ -304,7 +303,7 @@ Result<void> place_untimed(Job& job) {
     DUNLIN_ASSIGN(const std::vector<ChunkInfo> chunks, job.history.chunks(series));
     for (const ChunkInfo& chunk : chunks) {
       const Catalog::Log* const log = job.catalog.find(chunk.log);
-      if (log == nullptr || !log->boots->contains(chunk.boot.value_or(0)) ||
+      if (log == nullptr || !log->boots->final_offset(chunk.boot.value_or(0)) ||
           !log->definitions->contains(chunk.definition))
         continue;
       DUNLIN_ASSIGN(const std::optional<ChunkRecord> record, job.read(series, chunk));

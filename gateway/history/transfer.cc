@@ -145,9 +145,8 @@ Result<Transfer::Decoded> Transfer::decode(const ChunkRecord& record) const {
                Interval{loaded(first), loaded(last)} == record.entries &&
                std::ranges::min(rows.ranks) >= 0 && (record.boot || out.started == 0) &&
                (!out.started || out.time(rows.times.size() - 1).last == record.times.last);
-  if (record.boot && out.started && log_->boots->contains(*record.boot))
-    valid =
-        valid && out.time(0).first == saturating_add(rows.times[0], log_->boots->at(*record.boot));
+  if (const auto offset = log_->boots->final_offset(record.boot); offset && out.started)
+    valid = valid && out.time(0).first == saturating_add(rows.times[0], *offset);
   const std::vector<Field>& fields = log_->definitions->at(record.definition)->as_written();
   for (std::size_t row = 0, bytes = 0; valid && row < rows.times.size(); ++row) {
     bool same = row > 0;

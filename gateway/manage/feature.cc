@@ -71,8 +71,8 @@ Result<std::vector<Problem>> untimed_problems(const Context& context) {
           "missing here. Queries by time leave them out.",
           {.node = scan.log().log.node,
            .advice =
-               "SQL finds or deletes them with `time IS NULL`. Check the gateway's clock. A device "
-               "that loses power while it is offline needs a real-time clock."}));
+               "SQL finds or deletes them with `time IS NULL`. Check the gateway's clock. Firmware "
+               "with the library of 0.3.0 estimates no times after a power cut, so update it."}));
     }
   };
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));

@@ -42,8 +42,8 @@ void survey_samples(const series::Catalog::Log& log, const Samples& samples, dou
   if (found == log.definitions->end()) return;
   const series::Catalog::Shape& shape = *found->second;
   const Rows& rows = samples.rows;
-  const bool timed = !samples.boot || log.boots->contains(*samples.boot);
-  const UtcMicros started = timed && samples.boot ? log.boots->at(*samples.boot) : 0;
+  const bool timed = log.boots->offset(samples.boot).has_value();
+  const UtcMicros started = log.boots->offset(samples.boot).value_or(0);
   const auto tag = static_cast<std::size_t>(shape.database_tag);
   Group group{rules.shown_name(summarised_stream(shape.stream->name)), "", log.log.track};
   for (std::size_t row = 0; row < rows.size(); ++row) {

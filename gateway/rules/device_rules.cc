@@ -122,7 +122,7 @@ void DeviceRules::request_stored(const std::string& node, const std::set<std::st
 }
 
 void DeviceRules::take(const series::Reading& reading, const Moment& now) {
-  if (!now.synchronised || reading.withheld) return;
+  if (!now.plausible() || reading.withheld) return;
   if (!reading.stream.starts_with(kSummaryPrefix)) return observe(reading, now, false);
   series::Reading sign = reading;
   sign.stream = summarised_stream(reading.stream);
@@ -198,7 +198,7 @@ void DeviceRules::decide(const Observation& observed) {
         observed.up && observed.listening && observed.read_all && !observed.summarises);
   deaf_at_ = observed.listening ? std::max(deaf_at_, observed.listening_since) : now.mono;
   summarises_ = observed.summarises;
-  has_clock_ = now.synchronised;
+  has_clock_ = now.plausible();
   if (!has_clock_) return;
   for (auto& [text, hosted] : hosted_) {
     rules::Engine& engine = hosted.engine;

@@ -314,7 +314,7 @@ Result<void> RuleManager::update(bool fresh) {
   const Result<bool> queued =
       readings_ != nullptr && corrections != corrections_ ? read_readings() : Result<bool>(true);
   follow_corrections(corrections, now);
-  if (now.synchronised) restore(now);
+  if (now.plausible()) restore(now);
   follow_limits();
   std::erase_if(checked_, [this](const auto& each) { return !rules_.contains(each.first); });
   if (rules_.empty()) {
@@ -359,7 +359,7 @@ Result<void> RuleManager::evaluate(const Moment& now) {
   for (auto& [node, evaluator] : evaluators_) {
     for (const auto& [text, hosted] : evaluator.hosted()) has_new = has_new || !hosted.caught_up;
   }
-  if (now.synchronised && (has_new || now.mono >= streams_at_)) DUNLIN_TRY(read_streams(has_new));
+  if (now.plausible() && (has_new || now.mono >= streams_at_)) DUNLIN_TRY(read_streams(has_new));
   // The report shows any gap before the readings so far. The second read then gets the backlog that
   // has closed a gap in the meantime.
   DUNLIN_TRY(read_readings());

@@ -348,11 +348,13 @@ Backlog::Totals Backlog::review(Instant now) {
     totals.lost += progress.lost.count() + (log.ours() ? lost : both(lost, log.lacking)).count();
     const IntervalSet undelivered = progress.undelivered(log.stored.held);
     const std::uint64_t waiting = log.ours() ? without(undelivered, progress.replayed).count() : 0;
-    if (waiting == 0) log.waits_since.reset();
+    // Entries that wait for their anchor are no lag of the sink.
+    const bool lags = waiting > (log.refused ? 0 : log.aside.count());
+    if (!lags) log.waits_since.reset();
     if (undelivered.empty()) continue;
     totals.waiting += waiting;
     totals.replaying += both(undelivered, progress.replayed).count();
-    if (waiting > 0) {
+    if (lags) {
       log.waits_since = log.waits_since.value_or(now);
       totals.waits_since = std::min(totals.waits_since.value_or(now), *log.waits_since);
     }

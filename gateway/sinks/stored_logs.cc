@@ -6,6 +6,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/points.h"
 #include "common/series/corrections/corrector.h"
+#include "common/storage/anchors.h"
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"
 #include "gateway/sinks/progress.h"
@@ -84,9 +85,10 @@ SELECT state, (SELECT max(boot) FROM anchors WHERE node = ?1 AND epoch = ?2)
   < (SELECT max(boot) FROM boot_spans WHERE segment = (SELECT id FROM segments
     WHERE log = (SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?4)
     ORDER BY first DESC LIMIT 1))
+  OR EXISTS (SELECT 1 FROM anchors WHERE node = ?1 AND epoch = ?2 AND seq = ?5)
 FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3)sql"));
   std::optional<Seq> missing;
-  rows.with(control, log.track.value);
+  rows.with(control, log.track.value, storage::kProvisionalSeq);
   DUNLIN_FOR_EACH_ROW(rows) {
     DUNLIN_ASSIGN(const LogState state, decode_log_state(control, rows.blob(0)));
     missing = rows.integer(1) != 0 ? state.head() + 1 : state.missing().last();
@@ -209,7 +211,7 @@ std::optional<std::size_t> StoredLogs::add(const series::FollowedSegment& segmen
   bool timed = true;
   for (const series::SegmentRows::Part& part : written) {
     defined += part.end - part.begin;
-    timed = timed && (part.started || !segment.fresh.contains(part.seq));
+    timed = timed && ((part.started && !part.provisional) || !segment.fresh.contains(part.seq));
   }
   // The catalog leaves out a definition of compacted readings only after they are gone.
   if (defined < segment.readings && log != nullptr && (log->over_quota || log->purged) &&

@@ -39,8 +39,9 @@ class StoredLogs {
   std::uint64_t catalog_version() const { return catalog_version_; }
   std::string name_of(const NodeId& node) const;
 
-  // Returns whether a time anchor of a log may still arrive, because its control log has a gap or
-  // dates only earlier boots. That may stay so, and counts for a day from the first such call.
+  // Returns whether a time anchor of a log may still arrive, because it has provisional times, or
+  // its control log has a gap or dates only earlier boots. That may stay so, and counts for a day
+  // from the first such call.
   Result<bool> awaits_anchors(const LogId& log, Instant now);
 
   struct Request {

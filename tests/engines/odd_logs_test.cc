@@ -59,9 +59,9 @@ TEST_F(OddLogs, DeletesRowsOfALosingBranchAndOfARevokedDevice) {
 }
 
 TEST_F(OddLogs, ReadingsWaitForTheirTimeAndTheirStream) {
-  Samples since_boot = integers(1, {{5 * kSecond, {1}}});
-  since_boot.boot = 3;
-  origin_.append({since_boot});
+  Samples provisional = integers(1, {{5 * kSecond, {1}}});
+  provisional.boot = 3;
+  origin_.append({provisional});
   origin_.flush();
   origin_.append({integers(2, {{kStart, {2}}})});
   origin_.flush();

@@ -415,7 +415,9 @@ class Machine {
 
   // ---- outputs ----
 
-  Moment moment() const { return {now_, utc_, synchronised_}; }
+  Moment moment() const {
+    return {now_, utc_, synchronised_ ? ClockSource::set : ClockSource::none};
+  }
   Result<void> step(Input input) { return replica_->step(moment(), std::move(input)); }
 
   void input(Input input) {

@@ -3,10 +3,12 @@ dunlin_tests(integration_tests
   LABELS integration
   DEPS dunlin::agent dunlin::api dunlin::commands dunlin::image dunlin::shared_tables dunlin_bench_pipe dunlin_test_fleet dunlin_modbus nlohmann_json::nlohmann_json)
 dunlin_program(test-appender SOURCES appender.cc DEPS dunlin::node)
-# Agents preload this library. It leaves out the project's options, so that it needs no sanitizer.
+# Nodes preload these libraries. They leave out the project's options, so they need no sanitizer.
 add_library(test-gpio-chip MODULE gpio_chip.cc)
+add_library(test-kernel MODULE kernel.cc)
 target_link_libraries(test-gpio-chip PRIVATE ${CMAKE_DL_LIBS})
-set_target_properties(test-gpio-chip PROPERTIES PREFIX ""
+target_link_libraries(test-kernel PRIVATE ${CMAKE_DL_LIBS})
+set_target_properties(test-gpio-chip test-kernel PROPERTIES PREFIX ""
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 if(TARGET integration_tests)
   add_dependencies(integration_tests dunlin dunlin-agent dunlin-gateway dunlin-updater

@@ -1,5 +1,4 @@
-// Tests a device whose clock starts in 1970. The agent accepts readings but marks their time as
-// unknown.
+// Tests a device whose clock starts in 1970. tests/clocks has stale clocks and power cuts.
 #include <gtest/gtest.h>
 
 #include <ctime>
@@ -15,9 +14,9 @@ namespace {
 using test::Fleet;
 using test::Member;
 
-// The readings lack timestamps until a gateway sends the current time. Then all of them are dated
+// The readings show the device's clock until a gateway sends the time. Then all of them are dated
 // retroactively.
-TEST(Clock, TimesFrom1970AreAcceptedMarkedAndCorrected) {
+TEST(Clock, TimesFrom1970AreAcceptedAndCorrected) {
   const test::TempDir folder;
   const std::string library = test::faketime_library();
   if (library.empty() && !std::getenv("CI")) GTEST_SKIP() << "faketime is not installed";
@@ -34,7 +33,7 @@ TEST(Clock, TimesFrom1970AreAcceptedMarkedAndCorrected) {
       << dazed.log();
   ASSERT_TRUE(dazed.log().find("\"time\":\"1970-01-0") != std::string::npos) << dazed.log();
   const std::string of = " FROM stream_air WHERE node = '" + dazed.node() + "'";
-  EXPECT_EQ(dazed.sql_integer("SELECT count(*)" + of + " AND time IS NULL"), 2);
+  EXPECT_EQ(dazed.sql_integer("SELECT count(*)" + of + " AND time < days(2)"), 2);
 
   DUNLIN_ASSERT_OK(gateway.start());
   EXPECT_EQ(fleet.converge(), "");

@@ -181,7 +181,7 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     names.insert(node["name"].get<std::string>() + "/" + node["role"].get<std::string>());
     EXPECT_EQ(node["lag_entries"], 0);
     EXPECT_EQ(node["lag_seconds"], 0.0);
-    EXPECT_EQ(node["protocol"], "5.0");
+    EXPECT_EQ(node["protocol"], "5.1");
     json capabilities = json::array({"columns", "zstd", std::string("dunlin/") + kVersion});
     if (node["role"] == "agent") {
       capabilities.push_back("managed");

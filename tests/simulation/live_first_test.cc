@@ -63,7 +63,7 @@ void append_one(SimNode& agent, std::uint64_t n) {
   Sensors::Batch batch;
   const auto id = static_cast<std::int64_t>((std::uint64_t{1} << 60) + n);
   batch.append.schema = {"live", {{"id", FieldType::int64, "", 0}}};
-  batch.append.since_boot = true;
+  batch.append.provisional = true;
   batch.append.rows = Rows(1);
   batch.append.rows.begin_row(id);
   batch.append.rows.add_integer(id);

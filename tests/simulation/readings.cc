@@ -126,7 +126,7 @@ Value Sensors::draw(const Field& field) {
   return {};
 }
 
-Sensors::Batch Sensors::next(std::size_t rows_max, UtcMicros now, bool since_boot) {
+Sensors::Batch Sensors::next(std::size_t rows_max, UtcMicros now, bool provisional) {
   if (streams_.size() < kStreams && random_.below(4) == 0) streams_.push_back({});
   if (streams_.empty()) streams_.push_back({});
   const std::size_t which = random_.below(streams_.size());
@@ -138,7 +138,7 @@ Sensors::Batch Sensors::next(std::size_t rows_max, UtcMicros now, bool since_boo
   batch.append.schema = arrange(stream);
   if (which % 2 == 1) add_tags(batch.append.schema, next_id_);
   batch.append.rows = Rows(batch.append.schema.fields.size());
-  batch.append.since_boot = since_boot;
+  batch.append.provisional = provisional;
   std::int64_t time = now;
   for (std::size_t n = 1 + random_.below(rows_max); n > 0; --n) {
     const std::uint64_t id = next_id_++;
@@ -146,7 +146,7 @@ Sensors::Batch Sensors::next(std::size_t rows_max, UtcMicros now, bool since_boo
     if (random_.below(400) == 0) time = static_cast<std::int64_t>(random_.next());
     if (random_.below(10) != 0 && time < (std::int64_t{1} << 60))
       time += 100'000;  // nine readings in ten get a later timestamp than the previous one
-    Reading reading{stream.name, time, since_boot, {}};
+    Reading reading{stream.name, time, provisional, {}};
     batch.append.rows.begin_row(time);
     for (const Field& field : batch.append.schema.fields) {
       const Value value = field.name == "id"               ? Value(static_cast<std::int64_t>(id))
@@ -198,7 +198,7 @@ std::string compare(const Reading& appended, const StreamSchema& schema, const S
                     std::size_t row) {
   if (schema.name != appended.stream) return "is in stream " + schema.name;
   if (samples.rows.time(row) != appended.time) return "has another time";
-  if (samples.boot.has_value() != appended.since_boot) return "counts time from elsewhere";
+  if (samples.boot.has_value() != appended.provisional) return "counts time from elsewhere";
   if (samples.rows.fields() != schema.fields.size()) return "has cells without fields";
   if (tags_of(schema.fields, samples.rows, row) != appended.tags) return "is in another series";
   for (std::size_t f = 0; f < schema.fields.size(); ++f) {

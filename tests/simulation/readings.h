@@ -27,7 +27,7 @@ using Value = std::variant<std::monostate, std::int64_t, Decimal,
 struct Reading {
   std::string stream;
   std::int64_t time = 0;
-  bool since_boot = false;
+  bool provisional = false;
   std::map<std::string, Value> values;  // includes the tags
   Tags tags = {};
 };
@@ -43,7 +43,7 @@ class Sensors {
     replication::Append append;
     std::vector<std::pair<std::uint64_t, Reading>> readings;  // id -> reading
   };
-  Batch next(std::size_t rows_max, UtcMicros now, bool since_boot);
+  Batch next(std::size_t rows_max, UtcMicros now, bool provisional);
 
  private:
   struct Stream {

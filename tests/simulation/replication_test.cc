@@ -93,7 +93,7 @@ TEST(Replication, AnEntryWithManyStreamsStaysWithinItsSizeLimit) {
     Reading reading{"s" + std::to_string(n % 1200), (std::int64_t{1} << 60) + 1, true, {}};
     batch.append.schema.name = reading.stream;
     batch.append.rows = Rows(5);
-    batch.append.since_boot = true;
+    batch.append.provisional = true;
     batch.append.rows.begin_row(reading.time);
     for (int f = 0; f < 5; ++f) {
       const std::int64_t value =

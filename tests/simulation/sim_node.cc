@@ -14,7 +14,6 @@ namespace {
 
 using namespace replication;
 
-constexpr UtcMicros kSimulationStart = 1'750'000'000'000'000;
 constexpr std::string_view kFleet = "sim";
 constexpr int kDeadlinesAtOnceMax = 200;
 constexpr std::uint64_t kAmpleSpace = 1ULL << 40;
@@ -85,13 +84,20 @@ SimNode::~SimNode() {
   if (transport_) transport_->stop(true);
 }
 
-Moment SimNode::moment() const {
+SystemClock SimNode::system_clock() const {
   const ClockModel& clock = options_.clock;
   const Duration since_boot = now_ - booted_;
-  const bool told = clock.synchronises_after && *clock.synchronises_after <= since_boot;
-  if (!clock.battery && !told) return {now_, since_boot.count(), false};
-  const auto drift = since_boot.count() / 1'000'000 * clock.drift_ppm;
-  return {now_, kSimulationStart + (now_.time_since_epoch() + clock.offset).count() + drift, true};
+  const Duration uptime = since_boot + Duration(since_boot.count() / 1'000'000 * clock.drift_ppm);
+  const bool set = clock.synchronises_after && *clock.synchronises_after <= since_boot;
+  if (!clock.battery && !set)
+    return {now_, uptime, (clock.saves_time ? saved_time_ : 0) + uptime.count()};
+  return {now_, uptime,
+          kSimulationStart + (booted_.time_since_epoch() + uptime + clock.offset).count(),
+          set ? !clock.by_hand : clock.ntp_at_boot};
+}
+
+Moment SimNode::moment() const {
+  return clock_.read(system_clock());
 }
 
 void SimNode::set_disk(DiskModel disk) {
@@ -116,6 +122,8 @@ Result<void> SimNode::open_store() {
 
 bool SimNode::start(Instant now) {
   now_ = booted_ = now;
+  clock_ = NodeClock();
+  if (options_.replica.role == Role::gateway) clock_.serve_as_gateway();
   if (!open_store().ok()) return false;
   Result<SimStore::Contents> contents = store_->load();
   if (!contents.ok()) {
@@ -157,6 +165,7 @@ bool SimNode::start(Instant now) {
 
 void SimNode::crash(Death death) {
   if (!up()) return;
+  saved_time_ = system_clock().utc;
   bus_->kill(options_.name);
   transport_.reset();
   metered_ = nullptr;
@@ -222,7 +231,7 @@ Result<SimStore::Contents> SimNode::contents() {
 
 Result<void> SimNode::append(std::size_t rows_max) {
   const Moment at = moment();
-  return append(sensors_.next(rows_max, at.utc, !at.synchronised));
+  return append(sensors_.next(rows_max, at.utc, !at.synchronised()));
 }
 
 Result<void> SimNode::append(Sensors::Batch batch) {
@@ -237,7 +246,7 @@ Result<void> SimNode::append(Sensors::Batch batch) {
 void SimNode::sample(const StreamSchema& schema, std::span<const std::int64_t> values) {
   now_ = std::max(now_, bus_->now());
   const Moment at = moment();
-  Append append{schema, Rows(values.size()), !at.synchronised, ++last_ticket_};
+  Append append{schema, Rows(values.size()), !at.synchronised(), ++last_ticket_};
   append.rows.begin_row(at.utc);
   for (const std::int64_t value : values) append.rows.add_integer(value);
   Result<void> taken = take(append);
@@ -329,6 +338,9 @@ void SimNode::carry_out() {
       requests_.push(std::move(*read));
     } else if (auto* list = std::get_if<ListOldest>(&*output)) {
       requests_.push(std::move(*list));
+    } else if (const auto* told = std::get_if<TimeTold>(&*output)) {
+      clock_.tell(system_clock(), *told);
+      (void)take(replication::DeadlinePassed{});
     }
   }
   if (metered_ != nullptr) {

@@ -29,12 +29,17 @@ struct DiskModel {
   SimDisk::Faults faults = {};  // faults below SQLite; the in-memory store has none
 };
 
-// A device's clock. True time starts in June 2025.
+inline constexpr UtcMicros kSimulationStart = 1'750'000'000'000'000;  // June 2025
+
+// A device's clock.
 struct ClockModel {
-  bool battery = true;                              // false: the clock starts in 1970 at each boot
-  std::optional<Duration> synchronises_after = {};  // time until a clock without a battery is set
-  Duration offset{0};                               // the remaining error of a synchronised clock
-  std::int64_t drift_ppm = 0;                       // drift since boot
+  bool battery = true;      // false: the clock stops without power
+  bool saves_time = false;  // without a battery, it goes on from its last time instead of from 1970
+  bool ntp_at_boot = true;  // with a battery, NTP has confirmed it when the node starts
+  std::optional<Duration> synchronises_after = {};  // time from the boot until the clock is set
+  bool by_hand = false;                             // a person sets it, and not NTP
+  Duration offset{0};          // the error of a clock that is set, or has a battery
+  std::int64_t drift_ppm = 0;  // drift since boot
 };
 
 struct SimNodeOptions {
@@ -140,6 +145,7 @@ class SimNode final : private TransportEvents {
 
   Result<void> take(replication::Input input);
   void take_key();
+  SystemClock system_clock() const;
   Result<void> open_store();
   void count_link();
   void carry_out();
@@ -169,6 +175,8 @@ class SimNode final : private TransportEvents {
 
   Instant now_{};
   Instant booted_{};
+  mutable NodeClock clock_;
+  UtcMicros saved_time_ = kSimulationStart;  // the system clock at the last crash
   replication::Ticket last_ticket_ = 0;
   std::unique_ptr<SimStore> store_;
   std::unique_ptr<replication::Replica> replica_;

@@ -22,7 +22,7 @@ class FakeSink : public inputs::InputSink {
   struct Batch {
     StreamSchema schema;
     Rows rows;
-    bool since_boot = false;
+    bool provisional = false;
   };
   struct Report {
     std::string where;
@@ -34,7 +34,7 @@ class FakeSink : public inputs::InputSink {
     const std::lock_guard lock(mutex_);
     return stamp_;
   }
-  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override {
+  Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override {
     std::function<Result<void>(const StreamSchema&)> refuse;
     {
       const std::lock_guard lock(mutex_);
@@ -44,7 +44,7 @@ class FakeSink : public inputs::InputSink {
     if (refuse) DUNLIN_TRY(refuse(schema));
     const std::lock_guard lock(mutex_);
     if (!rows.source().empty()) positions_[rows.source()] = rows.reached(rows.size() - 1);
-    batches_.push_back({schema, std::move(rows), since_boot});
+    batches_.push_back({schema, std::move(rows), provisional});
     return {};
   }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {

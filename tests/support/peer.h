@@ -44,8 +44,9 @@ class Peer : public SegmentMaker {
     hello.signature = key().sign(hello_statement(hello, later)).value();
     return wrap(std::move(hello));
   }
-  Bytes time_reply(const NodeId& asker, std::uint64_t request, UtcMicros now) {
-    replication::TimeReply reply{asker, request, now, {}};
+  Bytes time_reply(const NodeId& asker, std::uint64_t request, UtcMicros now,
+                   bool confirmed = false) {
+    replication::TimeReply reply{asker, request, now, {}, confirmed};
     reply.signature = key().sign(time_statement(node(), reply, later)).value();
     return wrap(reply);
   }

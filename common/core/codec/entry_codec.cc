@@ -84,13 +84,14 @@ struct OpEncoder {
     }
   }
   void operator()(const TimeAnchor& op) {
-    w.array(6);
-    w.uint(TimeAnchor::kCode);
+    w.array(op.epoch ? 7 : 6);
+    w.uint(op.epoch ? TimeAnchor::kCodeWithEpoch : TimeAnchor::kCode);
     w.uint(op.boot);
     w.text(op.boot_id);
     w.integer(op.monotonic_us);
     w.integer(op.utc_us);
     w.uint(op.uncertainty_us);
+    if (op.epoch) w.uint(op.epoch->value);
   }
   void operator()(const Revoke& op) {
     w.array(5);
@@ -285,6 +286,12 @@ Result<Op> decode_time_anchor(CborReader& r) {
   return Op(std::move(op));
 }
 
+Result<Op> decode_time_anchor_with_epoch(CborReader& r) {
+  DUNLIN_ASSIGN(Op op, decode_time_anchor(r));
+  DUNLIN_ASSIGN(std::get<TimeAnchor>(op).epoch.emplace().value, r.uint());
+  return op;
+}
+
 Result<Op> decode_revoke(CborReader& r) {
   Revoke op;
   DUNLIN_TRY(r.bytes_into(op.node.bytes));
@@ -320,6 +327,7 @@ constexpr Layout kLayouts[] = {{Open::kCode, 3, decode_open},
                                {Samples::kCode, 4, decode_samples},
                                {Lost::kCode, 4, decode_lost},
                                {TimeAnchor::kCode, 6, decode_time_anchor},
+                               {TimeAnchor::kCodeWithEpoch, 7, decode_time_anchor_with_epoch},
                                {Revoke::kCode, 5, decode_revoke},
                                {Define::kCode, 6, decode_define_with_token},
                                {Define::kCode, 7, decode_define_with_adopted}};

@@ -64,7 +64,7 @@ struct Samples {
   static constexpr std::uint64_t kCode = 3;
   std::uint64_t stream = 0;  // id of the stream's definition
   std::optional<std::uint64_t>
-      boot;  // if set, times are microseconds since the boot with this number, not UTC
+      boot;  // if set, times are provisional, and the anchor of this boot corrects them
   // The time from which the rows' offsets count, in microseconds. Writers use the first row's time.
   std::int64_t base = 0;
   Rows rows;
@@ -89,14 +89,18 @@ struct Lost {
   bool operator==(const Lost&) const = default;
 };
 
-// Maps the monotonic clock of one boot to UTC, so that times since boot can be converted.
+// Maps the provisional times of one boot to UTC.
 struct TimeAnchor {
   static constexpr std::uint64_t kCode = 8;
+  static constexpr std::uint64_t kCodeWithEpoch = 12;
+  // An anchor that is at least this uncertain is an estimate for a boot that ended without one.
+  static constexpr std::uint64_t kEstimateUs = 30'000'000;
   std::uint64_t boot = 0;         // number of the boot, as counted by this database
-  std::string boot_id;            // the kernel's id of that boot
-  std::int64_t monotonic_us = 0;  // time since the boot
-  std::int64_t utc_us = 0;
+  std::string boot_id;            // the kernel's id of that boot; may be empty
+  std::int64_t monotonic_us = 0;  // a provisional time
+  std::int64_t utc_us = 0;        // the same instant in UTC
   std::uint64_t uncertainty_us = 0;
+  std::optional<Epoch> epoch = {};  // the former epoch that has the readings; else the anchor's own
   bool operator==(const TimeAnchor&) const = default;
 };
 

@@ -2,11 +2,12 @@
 
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/time_span.h"
 #include "common/core/log/entry.h"
 #include "common/core/log/interval_set.h"
 #include "common/core/log/segment.h"
@@ -22,6 +23,15 @@ struct KnownNode {
   std::string name;
   Bytes certificate = {};  // signed by the fleet's authority; empty if the fleet has none
   Bytes presence = {};     // as the last write had it in Changes::presence; empty if none did
+};
+
+// A boot of this node whose readings have provisional times, and wait for their anchor.
+struct UnanchoredBoot {
+  std::uint64_t boot = 0;
+  TimeSpan times = {};          // provisional
+  UtcMicros after = 0;          // the logical clock before the boot; 0 if unknown
+  std::set<Epoch> epochs = {};  // those that have the readings
+  bool operator==(const UnanchoredBoot&) const = default;
 };
 
 // Entries to delete from the disk: whole stored segments, with the chain hashes at both ends.

@@ -3,7 +3,7 @@ dunlin_library(replication CORE
     context.cc envelope.cc log_table.cc replica.cc replica_messages.cc replica_presence.cc stats.cc
     status.cc
     link/budget.cc link/link_memory.cc link/pacer.cc link/summariser.cc link/summary_table.cc
-    origin/clock.cc origin/lost_ranges.cc origin/origin.cc origin/origin_move.cc origin/origin_room.cc
+    origin/anchors.cc origin/clock.cc origin/lost_ranges.cc origin/origin.cc origin/origin_move.cc origin/origin_room.cc
     origin/overflow.cc origin/seal_schedule.cc origin/sparse_stream.cc origin/stream_mapping.cc
     origin/time_sync.cc
     peers/authority_relay.cc peers/clone_detector.cc peers/hello_requests.cc peers/members.cc

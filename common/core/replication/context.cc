@@ -129,9 +129,8 @@ LinkReport Context::link_report() const {
 }
 
 std::optional<Duration> Context::skew_of(const Moment& now, const PeerRecord& peer) const {
-  const std::optional<UtcMicros> utc = clock.utc(now);
-  if (!utc || !peer.time || !peer.time->synchronised) return std::nullopt;
-  const Duration own = Duration(*utc) - now.mono.time_since_epoch();
+  if (!now.synchronised() || !peer.time || !peer.time->synchronised) return std::nullopt;
+  const Duration own = Duration(now.utc) - now.mono.time_since_epoch();
   const Duration least = peer.time->ahead - own;
   if (least >= -kSkewUnchecked) return least;
   if (!peer.time->ahead_max) return std::nullopt;
@@ -140,7 +139,7 @@ std::optional<Duration> Context::skew_of(const Moment& now, const PeerRecord& pe
 
 std::optional<UtcMicros> Context::time_of(const Moment& now, const NodeId& node, Hlc stamp) const {
   auto time = static_cast<UtcMicros>(stamp.millis() * 1000);
-  if (!now.synchronised || time < kEarliestPlausibleUtc) return std::nullopt;
+  if (!now.plausible() || time < kEarliestPlausibleUtc) return std::nullopt;
   const PeerRecord* const peer = peers.find(node);
   const std::optional<Duration> skew = peer == nullptr ? std::nullopt : skew_of(now, *peer);
   if (skew && std::chrono::abs(*skew) > kSkewUnchecked) {

@@ -94,12 +94,13 @@ void write_hello(CborWriter& w, const Hello& hello, const LaterFields& later, bo
 // sender's id and omit the signature.
 void write_reply(CborWriter& w, const TimeReply& reply, const LaterFields& later,
                  const NodeId* signed_by) {
-  begin_message(w, 5, later, TimeReply::kCode);
+  begin_message(w, reply.confirmed ? 6 : 5, later, TimeReply::kCode);
   if (signed_by) w.bytes(signed_by->bytes);
   w.bytes(reply.asker.bytes);
   w.uint(reply.request);
   w.uint(static_cast<std::uint64_t>(reply.utc));
   if (!signed_by) w.bytes(reply.signature);
+  if (reply.confirmed) w.boolean(true);
 }
 
 Result<UtcMicros> read_utc(CborReader& r) {
@@ -653,6 +654,17 @@ Result<Message> read_time_reply(CborReader& r) {
   return Message(m);
 }
 
+// Reads the item that protocol 5.1 has added to a TimeReply. Returns the number of later items.
+std::uint64_t read_reply_additions(CborReader& r, std::uint64_t items, TimeReply& reply) {
+  if (items == 0) return items;
+  CborReader behind = r;
+  const Result<bool> confirmed = behind.boolean();
+  reply.confirmed = confirmed.ok() && *confirmed;
+  if (!reply.confirmed) return items;
+  r = behind;
+  return items - 1;
+}
+
 Result<Message> read_follow(CborReader& r) {
   Follow m;
   DUNLIN_ASSIGN(const std::uint64_t follows, read_list(r, kFollowsMax));
@@ -806,6 +818,8 @@ Result<Envelope> decode_envelope(ByteView bytes) {
       DUNLIN_ASSIGN(later, read_vector_additions(r, later, *vector));
     } else if (auto* const digest = std::get_if<Digest>(&envelope.message)) {
       DUNLIN_ASSIGN(later, read_digest_additions(r, later, *digest));
+    } else if (auto* const reply = std::get_if<TimeReply>(&envelope.message)) {
+      later = read_reply_additions(r, later, *reply);
     }
     DUNLIN_ASSIGN(envelope.later, read_later(r, later));
     DUNLIN_TRY(r.finish());

@@ -6,7 +6,7 @@
 #include <variant>
 #include <vector>
 
-#include "common/base/time.h"
+#include "common/base/node_clock.h"
 #include "common/core/log/stored.h"
 #include "common/core/replication/messages.h"
 #include "common/core/replication/receive/prepared.h"
@@ -41,7 +41,7 @@ inline bool is_retained(TopicClass topic) {
 struct Append {
   StreamSchema schema;
   Rows rows;
-  bool since_boot = false;  // the rows' times count from boot, because UTC is unknown
+  bool provisional = false;  // the boot's anchor will correct the rows' times (Moment)
   Ticket ticket = 0;
   Instant since = {};       // when the caller submitted the readings; 0: now
   std::int64_t import = 0;  // if not 0, the id of an import (log/import_marks.h); needs UTC
@@ -202,7 +202,8 @@ struct Notice {
   std::string detail;
 };
 
+// The runtime passes a TimeTold to its NodeClock, and then steps the replica with DeadlinePassed.
 using Output = std::variant<Write, Read, ListOldest, Send, Durable, Changed, Replicated, Notice,
-                            TablesBehind, Imported>;
+                            TablesBehind, Imported, TimeTold>;
 
 }  // namespace dunlin::replication

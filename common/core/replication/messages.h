@@ -23,7 +23,7 @@ namespace dunlin::replication {
 // a message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 5;  // major version; peers must match it
-inline constexpr std::uint64_t kProtocolMinor = 0;    // minor version; announced, but never checked
+inline constexpr std::uint64_t kProtocolMinor = 1;    // minor version; announced, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
@@ -188,8 +188,9 @@ struct TimeReply {
   static constexpr std::uint64_t kCode = 8;
   NodeId asker;
   std::uint64_t request = 0;
-  UtcMicros utc = 0;      // when the gateway sent this reply
-  Signature signature{};  // signature of the bytes that time_statement() returns
+  UtcMicros utc = 0;       // when the gateway sent this reply
+  Signature signature{};   // signature of the bytes that time_statement() returns
+  bool confirmed = false;  // NTP, a person or a confirmed gateway has set the sender's clock
   bool operator==(const TimeReply&) const = default;
 };
 

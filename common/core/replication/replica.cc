@@ -8,6 +8,14 @@
 
 namespace dunlin::replication {
 
+namespace {
+
+std::optional<UtcMicros> plausible_utc(const Moment& now) {
+  return now.plausible() ? std::optional(now.utc) : std::nullopt;
+}
+
+}  // namespace
+
 Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& verifier)
     : options_(std::move(options)),
       context_{signer,
@@ -58,30 +66,22 @@ Result<void> Replica::start(const Moment& now, ReplicaStart start) {
   }
   context_.table.forked.insert(start.forked.begin(), start.forked.end());
   context_.clock.start(start.own_hlc);
-  const std::uint64_t boot = options_.origin.boot;
-  BootTime known{start.own_timeless_boot == boot && boot != 0, false};
-  for (const TimeAnchor& anchor : start.own_anchors) {
-    if (anchor.boot != boot || known.anchored) continue;
-    known.anchored = true;
-    context_.clock.learn(Instant(Duration(anchor.monotonic_us)), anchor.utc_us,
-                         Duration(anchor.uncertainty_us));
-  }
   const Result<LinkMemory> memory = decode_link_memory(start.link);
   if (!memory.ok() && !start.link.empty())
     context_.notice(Notice::Kind::storage_failed, self(),
                     "the link's count begins anew: " + memory.error().message());
   context_.budget.start(now, memory.ok() ? *memory : LinkMemory());
-  context_.budget.advance(now.mono, context_.clock.utc(now));
+  context_.budget.advance(now.mono, plausible_utc(now));
   pacer_.start(now);
   DUNLIN_ASSIGN(will_, make_hello(now, NodeState::down));
   uplink_.start(now);
-  DUNLIN_TRY(origin_.start(now, start.own_streams, start.own_lost, known));
+  DUNLIN_TRY(origin_.start(now, start.own_streams, start.own_lost, start.unanchored));
   after_step(now);
   return {};
 }
 
 Result<void> Replica::step(const Moment& now, Input input) {
-  context_.budget.advance(now.mono, context_.clock.utc(now));
+  context_.budget.advance(now.mono, plausible_utc(now));
   const Result<void> result = on_input(now, input);
   after_step(now);
   return result;

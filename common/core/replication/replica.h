@@ -49,10 +49,8 @@ struct ReplicaStart {
   std::vector<Define> own_streams;
   std::vector<Lost> own_lost;
   Hlc own_hlc;
-  std::vector<TimeAnchor> own_anchors = {};
-  // The number of the last boot in which we stored readings without knowing UTC; 0: none.
-  std::uint64_t own_timeless_boot = 0;
-  std::vector<LogId> forked = {};  // logs of which two conflicting versions exist
+  std::vector<UnanchoredBoot> unanchored = {};  // oldest first
+  std::vector<LogId> forked = {};               // logs of which two conflicting versions exist
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::map<NodeId, Bytes> certificates = {};
   Bytes link = {};                        // an encoded LinkMemory; empty if none is stored
@@ -121,7 +119,6 @@ class Replica {
   std::size_t gateways_holding(const LogId& log, Seq seq) const;
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
   bool delivered(Track track) const;
-  std::optional<UtcMicros> utc(const Moment& now) const { return context_.clock.utc(now); }
   // Returns the public key of a peer that is up, else null.
   const Bytes* key_of(const NodeId& node) const;
   // Returns the nodes known to be in `cell` (a group of nodes).

@@ -68,9 +68,9 @@ Result<Bytes> Replica::make_hello(const Moment& now, NodeState state) {
   hello.nonce = context_.nonce;
   hello.counter = ++context_.last_counter;
   hello.hlc = context_.clock.last();
-  const std::optional<UtcMicros> utc = context_.clock.utc(now);
   // Omit the time from an MQTT last will; it would be stale when the broker publishes it.
-  if (utc && state == NodeState::up) hello.utc = std::clamp<UtcMicros>(*utc, 0, kLatestUtc);
+  if (now.synchronised() && state == NodeState::up)
+    hello.utc = std::clamp<UtcMicros>(now.utc, 0, kLatestUtc);
   hello.certificate = options_.certificate;
   DUNLIN_ASSIGN(hello.signature, context_.signer.sign(hello_statement(hello)));
   const std::uint64_t counter = hello.counter;

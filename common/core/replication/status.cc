@@ -239,7 +239,7 @@ void Replica::describe_self(const Moment& now, NodeStatus& status) const {
       std::make_shared<NodeStatus::Protocol>(NodeStatus::Protocol{kProtocolMinor, capabilities()});
   status.state = PeerState::up;
   status.last_seen = now.utc;
-  status.synchronised = context_.clock.utc(now).has_value();
+  status.synchronised = now.synchronised();
   status.storage = context_.storage;
   status.inputs = context_.inputs.at(now.mono);
   if (const LinkReport link = context_.link_report(); link != LinkReport{}) status.link = link;

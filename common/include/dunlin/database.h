@@ -113,7 +113,8 @@ class Database {
   // On invalid_argument, too_large or storage_full, nothing was appended. On `closed` (cancelled
   // through `stop`), the readings may or may not have been appended.
   Result<void> append(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
-  // Like append(), but timestamps are relative to boot. Use it while the system clock is not set.
+  // Like append(), but times are microseconds of std::chrono::steady_clock. Use it for live
+  // readings on a board without a clock battery: Dunlin corrects their times once it knows better.
   Result<void> append_since_boot(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
   // Like append(), but skips readings whose time and values this device already stores. Use it to
   // import a file again. Returns the number of new readings. It is slower than append(), and you

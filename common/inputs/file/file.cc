@@ -308,7 +308,7 @@ class Replay {
     const std::optional<Error> dropped = parser_->take_dropped();
     for (Reading& reading : read.ok() ? *read : std::span<Reading>())
       repeated_hour_.resolve(
-          reading, caught_up_ && !now_.since_boot ? std::optional(now_.time_us) : std::nullopt);
+          reading, caught_up_ && !now_.provisional ? std::optional(now_.time_us) : std::nullopt);
     if (was_read(offset)) return {};
     if (!read.ok() && read.error().code == Errc::config && pass_ == Pass::rest && !identified_) {
       other_file_ = true;
@@ -434,7 +434,7 @@ class Replay {
       rows_since_flush_ = 0;
     }
     ++rows_since_flush_;
-    const Stamp stamp = own_time ? Stamp{time_us, now_.since_boot} : now_;
+    const Stamp stamp = own_time ? Stamp{time_us, now_.provisional} : now_;
     return streams_.add(reading, stamp, sink_);
   }
 

@@ -68,7 +68,7 @@ class GpioInput final : public Input {
       }
     }
     read_at_ = now;
-    return hand_over(sink, schema_, std::move(rows), stamp.since_boot, schema_.name);
+    return hand_over(sink, schema_, std::move(rows), stamp.provisional, schema_.name);
   }
 
   // Returns the number of edges since the last call.

@@ -185,7 +185,7 @@ class HostInput final : public Input {
       Rows rows(schema_.fields.size());
       rows.begin_row(stamp.time_us);
       sample(sink, rows);
-      DUNLIN_TRY(hand_over(sink, schema_, std::move(rows), stamp.since_boot, schema_.name));
+      DUNLIN_TRY(hand_over(sink, schema_, std::move(rows), stamp.provisional, schema_.name));
       for (const std::string& tag : options_.tags) DUNLIN_TRY(store_parts(tag, stamp, sink));
       return {};
     });
@@ -206,7 +206,7 @@ class HostInput final : public Input {
       rows.add_integer(part.in);
       rows.add_integer(part.out);
     }
-    return hand_over(sink, schema, std::move(rows), stamp.since_boot, schema.name);
+    return hand_over(sink, schema, std::move(rows), stamp.provisional, schema.name);
   }
 
   void sample(InputSink& sink, Rows& rows) {

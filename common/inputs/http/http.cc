@@ -65,7 +65,7 @@ class HttpInput final : public Input {
     Intake intake(format_, "a request from " + sender, streams, sink);
     const Stamp arrival = sink.now();
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
-      if (!arrival.since_boot && *timed.time_us > arrival.time_us + kSenderLeadMicrosMax)
+      if (!arrival.provisional && *timed.time_us > arrival.time_us + kSenderLeadMicrosMax)
         sink.doubt_times("a sender dates readings ahead, so they hide newer values");
       return recent_.note({sender, message, arrival.time_us}, timed) !=
              RecentMessages::Kind::redelivered;

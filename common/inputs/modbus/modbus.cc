@@ -188,7 +188,7 @@ class ModbusInput final : public Input {
       if (!options_.slave_names.empty()) readings.add_text(options_.slave_names[reading]);
     }
     if (!readings.empty())
-      return hand_over(sink, schema_, std::move(readings), stamp.since_boot, schema_.name);
+      return hand_over(sink, schema_, std::move(readings), stamp.provisional, schema_.name);
     const bool all_away = std::all_of(slaves_.begin(), slaves_.end(), [](const auto& slave) {
       return slave.second.pause.count() > 0;
     });

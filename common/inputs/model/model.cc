@@ -69,7 +69,7 @@ class ModelInput final : public Input {
     for (std::size_t field = 0; field < rows.fields(); ++field) {
       stamped.add_cell(rows, rows.cell(0, field));
     }
-    return hand_over(sink, schema_, std::move(stamped), stamp.since_boot, schema_.name);
+    return hand_over(sink, schema_, std::move(stamped), stamp.provisional, schema_.name);
   }
 
   Options options_;

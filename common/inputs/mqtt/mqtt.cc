@@ -460,7 +460,7 @@ class MqttInput final : public Input {
       if (kind == redelivered) return false;
       if (needs_order) order_unsaved_ = true;
       // After a crash, only the log knows the last messages. A forecast may be one of them.
-      const bool old = started_.since_boot || *timed.time_us <= started_.time_us ||
+      const bool old = started_.provisional || *timed.time_us <= started_.time_us ||
                        *timed.time_us > message.stamp.time_us;
       if (!message.retained && kind == unseen && old && in_flight_ > 0)
         DUNLIN_TRY(set_repeated(Repeated::perhaps, sink));

@@ -247,7 +247,7 @@ Result<void> ExportPage::warn_of_unknown_times(Snapshot& snapshot) const {
     }
   }
   for (const auto& [log, boot] : boots) {
-    if (log != nullptr && !log->boots->contains(boot))
+    if (log != nullptr && !log->boots->offset(boot))
       snapshot.read_set.warn(
           Warning::Code::incomplete,
           "The output leaves out readings whose time is unknown. `dunlin sql` finds them with "

@@ -15,6 +15,7 @@
 #include "common/series/datum.h"
 #include "common/series/rollups/withheld.h"
 #include "common/series/scan/time_scan.h"
+#include "common/series/warnings/estimated_times.h"
 #include "common/series/warnings/hidden_columns.h"
 #include "common/series/warnings/long_integers.h"
 #include "common/series/warnings/repeats.h"
@@ -719,9 +720,11 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   const auto listed = [](const std::optional<std::string>& name) {
     return name ? std::span(&*name, 1) : std::span<const std::string>();
   };
-  cursor.table().context->read_set.add({listed(filter.wanted.stream),
-                                        listed(question.node ? question.node : question.name),
-                                        filter.time_min, filter.time_max});
+  const ReadSet::Scan scan{listed(filter.wanted.stream),
+                           listed(question.node ? question.node : question.name), filter.time_min,
+                           filter.time_max};
+  cursor.table().context->read_set.add(scan);
+  warn_of_estimated_times(*cursor.table().context, scan);
   if (filter.wanted.table && filter.wanted.stream) {
     Snapshot& context = *cursor.table().context;
     const auto table = context.catalog->tables().find(*filter.wanted.stream);

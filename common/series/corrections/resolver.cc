@@ -156,7 +156,7 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
   if (points.empty()) return {};
   const auto anchored = [&log](const std::string& extreme) {
     const std::string column = "time_" + extreme;
-    if (log.boots->empty()) return column;
+    if (log.boots->by_number.empty()) return column;
     return extreme + "(" + column + ", ifnull((SELECT " + extreme + "(a." + column +
            ") FROM anchored_spans a WHERE a.segment = s.id), " + column + "))";
   };

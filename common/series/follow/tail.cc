@@ -22,7 +22,7 @@ class UndatedBounds {
   Result<void> read(Follower& follower, const SegmentRows& rows,
                     const std::vector<Entry>& entries) {
     for (const SegmentRows::Part& part : rows.parts()) {
-      if (part.started == 0 && part.begin < part.end)
+      if (part.started == 0 && !part.provisional && part.begin < part.end)
         add(part.seq, part.time(part.begin).value_or(0),
             std::ranges::lower_bound(entries, part.seq, {}, &Entry::seq)->hlc);
     }
@@ -52,9 +52,9 @@ WHERE time_min BETWEEN 0 AND time_max LIMIT 1)sql"));
     for (const Op& op : entry.ops) {
       const auto* const samples = std::get_if<Samples>(&op);
       if (samples == nullptr || !samples->boot) continue;
-      const auto boot = log_.boots->upper_bound(*samples->boot);
-      if (boot != log_.boots->end() && boot->second >= kEarliestPlausibleUtc)
-        bound = std::min(bound.value_or(boot->second), boot->second);
+      const auto next = log_.boots->by_number.upper_bound(*samples->boot);
+      if (next != log_.boots->by_number.end() && next->second.offset >= kEarliestPlausibleUtc)
+        bound = std::min(bound.value_or(next->second.offset), next->second.offset);
     }
     // A microsecond for each entry keeps those with the same bound in order.
     if (bound)
@@ -219,7 +219,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
   }
   // Rules order readings by time, so an undated one must get a place before the later entries.
   const auto needs_place = [&](const SegmentRows::Part& part) {
-    return summaries_ && !part.started;
+    return summaries_ && (!part.started || part.provisional);
   };
   UndatedBounds bounds(log);
   if (std::ranges::any_of(rows.parts(), needs_place))
@@ -236,9 +236,11 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
     }
     if (!segment.fresh.contains(part.seq) || part.seq > log.last || !wants(*columns.shape))
       continue;
+    // A stale clock must not make a live reading look late, so rules take the time of its arrival.
+    const bool dated = !(summaries_ && part.provisional);
     const std::optional<UtcMicros> bound = needs_place(part) ? bounds.of(*entry) : std::nullopt;
     for (std::size_t row = part.begin; row < part.end; ++row) {
-      readings.push_back({part.time(row) ? Value(*part.time(row)) : Value(),
+      readings.push_back({dated && part.time(row) ? Value(*part.time(row)) : Value(),
                           columns.shape->stream->name,
                           log.node,
                           log.name,

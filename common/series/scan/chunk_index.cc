@@ -269,8 +269,7 @@ Result<bool> ChunkIndex::next_chunks(const StoredSeries& series, storage::Histor
     std::optional<Chunk> chunk = resolver_->chunk(series, std::move(each));
     if (!chunk || find(chunk->log->id) == nullptr) continue;
     const storage::ChunkInfo& info = chunk->info;
-    if (series.untimed && filter_.timed && info.boot && !chunk->log->boots->contains(*info.boot))
-      continue;
+    if (series.untimed && filter_.timed && !chunk->log->boots->offset(info.boot)) continue;
     // Only with a correction, or in a sparse stream, can a point bring back a shadowed one.
     const bool wide = chunk->shape->stream->columns.size() > kNarrowFieldsMax;
     const bool may_change =

@@ -260,8 +260,8 @@ Result<void> SegmentRows::decode(const FollowedSegment& segment, const Catalog::
     to.rows = some.size();
     copy_rows(*from, some, to);
     next[from].columns = &to;
-    if (const auto boot = from->shape.boot; !boot || log.boots->contains(*boot))
-      next[from].started = boot ? log.boots->at(*boot) : 0;
+    next[from].started = log.boots->offset(from->shape.boot);
+    next[from].provisional = log.boots->is_provisional(from->shape.boot);
   }
   for (const Picked& each : readings) {
     const auto found = next.find(each.rows);
@@ -309,8 +309,9 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
         parts_.emplace_back(Part{&columns, begin, begin + size, first + op.entry, 0, before});
     if (wanted.entries) columns_[op.shape].entries.resize(begin + size, to_signed(part.seq));
     if (!in.shapes()[op.shape].has_boot) continue;
-    const auto boot = log.boots->find(to_unsigned(common[op.shape].boots[nth]));
-    part.started = boot == log.boots->end() ? std::nullopt : std::optional(boot->second);
+    const std::uint64_t boot = to_unsigned(common[op.shape].boots[nth]);
+    part.started = log.boots->offset(boot);
+    part.provisional = log.boots->is_provisional(boot);
   }
   if (wanted.rows) number_rows();
   return {};
@@ -374,11 +375,7 @@ Result<void> SegmentRows::read_chunk(const Catalog::Log& log, const WantedFields
       number = wrapping_add(number, to_signed(hash >> kRowNumberShift));
     }
   }
-  std::optional<UtcMicros> started = 0;
-  if (in.shape().boot) {
-    const auto boot = log.boots->find(*in.shape().boot);
-    started = boot == log.boots->end() ? std::nullopt : std::optional(boot->second);
-  }
+  const std::optional<UtcMicros> started = log.boots->offset(in.shape().boot);
   for (std::size_t begin = 0, end = 0; begin < in.rows(); begin = end + 1) {
     end = cut ? begin : in.rows();
     while (end < in.rows() && to_unsigned(columns.entries[end]) <= log.last) ++end;

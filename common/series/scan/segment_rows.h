@@ -132,7 +132,8 @@ class SegmentRows {
     // Add this offset to the batch's timestamps to get UTC. It is empty if their UTC time is
     // unknown.
     std::optional<UtcMicros> started;
-    std::uint64_t cells = 0;  // number of values in the segment before this batch
+    std::uint64_t cells = 0;   // number of values in the segment before this batch
+    bool provisional = false;  // an anchor may still change `started`; not set for chunks
 
     // Returns SQL's column `row`, which tells apart the readings of a stream in one entry. It
     // counts those of one series, from 52 bits of a hash of its written tags, or from 0 without

@@ -36,7 +36,7 @@ Result<void> SegmentScan::prepare() {
   std::string sql = "SELECT id, first, last, streams";
   if (enough_) {
     const std::string newest =
-        log_->log->boots->empty()
+        log_->log->boots->by_number.empty()
             ? "time_max"
             : "CASE WHEN s.id IN (SELECT segment FROM boot_spans) THEN max(time_max, ifnull("
               "(SELECT max(a.time_max) FROM anchored_spans a WHERE a.segment = s.id), time_max))"

@@ -25,7 +25,7 @@ Result<void> TimeScan::start(ScanFilter filter, Order order) {
   // Only if we know the UTC time of some boot can we order readings that are timed since boot.
   bool anchored = false, has_head = false;
   for (const ChunkIndex::Log& log : index_.logs()) {
-    anchored = anchored || !log.log->boots->empty();
+    anchored = anchored || !log.log->boots->by_number.empty();
     has_head = has_head || log.has_head;
   }
   queue_.emplace(index_, ChunkQueue::Options{index_.times(), order == Order::newest_first, true});

@@ -17,7 +17,7 @@ void replica_append(benchmark::State& state) {
   const std::unique_ptr<Signer> signer = simulation::light_key(1);
   const std::unique_ptr<Verifier> verifier = simulation::make_light_verifier();
   Replica replica({}, Nonce{1}, *signer, *verifier);
-  Moment now{Instant(std::chrono::hours(1)), kEarliestPlausibleUtc, true};
+  Moment now{Instant(std::chrono::hours(1)), kEarliestPlausibleUtc};
   if (!replica.start(now, {}).ok()) return state.SkipWithError("does not start");
   inputs::Greenhouse greenhouse({});
   Rows rows(4);

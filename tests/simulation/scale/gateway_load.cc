@@ -101,7 +101,7 @@ class Gateway {
   std::unique_ptr<Signer> key_;
   std::unique_ptr<Verifier> verifier_;
   std::unique_ptr<Replica> replica_;
-  Moment now_{Instant{}, 1'767'225'600'000'000, true};
+  Moment now_{Instant{}, 1'767'225'600'000'000};
   double started_in_ = 0;
 };
 

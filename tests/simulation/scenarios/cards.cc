@@ -179,7 +179,7 @@ void CardFleet::act() {
 void CardFleet::record(std::size_t board) {
   SimNode& node = cluster_.node(board);
   node.run(cluster_.now());
-  Sensors::Batch batch = sensors_.next(3, node.moment().utc, !node.moment().synchronised);
+  Sensors::Batch batch = sensors_.next(3, node.moment().utc, !node.moment().synchronised());
   if (draw(4) == 0) batch.append.schema.name += "." + std::to_string(stream_suffix_);
   for (auto& [id, reading] : batch.readings) {
     reading.stream = batch.append.schema.name;

@@ -36,7 +36,8 @@ struct Database {
   std::map<NodeId, std::pair<Hlc, Revoke>> revocations;
   std::uint64_t arrivals = 0;
   Hlc own_hlc = {};
-  std::uint64_t timeless_boot = 0;
+  std::map<std::pair<std::uint64_t, Epoch>, UnanchoredBoot> unanchored = {};
+  std::set<std::pair<std::uint64_t, Epoch>> anchored = {};
   std::map<NodeId, Bytes> presence = {};
   std::map<NodeId, std::map<Epoch, std::pair<Hlc, std::string>>> names = {};  // of open epochs
 };
@@ -115,6 +116,7 @@ class MemoryStore final : public SimStore {
   std::shared_ptr<Database> data_;
   NodeId node_;
   std::optional<NodeId> authority_;
+  Hlc hlc_at_start_;
   bool has_own_log_ = false;  // in the present epoch, before the present commit
 };
 
@@ -126,9 +128,15 @@ Result<SimStore::Contents> MemoryStore::load() {
                     .nodes = {},
                     .own_streams = {},
                     .own_lost = {},
-                    .own_hlc = data_->own_hlc,
-                    .own_anchors = {},
-                    .own_timeless_boot = data_->timeless_boot};
+                    .own_hlc = data_->own_hlc};
+  hlc_at_start_ = data_->own_hlc;
+  for (const auto& [key, boot] : data_->unanchored) {
+    std::vector<UnanchoredBoot>& all = contents.unanchored;
+    if (all.empty() || all.back().boot != boot.boot) all.push_back(boot);
+    all.back().times.extend(boot.times);
+    all.back().after = std::min(all.back().after, boot.after);
+    all.back().epochs.insert(key.second);
+  }
   contents.link = data_->link;
   for (const auto& [id, known] : data_->nodes) {
     contents.nodes.push_back(known);
@@ -159,8 +167,6 @@ Result<void> MemoryStore::load_own(const Log& log, Contents& contents) const {
           if (inherits) contents.inherit(*define);
         }
         if (const auto* lost = std::get_if<Lost>(&op)) add_lost(contents.own_lost, *lost);
-        if (const auto* anchor = std::get_if<TimeAnchor>(&op); anchor && here)
-          contents.own_anchors.push_back(*anchor);
       }
     }
   }
@@ -240,8 +246,13 @@ Result<WriteOutcome> MemoryStore::store_segment(const SegmentRecord& record) {
   to.state.admit(in);
   if (info.log.node == node_ && info.log.epoch == data_->epoch) {
     data_->own_hlc = std::max(data_->own_hlc, info.hlc_last);
-    for (const BootSpan& span : info.boots)
-      data_->timeless_boot = std::max(data_->timeless_boot, span.boot);
+    for (const BootSpan& span : info.boots) {
+      const std::pair key(span.boot, info.log.epoch);
+      if (data_->anchored.contains(key)) continue;
+      const UnanchoredBoot fresh{.boot = span.boot,
+                                 .after = static_cast<UtcMicros>(hlc_at_start_.millis()) * 1000};
+      data_->unanchored.try_emplace(key, fresh).first->second.times.extend({span.low, span.high});
+    }
   }
   apply_control(stored);
   if (!authority_ && info.log.node != node_) outcome.name = settle_name(record);
@@ -370,6 +381,10 @@ void MemoryStore::apply_control(const SegmentRecord& record) {
         const auto [known, fresh] =
             data_->revocations.try_emplace(revoke->node, entry.hlc, *revoke);
         if (!fresh && known->second.first < entry.hlc) known->second = {entry.hlc, *revoke};
+      } else if (const auto* anchor = std::get_if<TimeAnchor>(&op); anchor && id.node == node_) {
+        const std::pair key(anchor->boot, anchor->epoch.value_or(id.epoch));
+        data_->unanchored.erase(key);
+        data_->anchored.insert(key);
       } else if (const auto* seal = std::get_if<Seal>(&op)) {
         log({id.node, seal->epoch, seal->track}).state.seal(seal->last, seal->hash);
       } else if (const auto* lost = std::get_if<Lost>(&op)) {

@@ -24,8 +24,8 @@ bool equal(const storage::LogStore::Contents& a, const storage::LogStore::Conten
            x.certificate == y.certificate;
   };
   return a.epoch == b.epoch && a.logs == b.logs && a.own_streams == b.own_streams &&
-         a.own_lost == b.own_lost && a.own_hlc == b.own_hlc && a.own_anchors == b.own_anchors &&
-         a.own_timeless_boot == b.own_timeless_boot && sorted(a.forked) == sorted(b.forked) &&
+         a.own_lost == b.own_lost && a.own_hlc == b.own_hlc && a.unanchored == b.unanchored &&
+         sorted(a.forked) == sorted(b.forked) &&
          std::equal(a.nodes.begin(), a.nodes.end(), b.nodes.begin(), b.nodes.end(), nodes);
 }
 

@@ -51,7 +51,7 @@ void Budget::start(const Moment& now, LinkMemory stored) {
   // The last run may have ended before it stored its last bytes.
   if (exists() && saved_ > 0) change().used_bytes += unsaved_max();
   const std::uint64_t time = seconds_of(now.utc);
-  if (now.synchronised && memory_.free_from <= time && time < memory_.free_until)
+  if (now.plausible() && memory_.free_from <= time && time < memory_.free_until)
     free_until_ = now.mono + std::chrono::seconds(memory_.free_until - time);
 }
 

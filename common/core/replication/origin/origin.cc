@@ -13,6 +13,7 @@
 #include "common/core/log/repeat_marks.h"
 #include "common/core/log/stream_quota.h"
 #include "common/core/log/summary_stream.h"
+#include "common/core/replication/origin/anchors.h"
 
 namespace dunlin::replication {
 
@@ -137,8 +138,9 @@ Origin::Origin(Context& context, Uplink& uplink, OriginOptions options)
     : c_(context), uplink_(uplink), options_(std::move(options)) {}
 
 Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams,
-                           const std::vector<Lost>& lost, BootTime boot) {
-  boot_ = boot;
+                           const std::vector<Lost>& lost, std::vector<UnanchoredBoot> unanchored) {
+  started_ = now.mono;
+  unanchored_ = std::move(unanchored);
   const auto open_track = [&](OwnTrack& own) {
     own.log = {c_.self(), c_.epoch, own.policy.track};
     const LogState& state = c_.table.log(own.log).state;
@@ -336,8 +338,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     DUNLIN_TRY(take(now, {marks, Rows(marks.fields.size())}));
   }
   DUNLIN_TRY(
-      buffer(now, append, track, append.since_boot ? std::optional(options_.boot) : std::nullopt));
-  boot_.timeless = boot_.timeless || append.since_boot;
+      buffer(now, append, track, append.provisional ? std::optional(options_.boot) : std::nullopt));
+  has_provisional_ = has_provisional_ || append.provisional;
   c_.stats.readings_appended += append.rows.size();
   if (append.rows.empty()) report_durable();
   start_write(now);
@@ -877,10 +879,16 @@ void Origin::switch_epoch(const Moment& now) {
     return cut.entries;
   };
   cut_bytes_ = 0;
+  const Epoch former_epoch = control_.log.epoch;
   const std::vector<Entry> control = start_over(control_);
   cut_entry(now, control_, {Open{c_.signer.public_key(), options_.name}});
   for (const Define& define : defines_) cut_entry(now, control_, {define});
-  for (const Entry& entry : control) cut_again(now, control_, entry.ops);
+  for (const Entry& entry : control) {
+    cut_again(now, control_, entry.ops);
+    // The readings of an unwritten anchor may stay behind.
+    const auto* const anchor = std::get_if<TimeAnchor>(&entry.ops.front());
+    if (anchor != nullptr && !anchor->epoch) cut_former_anchors(now, *anchor, {former_epoch});
+  }
   for (OwnTrack& track : tracks_) {
     const LogId former = track.log;
     for (const Entry& entry : start_over(track)) {
@@ -892,7 +900,7 @@ void Origin::switch_epoch(const Moment& now) {
       }
     }
   }
-  boot_.anchored = false;
+  anchored_ = false;
   uplink_.confirm(now);
 }
 
@@ -927,14 +935,42 @@ void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) 
 // ---- time ----
 
 void Origin::check_clock(const Moment& now) {
-  const std::optional<UtcMicros> utc = c_.clock.utc(now);
-  if (!boot_.timeless || boot_.anchored || !utc) return;
-  boot_.anchored = true;
-  const auto uncertainty = static_cast<std::uint64_t>(c_.clock.uncertainty(now).count());
-  cut_entry(now, control_,
-            {TimeAnchor{options_.boot, options_.boot_id, now.mono.time_since_epoch().count(), *utc,
-                        uncertainty}});
+  if (!now.synchronised() || (unanchored_.empty() && (anchored_ || !has_provisional_))) return;
+  if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
+  const auto write = [&](const TimeAnchor& anchor, const std::set<Epoch>& epochs) {
+    // Readings of a former epoch may still move into the current one.
+    cut_entry(now, control_, {anchor});
+    cut_former_anchors(now, anchor, epochs);
+  };
+  std::vector<UnanchoredBoot> ended = std::exchange(unanchored_, {});
+  AnchoredBoot present{now.utc - (now.mono - started_).count(), now.correction};
+  std::optional<std::set<Epoch>> earlier_runs;  // of this boot
+  if (!ended.empty() && ended.back().boot == options_.boot) {
+    present.began =
+        std::min(present.began, saturating_add(ended.back().times.first, now.correction.count()));
+    earlier_runs = std::move(ended.back().epochs);
+    ended.pop_back();
+  }
+  const std::vector<TimeAnchor> estimates = estimate_anchors(ended, present);
+  for (std::size_t i = 0; i < ended.size(); ++i) write(estimates[i], ended[i].epochs);
+
+  if (earlier_runs || (has_provisional_ && !anchored_)) {
+    if (!anchor_)
+      anchor_ = {options_.boot, options_.boot_id, now.utc - now.correction.count(), now.utc,
+                 static_cast<std::uint64_t>(now.uncertainty.count())};
+    write(*anchor_, earlier_runs.value_or(std::set<Epoch>()));
+    anchored_ = true;
+  }
   start_write(now);
+}
+
+// Writes an anchor for each of these epochs that is a former one.
+void Origin::cut_former_anchors(const Moment& now, TimeAnchor anchor,
+                                const std::set<Epoch>& epochs) {
+  for (const Epoch epoch : epochs) {
+    anchor.epoch = epoch;
+    if (epoch != c_.epoch) cut_entry(now, control_, {anchor});
+  }
 }
 
 void Origin::on_deadline(const Moment& now) {

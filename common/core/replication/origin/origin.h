@@ -17,12 +17,6 @@ namespace dunlin::replication {
 
 struct MovePlan;
 
-// What this node has written since the machine booted, with regard to timestamps.
-struct BootTime {
-  bool timeless = false;  // we wrote readings whose times count from boot, because UTC was unknown
-  bool anchored = false;  // we wrote the entry that maps time since boot to UTC
-};
-
 // Writes this node's own logs. Buffered readings are "cut" into an entry, which gets a sequence
 // number and a hash. Entries become signed segments, and durable segments go to the Uplink. No peer
 // sees an entry before it is durable, so the number of an entry lost in a crash can be reused.
@@ -33,7 +27,7 @@ class Origin {
   // Resumes this node's logs from their stored state. If no logs are stored, writes a first entry
   // with the node's key and name.
   Result<void> start(const Moment& now, const std::vector<Define>& streams,
-                     const std::vector<Lost>& lost, BootTime boot);
+                     const std::vector<Lost>& lost, std::vector<UnanchoredBoot> unanchored);
 
   // Buffers readings for the next entry. On error, none of them is stored:
   // - `backpressure`: the buffer is full or old readings are being deleted; retry later.
@@ -101,7 +95,7 @@ class Origin {
   // Closes old logs of this node by recording the last entry of each. Starts any pending write.
   void end_logs(const Moment& now, const std::vector<Vector::Item>& logs);
 
-  // Once UTC is known, writes an entry that maps time since boot to UTC, if readings need that.
+  // Once the clock is synchronised, writes the anchors that readings with provisional times need.
   // Call it after each step.
   void check_clock(const Moment& now);
   void on_deadline(const Moment& now);
@@ -174,6 +168,7 @@ class Origin {
   bool withholds(const Append& append, const OwnTrack& home, const Define& define);
   Samples& pending_samples(OwnTrack& track, const Define& define,
                            std::optional<std::uint64_t> boot);
+  void cut_former_anchors(const Moment& now, TimeAnchor anchor, const std::set<Epoch>& epochs);
   void cut_pending(const Moment& now, OwnTrack& track);
   Samples import_mark(const OwnTrack& track) const;
   void cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops,
@@ -240,8 +235,13 @@ class Origin {
   std::map<std::uint64_t, bool> has_summaries_;  // caches summary_schema(), by the stream's id
   bool needs_summaries_ = false;
   std::uint64_t entries_cut_ = 0, entries_stored_ = 0;
-  BootTime boot_;
-  std::size_t unwritten_bytes_ = 0;  // encoded size of all readings that are not durable yet
+  Instant started_{};
+  // The boots of earlier runs whose readings wait for an anchor, oldest first.
+  std::vector<UnanchoredBoot> unanchored_;
+  bool has_provisional_ = false;      // this run has taken readings with provisional times
+  std::optional<TimeAnchor> anchor_;  // of this boot
+  bool anchored_ = false;             // this run has written `anchor_` into the current logs
+  std::size_t unwritten_bytes_ = 0;   // encoded size of all readings that are not durable yet
   std::optional<OwnWrite> write_;
   // A separate write that only frees disk space, after the regular write failed on a full disk.
   std::optional<OwnWrite> relief_;

@@ -33,8 +33,8 @@ struct OriginOptions {
   std::string name;  // the node's name
   std::vector<TrackPolicy> tracks{TrackPolicy{}};
   std::map<std::string, std::string> stream_tracks;  // stream name -> track name
-  std::uint64_t boot = 0;    // number of the current boot, for times that count from boot
-  std::string boot_id = {};  // the kernel's id of this boot
+  std::uint64_t boot = 0;               // number of the current boot, for provisional times
+  std::string boot_id = {};             // the kernel's id of this boot
   std::uint64_t storage_bytes_max = 0;  // size limit of the database; 0: none
   std::uint64_t disk_free_min = 0;
   // Appends must wait while more than this many uncompressed bytes are not yet on disk.

@@ -11,7 +11,10 @@ namespace {
 using std::chrono::seconds;
 
 constexpr Backoff kAskForTime{seconds(2), seconds(60)};  // pause between attempts to learn the time
-constexpr Duration kExchangeMax = seconds(30);           // a reply that takes longer is ignored
+constexpr Backoff kAskForTimePaced{seconds(2), std::chrono::hours(1)};
+constexpr Duration kExchangeMax = seconds(30);  // a reply that takes longer is ignored
+// A crystal drifts by less than a second in four hours. On a paid link, the bytes matter more.
+constexpr Duration kAskAgain = std::chrono::hours(4), kAskAgainPaced = std::chrono::hours(24);
 constexpr Duration kJump = seconds(1);  // announce our time again if the clock jumps this much
 constexpr Duration kAnnounceSpacing = seconds(10);
 // This node answers at most this many time queries a second, and at most one a second from each
@@ -20,11 +23,14 @@ constexpr std::size_t kAnswersPerSecond = 100;
 constexpr Backoff kCheckAgain{seconds(5), std::chrono::hours(1)};
 constexpr std::size_t kChecksPerSecond = 100;
 
+Duration ahead_of_mono(const Moment& now) {
+  return Duration(now.utc) - now.mono.time_since_epoch();
+}
+
 }  // namespace
 
 void TimeSync::on_gateway_up(const Moment& now, bool newcomer) {
-  ask_after_ = kAskForTime.first;
-  if (c_.timers[Timer::ask_time] && !asked_) c_.timers[Timer::ask_time] = now.mono;
+  if (ask_after_ > Duration()) ask_soon(now);
   if (!newcomer) return;
   const Instant at = now.mono + Duration(c_.random.below(kGreetingSpread));
   if (c_.link_up) c_.timers.pull_forward(Timer::announce, at);
@@ -32,27 +38,37 @@ void TimeSync::on_gateway_up(const Moment& now, bool newcomer) {
 
 // ---- asking for the time and telling it ----
 
+// Returns whether a gateway's time could be better than ours. A gateway whose clock a person has
+// set keeps it, or two such gateways would swap their times for ever.
+bool TimeSync::follows(const Moment& now) const {
+  return now.source < (c_.role == Role::gateway ? ClockSource::set : ClockSource::ntp);
+}
+
 // Sends a TimeQuery to the next gateway in round-robin order.
 void TimeSync::ask(const Moment& now) {
   const std::set<NodeId>& gateways = c_.peers.gateways();
-  auto next = asked_ ? gateways.upper_bound(asked_->gateway) : gateways.begin();
-  if (next == gateways.end()) next = gateways.begin();
-  asked_ = Asked{*next, std::max<std::uint64_t>(c_.random.next(), 1), now.mono};
-  c_.send(TopicClass::inbox, *next, Lane::live, TimeQuery{asked_->request});
+  const auto next = gateways.upper_bound(asked_last_);
+  asked_last_ = next == gateways.end() ? *gateways.begin() : *next;
+  asked_ = Asked{std::max<std::uint64_t>(c_.random.next(), 1), now.mono};
+  c_.send(TopicClass::inbox, asked_last_, Lane::live, TimeQuery{asked_->request});
+}
+
+// Asks again soon, but lets the answer to a recent question arrive first.
+void TimeSync::ask_soon(const Moment& now) {
+  ask_after_ = {};
+  ask_at_ = std::min(ask_at_, asked_ ? asked_->at + kAskForTime.first : now.mono);
 }
 
 Result<void> TimeSync::on_query(const Moment& now, const NodeId& asker, const TimeQuery& query) {
-  const std::optional<UtcMicros> utc = c_.clock.utc(now);
-  if (!utc || asker == c_.self()) return {};
+  if (!now.synchronised() || asker == c_.self()) return {};
   if (now.mono >= answers_since_ + seconds(1)) {
     answers_since_ = now.mono;
     answered_.clear();
   }
-  if (answered_.contains(asker)) return {};
-  if (answered_.size() >= kAnswersPerSecond)
-    return {Errc::backpressure, "too many nodes ask for the time"};
-  answered_.insert(asker);
-  TimeReply reply{asker, query.request, std::clamp<UtcMicros>(*utc, 0, kLatestUtc), {}};
+  // After a power cut, a whole fleet asks at once. The others ask again.
+  if (answered_.size() >= kAnswersPerSecond || !answered_.insert(asker).second) return {};
+  TimeReply reply{asker, query.request, std::clamp<UtcMicros>(now.utc, 0, kLatestUtc)};
+  reply.confirmed = c_.role == Role::gateway && now.confirmed();
   DUNLIN_ASSIGN(reply.signature, c_.signer.sign(time_statement(c_.self(), reply)));
   c_.send(TopicClass::inbox, asker, Lane::live, std::move(reply));
   return {};
@@ -61,14 +77,20 @@ Result<void> TimeSync::on_query(const Moment& now, const NodeId& asker, const Ti
 Result<void> TimeSync::on_reply(const Moment& now, const NodeId& gateway, const TimeReply& reply,
                                 const LaterFields& later, ByteView key) {
   // Silently ignore an unexpected reply, because the broker may duplicate or delay messages.
-  if (!asked_ || reply.asker != c_.self() || gateway != asked_->gateway ||
+  if (!asked_ || reply.asker != c_.self() || gateway != asked_last_ ||
       reply.request != asked_->request || now.mono > asked_->at + kExchangeMax)
     return {};
   DUNLIN_TRY(c_.verifier.verify(key, time_statement(gateway, reply, later), reply.signature));
   if (reply.utc < kEarliestPlausibleUtc) return {Errc::malformed, "the gateway's clock is wrong"};
   const Duration half = (now.mono - asked_->at) / 2;
-  c_.clock.learn(now.mono, reply.utc + half.count(), half);
+  c_.outputs.push_back(TimeTold{now.mono, reply.utc + half.count(), half, reply.confirmed});
   asked_.reset();
+  // Another gateway may have a confirmed clock, so each gets one question.
+  unconfirmed_answers_ = reply.confirmed ? 0 : unconfirmed_answers_ + 1;
+  if (unconfirmed_answers_ > 0 && unconfirmed_answers_ < c_.peers.gateways().size()) return {};
+  unconfirmed_answers_ = 0;
+  ask_after_ = {};
+  ask_at_ = now.mono + (c_.schedule.paced ? kAskAgainPaced : kAskAgain);
   return {};
 }
 
@@ -77,6 +99,10 @@ Result<void> TimeSync::on_reply(const Moment& now, const NodeId& gateway, const 
 void TimeSync::on_hello(const Moment& now, const Hello& hello, PeerRecord& peer) {
   peer.time = PeerRecord::Time{hello.utc.has_value(),
                                Duration(hello.utc.value_or(0)) - now.mono.time_since_epoch()};
+  // A gateway repeats its Hello when it learns the time, and when its clock jumps.
+  if (hello.role == Role::gateway && hello.utc &&
+      (!now.synchronised() || std::chrono::abs(Duration(*hello.utc - now.utc)) > kSkewUnchecked))
+    ask_soon(now);
   // Wait a moment, so that one pass over the peers serves many Hellos.
   if (c_.role == Role::gateway && hello.utc && !c_.skew_of(now, peer))
     c_.timers.pull_forward(Timer::check_clocks, now.mono + std::chrono::milliseconds(100));
@@ -85,9 +111,8 @@ void TimeSync::on_hello(const Moment& now, const Hello& hello, PeerRecord& peer)
 // Sends a TimeQuery to each peer whose clock may be behind, until an answer is fast enough to tell.
 void TimeSync::check_clocks(const Moment& now) {
   c_.timers[Timer::check_clocks].reset();
-  const std::optional<UtcMicros> utc = c_.clock.utc(now);
-  if (!utc || !c_.link_up) return;
-  const Duration own = Duration(*utc) - now.mono.time_since_epoch();
+  if (!now.synchronised() || !c_.link_up) return;
+  const Duration own = ahead_of_mono(now);
   std::size_t asked = 0;
   for (const auto& [node, peer] : c_.peers.all()) {
     if (!peer.up || !peer.time || !peer.time->synchronised) continue;
@@ -121,20 +146,20 @@ Result<void> TimeSync::on_clock_reply(const Moment& now, const NodeId& peer, con
 // ---- the state of the clock ----
 
 bool TimeSync::tick(const Moment& now) {
-  const std::optional<UtcMicros> utc = c_.clock.utc(now);
-  std::optional<Instant>& ask_at = c_.timers[Timer::ask_time];
-  if (utc) {
-    ask_at.reset();
-  } else if (!ask_at || *ask_at <= now.mono) {
+  const Duration correction = std::exchange(correction_, now.correction);
+  // A confirmed gateway may know better than the person who has just set our clock.
+  if (now.source == ClockSource::set && correction != now.correction) ask_soon(now);
+  if (follows(now) && ask_at_ <= now.mono) {
     if (c_.link_up && !c_.peers.gateways().empty()) ask(now);
-    ask_after_ = kAskForTime.after(ask_after_);
-    ask_at = now.mono + ask_after_;
+    ask_after_ = (c_.schedule.paced && asked_ ? kAskForTimePaced : kAskForTime).after(ask_after_);
+    ask_at_ = now.mono + ask_after_;
   }
+  c_.timers[Timer::ask_time] = follows(now) ? std::optional(ask_at_) : std::nullopt;
   if (c_.timers.due(Timer::check_clocks, now.mono)) check_clocks(now);
   if (!c_.link_up || !announced_) return false;
-  const Duration ahead = Duration(utc.value_or(0)) - now.mono.time_since_epoch();
-  const bool same = announced_->synchronised == utc.has_value() &&
-                    (!utc || std::chrono::abs(announced_->ahead - ahead) <= kJump);
+  const bool same =
+      announced_->synchronised == now.synchronised() &&
+      (!now.synchronised() || std::chrono::abs(announced_->ahead - ahead_of_mono(now)) <= kJump);
   if (!same && !c_.timers[Timer::announce])
     c_.timers[Timer::announce] = std::max(now.mono, announced_->at + kAnnounceSpacing);
   return c_.timers.due(Timer::announce, now.mono);
@@ -146,12 +171,10 @@ void TimeSync::announce_soon(const Moment& now) {
 }
 
 void TimeSync::announced(const Moment& now) {
-  const std::optional<UtcMicros> utc = c_.clock.utc(now);
   // After a jump of our own clock, the clocks of peers may seem to be behind.
   if (c_.role == Role::gateway && announced_)
     c_.timers.pull_forward(Timer::check_clocks, now.mono + seconds(1));
-  announced_ =
-      Announced{utc.has_value(), Duration(utc.value_or(0)) - now.mono.time_since_epoch(), now.mono};
+  announced_ = Announced{now.synchronised(), ahead_of_mono(now), now.mono};
   c_.timers[Timer::announce].reset();
 }
 

@@ -7,7 +7,7 @@
 
 namespace dunlin::replication {
 
-// Queries gateways for the time while this node's clock is unsynchronised, and answers such
+// Queries gateways for the time unless NTP keeps this node's clock, and answers such
 // queries. Also decides when a clock change requires a new Hello.
 //
 // A reply is signed and carries the query's id. Its uncertainty is half the round-trip time.
@@ -42,7 +42,6 @@ class TimeSync {
 
  private:
   struct Asked {
-    NodeId gateway;
     std::uint64_t request = 0;
     Instant at;
   };
@@ -52,12 +51,18 @@ class TimeSync {
     Instant at;
   };
 
+  bool follows(const Moment& now) const;
   void ask(const Moment& now);
+  void ask_soon(const Moment& now);
   void check_clocks(const Moment& now);
 
   Context& c_;
-  std::optional<Asked> asked_;
-  Duration ask_after_{};
+  std::optional<Asked> asked_;  // the question that `asked_last_` has not answered
+  NodeId asked_last_;
+  Instant ask_at_{};
+  Duration ask_after_{};  // the back-off; 0 after an answer
+  std::size_t unconfirmed_answers_ = 0;
+  Duration correction_{};  // of the last Moment
   std::optional<Announced> announced_;
   Instant answers_since_{};
   std::set<NodeId> answered_;  // nodes to which we have told the time in the current second

@@ -45,7 +45,7 @@ void mark_doubts(const Moment& now, Origin& origin, std::set<std::string>& doubt
   for (const std::string& stream : doubts) {
     rows.begin_row(now.utc);
     rows.add_text(stream);
-    rows.add_integer(now.synchronised ? now.utc : INT64_MAX);
+    rows.add_integer(now.synchronised() ? now.utc : INT64_MAX);
   }
   if (!origin.append(now, {schema, std::move(rows)}).ok()) return;
   doubts.clear();
@@ -529,7 +529,8 @@ void BranchRepair::postpone(const Moment& now) {
 // Aborts the repair. It restarts when a gateway next reports the diverged log.
 void BranchRepair::drop() {
   // A reconnect must not let a gateway that lags release a log that we know to have diverged.
-  if (!c_.link_up && (job_->proven || job_->surveyed)) return postpone({survey_used_, 0, false});
+  if (!c_.link_up && (job_->proven || job_->surveyed))
+    return postpone({survey_used_, 0, ClockSource::none});
   origin_.end_move();
   job_.reset();
   control_.reset();

@@ -133,7 +133,7 @@ void Survey::note(Copy& copy, const LogId& log, const Entry& entry) const {
     } else if (const auto* define = std::get_if<Define>(&op)) {
       if (origin_.defines(*define)) copy.streams.insert(define->id);
     } else if (const auto* anchor = std::get_if<TimeAnchor>(&op)) {
-      if (wants_.back().own) copy.anchors[anchor->boot] = *anchor;
+      if (wants_.back().own && !anchor->epoch) copy.anchors[anchor->boot] = *anchor;
       if (copy.anchors.size() > kSurveyAnchorsMax) copy.anchors.erase(copy.anchors.begin());
     } else if (const auto* lost = std::get_if<Lost>(&op)) {
       auto& newest = copy.lost[{log.node, lost->epoch, lost->track}];

@@ -44,7 +44,7 @@ Result<query::Preview> prepare_correction(query::Reader& reader, const Correctio
     // The skew is measured over the network, so only a clear one counts.
     constexpr Duration kClear = std::chrono::seconds(2);
     const node::NodeReport report = writer.node->report();
-    if (!report.utc)
+    if (!report.now.plausible())
       return {Errc::invalid_argument,
               "this node's clock is not set, so it cannot tell which readings were written before "
               "a correction"};

@@ -77,8 +77,7 @@ Result<std::shared_ptr<PostedBody>> PostedBody::open(feature::Appender& appender
       new PostedBody(appender, std::move(options), precision->unit, precision->factor));
   // As in InfluxDB, the lines without a time all get the same one, in the precision of the request.
   const feature::Appender::Now now = appender.now();
-  body->stamp_ = {now.time_us - (now.since_boot ? 0 : now.time_us % precision->micros),
-                  now.since_boot};
+  body->stamp_ = {now.time_us - now.time_us % precision->micros, now.provisional};
   return body;
 }
 
@@ -229,7 +228,7 @@ Result<void> PostedBody::take_columns(feature::PostedReadings posted, bool timed
   if (posted.skip_known || posted.import != 0) DUNLIN_TRY(appender_.check_room());
   for (std::size_t row = 0; !timed && row < posted.rows.size(); ++row)
     posted.rows.set_time(row, stamp_.time_us);
-  posted.since_boot = !timed && stamp_.since_boot;
+  posted.provisional = !timed && stamp_.provisional;
   DUNLIN_ASSIGN(counts_.stored, hand_to_log(std::move(posted)));
   return {};
 }
@@ -264,8 +263,8 @@ std::vector<std::uint32_t> PostedBody::count_copies(const StreamSchema& schema, 
   return copies;
 }
 
-Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool since_boot) {
-  feature::PostedReadings posted{schema, std::move(rows), since_boot, options_.skip_known};
+Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool provisional) {
+  feature::PostedReadings posted{schema, std::move(rows), provisional, options_.skip_known};
   posted.import = options_.import;
   posted.uncertain = &counts_.uncertain;
   posted.token = options_.token;
@@ -281,8 +280,8 @@ Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool since
   return {};
 }
 
-Result<void> PostedBody::append(const StreamSchema& schema, Rows rows, bool since_boot) {
-  if (!state_.ok() || store(schema, rows, since_boot).ok()) return {};
+Result<void> PostedBody::append(const StreamSchema& schema, Rows rows, bool provisional) {
+  if (!state_.ok() || store(schema, rows, provisional).ok()) return {};
   // The log refuses a whole batch for one field too many. So try each reading with its own fields.
   for (std::size_t row = 0; row < rows.size() && state_.ok(); ++row) {
     StreamSchema own{schema.name, {}};
@@ -295,7 +294,7 @@ Result<void> PostedBody::append(const StreamSchema& schema, Rows rows, bool sinc
     Rows one(cells.size());
     one.begin_row(rows.time(row));
     for (const Cell& cell : cells) one.add_cell(rows, cell);
-    if (const Result<void> stored = store(own, std::move(one), since_boot); !stored.ok())
+    if (const Result<void> stored = store(own, std::move(one), provisional); !stored.ok())
       refuse(0, stored.error().context);
   }
   return {};

@@ -66,12 +66,12 @@ class PostedBody final : private inputs::InputSink {
   Result<void> take_json();
   Result<void> take_columns(feature::PostedReadings posted, bool timed);
   Result<std::size_t> hand_to_log(feature::PostedReadings posted);
-  Result<void> store(const StreamSchema& schema, Rows rows, bool since_boot);
+  Result<void> store(const StreamSchema& schema, Rows rows, bool provisional);
   std::vector<std::uint32_t> count_copies(const StreamSchema& schema, const Rows& rows);
   void refuse(std::uint64_t line, const std::string& error);
 
   inputs::Stamp now() override { return stamp_; }
-  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override;
+  Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override;
   void report(const std::string&, const Error&, std::uint64_t) override {}
   void waiting(std::optional<std::chrono::microseconds>) override {}
 

@@ -128,8 +128,8 @@ TEST_F(SelfDefiningStreamsTest, StampsSinceBootKeepApart) {
   ASSERT_TRUE(streams_.flush(sink_).ok());
   const auto batches = sink_.batches();
   ASSERT_THAT(batches, SizeIs(2));
-  EXPECT_TRUE(batches[0].since_boot);
-  EXPECT_FALSE(batches[1].since_boot);
+  EXPECT_TRUE(batches[0].provisional);
+  EXPECT_FALSE(batches[1].provisional);
   EXPECT_EQ(batches[1].rows.time(0), 9);
 }
 

@@ -716,7 +716,7 @@ TEST_F(LogStoreTest, OwnClockAndTimelessBootOutliveTheirEntries) {
   const Release release{own, {1, 1}, start, store.state(own)->head_hash()};
   ASSERT_TRUE(store.commit({.releases = {release}}).ok());
   EXPECT_EQ(store.load()->own_hlc, Hlc::of(1234, 5));
-  EXPECT_EQ(store.load()->own_timeless_boot, 3u);
+  EXPECT_EQ(store.load()->unanchored, (std::vector<UnanchoredBoot>{{3, {1, 1}, 0, {own.epoch}}}));
 }
 
 }  // namespace

@@ -335,7 +335,7 @@ TEST_F(GatewayRules, SilencesAreThoseOfAPlainModel) {
 TEST_F(GatewayRules, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
   follow("air missing for 10m");
   evaluator_.expect("air", at(0));
-  evaluator_.decide({.now = {at(20).mono, 0, false}, .listening = true});
+  evaluator_.decide({.now = {at(20).mono, 0, ClockSource::none}, .listening = true});
   EXPECT_EQ(rules::state_name(evaluator_.alert_states(condition_).at("").state), "waiting");
   EXPECT_EQ(state(20), "firing");
   evaluator_.follow({condition_}, {at(21).mono, at(5).utc});

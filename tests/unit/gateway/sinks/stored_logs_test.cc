@@ -10,9 +10,9 @@ using StoredLogsTest = FleetTest;
 TEST_F(StoredLogsTest, OverdueReadingsWaitADayForAnAnchorThatMayBeInAGap) {
   Origin origin(*store_, 1);
   origin.define(1, 1, {"air", {{"n", FieldType::int64}}});
-  Samples since_boot = integers(1, {{5 * kSecond, {1}}});
-  since_boot.boot = 3;
-  origin.append({since_boot});
+  Samples provisional = integers(1, {{5 * kSecond, {1}}});
+  provisional.boot = 3;
+  origin.append({provisional});
   origin.flush();
   const auto logs = *gateway::StoredLogs::open(path_, {});
   const auto readings_at = [&](int hour) {

@@ -67,9 +67,9 @@ Ack sample_ack() {
   return ack;
 }
 
-TimeReply sample_reply(const LaterFields& later = {}) {
+TimeReply sample_reply(const LaterFields& later = {}, bool confirmed = false) {
   const auto key = dunlin::test::test_key();
-  TimeReply reply{{}, 77, 1'767'225'600'123'456, {}};
+  TimeReply reply{{}, 77, 1'767'225'600'123'456, {}, confirmed};
   reply.asker.bytes.fill(0xaa);
   reply.signature = *key->sign(time_statement(key->node(), reply, later));
   return reply;
@@ -202,6 +202,9 @@ std::vector<Case> cases() {
       {"time_reply_later",
        "TimeReply with them, and signed with them",
        {nonce, 25, sample_reply(kLater), kLater}},
+      {"time_reply_confirmed",
+       "TimeReply of a confirmed clock",
+       {nonce, 26, sample_reply({}, true)}},
       {"unknown",
        "a message of code 100 that this version ignores",
        {nonce, 26,

@@ -192,7 +192,7 @@ class GatewayNet {
     flying_.emplace(now_.mono + std::chrono::milliseconds(5), std::pair(&to, std::move(received)));
   }
 
-  Moment now_{Instant(std::chrono::hours(1)), SegmentMaker::kStart, true};
+  Moment now_{Instant(std::chrono::hours(1)), SegmentMaker::kStart};
   std::vector<std::unique_ptr<Gateway>> gateways_;
   std::multimap<Instant, std::pair<Gateway*, Received>> flying_;
   std::map<std::pair<std::string, NodeId>, Received> retained_;

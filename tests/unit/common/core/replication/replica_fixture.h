@@ -261,7 +261,7 @@ class ReplicaTest : public testing::Test {
   std::unique_ptr<Replica> replica_;
   Epoch fresh_epoch_{7};
   Nonce nonce_{100};
-  Moment now_{Instant(1h), SegmentMaker::kStart, true};
+  Moment now_{Instant(1h), SegmentMaker::kStart};
   std::vector<Output> outputs_;
 
  private:

@@ -93,7 +93,7 @@ TEST(ChangeOfAFormerEpoch, IsDropped) {
                   Nonce{1}, Members({}), Peers(key->node(), {"north"}, Members({}))};
   Uplink uplink(context, {});
   Origin origin(context, uplink, {.name = "agent"});
-  const Moment now{Instant(1h), SegmentMaker::kStart, true};
+  const Moment now{Instant(1h), SegmentMaker::kStart};
   ASSERT_TRUE(origin.start(now, {}, {}, {}).ok());
   const Change change{{key->node(), context.epoch, kTablesTrack}, {4, {0x82, 0x04, 0x00}}};
   ASSERT_TRUE(origin.change(now, change).ok());  // starts a disk write that stays pending

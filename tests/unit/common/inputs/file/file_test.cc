@@ -230,7 +230,7 @@ TEST_F(CsvInputTest, ShiftsRecordedTimesToNow) {
       replay("ts,v\n100,1\n102,2\n", "time = \"ts\"\ntime_format = \"unix\"\nshift_to_now = true\n")
           .ok());
   EXPECT_THAT(sink_.lines(), ElementsAre("csv 5000000 v=1", "csv 7000000 v=2"));
-  EXPECT_TRUE(sink_.batches()[0].since_boot);
+  EXPECT_TRUE(sink_.batches()[0].provisional);
 }
 
 TEST_F(CsvInputTest, BatchesAreBounded) {

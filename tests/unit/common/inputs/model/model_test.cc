@@ -26,7 +26,7 @@ TEST(ModelInput, WritesBatchesAtFullSpeed) {
   model.next(1250, expected);
   for (const auto& batch : sink.batches()) {
     EXPECT_EQ(batch.schema.name, "m");
-    EXPECT_FALSE(batch.since_boot);
+    EXPECT_FALSE(batch.provisional);
     for (std::size_t row = 0; row < batch.rows.size(); ++row) seen.add_row(batch.rows, row);
   }
   EXPECT_EQ(seen, expected);
@@ -39,7 +39,7 @@ TEST(ModelInput, StampsRealTimeReadingsWithTheCurrentTime) {
   ASSERT_TRUE(test::InputRun(sink, std::move(made.input)).wait().ok());
   ASSERT_THAT(sink.batches(), SizeIs(3));
   EXPECT_EQ(sink.batches()[0].rows.time(0), 77);
-  EXPECT_TRUE(sink.batches()[0].since_boot);
+  EXPECT_TRUE(sink.batches()[0].provisional);
 }
 
 TEST(ModelInput, StampsAcceleratedReadingsWithTheModelsTime) {

@@ -260,8 +260,8 @@ TEST_F(MqttInputTest, ARedeliveredMessageWithItsOwnTimeCountsOnce) {
 class SinkWithFolder final : public InputSink {
  public:
   Stamp now() override { return log.now(); }
-  Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override {
-    return log.append(schema, std::move(rows), since_boot);
+  Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override {
+    return log.append(schema, std::move(rows), provisional);
   }
   Result<void> append_new(const StreamSchema& schema, Rows rows) override {
     if (doubts_copies) doubted_rows += rows.size();

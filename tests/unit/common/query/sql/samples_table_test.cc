@@ -385,7 +385,7 @@ class BootTimeTest : public SamplesTableTest {
  protected:
   BootTimeTest() : origin_(*store_, 7) { origin_.define(1, 1, {"s", {kTemperature}}); }
 
-  static Samples since_boot(std::uint64_t boot, std::vector<IntegerRow> rows) {
+  static Samples provisional(std::uint64_t boot, std::vector<IntegerRow> rows) {
     Samples samples = integers(1, rows);
     samples.boot = boot;
     return samples;
@@ -403,15 +403,15 @@ class BootTimeTest : public SamplesTableTest {
 };
 
 TEST_F(BootTimeTest, AnAnchorCorrectsStoredAndLaterReadings) {
-  origin_.append({since_boot(3, {{5 * kSecond, {100}}, {6 * kSecond, {101}}})});
+  origin_.append({provisional(3, {{5 * kSecond, {100}}, {6 * kSecond, {101}}})});
   origin_.flush();
   const std::string all = "SELECT seq, row, time FROM stream_s";
   EXPECT_EQ(lines(all), (Lines{"1,0,", "1,1,"}));
   store_anchor(anchor(3, 10 * kSecond, kStart + 10 * kSecond));
   // A reader that was opened earlier sees the corrected times, too.
   EXPECT_EQ(lines(all), (Lines{"1,0," + at(5), "1,1," + at(6)}));
-  origin_.append({since_boot(3, {{20 * kSecond, {102}}})});
-  origin_.append({since_boot(4, {{1 * kSecond, {103}}})});
+  origin_.append({provisional(3, {{20 * kSecond, {102}}})});
+  origin_.append({provisional(4, {{1 * kSecond, {103}}})});
   origin_.flush();
   EXPECT_EQ(lines(all), (Lines{"1,0," + at(5), "1,1," + at(6), "2,0," + at(20), "3,0,"}));
   EXPECT_EQ(lines("SELECT time FROM samples WHERE seq < 3"), (Lines{at(5), at(6), at(20)}));
@@ -423,11 +423,11 @@ TEST_F(BootTimeTest, AnAnchorCorrectsStoredAndLaterReadings) {
 
 TEST_F(BootTimeTest, TimeRangesFindCorrectedReadingsAndPruneTheRest) {
   for (int i = 1; i <= 10; ++i) {
-    origin_.append({since_boot(3, {{i * kSecond, {i}}})});
+    origin_.append({provisional(3, {{i * kSecond, {i}}})});
     origin_.flush();
   }
   Samples mixed = integers(1, {{kStart + 3 * kSecond, {11}}});
-  origin_.append({since_boot(3, {{100 * kSecond, {12}}}), mixed});
+  origin_.append({provisional(3, {{100 * kSecond, {12}}}), mixed});
   origin_.flush();
   const std::string range =
       "SELECT seq FROM stream_s WHERE time BETWEEN " + at(3) + " AND " + at(4);
@@ -442,7 +442,7 @@ TEST_F(BootTimeTest, TimeRangesFindCorrectedReadingsAndPruneTheRest) {
 }
 
 TEST_F(BootTimeTest, TheFirstAnchorOfABootCountsInWhateverOrderTheyCome) {
-  origin_.append({since_boot(3, {{5 * kSecond, {100}}})});
+  origin_.append({provisional(3, {{5 * kSecond, {100}}})});
   origin_.flush();
   // The first mapping from uptime to UTC has an invalid time and must be ignored.
   origin_.append(kControlTrack, {anchor(3, 0, -1)});
@@ -456,7 +456,7 @@ TEST_F(BootTimeTest, TheFirstAnchorOfABootCountsInWhateverOrderTheyCome) {
 }
 
 TEST_F(BootTimeTest, AnAnchorAppliesOnlyToItsNodeAndEpoch) {
-  origin_.append({since_boot(3, {{5 * kSecond, {100}}})});
+  origin_.append({provisional(3, {{5 * kSecond, {100}}})});
   origin_.flush();
   origin_.set_epoch(8);
   store_anchor(anchor(3, 0, kStart));
@@ -469,7 +469,7 @@ TEST_F(BootTimeTest, AnAnchorAppliesOnlyToItsNodeAndEpoch) {
 
 TEST_F(BootTimeTest, ExtremeTimesStayUnknownOrExact) {
   constexpr auto kMost = std::numeric_limits<std::int64_t>::max();
-  origin_.append({since_boot(3, {{kMost, {1}}, {-kMost - 1, {2}}, {kMost - kStart, {3}}})});
+  origin_.append({provisional(3, {{kMost, {1}}, {-kMost - 1, {2}}, {kMost - kStart, {3}}})});
   origin_.flush();
   store_anchor(anchor(3, 0, kStart));
   EXPECT_EQ(lines("SELECT time FROM stream_s"),
@@ -481,7 +481,7 @@ TEST_F(BootTimeTest, ExtremeTimesStayUnknownOrExact) {
 // the readings of a segment with more boots.
 TEST_F(BootTimeTest, FindsReadingsInASegmentWithManyBoots) {
   for (std::uint64_t boot = 1; boot <= 2 * kBootSpansMax; ++boot)
-    origin_.append({since_boot(boot, {{kSecond, {static_cast<std::int64_t>(boot)}}})});
+    origin_.append({provisional(boot, {{kSecond, {static_cast<std::int64_t>(boot)}}})});
   origin_.flush();
   store_anchor(anchor(100, 0, kStart));
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE time > " + at(0)), Lines{"100"});

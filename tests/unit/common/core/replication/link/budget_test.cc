@@ -54,7 +54,7 @@ TEST_F(BudgetTest, AMonthEndsWithoutAClock) {
   for (int day = 0; day < 33; ++day) {
     EXPECT_TRUE(day > 30 || stored.used_bytes >= 4'990'000) << day;
     budget_ = Budget({.budget_bytes = 5'000'000, .billing_day = 15});
-    budget_.start({now_, 0, false}, stored);
+    budget_.start({now_, 0, ClockSource::none}, stored);
     for (int hour = 0; hour < 24; ++hour) {
       budget_.advance(now_ += 1h, std::nullopt);
       if (const auto bytes = budget_.take_memory()) stored = decode_link_memory(*bytes).value();

@@ -12,10 +12,10 @@ using namespace std::chrono_literals;
 constexpr UtcMicros kNow = 1'767'225'600'000'000;
 
 Moment good(UtcMicros utc = kNow) {
-  return {Instant(1h), utc, true};
+  return {Instant(1h), utc};
 }
 Moment dazed(Duration mono = 1h) {
-  return {Instant(mono), mono.count(), false};
+  return {Instant(mono), mono.count(), ClockSource::none};
 }
 Hlc stamp(UtcMicros utc, std::uint16_t counter = 0) {
   return Hlc::of(static_cast<std::uint64_t>(utc / 1000), counter);
@@ -55,19 +55,6 @@ TEST(Clock, WithoutUtcPeersDoNotAdvanceTheClock) {
   Clock clock;
   clock.heard(dazed(), stamp(kNow));
   EXPECT_EQ(clock.next(dazed()), Hlc{1});
-  EXPECT_EQ(clock.utc(dazed()), std::nullopt);
-}
-
-TEST(Clock, TheOwnClockComesBeforeAGatewaysTime) {
-  Clock clock;
-  clock.learn(Instant(1h), kNow, 40ms);
-  EXPECT_EQ(clock.utc(dazed(1h + 5s)), kNow + 5'000'000);
-  EXPECT_EQ(clock.uncertainty(dazed()), 40ms);
-  EXPECT_EQ(clock.next(dazed()), stamp(kNow));
-  EXPECT_EQ(clock.utc(good(kNow + 1)), kNow + 1);
-  EXPECT_EQ(clock.uncertainty(good()), 1s);
-  clock.heard(dazed(), stamp(kNow + 3'600'000'000));
-  EXPECT_EQ(clock.last(), stamp(kNow + 60'000'000));
 }
 
 TEST(Clock, TimesOutsideTheRangeOfAStampAreClamped) {

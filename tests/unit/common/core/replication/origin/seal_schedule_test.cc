@@ -11,7 +11,7 @@ using namespace std::chrono_literals;
 
 TEST(SealSchedule, AllLogsAreSealedInTurn) {
   SealSchedule schedule;
-  Moment now{Instant(1h), 0, true};
+  Moment now{Instant(1h), 0};
   std::set<LogId> sealed;
   for (int minute = 0; minute < 10; ++minute) {
     for (std::uint64_t n = 0; n < 200; ++n) {

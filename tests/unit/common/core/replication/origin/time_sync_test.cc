@@ -12,7 +12,7 @@ constexpr UtcMicros kUtc = SegmentMaker::kStart;
 class TimeSyncTest : public ReplicaTest {
  protected:
   void start_agent(bool synchronised) {
-    now_.synchronised = synchronised;
+    now_.source = synchronised ? ClockSource::ntp : ClockSource::none;
     if (!synchronised) now_.utc = 86'400'000'000;  // the clock shows 1970
     ReplicaOptions options = agent_options();
     options.origin.boot = 3;
@@ -22,9 +22,9 @@ class TimeSyncTest : public ReplicaTest {
     ASSERT_TRUE(step(LinkUp{}).ok());
     outputs_.clear();
   }
-  void append_since_boot() {
+  void append_provisional() {
     Append append{kNoise, Rows(2), true, next_ticket()};
-    append.rows.begin_row(now_.mono.time_since_epoch().count());
+    append.rows.begin_row(now_.utc - now_.correction.count());
     append.rows.add_integer(1);
     append.rows.add_text("x");
     ASSERT_TRUE(step(std::move(append)).ok());
@@ -48,9 +48,23 @@ class TimeSyncTest : public ReplicaTest {
     }
     return found;
   }
-  void answer(const TimeQuery& query, UtcMicros utc) {
+  void answer(const TimeQuery& query, UtcMicros utc, bool confirmed = true) {
     hear(TopicClass::inbox, gateway_.node(),
-         gateway_.time_reply(replica_->self(), query.request, utc));
+         gateway_.time_reply(replica_->self(), query.request, utc, confirmed));
+    follow_told_time();
+  }
+  // Plays the runtime, with a NodeClock that takes every answer.
+  void follow_told_time() {
+    for (const TimeTold& told : take<TimeTold>()) {
+      now_.uncertainty = told.uncertainty;
+      set_clock(told.utc, told.confirmed ? ClockSource::gateway : ClockSource::unconfirmed);
+      ASSERT_TRUE(step(DeadlinePassed{}).ok());
+    }
+  }
+  void set_clock(UtcMicros utc, ClockSource source) {
+    now_.correction += Duration(utc - now_.utc);
+    now_.utc = utc;
+    now_.source = source;
   }
   Hello greeting() {
     EXPECT_TRUE(step(LinkDown{}).ok());
@@ -65,19 +79,20 @@ class TimeSyncTest : public ReplicaTest {
 
 TEST_F(TimeSyncTest, TheUncertaintyIsHalfOfTheDelay) {
   start_agent(false);
-  append_since_boot();
+  append_provisional();
   EXPECT_TRUE(anchors().empty());
   EXPECT_EQ(greeting().utc, std::nullopt);
   greet(gateway_, Role::gateway);
   const auto asked = sent<TimeQuery>();
   ASSERT_EQ(asked.size(), 1u);
   pass(300ms);
+  const UtcMicros provisional = now_.utc;
   answer(asked[0], kUtc);
   const std::int64_t monotonic = now_.mono.time_since_epoch().count();
   EXPECT_EQ(anchors(),
-            (std::vector<TimeAnchor>{{3, "kernel", monotonic, kUtc + 150'000, 150'000}}));
+            (std::vector<TimeAnchor>{{3, "kernel", provisional, kUtc + 150'000, 150'000}}));
   // The agent has already logged how this boot's uptime maps to UTC, and must not do so again.
-  append_since_boot();
+  append_provisional();
   EXPECT_TRUE(anchors().empty());
   answer(asked[0], kUtc + 1'000'000'000);  // a repeated answer
   const auto utc = greeting().utc;
@@ -101,6 +116,7 @@ TEST_F(TimeSyncTest, AGatewayOfANewerMinorVersionTellsTheTime) {
   hear(TopicClass::inbox, gateway_.node(), altered);
   EXPECT_EQ(replica_->stats().refused.at("bad_signature"), 1u);
   hear(TopicClass::inbox, gateway_.node(), reply);
+  follow_told_time();
   EXPECT_EQ(greeting().utc, kUtc);
   // The agent counts the unknown fields in both of the gateway's messages: greeting and time reply.
   EXPECT_EQ(replica_->stats().unknown.fields, 4u);
@@ -108,7 +124,7 @@ TEST_F(TimeSyncTest, AGatewayOfANewerMinorVersionTellsTheTime) {
 
 TEST_F(TimeSyncTest, OnlyTheAskedGatewayCounts) {
   start_agent(false);
-  append_since_boot();
+  append_provisional();
   greet(gateway_, Role::gateway);
   const auto asked = sent<TimeQuery>();
   ASSERT_EQ(asked.size(), 1u);
@@ -163,7 +179,7 @@ TEST_F(TimeSyncTest, AsksAGatewayThatReturnsWithoutAHello) {
 
 TEST_F(TimeSyncTest, ALateAnswerIsIgnored) {
   start_agent(false);
-  append_since_boot();
+  append_provisional();
   greet(gateway_, Role::gateway);
   const auto asked = sent<TimeQuery>();
   pass(31s);
@@ -173,15 +189,13 @@ TEST_F(TimeSyncTest, ALateAnswerIsIgnored) {
 
 TEST_F(TimeSyncTest, TheOwnClockCanAnchorABoot) {
   start_agent(false);
-  append_since_boot();
+  append_provisional();
   EXPECT_TRUE(anchors().empty());
-  now_.utc = kUtc;
-  now_.synchronised = true;
+  set_clock(kUtc, ClockSource::ntp);
   pass(60s);  // the agent notices that its clock was set
   const auto found = anchors();
   ASSERT_EQ(found.size(), 1u);
-  EXPECT_EQ(found[0].utc_us - found[0].monotonic_us,
-            now_.utc - now_.mono.time_since_epoch().count());
+  EXPECT_EQ(found[0].utc_us - found[0].monotonic_us, now_.correction.count());
   EXPECT_EQ(found[0].uncertainty_us, 1'000'000u);
   EXPECT_TRUE(sent<TimeQuery>().empty());
 }
@@ -190,7 +204,7 @@ TEST_F(TimeSyncTest, WithoutReadingsOfTheBootThereIsNoAnchor) {
   start_agent(true);
   append_entry();
   EXPECT_TRUE(anchors().empty());
-  append_since_boot();  // a reading with only an uptime, as if the clock had not been set
+  append_provisional();  // a reading with only an uptime, as if the clock had not been set
   EXPECT_EQ(anchors().size(), 1u);
 }
 
@@ -198,28 +212,49 @@ TEST_F(TimeSyncTest, WithoutReadingsOfTheBootThereIsNoAnchor) {
 // UTC. It logs that mapping only once per boot.
 TEST_F(TimeSyncTest, ARestartInTheSameBootContinues) {
   start_agent(false);
-  append_since_boot();
+  append_provisional();
   EXPECT_TRUE(anchors().empty());
-  now_.utc = kUtc;
-  now_.synchronised = true;
+  set_clock(kUtc, ClockSource::ntp);
   ReplicaOptions options = agent_options();
   options.origin.boot = 3;
   start(options);
   ASSERT_EQ(anchors().size(), 1u);
-  now_.synchronised = false;
   start(options);
-  append_since_boot();
-  EXPECT_TRUE(anchors().empty());  // this boot's mapping to UTC is already logged
-  ASSERT_TRUE(step(LinkUp{}).ok());
-  EXPECT_NEAR(static_cast<double>(sent<Hello>().at(0).utc.value_or(0)),
-              static_cast<double>(now_.utc), 1e6);
+  EXPECT_TRUE(anchors().empty());
+}
+
+TEST_F(TimeSyncTest, ALaterBootEstimatesTheAnchorOfOneThatEndedWithout) {
+  start_agent(false);
+  append_provisional();
+  EXPECT_TRUE(anchors().empty());
+  ReplicaOptions options = agent_options();
   options.origin.boot = 4;
   start(options);
-  append_since_boot();
   EXPECT_TRUE(anchors().empty());
-  now_.synchronised = true;
+  set_clock(kUtc, ClockSource::set);
   pass(60s);
-  EXPECT_EQ(anchors().size(), 1u);
+  const auto found = anchors();
+  ASSERT_EQ(found.size(), 1u);
+  EXPECT_EQ(found[0].boot, 3u);
+  EXPECT_GE(found[0].uncertainty_us, TimeAnchor::kEstimateUs);
+  EXPECT_NEAR(static_cast<double>(found[0].utc_us), static_cast<double>(kUtc), 5e6);
+  start(options);
+  EXPECT_TRUE(anchors().empty());
+}
+
+TEST_F(TimeSyncTest, AnAgentWithoutNtpAsksAgainEveryFourHours) {
+  start_agent(false);
+  greet(gateway_, Role::gateway);
+  answer(sent<TimeQuery>().at(0), kUtc);
+  pass(4h - 1s);
+  EXPECT_TRUE(sent<TimeQuery>().empty());
+  greet(gateway_, Role::gateway);
+  pass(5s);
+  answer(sent<TimeQuery>().back(), now_.utc);
+  // The gateway's clock jumps.
+  gateway_.utc = now_.utc + 3'600'000'000;
+  hear(TopicClass::gate, gateway_.node(), gateway_.hello());
+  EXPECT_EQ(sent<TimeQuery>().size(), 1u);
 }
 
 TEST_F(TimeSyncTest, AGatewayAnswersWhileItKnowsTheTime) {
@@ -236,13 +271,14 @@ TEST_F(TimeSyncTest, AGatewayAnswersWhileItKnowsTheTime) {
   ASSERT_EQ(replies.size(), 1u);
   EXPECT_EQ(replies[0].utc, now_.utc);
   EXPECT_EQ(replies[0].request, 5u);
+  EXPECT_TRUE(replies[0].confirmed);
   EXPECT_EQ(replies[0].asker, agent.node());
   const Bytes statement = time_statement(replica_->self(), replies[0]);
   EXPECT_TRUE(verifier_->verify(key_->public_key(), statement, replies[0].signature).ok());
-  now_.synchronised = false;
+  now_.source = ClockSource::none;
   ask(6);
   EXPECT_TRUE(sent<TimeReply>().empty());
-  now_.synchronised = true;
+  now_.source = ClockSource::ntp;
   // The gateway signs each time response and so rate-limits them. One node must not exhaust that
   // limit.
   for (std::uint64_t n = 0; n < 1000; ++n) ask(100 + n);

@@ -21,7 +21,7 @@ using testing::HasSubstr;
 class FleetStatusTest : public testing::Test {
  protected:
   FleetStatusTest() {
-    report_.now = {Instant(1h), 1'800'000'000'000'000, true};
+    report_.now = {Instant(1h), 1'800'000'000'000'000};
     report_.broker.connected = true;
     add().role = Role::gateway;
     report_.self = report_.nodes[0].node;

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "common/core/log/entry.h"
+#include "common/core/log/stored.h"
+
+namespace dunlin::replication {
+
+// What a node knows of the present boot, once its clock is synchronised.
+struct AnchoredBoot {
+  UtcMicros began = 0;    // all earlier boots had ended by then
+  Duration correction{};  // how far its own clock was behind at first
+};
+
+// Estimates the anchors of boots that ended without one. `boots` has each boot once, oldest first,
+// and the result has the same order.
+//
+// A boot keeps its own clock if that fits between its neighbours, and the clock of the `present`
+// boot was right. Otherwise the boots share the time without power evenly, and their anchors say
+// that they are estimates.
+std::vector<TimeAnchor> estimate_anchors(std::span<const UnanchoredBoot> boots,
+                                         AnchoredBoot present);
+
+}  // namespace dunlin::replication

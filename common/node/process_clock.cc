@@ -1,0 +1,178 @@
+#include "common/node/process_clock.h"
+
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/timex.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <mutex>
+#include <sstream>
+
+#include "common/base/files.h"
+#include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::node::process_clock {
+
+namespace {
+
+// Returns whether a filter of system calls lets this process ask the kernel about NTP. Some filters
+// kill the caller, as systemd's do by default, so a child process tries it.
+bool may_call_adjtimex() {
+  if (::prctl(PR_GET_SECCOMP) <= 0) return true;
+  // Unlike fork(), this runs no handlers and sends no SIGCHLD to a program that embeds us.
+  const long child = ::syscall(SYS_clone, 0L, 0L, 0L, 0L, 0L);
+  if (child == 0) {
+    ::prctl(PR_SET_DUMPABLE, 0L);
+    timex state{};
+    ::_exit(::adjtimex(&state) < 0 ? 1 : 0);
+  }
+  int status = -1;
+  while (child > 0 && ::waitpid(static_cast<pid_t>(child), &status, __WALL) < 0 && errno == EINTR) {
+  }
+  return status == 0;
+}
+
+bool ntp_keeps_the_clock() {
+  static const bool trusted = environment_variable("DUNLIN_TRUST_CLOCK") == "1";
+  if (trusted) return true;
+  static const bool may_ask = may_call_adjtimex();
+  // This is timedatectl's test. Some daemons leave the flag STA_UNSYNC set on purpose.
+  constexpr long kErrorMaxUs = 16'000'000;
+  if (timex state{}; may_ask && ::adjtimex(&state) >= 0) return state.maxerror < kErrorMaxUs;
+  return ::access("/run/systemd/timesync/synchronized", F_OK) == 0;
+}
+
+const char* name_of(ClockSource source) {
+  constexpr const char* kNames[] = {"none", "unconfirmed", "gateway", "set", "ntp"};
+  return kNames[static_cast<std::size_t>(source)];
+}
+
+std::string text_of(const std::string& kernel_id, const NodeClock::State& state) {
+  std::ostringstream text;
+  text << kernel_id << ' ' << state.first_boot_time << ' ' << state.boot_time << ' '
+       << state.offset.count() << ' ' << static_cast<int>(state.source) << '\n';
+  return text.str();
+}
+
+// Returns nothing if the text is damaged, or belongs to another boot.
+std::optional<NodeClock::State> state_from(const std::string& text, const std::string& kernel_id) {
+  std::istringstream in(text);
+  std::string id;
+  std::int64_t numbers[4]{};
+  in >> id;
+  for (std::int64_t& number : numbers) {
+    if (!(in >> number) || number < -kLatestUtc || number > kLatestUtc) return std::nullopt;
+  }
+  const auto [first_boot_time, boot_time, offset, source] = numbers;
+  if (id != kernel_id || source < 0 || source > static_cast<int>(ClockSource::ntp))
+    return std::nullopt;
+  return NodeClock::State{first_boot_time, boot_time, Duration(offset),
+                          static_cast<ClockSource>(source)};
+}
+
+class ProcessClock {
+ public:
+  // The object outlives the threads that a program leaves behind at its exit.
+  static ProcessClock& get() {
+    static ProcessClock& clock = *new ProcessClock;
+    return clock;
+  }
+
+  // Does not log, because the logger calls it.
+  Moment read() {
+    const std::lock_guard lock(mutex_);
+    return clock_.read(read_system());
+  }
+
+  Moment now() {
+    std::unique_lock lock(mutex_);
+    const Moment moment = clock_.read(read_system());
+    const NodeClock::State state = *clock_.state();
+    const std::optional<NodeClock::State> before = std::exchange(published_, state);
+    if (before == state) return moment;
+    replace_utc_clock(state.offset == Duration() ? nullptr : +[] { return get().read().utc; });
+    save(state);
+    lock.unlock();
+    if (before) {
+      const Duration moved =
+          Duration(state.boot_time - before->boot_time) + state.offset - before->offset;
+      telemetry::info("clock_set", {{"source", name_of(state.source)},
+                                    {"moved_ms", moved / std::chrono::milliseconds(1)}});
+    }
+    return moment;
+  }
+
+  void tell(const TimeTold& told) {
+    const std::lock_guard lock(mutex_);
+    clock_.tell(read_system(), told);
+  }
+
+  Boot open(const std::string& data_dir, bool gateway) {
+    const std::lock_guard lock(mutex_);
+    if (path_.empty()) {
+      path_ = data_dir + "/clock";
+      const Result<std::string> id = read_small_file("/proc/sys/kernel/random/boot_id");
+      if (id.ok()) kernel_id_ = id->substr(0, id->find('\n'));
+      const Result<std::string> text = read_small_file(path_);
+      if (const auto saved = state_from(text.ok() ? *text : "", kernel_id_))
+        clock_ = NodeClock(saved);
+      published_.reset();
+    }
+    if (gateway) clock_.serve_as_gateway();
+    clock_.read(read_system());
+    return {kernel_id_,
+            kernel_id_ + " " + std::to_string(clock_.state()->first_boot_time / 1'000'000)};
+  }
+
+ private:
+  SystemClock read_system() {
+    // Ask first, or a step between the two calls would confirm the time before it.
+    if (const Duration uptime = system_uptime(); uptime >= ask_at_) {
+      ntp_ = ntp_keeps_the_clock();
+      ask_at_ = uptime + std::chrono::seconds(1);
+    }
+    SystemClock system{.ntp = ntp_};
+    // A thread that pauses between the clocks would see a step.
+    do {
+      system.uptime = system_uptime();
+      system.mono = steady_now();
+      system.utc = system_utc();
+    } while (system_uptime() - system.uptime > NodeClock::kStepMin / 4);
+    return system;
+  }
+
+  // The state ends with the boot, so it need not survive a power cut. If it is lost anyway, the
+  // next process counts as a new boot.
+  void save(const NodeClock::State& state) const {
+    const bool always_right =
+        state.source == ClockSource::ntp && state.boot_time == state.first_boot_time;
+    if (!path_.empty() && !always_right)
+      (void)overwrite_small_file(path_, text_of(kernel_id_, state));
+  }
+
+  std::mutex mutex_;
+  NodeClock clock_;
+  std::optional<NodeClock::State> published_;  // as utc_now() and the file have it
+  std::string path_, kernel_id_;
+  bool ntp_ = false;
+  Duration ask_at_{};  // the uptime at which `ntp_` expires
+};
+
+}  // namespace
+
+Moment now() {
+  return ProcessClock::get().now();
+}
+
+void tell(const TimeTold& told) {
+  ProcessClock::get().tell(told);
+}
+
+Boot open(const std::string& data_dir, bool gateway) {
+  return ProcessClock::get().open(data_dir, gateway);
+}
+
+}  // namespace dunlin::node::process_clock
