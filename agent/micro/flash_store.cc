@@ -8,6 +8,8 @@ namespace {
 
 using Kind = FlashRing::Kind;
 constexpr uint32_t kPage = FlashRing::kPage;
+constexpr uint32_t kRebootMs = 1000;     // the least time between two boots
+constexpr uint32_t kEstimateMs = 30000;  // an anchor with this uncertainty is an estimate
 
 uint32_t page_of(uint64_t position) {
   return static_cast<uint32_t>(position / kPage);
@@ -26,6 +28,11 @@ uint64_t& number_at(State& state, size_t offset) {
   return *reinterpret_cast<uint64_t*>(reinterpret_cast<uint8_t*>(&state) + offset);
 }
 
+// Returns what the times of readings add to the clock.
+uint64_t time_base(const State& state) {
+  return state.utc_offset != 0 ? state.utc_offset : state.elapsed_ms;
+}
+
 void apply_reading(State& state, const Reading& reading) {
   state.chain.append(reading);
   if (reading.boot != 0) {
@@ -33,7 +40,7 @@ void apply_reading(State& state, const Reading& reading) {
     state.utc_offset = 0;
     state.unanchored = 1;
   }
-  state.clock_ms = state.chain.time_ms - state.utc_offset;
+  state.clock_ms = state.chain.time_ms - time_base(state);
 }
 
 uint64_t head_of(const State& state, uint8_t track) {
@@ -88,6 +95,8 @@ class Store::Replay {
     in.bytes_into(state.chain.hash.data, sizeof(Hash));
     in.bytes_into(state.control.hash.data, sizeof(Hash));
     intact = in.ok();
+    state.elapsed_ms = in.number();  // 0 if the record ends here
+    state.ended = in.number();
   }
   void on_reading() {
     const Reading reading = Reading::parse(body());
@@ -158,6 +167,10 @@ Result Store::recover() {
   // A device that only restarts again and again must not write, because that would drop readings.
   const bool new_boot = clock_restarted_ && (uses_clock(state_) || ring_.ends_torn());
   if (new_boot || state_.boot == 0) {
+    const bool undated = new_boot && (state_.utc_offset == 0 || state_.unanchored != 0);
+    state_.elapsed_ms = undated ? state_.elapsed_ms + state_.clock_ms + kRebootMs : 0;
+    // The limit keeps the anchors of many short boots from displacing the readings.
+    if (undated && state_.ended < ring_.size() / kPage) state_.ended += 1;
     state_.boot += 1;
     state_.utc_offset = 0;
     state_.unanchored = 1;
@@ -213,7 +226,7 @@ Result Store::begin_epoch() {
   const uint64_t lost = state_.chain.head - lesser(state_.acked[kReadingsTrack], state_.chain.head);
   state_.epoch += random | 1;  // differs even if the generator repeats itself
   state_.chain = {lost, 0, 0, lost == 0 ? chain_start(log(kReadingsTrack)) : Hash{}};
-  state_.acked[0] = state_.acked[1] = state_.sent = state_.unanchored = 0;
+  state_.acked[0] = state_.acked[1] = state_.sent = state_.unanchored = state_.ended = 0;
   memset(stream_ids_, 0, sizeof stream_ids_);
   Writer open = batch_.scratch();
   open.array(3)
@@ -229,12 +242,13 @@ Result Store::begin_epoch() {
 // ---- writing ----
 
 bool Store::append_checkpoint() {
-  uint8_t body[sizeof kNumbers * 9 + 2 * 34];
+  uint8_t body[(sizeof kNumbers + 2) * 9 + 2 * 34];
   static_assert(sizeof body <= FlashRing::kSmallMax);
   Writer out(body, sizeof body);
   state_.clock_ms = clock_ms();
   for (const uint8_t offset : kNumbers) out.number(number_at(state_, offset));
   out.bytes(state_.chain.hash).bytes(state_.control.hash);
+  if (state_.elapsed_ms != 0) out.number(state_.elapsed_ms).number(state_.ended);
   needs_checkpoint_ = ring_.append(Kind::checkpoint, out.written()) == 0;
   return !needs_checkpoint_;
 }
@@ -313,7 +327,12 @@ Result Store::add_control(Writer& operation, uint64_t lost) {
   DUNLIN_MICRO_TRY(write(kind, body));
   end = {entry.seq, entry.stamp, end.sent, entry.after()};
   state_.lost += lost;
-  if (entry.code() == ControlEntry::kTimeAnchor) state_.unanchored = 0;
+  if (entry.code() == ControlEntry::kTimeAnchor) {
+    if (state_.ended == 0)
+      state_.unanchored = 0;
+    else
+      state_.ended -= 1;
+  }
   DUNLIN_MICRO_TRY(checkpoint());
   return write_named(kind, body);
 }
@@ -335,7 +354,7 @@ Result Store::define(size_t stream) {
 }
 
 Result Store::append(size_t stream, const dunlin_micro_value* values, size_t count) {
-  const uint64_t time_ms = state_.utc_offset + clock_ms();
+  const uint64_t time_ms = time_base(state_) + clock_ms();
   if (stream >= config_.stream_count) return DUNLIN_MICRO_BAD_STREAM;
   if (values == nullptr || count != config_.streams[stream].field_count)
     return DUNLIN_MICRO_BAD_VALUE;
@@ -362,11 +381,22 @@ Result Store::set_utc_offset(uint64_t offset, uint64_t uncertainty_ms) {
   const uint64_t now = state_.synced_at = clock_ms();
   const bool same = state_.utc_offset != 0 && distance(offset, state_.utc_offset) <= uncertainty_ms;
   if (same && state_.unanchored == 0) return DUNLIN_MICRO_OK;
+  // The boots that ended without the time share the pauses since the last known time evenly.
+  const uint64_t elapsed = state_.elapsed_ms, base = offset - elapsed;
+  const uint64_t known = greater(state_.chain.stamp, state_.control.stamp) >> 16;
+  const uint64_t pause = known == 0 || known > base ? 0 : (base - known) / (state_.ended + 1);
+  while (const uint64_t back = state_.ended)
+    DUNLIN_MICRO_TRY(add_anchor(back, elapsed / 2, base - back * pause, elapsed / 2 + kEstimateMs));
   state_.utc_offset = offset != 0 ? offset : 1;  // 0 would mean "unknown"
-  if (state_.unanchored == 0) return commit();
+  return state_.unanchored == 0 ? commit() : add_anchor(0, elapsed + now, base, uncertainty_ms);
+}
+
+Result Store::add_anchor(uint64_t back, uint64_t time_ms, uint64_t offset,
+                         uint64_t uncertainty_ms) {
   Writer anchor = batch_.scratch();
-  anchor.array(6).number(ControlEntry::kTimeAnchor).number(state_.boot).text("").number(now * 1000);
-  return add_control(anchor.number((offset + now) * 1000).number(uncertainty_ms * 1000));
+  anchor.array(6).number(ControlEntry::kTimeAnchor).number(state_.boot - back).text("");
+  anchor.number(time_ms * 1000).number((offset + time_ms) * 1000);
+  return add_control(anchor.number(uncertainty_ms * 1000));
 }
 
 // The checkpoint keeps the numbers of sent entries from being reused, even if their records decay.

@@ -24,6 +24,8 @@ struct State {
   uint64_t catalog[2];  // the positions of its two latest copies, the older one first
   uint64_t lost;        // readings that were declared lost
   uint64_t synced_at;   // the clock when the agent last learned the time, or earlier
+  uint64_t ended;       // how many boots just before this one await an estimated TimeAnchor
+  uint64_t elapsed_ms;  // how long they ran; while UTC is unknown, times count on from there
   struct {
     uint64_t head, stamp;
     uint64_t sent;  // no later entry has left the device
@@ -42,6 +44,7 @@ class Store {
   Result mount();
   Result append(size_t stream, const dunlin_micro_value* values, size_t count);
   // Sets the time at which the clock showed 0. Ignores a change within `uncertainty_ms`.
+  // Estimates the anchors of earlier boots that ended without the time.
   Result set_utc_offset(uint64_t offset, uint64_t uncertainty_ms);
   // Allows sending all entries of a track so far.
   Result release(uint8_t track);
@@ -80,6 +83,8 @@ class Store {
   Result restore_catalog();
   uint64_t load_catalog(uint64_t position);
   uint64_t seek(Replay& replay, uint8_t track, uint64_t seq);
+  // Dates the boot `back` before this one: its time `time_ms` was `offset` earlier than UTC.
+  Result add_anchor(uint64_t back, uint64_t time_ms, uint64_t offset, uint64_t uncertainty_ms);
   Result define(size_t stream);
   Result add_control(Writer& operation, uint64_t lost = 0);
   Result write_named(FlashRing::Kind kind, const Bytes& body);

@@ -14,8 +14,10 @@ class MicroRig : public Board {
   static constexpr uint32_t kPage = 4096;
   struct Outcome {
     uint64_t arrived = 0;
-    uint64_t untimed = 0;  // arrived from a boot that never learnt the time
-    uint64_t lost = 0;     // were durable, and are declared lost
+    uint64_t untimed = 0;      // arrived from a boot that never learnt the time
+    uint64_t estimated = 0;    // arrived from a boot whose time a later one has estimated
+    int64_t error_max_ms = 0;  // of those
+    uint64_t lost = 0;         // were durable, and are declared lost
   };
 
   explicit MicroRig(NorFlash::Geometry geometry = {}, uint64_t seed = 1) : Board(geometry, seed) {
@@ -212,9 +214,13 @@ class MicroRig : public Board {
   void audit_epoch(const LogId& id, Audit& audit) {
     const ModelGateway::Log &log = gateway.logs[id], &control = gateway.logs[id.control()];
     std::map<uint64_t, int64_t> boot_starts;
+    std::set<uint64_t> estimated;
     for (const auto& [seq, entry] : control.entries) {
-      if (const auto* anchor = std::get_if<TimeAnchor>(&entry.ops[0]))
-        boot_starts.emplace(anchor->boot, anchor->utc_us - anchor->monotonic_us);
+      const auto* anchor = std::get_if<TimeAnchor>(&entry.ops[0]);
+      if (anchor != nullptr &&
+          boot_starts.emplace(anchor->boot, anchor->utc_us - anchor->monotonic_us).second &&
+          anchor->uncertainty_us >= TimeAnchor::kEstimateUs)
+        estimated.insert(anchor->boot);
     }
     Hlc stamp;
     for (Seq seq = 1; seq <= log.known.last().value_or(0); ++seq) {
@@ -244,8 +250,14 @@ class MicroRig : public Board {
           (link_loss_percent > 0 && std::ranges::any_of(control.declared_at, declared_since)))
           << "reading " << index << " lacks its time";
       const int64_t time = samples.base + (timed && samples.boot ? boot_starts[*samples.boot] : 0);
-      ASSERT_EQ(static_cast<uint64_t>(time), (timed ? attempt.utc_ms : attempt.clock_ms) * 1000)
-          << "reading " << index;
+      const int64_t error_ms = time / 1000 - static_cast<int64_t>(attempt.utc_ms);
+      if (samples.boot && estimated.contains(*samples.boot)) {
+        ASSERT_FALSE(boot_knew_time_[attempt.boot]) << "reading " << index << " is only estimated";
+        audit.estimated += 1;
+        audit.error_max_ms = std::max(audit.error_max_ms, std::abs(error_ms));
+      } else if (timed) {
+        ASSERT_EQ(time, static_cast<int64_t>(attempt.utc_ms * 1000)) << "reading " << index;
+      }
       audit.arrived += 1;
       audit.untimed += !timed;
     }

@@ -24,7 +24,25 @@ TEST_F(MicroStorage, RestartsWithoutReadingsDoNotWrite) {
   const Bytes image = flash.bytes;
   for (int i = 0; i < 10; ++i) ASSERT_EQ(i % 2 == 0 ? boot() : wake(), DUNLIN_MICRO_OK);
   EXPECT_TRUE(flash.bytes == image);
-  EXPECT_EQ(audit().untimed, 10U);
+  EXPECT_EQ(audit().estimated, 10U);
+}
+
+TEST_F(MicroStorage, DaysWithoutAGatewayShareTheNightsEvenly) {
+  constexpr uint64_t kHourMs = 3'600'000;
+  append_many(1);
+  deliver();
+  for (const uint64_t hours : {3U, 9U, 6U, 1U}) {
+    pass(14 * kHourMs);
+    ASSERT_EQ(boot(), DUNLIN_MICRO_OK);
+    for (uint64_t hour = 0; hour < hours; ++hour) {
+      pass(kHourMs);
+      append_many(1);
+    }
+  }
+  const Outcome outcome = audit();
+  EXPECT_EQ(outcome.untimed, 0U);
+  EXPECT_EQ(outcome.estimated, 18U);
+  EXPECT_LT(outcome.error_max_ms, 60'000);
 }
 
 TEST_F(MicroStorage, HundredsOfBootsLossesAndSchemasFitAndWearTheFlashEvenly) {

@@ -169,13 +169,17 @@ struct MicroFleet::Stored {
   using Key = std::pair<Epoch, std::uint64_t>;
   std::map<Key, std::string> streams;  // by id
   std::map<Key, UtcMicros> boots;      // when each began, by its first anchor
+  std::set<Key> estimated;             // of the boots
   std::map<Key, Samples> readings;     // by sequence number
 
   void add(Epoch epoch, Seq seq, const Op& op) {
     if (const auto* define = std::get_if<Define>(&op))
       streams[{epoch, define->id}] = define->schema.name;
-    if (const auto* anchor = std::get_if<TimeAnchor>(&op))
+    if (const auto* anchor = std::get_if<TimeAnchor>(&op)) {
       boots[{epoch, anchor->boot}] = anchor->utc_us - anchor->monotonic_us;
+      if (anchor->uncertainty_us >= TimeAnchor::kEstimateUs)
+        estimated.insert({epoch, anchor->boot});
+    }
     if (const auto* samples = std::get_if<Samples>(&op)) readings[{epoch, seq}] = *samples;
   }
 };
@@ -215,6 +219,8 @@ void MicroFleet::check_readings(std::size_t node) {
     const Instant time(Duration(base + rows.time(0) - MicroNode::kUtcAtStart));
     if (samples.boot && base == 0) {
       if (micro.boots_with_time.contains(truth.boot)) faults["has no time"] = id;
+    } else if (samples.boot && stored.estimated.contains({key.first, *samples.boot})) {
+      if (micro.boots_with_time.contains(truth.boot)) faults["has only an estimated time"] = id;
     } else if (std::chrono::abs(time - truth.at) > time_error_max) {
       faults["has a wrong time"] = id;
     }
