@@ -138,8 +138,11 @@ Result<nlohmann::json> query_node(const NodeClient& node, const std::string& pat
   }
   if (!valid) return {Errc::invalid_argument, "SQL and texts must be UTF-8"};
   JsonRows rows(sink);
-  const Result<void> received =
-      node.receive({"POST", path, body.dump()}, [&](std::string& text) { return rows.take(text); });
+  const Result<void> received = node.receive({.method = "POST",
+                                              .target = path,
+                                              .body = body.dump(),
+                                              .headers = {{"Dunlin-Types", "first"}}},
+                                             [&](std::string& text) { return rows.take(text); });
   DUNLIN_TRY(received.ok() || received.error().reason == client::kNoAnswer ? rows.finish()
                                                                            : received);
   return rows.completeness();

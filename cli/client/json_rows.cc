@@ -8,7 +8,7 @@ namespace dunlin::cli {
 
 namespace {
 
-constexpr std::size_t kJsonRowBytesMax = 256 << 20;
+constexpr std::size_t kJsonRowBytesMax = 256 << 20, kTypesBytesMax = 1 << 20;
 
 Error no_table() {
   return {Errc::malformed, "the node's answer is not a table"};
@@ -33,6 +33,19 @@ bool parse_cell(std::string_view text, query::ValueView& cell) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   cell = number;
   return error == std::errc() && end == text.data() + text.size();
+}
+
+query::ColumnTypes types_in(std::string_view members, std::size_t columns) {
+  const auto parsed = nlohmann::json::parse("{" + std::string(members) + "}", nullptr, false);
+  const auto text_at = [&parsed](const char* key, std::size_t i) {
+    const auto list = parsed.find(key);
+    const bool known = list != parsed.end() && list->is_array() && i < list->size();
+    return known && (*list)[i].is_string() ? (*list)[i].get<std::string>() : "";
+  };
+  query::ColumnTypes types;
+  for (std::size_t i = 0; i < columns; ++i)
+    types.push_back({text_at("types", i), text_at("units", i), text_at("zones", i)});
+  return types;
 }
 
 }  // namespace
@@ -71,9 +84,11 @@ Result<bool> JsonRows::take_next(std::string_view& text) {
     DUNLIN_TRY(sink_.add(cells_));
     return true;
   }
-  if (text.size() < kRows.size()) return false;
-  if (!text.starts_with(kRows)) return no_table();
-  text.remove_prefix(kRows.size());
+  // The types may stand between the columns and the rows. No text in them has a bare quote.
+  const std::size_t rows = text.find(kRows);
+  if (rows == text.npos) return text.size() < kTypesBytesMax ? Result<bool>(false) : no_table();
+  if (rows > 0) sink_.describe(types_in(text.substr(1, rows - 1), cells_.size()));
+  text.remove_prefix(rows + kRows.size());
   std::vector<std::string> names;
   for (const query::ValueView& cell : cells_) {
     if (!std::holds_alternative<std::string_view>(cell)) return no_table();

@@ -43,7 +43,7 @@ dunlin retention set 'volt*' --raw 90d --hourly forever
 dunlin retention set '*' --database telegraf --raw 7d --hourly 365d --dry-run
 dunlin retention remove 'volt*'
 dunlin sql "UPDATE air SET temperature = temperature - 0.5 WHERE room = 'hall'" --reason offset
-dunlin sql "SELECT device, value FROM latest('air', 'temperature')"
+dunlin sql "SELECT device, temperature FROM air('latest')"
 dunlin sql --wait-complete --format csv < report.sql
 dunlin table history stock fuse
 dunlin table outbox

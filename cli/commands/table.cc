@@ -14,6 +14,7 @@
 #include "common/base/text.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/correction_request.h"
+#include "common/query/sql/samples_table.h"
 #include "common/query/sql/statement.h"
 #include "common/storage/row_values.h"
 #include "common/tables/service/history.h"
@@ -37,14 +38,13 @@ class NoRows final : public query::RowSink {
 // the queries that call series() or the table of a stream.
 bool prefers_files(const NodeArguments& args, const std::string& sql) {
   if (!args.node.has_files()) return false;
-  const std::string text = lower(sql);
-  for (const char* const name : {"series", "stream_"}) {
-    for (auto at = text.find(name); at != text.npos; at = text.find(name, at + 1)) {
-      const auto next = text.find_first_not_of(" \t\n", text.find_first_of(" \t\n(),", at));
-      if (next != text.npos && text[next] == '(') return !has_archive(args.node);
-    }
-  }
-  return true;
+  const query::SqlOutline outline(sql);
+  const auto may_ask_archives = [&outline](std::size_t at) {
+    const std::string& name = outline.words[at].text;
+    return outline.is(at + 1, "(") &&
+           (name == "series" || name.starts_with("stream_") || query::has_plain_table(name));
+  };
+  return std::ranges::none_of(outline.tables, may_ask_archives) || !has_archive(args.node);
 }
 
 // Only a run of the query tells what it reads, so --wait-complete runs it twice.

@@ -15,7 +15,7 @@
 #include "common/core/log/repeat_marks.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/samples_table.h"
-#include "common/query/sql/time_check.h"
+#include "common/query/sql/time_rewrite.h"
 #include "common/series/corrections/corrector.h"
 #include "common/series/rollups/summary_head.h"
 #include "common/series/rollups/withheld.h"
@@ -387,8 +387,6 @@ class Planner {
     constexpr double kFar = 9e18;
     const auto* const integer = value ? std::get_if<std::int64_t>(&*value) : nullptr;
     const auto* const real = value ? std::get_if<double>(&*value) : nullptr;
-    if (value && std::holds_alternative<std::string>(*value))
-      text_as_time_ = std::get<std::string>(*value);
     if (!integer && !real) return false;
     if (!(std::fabs(integer ? static_cast<double>(*integer) : *real) < kFar)) return false;
     const UtcMicros below = integer ? *integer : static_cast<UtcMicros>(std::floor(*real));
@@ -468,32 +466,37 @@ class Planner {
     return texts && (is_tag || !out_.nodes.empty());
   }
 
-  Result<void> check_expression(const std::string& sql) const {
-    using enum ReadColumn::Holds;
-    std::vector<ReadColumn> read;
-    for (const auto& [name, column] : columns_)
-      read.push_back({"", name,
-                      column.kind == SqlColumn::Kind::time                             ? time
-                      : column.type == "TEXT" && column.kind == SqlColumn::Kind::field ? text_field
-                      : column.type == "TEXT"                                          ? text
-                                                                                       : other});
-    for (ReadColumn& each : read) {
-      const auto is_numeric = [&each](const Catalog::Column& column) {
-        return column.has_numbers && !column.is_tag && lower(column.name) == lower(each.name);
-      };
-      const auto hides_words = [&](const Catalog::Stream& table) {
-        return std::ranges::any_of(table.columns, is_numeric);
-      };
-      if (each.holds == other && std::ranges::all_of(tables_, hides_words))
-        each.holds = number_field;
-    }
-    const SqlOutline outline(sql);
+  std::optional<Operand> operand_named(const std::string& name) const {
+    using Holds = Operand::Holds;
+    const TableColumn* const column = find(name);
+    if (column == nullptr) return std::nullopt;
+    if (column->kind == SqlColumn::Kind::time) return Operand::time_in("");
+    if (column->type == "TEXT")
+      return Operand{column->kind == SqlColumn::Kind::field ? Holds::text_field : Holds::text};
+    const auto is_numeric = [&name](const Catalog::Column& each) {
+      return each.has_numbers && !each.is_tag && lower(each.name) == name;
+    };
+    const auto hides_words = [&](const Catalog::Stream& table) {
+      return std::ranges::any_of(table.columns, is_numeric);
+    };
+    return Operand{std::ranges::all_of(tables_, hides_words) ? Holds::number_field
+                                                             : Holds::unknown};
+  }
+
+  // Checks an expression, and adds the conversions that its times need. The record stores those.
+  Result<void> rewrite_expression(std::string& sql) const {
+    const SqlOutline outline(without_interval_keywords(sql));
     for (const Catalog::Stream& table : tables_) DUNLIN_TRY(check_case(outline, table));
-    return check_times(outline, read);
+    Operands operands(outline, {}, [this](const std::string& table, auto, const std::string& name) {
+      return table.empty() ? operand_named(name) : std::nullopt;
+    });
+    DUNLIN_ASSIGN(const RewrittenSql rewritten, rewrite_times(outline, operands, nullptr));
+    sql = rewritten.statement.empty() ? outline.sql : rewritten.statement;
+    return {};
   }
 
   Result<void> split_condition() {
-    DUNLIN_TRY(check_expression(out_.condition));
+    DUNLIN_TRY(rewrite_expression(out_.condition));
     for (const storage::Word& word : storage::words_of(out_.condition)) {
       if (word.depth < 0) return refusal("the condition closes a parenthesis that is not open");
     }
@@ -503,7 +506,6 @@ class Planner {
     for (const std::string& conjunct : all) {
       if (!takes(conjunct)) left.push_back(conjunct);
     }
-    if (text_as_time_) return text_is_no_time("'" + *text_as_time_ + "'");
     out_.condition.clear();
     for (const std::string& each : left)
       out_.condition +=
@@ -565,7 +567,7 @@ class Planner {
 
   Result<void> resolve_assignments() {
     for (Correction::Assignment& each : out_.set) {
-      DUNLIN_TRY(check_expression(each.value));
+      DUNLIN_TRY(rewrite_expression(each.value));
       DUNLIN_TRY(resolve_assignment(each));
       if (std::ranges::count(out_.set, each.column, &Correction::Assignment::column) > 1)
         return refusal(each.column + " is set twice");
@@ -925,7 +927,6 @@ class Planner {
   TimeSpan point_times_;            // covers them
   std::vector<ScanFilter> joined_;  // the streams in which the correction may join series
   const bool prefixed_;
-  std::optional<std::string> text_as_time_;  // a limit of the time that has turned out to be a text
   std::vector<Catalog::Stream> tables_;
   std::map<std::string, TableColumn> columns_;            // by their names in lower case
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id

@@ -16,12 +16,13 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/summary_stream.h"
 #include "common/query/sql/case_check.h"
+#include "common/query/sql/column_types.h"
 #include "common/query/sql/latest_table.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/series_functions.h"
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
-#include "common/query/sql/time_check.h"
+#include "common/query/sql/time_rewrite.h"
 #include "common/series/scan/scan_cache.h"
 #include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
@@ -53,9 +54,7 @@ struct Access {
   bool beyond_tables = false;  // the statement reads more than the replicated tables
   // If this is set, a statement may read only the tables of its streams.
   const Catalog* partial = nullptr;
-  // If this is set, it collects the schema, table and name of each column that a statement reads.
-  using Reads = std::set<std::array<std::string, 3>>;
-  Reads* reads = nullptr;
+  ReadColumns* reads = nullptr;  // if this is set, it collects them
 };
 
 // Returns whether an action needs no more than a partial catalog. Functions such as value_at() look
@@ -116,47 +115,6 @@ Result<storage::Statement> prepare_one(storage::Sandbox& db, const std::string& 
   if (sqlite3_stmt_readonly(statement->raw()) == 0)
     return {Errc::invalid_argument, "only statements that read are allowed"};
   return statement;
-}
-
-// Says what the columns of tables hold. Leaves out views, whose text says more.
-std::vector<ReadColumn> read_columns_of(sqlite3* db, const Catalog& catalog,
-                                        const SqlOutline& outline, const Access::Reads& reads) {
-  const auto has_arguments = [&outline](const std::string& table) {
-    return std::ranges::any_of(outline.tables, [&](std::size_t at) {
-      return outline.words[at].text == table && outline.is(at + 1, "(");
-    });
-  };
-  const bool shows_words = std::ranges::count(outline.words, "stored", &storage::Word::text) > 0;
-  std::vector<ReadColumn> columns;
-  for (const auto& [schema, table, name] : reads) {
-    if (schema == "temp") continue;
-    ReadColumn& column = columns.emplace_back(ReadColumn{lower(table), name});
-    if (schema == "main" && (name == "time" || (table == "gaps" && name == "since")))
-      column.holds = ReadColumn::Holds::time;
-    const auto stream = catalog.tables().find(
-        column.table.starts_with("stream_") ? column.table : "stream_" + column.table);
-    const auto is_text_field = [&column](const Catalog::Column& each) {
-      return each.name == column.name && !each.is_tag && each.type == "TEXT";
-    };
-    // With arguments, a table shows aggregates in place of the texts.
-    if (schema == "main" && stream != catalog.tables().end() && !has_arguments(column.table) &&
-        std::ranges::any_of(stream->second.columns, is_text_field))
-      column.holds = ReadColumn::Holds::text_field;
-    const auto is_number_field = [&column](const Catalog::Column& each) {
-      return each.name == column.name && !each.is_tag && each.has_numbers;
-    };
-    if (schema == "main" && stream != catalog.tables().end() &&
-        !(has_arguments(column.table) && shows_words) &&
-        std::ranges::any_of(stream->second.columns, is_number_field))
-      column.holds = ReadColumn::Holds::number_field;
-    const char* type = nullptr;
-    if (schema == "tables" &&
-        sqlite3_table_column_metadata(db, "tables", table.c_str(), name.c_str(), &type, nullptr,
-                                      nullptr, nullptr, nullptr) == SQLITE_OK &&
-        sqlite3_stricmp(type, "TEXT") == 0)
-      column.holds = ReadColumn::Holds::text;
-  }
-  return columns;
 }
 
 // Returns whether a statement may read readings or the names of streams. No correction touches the
@@ -261,9 +219,15 @@ struct Reader::Impl {
   std::shared_ptr<Newest> newest;
   std::set<std::string> registered;  // the tables of the catalog that SQLite knows
   storage::Statement select_data_version, select_counts, select_names, select_tables_version;
+  struct Prepared {
+    storage::Statement statement;
+    std::vector<std::string> columns = {};  // as the user has written them
+    ColumnTypes types = {};
+  };
+  ColumnTypes column_types;  // of the running or last statement
   // Caches statements that read only replicated tables, keyed by their SQL. Such statements do not
   // need the catalog of streams.
-  std::map<std::string, storage::Statement> table_queries;
+  std::map<std::string, Prepared> table_queries;
 
   std::map<std::string, std::string> views;  // the texts by name
   std::set<std::string> weak_names;          // the tables and views that cannot win over a stream
@@ -275,8 +239,8 @@ struct Reader::Impl {
   Result<void> check_names(const SqlOutline& outline);
   bool hides_tables(const std::string& sql) const;
   SqlOutline outline_of(const std::string& sql) const;
-  Result<storage::Statement> prepare_checked(const std::string& sql,
-                                             std::span<const Value> parameters);
+  Result<void> replace_views(const std::map<std::string, std::string>& texts);
+  Result<Prepared> prepare(std::string sql, std::span<const Value> parameters);
   void start_clock(const QueryLimits& limits);
   bool expired();
   Result<Table> query_in_budget(const std::string& sql, std::span<const Value> parameters,
@@ -296,9 +260,9 @@ struct Reader::Impl {
   std::string catalog_sql;  // the statement for which a partial catalog was loaded
   int cache_kibibytes = 0;
   void end();
-  Result<void> collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
+  Result<void> collect(const Prepared& prepared, const QueryLimits& limits, Table& table,
                        const TakeRows& take);
-  Result<Table> execute(sqlite3_stmt* stmt, std::span<const Value> parameters,
+  Result<Table> execute(const Prepared& prepared, std::span<const Value> parameters,
                         const QueryLimits& limits, const TakeRows& take);
   Result<Table> run(const std::string& sql, std::span<const Value> parameters,
                     const QueryLimits& limits, const TakeRows& take);
@@ -407,9 +371,14 @@ SqlOutline Reader::Impl::outline_of(const std::string& sql) const {
       if (view != views.end() && added.insert(view->first).second)
         texts += "(" + double_quoted(view->first) + " " + view->second + "\n);";
     }
-    if (texts.empty()) return outline;
+    if (texts.empty()) break;
     outline = SqlOutline(texts + outline.sql);
   }
+  const auto in_view = [&](const storage::Word& word) {
+    return word.begin < outline.sql.size() - sql.size();
+  };
+  outline.statement = static_cast<std::size_t>(std::ranges::count_if(outline.words, in_view));
+  return outline;
 }
 
 // Puts `main.` before each stream that a table or view with a weak name would hide.
@@ -440,10 +409,24 @@ Result<void> Reader::Impl::check_names(const SqlOutline& outline) {
   return {};
 }
 
-// Compiles a user's statement, and refuses it if SQLite would answer another question than it asks.
-Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
-                                                         std::span<const Value> parameters) {
-  Access::Reads reads;
+// Replaces shared views until the transaction ends.
+Result<void> Reader::Impl::replace_views(const std::map<std::string, std::string>& texts) {
+  access.trusted = true;
+  Result<void> done = db.execute("PRAGMA query_only = OFF");
+  for (const auto& [name, text] : texts) {
+    if (done.ok()) done = db.run("DROP VIEW temp." + double_quoted(name));
+    if (done.ok()) done = db.run("CREATE TEMP VIEW " + double_quoted(name) + text);
+  }
+  const Result<void> locked = db.execute("PRAGMA query_only = ON");
+  access.trusted = false;
+  return done.ok() ? locked : done;
+}
+
+// Compiles a user's statement with the conversions that its times need. Refuses it if SQLite would
+// answer another question than it asks.
+Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
+                                                     std::span<const Value> parameters) {
+  ReadColumns reads;
   access.reads = &reads;
   Result<storage::Statement> statement = prepare_one(db, sql);
   access.reads = nullptr;
@@ -451,22 +434,44 @@ Result<storage::Statement> Reader::Impl::prepare_checked(const std::string& sql,
     context.read_columns.emplace();
     for (const auto& read : reads) context.read_columns->insert(read[2]);
   }
-  if (!weak_names.empty() && sql.size() <= kStatementBytesMax)
-    DUNLIN_TRY(check_names(outline_of(sql)));
-  if (statement.ok() ? !access.beyond_tables : statement.error().reason.empty()) return statement;
+  if (sql.size() > kStatementBytesMax) return statement.error();
   const SqlOutline outline = outline_of(sql);
-  // A correction may also be the rename that the statement needs to compile.
-  if (!corrections_known.ok() && (!statement.ok() || needs_corrections(outline, *catalog)))
-    return corrections_known.error();
-  const std::vector<ReadColumn> columns = read_columns_of(db.raw(), *catalog, outline, reads);
-  const auto is_ordinary = [this](const std::string& table) {
-    return sqlite3_table_column_metadata(db.raw(), nullptr, table.c_str(), nullptr, nullptr,
-                                         nullptr, nullptr, nullptr, nullptr) == SQLITE_OK ||
-           table == "nodes";
+  DUNLIN_TRY(check_names(outline));
+  if (statement.ok() ? access.beyond_tables : !statement.error().reason.empty()) {
+    // A correction may also be the rename that the statement needs to compile.
+    if (!corrections_known.ok() && (!statement.ok() || needs_corrections(outline, *catalog)))
+      return corrections_known.error();
+    const auto is_ordinary = [this](const std::string& table) {
+      return sqlite3_table_column_metadata(db.raw(), nullptr, table.c_str(), nullptr, nullptr,
+                                           nullptr, nullptr, nullptr, nullptr) == SQLITE_OK ||
+             table == "nodes";
+    };
+    DUNLIN_TRY(check_case(outline, *catalog, is_ordinary));
+  }
+  if (!statement.ok()) return statement.error();
+  Prepared prepared{*std::move(statement)};
+  for (int i = 0; i < sqlite3_column_count(prepared.statement.raw()); ++i)
+    prepared.columns.emplace_back(sqlite3_column_name(prepared.statement.raw(), i));
+  Operands operands(outline, parameters, column_finder(context, reads));
+  DUNLIN_ASSIGN(const RewrittenSql rewritten, rewrite_times(outline, operands, &context.read_set));
+  prepared.types = result_types(outline, operands, prepared.columns);
+  access.beyond_tables = access.beyond_tables || rewritten.has_times;
+  if (!rewritten.views.empty()) DUNLIN_TRY(replace_views(rewritten.views));
+  if (!rewritten.statement.empty()) sql = rewritten.statement;
+  if (!rewritten.statement.empty() || !rewritten.views.empty()) {
+    statement = db.compile(sql);
+    if (!statement.ok()) return db.blame(statement.error());
+    prepared.statement = *std::move(statement);
+  }
+  const auto has_readings = [this](const std::string& table) {
+    return table == "samples" || catalog->tables().contains(table) ||
+           catalog->tables().contains("stream_" + table);
   };
-  DUNLIN_TRY(check_case(outline, *catalog, is_ordinary));
-  if (statement.ok()) DUNLIN_TRY(check_times(outline, columns, parameters, &context.read_set));
-  return statement;
+  if (const std::optional<std::string> faster = from_both_ends(sql, has_readings)) {
+    if (Result<storage::Statement> other = prepare_one(db, *faster); other.ok())
+      prepared.statement = *std::move(other);
+  }
+  return prepared;
 }
 
 // Makes the next transaction reload the catalog if a device was replaced since the last query.
@@ -632,13 +637,19 @@ void Reader::Impl::end() {
   if (!sqlite3_get_autocommit(db.raw())) (void)db.execute("ROLLBACK");
 }
 
-Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
-                                   const TakeRows& take) {
+Result<void> Reader::Impl::collect(const Prepared& prepared, const QueryLimits& limits,
+                                   Table& table, const TakeRows& take) {
+  sqlite3_stmt* const stmt = prepared.statement.raw();
   // SQLite may recompile the statement in this call, which can add result columns.
   int code = sqlite3_step(stmt);
   const int columns = sqlite3_column_count(stmt);
-  for (int i = 0; i < columns; ++i) table.columns.emplace_back(sqlite3_column_name(stmt, i));
+  const bool as_prepared = columns == std::ssize(prepared.columns);
+  table.columns = as_prepared ? prepared.columns : std::vector<std::string>();
+  for (int i = 0; i < columns && !as_prepared; ++i)
+    table.columns.emplace_back(sqlite3_column_name(stmt, i));
+  column_types = as_prepared ? prepared.types : ColumnTypes(table.columns.size());
   if (sink != nullptr) {
+    sink->describe(column_types);
     sink->begin(table.columns);
     std::vector<ValueView> cells(table.columns.size());
     for (; code == SQLITE_ROW; code = sqlite3_step(stmt)) {
@@ -681,20 +692,13 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
   // We cache only statements that read nothing but replicated tables.
   access.beyond_tables = hides_tables(sql);
-  DUNLIN_ASSIGN(storage::Statement statement, prepare_checked(sql, parameters));
-  const auto has_readings = [this](const std::string& table) {
-    return table == "samples" || catalog->tables().contains(table) ||
-           catalog->tables().contains("stream_" + table);
-  };
-  if (const std::optional<std::string> faster = from_both_ends(sql, has_readings)) {
-    if (Result<storage::Statement> other = prepare_one(db, *faster); other.ok())
-      statement = *std::move(other);
-  }
-  Result<Table> table = execute(statement.raw(), parameters, limits, take);
+  DUNLIN_ASSIGN(Prepared prepared, prepare(sql, parameters));
+  Result<Table> table = execute(prepared, parameters, limits, take);
   if (table.ok() && !access.beyond_tables &&
-      sqlite3_stmt_status(statement.raw(), SQLITE_STMTSTATUS_MEMUSED, 0) <= kCachedBytesMax) {
+      sqlite3_stmt_status(prepared.statement.raw(), SQLITE_STMTSTATUS_MEMUSED, 0) <=
+          kCachedBytesMax) {
     if (table_queries.size() == kCachedMax) table_queries.clear();
-    table_queries[sql] = std::move(statement);
+    table_queries[sql] = std::move(prepared);
   }
   return table;
 }
@@ -708,13 +712,14 @@ void Reader::Impl::start_clock(const QueryLimits& limits) {
   time_max = limits.time_max;
 }
 
-Result<Table> Reader::Impl::execute(sqlite3_stmt* stmt, std::span<const Value> parameters,
+Result<Table> Reader::Impl::execute(const Prepared& prepared, std::span<const Value> parameters,
                                     const QueryLimits& limits, const TakeRows& take) {
   Table table;
+  sqlite3_stmt* const stmt = prepared.statement.raw();
   DUNLIN_TRY(bind(db.raw(), stmt, parameters));
   start_clock(limits);
   executing = true;
-  const Result<void> collected = collect(stmt, limits, table, take);
+  const Result<void> collected = collect(prepared, limits, table, take);
   sqlite3_reset(stmt);
   executing = false;
   if (!collected.ok()) return collected.error();
@@ -746,7 +751,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   (void)update_views();  // a query that needs a view will report it as missing
   if (const auto cached = table_queries.find(sql); cached != table_queries.end()) {
     access.trusted = false;
-    Result<Table> table = execute(cached->second.raw(), parameters, limits, take);
+    Result<Table> table = execute(cached->second, parameters, limits, take);
     access.trusted = true;
     return table;
   }
@@ -772,7 +777,7 @@ Result<Table> Reader::Impl::query_in_budget(const std::string& sql,
                                             std::span<const Value> parameters,
                                             const QueryLimits& limits, const TakeRows& take) {
   const RequestBudget::Scope scope;
-  Result<Table> table = query(sql, parameters, limits, take);
+  Result<Table> table = query(without_interval_keywords(sql), parameters, limits, take);
   DUNLIN_TRY(RequestBudget::outcome());
   return table;
 }
@@ -895,6 +900,10 @@ bool Reader::has_cut_series() const {
 
 void Reader::stop_at(std::stop_token stop) {
   impl_->stop = std::move(stop);
+}
+
+const ColumnTypes& Reader::column_types() const {
+  return impl_->column_types;
 }
 
 ReadSet& Reader::read_set() {

@@ -88,6 +88,9 @@ class Reader {
   Result<void> stream_rows(const std::string& sql, std::span<const Value> parameters, RowSink& sink,
                            std::chrono::milliseconds time_max = QueryLimits().time_max);
 
+  // Returns the types of the columns of the last SQL that has run.
+  const ColumnTypes& column_types() const;
+
   // Answers a request with the columns of SeriesColumn, as series() does in SQL (series_table.h).
   // `tags` is a JSON object; in a group it has only the tags of `group_by`. `node` and `name` are
   // NULL in a group that spans devices.

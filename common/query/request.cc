@@ -141,8 +141,12 @@ Result<void> SeriesRequest::set_buckets(std::string_view length,
   if (*micros % 1000 != 0)
     return {Errc::invalid_argument, "a bucket is a whole number of milliseconds"};
   bucket = *micros;
-  // Short buckets keep their length when the clocks change.
-  const bool is_short = bucket <= kHourMicros;
+  // Short buckets keep their length when the clocks change. Hours cannot where the clocks move by
+  // half an hour, as on Lord Howe Island.
+  const bool moves_by_hours =
+      !local ||
+      (local->offset_at(kUsualSecond) - local->offset_at(kUsualSecond + 182 * 86'400)) % 3600 == 0;
+  const bool is_short = bucket < kHourMicros || (bucket == kHourMicros && moves_by_hours);
   zone = is_short ? std::nullopt : local;
   offset = is_short && local ? -local->offset_at(kUsualSecond) * kSecondMicros % bucket : 0;
   return {};

@@ -20,7 +20,7 @@ struct SeriesRequest : Selector {
   std::int64_t bucket = 0;   // in microseconds, counted from 1970; 0: one bucket of all readings
   int months = 0;            // if not 0, a bucket has this many months, and `bucket` is its longest
   bool from_monday = false;  // buckets are counted from the first Monday of 1970
-  // If set, buckets follow the local time of this zone. They must be longer than an hour.
+  // If set, buckets follow the local time of this zone. They must last an hour or more.
   std::optional<TimeZone> zone = {};
   std::int64_t offset = 0;  // moves all buckets by this many microseconds; less than `bucket`
 

@@ -1,96 +1,335 @@
 #include "common/series/time_functions.h"
 
+#include <algorithm>
+#include <array>
+#include <charconv>
 #include <cmath>
-#include <cstdio>
+#include <span>
+#include <variant>
 
+#include "common/base/text.h"
 #include "common/base/time_parser.h"
+#include "common/base/time_text.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::series {
 
 namespace {
 
-constexpr std::int64_t kMicrosPerSecond = 1'000'000;
+constexpr std::int64_t kMicrosPerSecond = 1'000'000, kMicrosPerHour = 3600 * kMicrosPerSecond;
+// Buckets stay within 9,000 years of 1970, so that their arithmetic cannot overflow.
+constexpr std::int64_t kBucketRange = std::int64_t{1} << 58;
 
-std::string argument(sqlite3_value* value) {
-  const auto* text = reinterpret_cast<const char*>(sqlite3_value_text(value));
-  return text == nullptr ? "" : text;
+Error wrong_argument(std::string why) {
+  return {Errc::invalid_argument, std::move(why)};
 }
 
-void refuse(sqlite3_context* out, const std::string& why) {
-  sqlite3_result_error(out, why.c_str(), static_cast<int>(why.size()));
+// ---- intervals and buckets ----
+
+struct SqlInterval {
+  std::int64_t months = 0, micros = 0;
+};
+
+std::optional<SqlInterval> interval_unit(std::string_view name) {
+  static constexpr std::pair<std::string_view, SqlInterval> kUnits[] = {
+      {" us microsecond microseconds ", {0, 1}},
+      {" ms millisecond milliseconds ", {0, 1000}},
+      {" s sec secs second seconds ", {0, kMicrosPerSecond}},
+      {" m min mins minute minutes ", {0, 60 * kMicrosPerSecond}},
+      {" h hr hrs hour hours ", {0, kMicrosPerHour}},
+      {" d day days ", {0, kUtcDay}},
+      {" w week weeks ", {0, 7 * kUtcDay}},
+      {" mo mon mons month months ", {1, 0}},
+      {" quarter quarters ", {3, 0}},
+      {" y yr yrs year years ", {12, 0}},
+      {" decade decades ", {120, 0}}};
+  const std::string wanted = ' ' + lower(name) + ' ';
+  for (const auto& [names, length] : kUnits) {
+    if (names.find(wanted) != names.npos) return length;
+  }
+  return std::nullopt;
 }
 
-// Parses the time zone that an SQL function takes as its optional last argument. Returns UTC if the
-// caller omitted that argument.
-Result<TimeZone> zone_of(int count, int given, sqlite3_value** values) {
-  return given == count ? TimeZone::from(argument(values[count - 1])) : TimeZone();
+std::optional<SqlInterval> parse_interval(std::string_view text) {
+  const auto skip_blanks = [&text] {
+    text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
+  };
+  double months = 0, micros = 0;
+  do {
+    skip_blanks();
+    double count = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), count);
+    text.remove_prefix(static_cast<std::size_t>(end - text.data()));
+    skip_blanks();
+    const std::string_view name = text.substr(0, text.find_first_of(" -.0123456789"));
+    const std::optional<SqlInterval> unit = interval_unit(name);
+    if (error != std::errc() || !unit) return std::nullopt;
+    months += count * static_cast<double>(unit->months);
+    micros += count * static_cast<double>(unit->micros);
+    text.remove_prefix(name.size());
+    skip_blanks();
+  } while (!text.empty());
+  if (months != std::trunc(months) || !(std::fabs(months) <= 12'000) ||
+      !(std::fabs(micros) < kBucketRange))
+    return std::nullopt;
+  return SqlInterval{std::llround(months), std::llround(micros)};
 }
 
-void now_function(sqlite3_context* out, int, sqlite3_value**) {
-  sqlite3_result_int64(out, utc_now());
+std::int64_t round_down(std::int64_t number, std::int64_t step) {
+  return number - (number % step + step) % step;
+}
+
+std::int64_t offset_of(const TimeZone& zone, UtcMicros time) {
+  return zone.offset_at(round_down(std::max(time, -kBucketRange), kMicrosPerSecond) /
+                        kMicrosPerSecond) *
+         kMicrosPerSecond;
+}
+
+// Divides the local time of a zone. All members but `zone` count local microseconds or months.
+struct LocalBuckets {
+  SqlInterval width;
+  TimeZone zone = {};
+  // TimescaleDB counts from Monday, 3 January 2000, and months from the start of that year.
+  std::int64_t origin = (width.months > 0 ? 10'957 : 10'959) * kUtcDay;
+  std::int64_t offset = 0;
+
+  UtcMicros start_of(UtcMicros time) const {
+    const std::int64_t local = time + offset_of(zone, time);
+    std::int64_t start = local_start_of(local);
+    // Short buckets keep their length, so an hour that the clocks repeat makes two of them.
+    if (width.months == 0 && width.micros <= kMicrosPerHour) return time - (local - start);
+    // If the clocks skip the start of a bucket, its first times may belong to the one before.
+    while (to_utc(start) > time) start = local_start_of(start - 1);
+    return to_utc(start);
+  }
+
+ private:
+  static std::chrono::year_month month_at(std::int64_t local) {
+    const std::chrono::year_month_day date{
+        std::chrono::sys_days(std::chrono::days(round_down(local, kUtcDay) / kUtcDay))};
+    return date.year() / date.month();
+  }
+  std::int64_t local_start_of(std::int64_t local) const {
+    if (width.months == 0)
+      return round_down(local - origin - offset, width.micros) + origin + offset;
+    const std::chrono::year_month first = month_at(origin);
+    const std::chrono::months passed(
+        round_down((month_at(local - offset) - first).count(), width.months));
+    return std::chrono::sys_days((first + passed) / 1).time_since_epoch().count() * kUtcDay +
+           offset;
+  }
+  UtcMicros to_utc(std::int64_t local) const {
+    const std::int64_t whole = round_down(local, kMicrosPerSecond);
+    return zone.to_utc(whole / kMicrosPerSecond) * kMicrosPerSecond + (local - whole);
+  }
+};
+
+// ---- functions ----
+
+// One call of an SQL function, of whose arguments none is NULL.
+struct TimeCall {
+  sqlite3_context* out;
+  std::span<sqlite3_value*> values;
+
+  bool is_text(std::size_t at) const { return sqlite3_value_type(values[at]) >= SQLITE_TEXT; }
+  std::string text(std::size_t at) const {
+    const auto* const data = reinterpret_cast<const char*>(sqlite3_value_text(values[at]));
+    return data == nullptr ? "" : data;
+  }
+  // Returns what `parse` makes of an argument. SQLite keeps the result for a constant argument,
+  // because loading a zone takes several system calls.
+  template <typename Parsed>
+  Result<Parsed> parsed(std::size_t at, auto parse) const {
+    const auto index = static_cast<int>(at);
+    if (const void* const known = sqlite3_get_auxdata(out, index))
+      return *static_cast<const Parsed*>(known);
+    DUNLIN_ASSIGN(Parsed fresh, parse(text(at)));
+    sqlite3_set_auxdata(out, index, new Parsed(fresh),
+                        [](void* old) { delete static_cast<Parsed*>(old); });
+    return fresh;
+  }
+  Result<TimeZone> zone(std::size_t at) const {
+    return at < values.size() ? parsed<TimeZone>(at, TimeZone::from) : TimeZone();
+  }
+  Result<UtcMicros> date(std::size_t at, const TimeZone& zone) const {
+    if (const std::optional<UtcMicros> time = TimeParser(zone).parse(text(at))) return *time;
+    return wrong_argument("'" + text(at) + "' is not a time such as '2026-11-22 10:30'");
+  }
+  // Takes microseconds, also in a text, or a date.
+  Result<UtcMicros> time(std::size_t at, const TimeZone& zone) const {
+    if (!is_text(at)) return UtcMicros{sqlite3_value_int64(values[at])};
+    const std::optional<UtcMicros> number = number_from<UtcMicros>(text(at));
+    const bool is_year = text(at).size() == 4;
+    if (number && !is_year && !is_time_in_other_unit(static_cast<double>(*number))) return *number;
+    return date(at, zone);
+  }
+  Result<void> give(const Result<std::int64_t>& number) const {
+    if (!number.ok()) return number.error();
+    sqlite3_result_int64(out, *number);
+    return {};
+  }
+  Result<void> give_bucket(const LocalBuckets& buckets) const {
+    DUNLIN_ASSIGN(const UtcMicros at, time(1, buckets.zone));
+    for (const std::int64_t each : {at, buckets.origin, buckets.offset, buckets.width.micros}) {
+      if (each < -kBucketRange || each > kBucketRange)
+        return wrong_argument("buckets need times within 9,000 years of 1970");
+    }
+    return give(buckets.start_of(at));
+  }
+};
+
+Result<void> now_function(const TimeCall& call) {
+  return call.give(utc_now());
 }
 
 template <std::int64_t seconds>
-void length_function(sqlite3_context* out, int, sqlite3_value** values) {
-  if (sqlite3_value_type(values[0]) == SQLITE_NULL) return;
+Result<void> length_function(const TimeCall& call) {
   const double micros =
-      sqlite3_value_double(values[0]) * static_cast<double>(seconds * kMicrosPerSecond);
-  if (!(std::fabs(micros) < 9e18)) return refuse(out, "the duration is longer than 290,000 years");
-  sqlite3_result_int64(out, std::llround(micros));
+      sqlite3_value_double(call.values[0]) * static_cast<double>(seconds * kMicrosPerSecond);
+  if (!(std::fabs(micros) < 9e18))
+    return wrong_argument("the duration is longer than 290,000 years");
+  return call.give(std::int64_t{std::llround(micros)});
 }
 
-void time_text_function(sqlite3_context* out, int given, sqlite3_value** values) {
-  if (sqlite3_value_type(values[0]) == SQLITE_NULL) return;
-  const Result<TimeZone> zone = zone_of(2, given, values);
-  if (!zone.ok()) return refuse(out, zone.error().context);
-  if (sqlite3_value_numeric_type(values[0]) == SQLITE_TEXT)
-    return refuse(out, "time_text() takes microseconds; time_of() reads a text");
-  const std::int64_t time = sqlite3_value_int64(values[0]);
-  const std::int64_t offset = zone->offset_at(time / kMicrosPerSecond);
-  std::int64_t local = 0;
-  if (__builtin_add_overflow(time, offset * kMicrosPerSecond, &local)) local = time;
-  std::string text = utc_text(local);
-  if (offset != 0) {
-    char suffix[16];
-    const std::int64_t minutes = std::abs(offset) / 60;
-    std::snprintf(suffix, sizeof suffix, "%c%02d:%02d", offset < 0 ? '-' : '+',
-                  static_cast<int>(minutes / 60), static_cast<int>(minutes % 60));
-    text.replace(text.size() - 1, 1, suffix);
+Result<void> time_text_function(const TimeCall& call) {
+  DUNLIN_ASSIGN(const TimeZone zone, call.zone(1));
+  if (sqlite3_value_numeric_type(call.values[0]) == SQLITE_TEXT)
+    return wrong_argument("time_text() takes microseconds; time_of() reads a text");
+  const std::string text = local_text(sqlite3_value_int64(call.values[0]), zone);
+  sqlite3_result_text(call.out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
+  return {};
+}
+
+Result<void> time_of_function(const TimeCall& call) {
+  DUNLIN_ASSIGN(const TimeZone zone, call.zone(1));
+  return call.give(call.date(0, zone));
+}
+
+Result<void> as_time_function(const TimeCall& call) {
+  if (!call.is_text(0)) {
+    sqlite3_result_value(call.out, call.values[0]);
+    return {};
   }
-  sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
+  DUNLIN_ASSIGN(const TimeZone zone, call.zone(1));
+  return call.give(call.time(0, zone));
 }
 
-void time_of_function(sqlite3_context* out, int given, sqlite3_value** values) {
-  if (sqlite3_value_type(values[0]) == SQLITE_NULL) return;
-  const Result<TimeZone> zone = zone_of(2, given, values);
-  if (!zone.ok()) return refuse(out, zone.error().context);
-  const std::string text = argument(values[0]);
-  const std::optional<UtcMicros> time = TimeParser(*zone).parse(text);
-  if (!time) return refuse(out, "'" + text + "' is not a time such as '2026-11-22 10:30'");
-  sqlite3_result_int64(out, *time);
+Result<SqlInterval> interval_in(const std::string& text) {
+  if (const std::optional<SqlInterval> interval = parse_interval(text)) return *interval;
+  return wrong_argument("'" + text + "' is not an interval such as '15 minutes' or '1 day'");
+}
+
+Result<void> as_duration_function(const TimeCall& call) {
+  DUNLIN_ASSIGN(const SqlInterval length, call.parsed<SqlInterval>(0, interval_in));
+  if (length.months == 0) return call.give(length.micros);
+  return wrong_argument("months differ in length; write days(30), or datetime('now', '-1 month')");
+}
+
+Result<void> time_bucket_function(const TimeCall& call) {
+  SqlInterval width{.micros = sqlite3_value_int64(call.values[0])};
+  if (call.is_text(0)) {
+    DUNLIN_ASSIGN(width, call.parsed<SqlInterval>(0, interval_in));
+  }
+  if (std::min(width.months, width.micros) != 0 || width.months == width.micros ||
+      width.micros % 1000 != 0)
+    return wrong_argument("a bucket is whole months or milliseconds, as '1 month' or '15m' are");
+  // An option is a zone, an offset or an origin. The zone must be known to read an origin.
+  using Option = std::variant<TimeZone, SqlInterval, std::monostate>;
+  const auto parse_option = [](const std::string& text) -> Result<Option> {
+    if (const std::optional<SqlInterval> offset = parse_interval(text)) return Option(*offset);
+    if (text[0] >= '0' && text[0] <= '9') return Option(std::monostate());
+    DUNLIN_ASSIGN(const TimeZone zone, TimeZone::from(text));
+    return Option(zone);
+  };
+  LocalBuckets buckets{width};
+  std::size_t origin = 0;
+  for (std::size_t at = 2; at < call.values.size(); ++at) {
+    if (!call.is_text(at)) {
+      // hours(6) is an offset, and a time of this century is an origin.
+      const std::int64_t number = sqlite3_value_int64(call.values[at]);
+      if (number > 3650 * kUtcDay) origin = at;
+      if (origin != at) buckets.offset = number;
+      continue;
+    }
+    DUNLIN_ASSIGN(const Option option, call.parsed<Option>(at, parse_option));
+    if (const auto* const zone = std::get_if<TimeZone>(&option)) {
+      buckets.zone = *zone;
+    } else if (const auto* const offset = std::get_if<SqlInterval>(&option)) {
+      if (offset->months != 0) return wrong_argument("give an origin in place of months");
+      buckets.offset = offset->micros;
+    } else {
+      origin = at;
+    }
+  }
+  if (origin != 0) {
+    DUNLIN_ASSIGN(const UtcMicros time, call.time(origin, buckets.zone));
+    buckets.origin = time > kBucketRange ? time : time + offset_of(buckets.zone, time);
+  }
+  return call.give_bucket(buckets);
+}
+
+Result<void> date_trunc_function(const TimeCall& call) {
+  const auto parse_unit = [](const std::string& name) -> Result<SqlInterval> {
+    if (const std::optional<SqlInterval> unit = interval_unit(name)) return *unit;
+    return wrong_argument("'" + name + "' is not a unit such as 'hour', 'day', 'week' or 'month'");
+  };
+  DUNLIN_ASSIGN(const SqlInterval unit, call.parsed<SqlInterval>(0, parse_unit));
+  DUNLIN_ASSIGN(const TimeZone zone, call.zone(2));
+  return call.give_bucket({unit, zone});
+}
+
+struct TimeFunction {
+  const char* name;
+  int arguments_min, arguments_max;
+  Result<void> (*run)(const TimeCall&);
+};
+
+constexpr TimeFunction kTimeFunctions[] = {{"now", 0, 0, now_function},
+                                           {"minutes", 1, 1, length_function<60>},
+                                           {"hours", 1, 1, length_function<3'600>},
+                                           {"days", 1, 1, length_function<86'400>},
+                                           {"time_text", 1, 2, time_text_function},
+                                           {"time_of", 1, 2, time_of_function},
+                                           {"as_time", 1, 2, as_time_function},
+                                           {"as_duration", 1, 1, as_duration_function},
+                                           {"time_bucket", 2, 5, time_bucket_function},
+                                           {"date_trunc", 2, 3, date_trunc_function}};
+
+void run_time_function(sqlite3_context* out, int given, sqlite3_value** values) {
+  const TimeCall call{out, {values, static_cast<std::size_t>(given)}};
+  const auto is_null = [](sqlite3_value* each) { return sqlite3_value_type(each) == SQLITE_NULL; };
+  if (std::ranges::any_of(call.values, is_null)) return;
+  const Result<void> done = static_cast<const TimeFunction*>(sqlite3_user_data(out))->run(call);
+  if (!done.ok()) sqlite3_result_error(out, done.error().context.c_str(), -1);
 }
 
 }  // namespace
 
 Result<void> register_time_functions(storage::Connection& db) {
-  struct Function {
-    const char* name;
-    int arguments;
-    void (*call)(sqlite3_context*, int, sqlite3_value**);
-  };
-  for (const auto& [name, arguments, call] :
-       {Function{"now", 0, now_function}, Function{"minutes", 1, length_function<60>},
-        Function{"hours", 1, length_function<3'600>}, Function{"days", 1, length_function<86'400>},
-        Function{"time_text", 1, time_text_function}, Function{"time_text", 2, time_text_function},
-        Function{"time_of", 1, time_of_function}, Function{"time_of", 2, time_of_function}}) {
-    const int constant = arguments == 0 ? 0 : SQLITE_DETERMINISTIC;
-    if (sqlite3_create_function_v2(db.raw(), name, arguments,
-                                   SQLITE_UTF8 | SQLITE_INNOCUOUS | constant, nullptr, call,
-                                   nullptr, nullptr, nullptr) != SQLITE_OK)
-      return storage::sqlite_error(db.raw(), std::string("cannot register the function ") + name);
+  for (const TimeFunction& each : kTimeFunctions) {
+    for (int arguments = each.arguments_min; arguments <= each.arguments_max; ++arguments) {
+      const int constant = arguments == 0 ? 0 : SQLITE_DETERMINISTIC;
+      if (sqlite3_create_function(
+              db.raw(), each.name, arguments, SQLITE_UTF8 | SQLITE_INNOCUOUS | constant,
+              const_cast<TimeFunction*>(&each), run_time_function, nullptr, nullptr) != SQLITE_OK)
+        return storage::sqlite_error(db.raw(), std::string("cannot register ") + each.name);
+    }
   }
   return {};
+}
+
+bool is_interval(std::string_view text) {
+  return parse_interval(text).has_value();
+}
+
+bool is_time_in_other_unit(double number) {
+  for (const double time_of_day : {1.0, 1e4, 1e6}) {  // 20260301, with 0830 or 083000 after it
+    const double date = number / time_of_day, day = std::fmod(date, 1e4);
+    if (date >= 2000e4 && date < 2100e4 && day >= 101 && day < 1232) return true;
+  }
+  return std::ranges::any_of(std::array{1.0, 1e3, 1e9}, [number](double unit) {
+    return number >= 1.2e9 * unit && number < 2.2e9 * unit;
+  });
 }
 
 }  // namespace dunlin::series

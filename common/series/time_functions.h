@@ -1,18 +1,31 @@
 #pragma once
 
+#include <string_view>
+
 #include "common/storage/sqlite.h"
 
 namespace dunlin::series {
 
 // Registers SQL time functions. Timestamps (UTC) and durations are in microseconds:
 //
-//   now()                         the current time
-//   minutes(n) hours(n) days(n)   a duration
-//   time_text(time [, zone])      "2026-11-22T10:30:00.250+01:00"
-//   time_of(text [, zone])        parses that format; only the date is required
+//   now()                           the current time
+//   minutes(n) hours(n) days(n)     a duration
+//   time_text(time [, zone])        "2026-11-22T10:30:00.250+01:00"
+//   time_of(text [, zone])          parses that format; only the date is required
+//   time_bucket(width, time, ...)   as in TimescaleDB, with a zone, an origin and an offset
+//   date_trunc(unit, time [, zone]) as in PostgreSQL
+//   as_time(x [, zone])             x if it is a number, and else the time that it spells
+//   as_duration(text)               the length of an interval such as '7 days'
 //
 // `zone` is a name such as 'Europe/Berlin' (see TimeZone::from()) and defaults to UTC. It is not
 // needed if the text has a UTC offset. NULL input yields NULL; unparsable text is an error.
 Result<void> register_time_functions(storage::Connection& db);
+
+// Returns whether a text is an interval such as '1 hour 30 minutes', '2 months' or '15m'.
+bool is_interval(std::string_view text);
+
+// Returns whether a number is a time of these decades in seconds, milliseconds or nanoseconds, or
+// spells a date, as 20260301 does.
+bool is_time_in_other_unit(double number);
 
 }  // namespace dunlin::series

@@ -34,10 +34,12 @@ constexpr std::string_view kAllowedFunctions =
     // Dunlin's own
     " days hours minutes now present_definition present_name present_node"
     " present_stream time_of time_text value_at ";
-// Writes and ALTER TABLE need these functions. A DEFAULT may not call them.
+// A DEFAULT may not call these functions. Writes and ALTER TABLE need the first ones. Nodes of
+// 0.3.0 lack the last ones, and would refuse a table that the others accept.
 constexpr std::string_view kInternalFunctions =
     " sqlite_rename_column sqlite_rename_quotefix sqlite_rename_table sqlite_rename_test"
-    " dunlin_cell dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
+    " dunlin_cell dunlin_expect dunlin_id dunlin_null_id dunlin_touch"
+    " as_duration as_time date_trunc time_bucket ";
 
 constexpr std::string_view kDescribingPragmas =
     " table_info table_xinfo table_list index_list index_info index_xinfo function_list ";

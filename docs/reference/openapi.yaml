@@ -269,6 +269,7 @@ paths:
         - {name: dry_run, in: query, description: Writes nothing., schema: {type: boolean}}
         - {name: limit, in: query, description: The most rows., schema: {type: integer}}
         - {name: write, in: query, description: "`true` runs any SQL as a write; `false` refuses writes.", schema: {type: boolean}}
+        - {name: Dunlin-Types, in: header, description: Puts the types before the rows., schema: {type: string, enum: [first]}}
       requestBody:
         required: true
         content:
@@ -1337,6 +1338,12 @@ components:
         columns: {$ref: "#/components/schemas/Texts"}
         rows: {$ref: "#/components/schemas/Values"}
         truncated: {type: boolean}
+        types:
+          description: For each column of /v1/sql and /v1/series. A time counts microseconds since 1970, and a bool is 0 or 1.
+          type: array
+          items: {type: string, nullable: true, enum: [time, bool, int64, double, text, null]}
+        units: {description: For each column., type: array, items: {type: string, nullable: true}}
+        zones: {description: For each column of local buckets., type: array, items: {type: string, nullable: true}}
         completeness: {$ref: "#/components/schemas/Completeness"}
     Completeness:
       type: object

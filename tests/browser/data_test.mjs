@@ -19,7 +19,7 @@ scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fl
   const page = await browser.open(`${gateway.url}#/sql?q=INSERT INTO kv VALUES('a', 1)`);
   const editor = page.getByLabel('SQL statement');
   await editor.fill('SELECT time, level FROM ');
-  await click(page, 'stream_water');
+  await click(page, 'water');
   await page.keyboard.press('Control+Enter');
   await shows(page, 'td', ['2026-09-21 14:13:20.000', '1', '2026-09-21 14:14:20.000', '4']);
   await click(page, 'Chart');
@@ -50,7 +50,7 @@ scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fl
 scenario('SQL offers an example, unless the user is already in the editor', async (fleet, browser) => {
   const page = await browser.open(`${(await fleet.gateway()).url}#/sql`);
   const editor = page.getByLabel('SQL statement');
-  await shows(page, '.names', /Functions/);
+  await shows(page, '.names', /Examples/);
   assert.match(await editor.inputValue(), /^SELECT/);
 
   // The example depends on this answer, which now arrives between the click and the first key.
@@ -60,7 +60,7 @@ scenario('SQL offers an example, unless the user is already in the editor', asyn
   await page.reload();
   await editor.click();
   answer();
-  await shows(page, '.names', /Functions/);
+  await shows(page, '.names', /Examples/);
   await page.keyboard.type('SELECT 1');
   assert.equal(await editor.inputValue(), 'SELECT 1');
 });

@@ -421,12 +421,6 @@ TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
   EXPECT_THAT(sql("SELECT name FROM latest('air')"), HasSubstr("in the column device"));
   EXPECT_THAT(sql("SELECT * FROM stream_bed-room"), HasSubstr("brackets"));
   EXPECT_THAT(sql("DELETE FROM stream_air"), HasSubstr("on a gateway"));
-  EXPECT_THAT(sql("SELECT t FROM stream_air WHERE time > '2026-01-01'"),
-              HasSubstr("time_of('2026-01-01')"));
-  EXPECT_THAT(sql("SELECT strftime('%H', time) FROM stream_air"), HasSubstr("time_text(time)"));
-  EXPECT_THAT(
-      sql("SELECT date(time_text(time)) FROM stream_air WHERE time > time_of('2026-01-01')"),
-      Not(HasSubstr("microseconds")));
 }
 
 }  // namespace

@@ -212,7 +212,8 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
   const json rows = post_sql(
       gateway.http_port(),
       {{"sql", "SELECT count(*) AS n FROM stream_air WHERE node = ?"}, {"params", {a.node()}}});
-  EXPECT_EQ(rows, json::parse(R"({"columns":["n"],"rows":[[44]],"truncated":false})"));
+  EXPECT_EQ(rows, json::parse(R"({"columns":["n"],"rows":[[44]],"truncated":false,)"
+                              R"("types":["int64"],"units":[null],"zones":[null]})"));
   const auto refused =
       test::http_post(gateway.http_port(), "/v1/sql", R"({"sql":"DELETE FROM segments"})");
   ASSERT_TRUE(refused.ok());

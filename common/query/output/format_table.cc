@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/base/time_text.h"
 #include "common/base/utf8.h"
-#include "common/base/wall_clock.h"
 
 namespace dunlin::query {
 
@@ -120,11 +120,6 @@ bool is_time(const std::string& column, const Value& value) {
   const auto* const number = std::get_if<std::int64_t>(&value);
   if (number == nullptr || column.find("time") == std::string::npos) return false;
   return column == "time" || (*number >= kYear2000 && *number < kYear2100);
-}
-
-std::string cell_text(const std::string& column, const Value& value) {
-  return is_time(column, value) ? utc_text(std::get<std::int64_t>(value))
-                                : printable(plain_text(value));
 }
 
 std::size_t bytes_of(const ValueView& value) {
@@ -263,6 +258,39 @@ RowWriter::Format RowWriter::format_named(std::string_view name) {
   return name == "csv" ? Format::csv : name == "json" ? Format::json : Format::text;
 }
 
+void RowWriter::describe(const ColumnTypes& types) {
+  types_ = types;
+  for (std::size_t i = 0; i < types.size() && format_ == Format::text; ++i) {
+    const Result<TimeZone> zone = TimeZone::from(types[i].zone);
+    zones_.push_back(zone.ok() ? *zone : TimeZone());
+  }
+}
+
+std::string RowWriter::types_json(Types place) const {
+  if (place != types_place_ || types_.empty()) return "";
+  std::string out;
+  for (const auto& [key, member] : {std::pair("types", &ColumnType::name),
+                                    {"units", &ColumnType::unit},
+                                    {"zones", &ColumnType::zone}}) {
+    out += std::string(",\"") + key + "\":";
+    for (const ColumnType& type : types_) {
+      out += &type == &types_.front() ? '[' : ',';
+      append_json(out, (type.*member).empty() ? ValueView() : ValueView(type.*member));
+    }
+    out += ']';
+  }
+  return out;
+}
+
+std::string RowWriter::cell_text(std::size_t column, const Value& value) const {
+  const bool typed = column < zones_.size() && !types_[column].name.empty();
+  const auto* const number = std::get_if<std::int64_t>(&value);
+  if (number != nullptr &&
+      ((typed && types_[column].name == "time") || is_time(page_.columns[column], value)))
+    return local_text(*number, typed ? zones_[column] : TimeZone());
+  return printable(plain_text(value));
+}
+
 void RowWriter::begin(const std::vector<std::string>& columns) {
   page_.columns = columns;
   if (format_ == Format::text) return;
@@ -272,7 +300,7 @@ void RowWriter::begin(const std::vector<std::string>& columns) {
     if (&column != &columns.front()) out_ += ',';
     (json ? append_json : append_csv)(out_, column);
   }
-  out_ += json ? "],\"rows\":[" : "\r\n";
+  out_ += json ? "]" + types_json(Types::first) + ",\"rows\":[" : "\r\n";
 }
 
 Result<bool> RowWriter::add(std::span<const ValueView> row) {
@@ -330,7 +358,7 @@ void RowWriter::format_page() {
     for (std::size_t i = 0; i < columns; ++i) {
       const std::string& column = page_.columns[i];
       cells[row].push_back(row < headers ? printable(column)
-                                         : cell_text(column, page_.rows[row - headers][i]));
+                                         : cell_text(i, page_.rows[row - headers][i]));
       widths_[i] = std::max(widths_[i], width(cells[row].back()));
     }
   }
@@ -357,7 +385,8 @@ std::string RowWriter::rest() {
 std::string RowWriter::finish(bool truncated, std::string_view members) {
   std::string out = rest();
   if (format_ == Format::json)
-    out.append("],\"truncated\":").append(truncated ? "true" : "false").append(members).append("}");
+    out += std::string("],\"truncated\":") + (truncated ? "true" : "false") +
+           types_json(Types::last) + std::string(members) + "}";
   if (format_ == Format::text && truncated)
     out += "(only the first " + std::to_string(rows_) + " rows)\n";
   return out;

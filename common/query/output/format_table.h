@@ -45,7 +45,8 @@ void append_json(std::string& out, const ValueView& value);
 
 // Formats a result of any size in parts. Together, the parts and finish() give the text of
 // format_csv(), format_json() or format_text(). A text table takes the widths of its columns from
-// its first 10,000 rows, and widens them later if it must.
+// its first 10,000 rows, and widens them later if it must. It shows times in the zone of their
+// type.
 class RowWriter final : public RowSink {
  public:
   enum class Format { text, csv, json };
@@ -56,6 +57,12 @@ class RowWriter final : public RowSink {
   // Without `write`, finish() returns the whole text.
   explicit RowWriter(Format format, Write write = {}) : format_(format), write_(std::move(write)) {}
 
+  // Makes JSON have the members `types`, `units` and `zones`, if describe() runs. They come last,
+  // because `dunlin` 0.3.0 needs the rows right after the columns.
+  enum class Types { none, first, last };
+  void show_types(Types place) { types_place_ = place; }
+
+  void describe(const ColumnTypes& types) override;
   void begin(const std::vector<std::string>& columns) override;
   Result<bool> add(std::span<const ValueView> row) override;
   // Calls add() for each row of a table.
@@ -67,12 +74,17 @@ class RowWriter final : public RowSink {
 
  private:
   void format_page();
+  std::string cell_text(std::size_t column, const Value& value) const;
+  std::string types_json(Types place) const;
 
   const Format format_;
   const Write write_;
   std::string out_;
   std::size_t rows_ = 0;
+  ColumnTypes types_;
+  Types types_place_ = Types::none;
   // These members serve text tables.
+  std::vector<TimeZone> zones_;  // follows `types_`
   Table page_;
   std::size_t page_bytes_ = 0;
   std::vector<std::size_t> widths_;  // empty until the header is written

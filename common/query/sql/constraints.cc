@@ -4,6 +4,8 @@
 #include <cmath>
 #include <limits>
 
+#include "common/base/text.h"
+
 namespace dunlin::query {
 
 char operator_of(unsigned char op) {
@@ -64,6 +66,14 @@ bool narrow(std::int64_t& low, std::int64_t& high, char op, sqlite3_value* value
       break;
   }
   return low <= high;
+}
+
+Result<void> check_time_bound(sqlite3_value* bound) {
+  if (sqlite3_value_type(bound) != SQLITE_TEXT) return {};
+  const auto* const text = reinterpret_cast<const char*>(sqlite3_value_text(bound));
+  if (text == nullptr || number_from<double>(text)) return {};
+  return {Errc::invalid_argument,
+          "time meets the text '" + std::string(text) + "' here; convert that with time_of()"};
 }
 
 bool equal_text(std::optional<std::string>& wanted, sqlite3_value* value) {

@@ -11,7 +11,6 @@
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/latest_table.h"
 #include "common/query/sql/table_function.h"
-#include "common/query/sql/time_check.h"
 #include "common/series/datum.h"
 #include "common/series/rollups/withheld.h"
 #include "common/series/scan/time_scan.h"

@@ -90,6 +90,8 @@ SqlOutline::SqlOutline(std::string text) : sql(std::move(text)), words(storage::
     after.push_back(i + 1);
     const bool source = levels.back().in_from && is_any(i - 1, {"from", "join", ",", "("});
     if (source && is_name(i)) tables.insert(is(i + 1, ".") && is_name(i + 2) ? i + 2 : i);
+    if (source && is(i, "(") && is_any(i + 1, {"select", "with", "values"}))
+      derived_tables.insert(i);
     if (is_any(i, {"from", "select", "where", "group", "order", "limit", "values", "with",
                    "window"}) &&
         !is(i - 1, "distinct"))
@@ -101,8 +103,8 @@ SqlOutline::SqlOutline(std::string text) : sql(std::move(text)), words(storage::
   }
   for (std::size_t i = 0; i < words.size(); ++i) {
     const std::size_t as = is(i + 1, "(") ? after[i + 1] : i + 1;
-    if (is(as, "as") && is_any(as + 1, {"(", "not", "materialized", "select", "with"}))
-      subqueries.insert(words[i].text);
+    if (is(as, "as") && is_any(as + 1, {"(", "not", "materialized", "select", "with", "values"}))
+      subqueries.emplace(words[i].text, i);
   }
   for (const std::size_t table : tables) {
     std::size_t alias = is(table + 1, "(") ? after[table + 1] : table + 1;

@@ -28,14 +28,7 @@ StatementKind kind_of_statement(std::string_view sql);
 std::optional<std::string> from_both_ends(
     std::string_view sql, const std::function<bool(const std::string& table)>& has_readings);
 
-// A column that a statement reads.
-struct ReadColumn {
-  enum class Holds { other, time, text, text_field, number_field };
-  std::string table, name;  // the table is in lower case
-  Holds holds = Holds::other;
-};
-
-// The tokens of a statement or an expression, for the checks of mistakes that SQLite accepts.
+// The tokens of a statement or an expression, for what SQLite cannot tell us about it.
 struct SqlOutline {
   explicit SqlOutline(std::string text);
 
@@ -50,8 +43,12 @@ struct SqlOutline {
   std::vector<storage::Word> words;
   // For each word, the index of the next one. An opening parenthesis skips to after its partner.
   std::vector<std::size_t> after;
-  std::set<std::size_t> tables;                // the words that name a table after FROM or JOIN
-  std::set<std::string> subqueries;            // the names of common tables and views
+  std::set<std::size_t> tables;          // the words that name a table after FROM or JOIN
+  std::set<std::size_t> derived_tables;  // the parentheses that open a subquery there
+  std::multimap<std::string, std::size_t>
+      subqueries;  // the words that name common tables and views
+  // The first word of the statement. Views may precede it, each as `("name" AS SELECT ...);`.
+  std::size_t statement = 0;
   std::map<std::string, std::string> aliases;  // the table for each of its names
 };
 

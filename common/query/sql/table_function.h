@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "common/query/query.h"
+#include "common/query/sql/constraints.h"
 #include "common/query/sql/samples_table.h"
-#include "common/query/sql/time_check.h"
 
 namespace dunlin::query {
 

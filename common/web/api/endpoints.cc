@@ -256,7 +256,7 @@ GET  /v1/gaps     entries that are missing here
 GET  /v1/fields   the streams with their fields and units
 GET  /v1/readings readings as they arrive, such as /v1/readings?stream=air
 GET  /v1/series   averages over time, such as /v1/series?stream=air&bucket=1h
-POST /v1/sql      the rows of a query, such as {"sql": "SELECT * FROM latest('air')"}
+POST /v1/sql      the rows of a query, such as {"sql": "SELECT * FROM air('latest')"}
 GET  /query       the answer to InfluxQL, such as /query?db=home&q=SHOW+MEASUREMENTS
 GET  /v1/kv/      the keys whose values the fleet shares, such as /v1/kv/config/interval
 GET  /v1/changes  the changes of a replicated table, such as /v1/changes?table=stock

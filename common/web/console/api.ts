@@ -1,7 +1,10 @@
 // Requests to the node that served this page. docs/reference/http.md describes the endpoints.
 
 export type Value = string | number | bigint | null;
-export interface Rows<Row = Value[]> { columns: string[]; rows: Row[]; truncated: boolean }
+export interface Rows<Row = Value[]> {
+  columns: string[]; rows: Row[]; truncated: boolean;
+  types?: (string | null)[]; zones?: (string | null)[];  // of the columns, where they are known
+}
 export type Kind = "" | "measurement" | "counter" | "direction" | "state";
 export type States = Record<string, string>;  // the name of each value
 export interface Field {

@@ -20,6 +20,12 @@ bool wants_originals(const http::Request& request) {
   return request.parameter("original").value_or("false") != "false";
 }
 
+// A client that prints rows while they arrive needs their types before them.
+query::RowWriter::Types place_of_types(const http::Request& request) {
+  using enum query::RowWriter::Types;
+  return request.header("dunlin-types") == "first" ? first : last;
+}
+
 }  // namespace
 
 node::AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
@@ -61,15 +67,16 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
   const Result<query::RowWriter::Format> format = format_of(request);
   if (!format.ok()) return http::problem(format.error());
   const bool always = request.parameter("completeness") == "always";
-  return pool_.submit(kind,
-                      [this, always, originals = wants_originals(request), chosen = *format,
-                       lenient = header_suffices(request), send = std::move(send)](
-                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
-                        reader.show_originals(originals);
-                        ResultStream result(chosen, out, stop);
-                        result.set_completeness(begin_assessment(reader, always), lenient);
-                        result.finish(send(reader, result));
-                      });
+  return pool_.submit(kind, [this, always, originals = wants_originals(request), chosen = *format,
+                             lenient = header_suffices(request), types = place_of_types(request),
+                             send = std::move(send)](query::Reader& reader, http::Deferred& out,
+                                                     const std::stop_token& stop) {
+    reader.show_originals(originals);
+    ResultStream result(chosen, out, stop);
+    result.rows().show_types(types);
+    result.set_completeness(begin_assessment(reader, always), lenient);
+    result.finish(send(reader, result));
+  });
 }
 
 http::Response Queries::no_tables() {
@@ -151,14 +158,17 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     return http::problem({Errc::invalid_argument, "limit is a number of rows, and needs JSON"});
   const bool always = request.parameter("completeness") == "always";
   return pool_.submit(QueryPool::Kind::other,
-                      [this, always, originals = wants_originals(request), read = *sql, rows_max](
-                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
+                      [this, always, originals = wants_originals(request), read = *sql, rows_max,
+                       types = place_of_types(request)](query::Reader& reader, http::Deferred& out,
+                                                        const std::stop_token& stop) {
                         reader.show_originals(originals);
                         ResultStream result(query::RowWriter::Format::json, out, stop);
                         result.set_completeness(begin_assessment(reader, always));
                         const Result<query::Table> table =
                             reader.query(read.sql, read.values, {.rows_max = rows_max});
                         if (!table.ok()) return result.finish(table.error());
+                        result.rows().show_types(types);
+                        result.rows().describe(reader.column_types());
                         result.rows().begin(table->columns);
                         result.finish(result.rows().add_all(*table), table->truncated);
                       });

@@ -5,6 +5,7 @@
 
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
+#include "common/query/sql/column_types.h"
 
 namespace dunlin::api {
 
@@ -134,6 +135,24 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
   return question;
 }
 
+// Returns the types of the answer's columns. An aggregate has one if all fields agree on it.
+query::ColumnTypes types_of(query::Reader& reader, const SeriesRequest& question,
+                            const std::string& zone) {
+  query::ColumnTypes types{{"time", "", zone}, {"text"}, {"text"}, {"text"}};
+  const auto describe = [&](series::Snapshot& context) -> Result<void> {
+    DUNLIN_ASSIGN(const series::ChosenFields fields,
+                  choose_fields(*context.catalog, question.stream, question.fields));
+    std::ranges::copy(query::aggregate_types_of(context, fields, question.aggregates),
+                      std::back_inserter(types));
+    return {};
+  };
+  // If the stream or a field is unknown, the question itself says so.
+  if (!reader.scan(query::QueryLimits().time_max, describe).ok())
+    types.resize(4 + question.aggregates.size());
+  types.resize(types.size() + (question.has_auto() ? 2 : 1), {"text"});
+  return types;
+}
+
 class SeriesAnswer {
  public:
   SeriesAnswer(query::Reader& reader, std::vector<std::size_t> columns, ResultStream& out,
@@ -222,6 +241,7 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
   names.insert(names.begin(), {"time", "node", "device", "field"});
   names.emplace_back("tags");
   if (question.has_auto()) names.emplace_back("aggregate");
+  out.rows().describe(types_of(reader, question, request.parameter("timezone").value_or("")));
   out.rows().begin(names);
   return SeriesAnswer(reader, columns, out, rows_in_memory).send(question);
 }

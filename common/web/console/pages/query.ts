@@ -33,11 +33,19 @@ function effectOf({ rows = [], truncated, correction }: Written) {
   ];
 }
 
-// In `stream_NAME`, a tag or field gets a suffix if a built-in column has its name.
-const columnOf = ({ name, type }: { name: string; type?: string }) => ({
+// A tag or field gets a suffix if a built-in column has its name.
+const columnOf = (table: string) => ({ name, type }: { name: string; type?: string }) => ({
   name: type === "tag" && /^(device|node)$/i.test(name) ? `${name}_tag`
-    : /^(device|node|name|epoch|seq|row|time)$/i.test(name) ? `${name}_2` : name,
+    : table.startsWith("stream_") ? name.replace(/^(device|node|name|epoch|seq|row|time)$/i, "$1_2")
+    : name.replace(/^(device|node|time)$/i, type === "tag" ? "$1_tag" : "$1_2"),
 });
+
+// The names that built-in tables have or may get. Such a stream has only the table `stream_NAME`.
+const TAKEN = new RegExp("^((stream|sqlite|pragma|jsonb?|history|log)_.*|samples|series|latest|gaps|" +
+  "anchors|anchored_spans|boot_spans|conflicts|forks|logs|meta|nodes|orphans|quarantine|" +
+  "revocations|segments|streams)$", "i");
+
+const inSql = (name: string) => (/^[a-z_]\w*$/i.test(name) ? name : quoted(name));
 
 // Shows rows, with the controls that choose their form, save them and pin their query.
 class Result {
@@ -117,8 +125,7 @@ export function query(page: Page) {
   }
 
   const insert = (name: string) => button(name, () => {
-    const text = /^[a-z_]\w*$/i.test(name) ? name : quoted(name);
-    editor.setRangeText(text, editor.selectionStart, editor.selectionEnd, "end");
+    editor.setRangeText(inSql(name), editor.selectionStart, editor.selectionEnd, "end");
     editor.focus();
   });
   const entry = (name: string, columns: { name: string }[]) =>
@@ -126,21 +133,23 @@ export function query(page: Page) {
 
   const catalog = page.task(async () => {
     const allStreams = [...await streams()], allTables = [...await tables()];
-    const first = allStreams[0]?.[0].replaceAll("'", "''");
+    const shared = new Set(allTables.map(([name]) => name.toLowerCase()));
+    const tableOf = (name: string) =>
+      (TAKEN.test(name) || shared.has(name.toLowerCase()) ? `stream_${name}` : name);
+    const first = allStreams[0] && inSql(tableOf(allStreams[0][0]));
     // A user who is in the editor may be about to type, and would append to the example.
     if (!listed && document.activeElement !== editor) {
-      editor.value ||= first ? `SELECT time, device, tags, field, value\nFROM latest('${first}')`
-        : "SELECT node, name FROM nodes";
+      editor.value ||= first ? `SELECT * FROM ${first}('latest')` : "SELECT node, name FROM nodes";
     }
     listed = true;
     update(names,
       h("h2", {}, "Streams"), !allStreams.length && muted("None yet"),
-      allStreams.map(([name, fields]) =>
-        entry(`stream_${name}`, [{ name: "time" }, { name: "device" }, ...fields.map(columnOf)])),
+      allStreams.map(([name, fields]) => entry(tableOf(name),
+        [{ name: "time" }, { name: "device" }, ...fields.map(columnOf(tableOf(name)))])),
       allTables.length > 0 && h("h2", {}, "Tables"),
       allTables.map(([name, columns]) => entry(name, BUILT_IN.includes(name) ? [] : columns)),
-      h("h2", {}, "Functions"),
-      ["latest('stream')", "series('stream', 'field', '1h')", "now() - days(7)"]
+      h("h2", {}, "Examples"),
+      ["air('latest')", "air('1h')", "time >= '2026-03-01'", "time > now() - days(7)"]
         .map(text => h("code", {}, text)));
   }, 10 * SECOND);
 

@@ -7,18 +7,30 @@ import { Point } from "../series";
 
 const ROWS_SHOWN = 500;
 
-const isTime = (column: string) => /(^|_)time$|^(min|max)\(time\)$/.test(column);
+// Tables may keep times in columns of integers, whose names tell.
+const isTime = ({ columns, types }: Rows, at: number) =>
+  types?.[at] === "time" || /(^|_)time$|^(min|max)\(time\)$/.test(columns[at]);
 
-function cell(value: Value, column: string) {
+// Shows the start of a local bucket in its own zone, so that a day keeps its date in any browser.
+function timeText(time: number, timeZone?: string | null) {
+  try {
+    if (timeZone) return `${new Date(time).toLocaleString("sv", { timeZone })} ${timeZone}`;
+  } catch {
+    // The browser does not know all of the node's zones.
+  }
+  return moment(time, true);
+}
+
+function cell(value: Value, result: Rows, at: number) {
   if (value === null) return muted("NULL");
-  const time = isTime(column) && typeof value === "number" && value > 1e14;
-  return time ? moment(value / 1000, true) : String(value);
+  const time = isTime(result, at) && typeof value === "number" && value > 1e14;
+  return time ? timeText(value / 1000, result.zones?.[at]) : String(value);
 }
 
 // Turns a query's result into chart lines: one for each numeric column and each distinct
 // combination of values in the text columns.
-function linesOf({ columns, rows }: Rows): Line[] {
-  const at = columns.findIndex(isTime);
+function linesOf(result: Rows): Line[] {
+  const { columns, rows } = result, at = columns.findIndex((_, index) => isTime(result, index));
   const skipped = ["epoch", "seq", "row", columns.includes("device") && "node"];
   const used = [...columns.keys()]
     .filter(index => index !== at && !skipped.includes(columns[index]));
@@ -56,9 +68,9 @@ export class SqlResult {
     if (!lines.length) {
       if (this.chart) this.clear();
       return update(this.element,
-        asChart && muted("A chart needs a column named time, and one with numbers."),
+        asChart && muted("A chart needs a column of times, and one with numbers."),
         table(this.label, columns, rows.slice(0, ROWS_SHOWN)
-          .map(row => row.map((value, index) => cell(value, columns[index])))),
+          .map(row => row.map((value, index) => cell(value, result, index)))),
         rows.length > ROWS_SHOWN &&
           muted(`These are the first ${ROWS_SHOWN} of ${number(rows.length)} rows.`));
     }

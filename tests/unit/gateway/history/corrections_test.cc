@@ -739,16 +739,16 @@ TEST_F(CorrectedReadings, RefusesWhatWouldDeleteOtherReadingsThanItSeemsTo) {
   define();
   write({{kStart, "hall", 20}});
   deliver();
-  EXPECT_THAT(refusal("DELETE FROM air WHERE time < '2020-01-01'"), HasSubstr("time_of"));
-  EXPECT_THAT(refusal("DELETE FROM air WHERE a > 1 OR time < date('now')"), HasSubstr("time_of"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE a > 1 OR time < date('now')"),
+              HasSubstr("now() works"));
   EXPECT_THAT(refusal("DELETE FROM air.a"), HasSubstr("without a dot"));
-  EXPECT_THAT(refusal("DELETE FROM air WHERE time BETWEEN 0 AND '2020-01-01'"),
-              HasSubstr("time_of"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE time < 'soon'"), HasSubstr("not a time"));
+  EXPECT_THAT(refusal("DELETE FROM air WHERE time > unixepoch('2030-01-01')"),
+              HasSubstr("microseconds"));
   for (const std::string condition :
-       {"time + 1 < '2020-01-01'", "time NOT IN ('2020-01-01')", "date('2020-01-01') > (time)",
-        "time > unixepoch('2030-01-01')"})
-    EXPECT_THAT(refusal("DELETE FROM air WHERE " + condition), HasSubstr("time_of")) << condition;
-  EXPECT_THAT(refusal("UPDATE air SET a = iif(time < '2020-01-01', 0, a)"), HasSubstr("time_of"));
+       {"time < '2020-01-01'", "time BETWEEN 0 AND '2020-01-01'", "time + 1 < '2020-01-01'",
+        "time IN ('2020-01-01')", "date('2020-01-01') > (time)", "date(time) IS NULL"})
+    EXPECT_EQ(correct("DELETE FROM air WHERE " + condition), 0) << condition;
   EXPECT_THAT(refusal("DELETE FROM air WHERE time > 5) + (1"), HasSubstr("not open"));
   EXPECT_EQ(correct("DELETE FROM air WHERE device = 'nobody'"), 0);
   EXPECT_THAT(values(), ElementsAre("hall 20 -"));
@@ -775,8 +775,7 @@ TEST_F(CorrectedReadings, AnUndoMustNotChangeWhatALaterCorrectionSelects) {
   EXPECT_EQ(dependent(2), "6");
   EXPECT_EQ(dependent(3), "none");
   EXPECT_EQ(dependent(4), "6");
-  EXPECT_THAT(refusal("DELETE FROM luft WHERE a = 1 OR time BETWEEN 5 AND '2020-01-01'"),
-              HasSubstr("time_of"));
+  EXPECT_EQ(correct("DELETE FROM luft WHERE a = 1 OR time BETWEEN 5 AND '2020-01-01'"), 0);
 }
 
 TEST_F(CorrectedReadings, ACorrectionThatCannotBeReadStopsTheQueriesOfItsStream) {

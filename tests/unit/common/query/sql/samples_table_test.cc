@@ -223,7 +223,7 @@ TEST_F(SamplesTableTest, NoNodeChangesWhatTheNamesOfAnotherMean) {
   EXPECT_TRUE(Catalog::load(db).value()->over_quota().empty());
 }
 
-TEST_F(SamplesTableTest, RefusesToCompareATimeWithAText) {
+TEST_F(SamplesTableTest, ComparesATimeWithADateInEachForm) {
   Origin origin(*store_, 1);
   store_one(origin, 1, "air", {"t"});
   auto tables = storage::Connection::open(folder_.file("tables.db"),
@@ -233,34 +233,44 @@ TEST_F(SamplesTableTest, RefusesToCompareATimeWithAText) {
 CREATE TABLE shifts(time TEXT, start TEXT); INSERT INTO shifts VALUES('2017-01-01', '1970-01-01');
 CREATE TABLE dunlin_views(name, text);
 INSERT INTO dunlin_views VALUES('renamed', '(at) AS SELECT max(time) FROM air'),
-  ('wrong', 'AS SELECT time < ''2016-01-01'' FROM air'))sql")
+  ('early', 'AS SELECT time FROM air WHERE time < ''1960-01-01'''),
+  ('nested', 'AS SELECT * FROM early'))sql")
                   .ok());
+  // The reading is of 1970. SQLite alone would find every time less than any text.
   for (const std::string rest :
-       {"air WHERE time >= '2016-01-01'",
-        "air a WHERE t OR '2016-01-01' <> (a.\"time\")",
-        "air WHERE time NOT BETWEEN 0 AND '2016-01-01'",
-        "samples WHERE time NOT IN (1, '2016-01-01')",
-        "air('1h') WHERE time + hours(1) > '2016'",
-        "latest('air') WHERE time > datetime('now', '-1 day')",
-        "air WHERE time > strftime('%s', 'now') - 60",
-        "air WHERE time > unixepoch()",
-        "air WHERE time > 2016-01-01",
-        "air WHERE time > now() - '1 day'",
-        "air WHERE time > CAST('2016-01-01' AS TIMESTAMP)",
-        "air GROUP BY t HAVING max(time) < current_date",
-        "(SELECT max(time) / 10 * 10 last FROM air) WHERE last > '2016-01-01'",
-        "(WITH a(x) AS (VALUES('2016-01-01')) SELECT time > x FROM air, a)",
-        "(SELECT time_text(time) AS time FROM air WHERE t OR time > '2016-01-01')",
-        "air, shifts WHERE t OR air.time > start",
-        "air WHERE time > '[\"2016-01-01\"]' ->> 0",
-        "series('air', 't', '1h') WHERE time > printf('%d-01-01', 2016)",
+       {"air WHERE time >= '1960-01-01'",
+        "air a WHERE NOT t OR '1960-01-01' < (a.\"time\")",
+        "air WHERE time NOT BETWEEN 0 AND '1960-01-01'",
+        "air('1h') WHERE time IN (5, '1970-01-01')",
+        "air('1h') WHERE time + hours(1) = '1970-01-01 01:00'",
+        "air('1h') WHERE (time, t) >= ('1970-01-01', 0)",
+        "air('1h') WHERE time IN (SELECT start FROM shifts)",
+        "air('1h') WHERE CASE time WHEN '1970-01-01' THEN 1 END",
+        "air WHERE CASE WHEN t THEN time END > '1960-01-01'",
+        "air WHERE time > coalesce((SELECT max(time) FROM air WHERE NOT t), '1960-01-01')",
+        "latest('air') WHERE time > datetime('now', '-100 years')",
+        "air WHERE time > now() - INTERVAL '36500 days'",
+        "(SELECT t FROM air GROUP BY t HAVING max(time) > '1960-01-01')",
+        "(SELECT max(time) last FROM air) WHERE last > '1960-01-01'",
+        "(SELECT * FROM (SELECT time AS at FROM air UNION SELECT NULL)) WHERE at > '1960-01-01'",
+        "(WITH a(x) AS (VALUES('1960-01-01')) SELECT 1 FROM air, a WHERE time > x)",
+        "(SELECT time_text(time) AS time FROM air WHERE NOT t OR time > '1960-01-01')",
+        "air, shifts WHERE NOT t OR air.time >= start",
+        "air WHERE time > '[\"1960-01-01\"]' ->> 0",
+        "series('air', 't', '1h') WHERE time > printf('%d-01-01', 1960)",
         "air WHERE value_at('air', 't', '2016-01-01')",
-        "renamed WHERE at > '2016-01-01'",
-        "wrong"})
-    expect_refusal("SELECT count(*) FROM " + rest, "time_of(");
-  expect_refusal("SELECT t = ? OR time > :a FROM air", "time_of(:a)", {1.0, "2016-01-01"});
-  expect_refusal("SELECT strftime('%H', time) FROM air", "time_text(time)");
-  expect_refusal("SELECT t FROM air WHERE time LIKE '2016%'", "time_text(time)");
+        "renamed WHERE at > '1960-01-01'",
+        "air WHERE NOT EXISTS (SELECT 1 FROM nested)",
+        "air WHERE strftime('%Y', time) = '1970'"})
+    EXPECT_EQ(lines("SELECT count(*) FROM " + rest), Lines{"1"}) << rest;
+  for (const std::string condition :
+       {"time > strftime('%s', 'now') - 60", "time > unixepoch()", "time > 2016-01-01",
+        "time > CAST('2016-01-01' AS TIMESTAMP)", "time LIKE '2016%'"})
+    expect_refusal("SELECT t FROM air WHERE " + condition, "microseconds");
+  for (const std::string condition :
+       {"time > '2016'", "time > strftime('%s')", "time / 10 * 10 > '2016-01-01'"})
+    expect_refusal("SELECT t FROM air WHERE " + condition, "is not a time");
+  expect_refusal("SELECT t = ? OR time > :a FROM air", "'soon' is not a time", {0.0, "soon"});
   for (const std::string rest :
        {"air WHERE time < time_of('2016-01-01') AND time = '1'",
         "air WHERE date(time / 1000000, 'unixepoch') = '1970-01-01'",

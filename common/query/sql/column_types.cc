@@ -1,0 +1,204 @@
+#include "common/query/sql/column_types.h"
+
+#include <algorithm>
+
+#include "common/base/text.h"
+#include "common/query/aggregate.h"
+#include "common/query/sql/samples_table.h"
+#include "common/series/metadata.h"
+
+namespace dunlin::query {
+
+namespace {
+
+using Holds = Operand::Holds;
+
+bool is_among(std::string_view name, std::initializer_list<std::string_view> names) {
+  return std::ranges::count(names, name) > 0;
+}
+
+// Finds the types and units of the fields of one stream or table.
+class FieldTypes {
+ public:
+  FieldTypes(const Snapshot& context, const Catalog::Stream& stream)
+      : metadata_(context.metadata), stream_(stream.declared) {
+    std::set<const Catalog::Shape*> shapes;
+    for (const auto& [log, id] : context.catalog->definitions_of(stream))
+      shapes.insert(context.catalog->logs()[log].definitions->at(id));
+    for (const Catalog::Shape* const shape : shapes) {
+      for (std::size_t i = 0; i < shape->fields.size(); ++i) {
+        const Field& field = shape->fields[i];
+        Declared& known = fields_[field.name];
+        known.types.insert(field.type);
+        if (!field.unit.empty()) known.unit = field.unit;
+        known.several_units = known.several_units || shape->traits[i].several_units;
+      }
+    }
+  }
+
+  ColumnType of(const std::string& field, std::string_view aggregate) const {
+    if (aggregate == "count") return {"int64"};
+    if (aggregate == "durations") return {"text"};
+    if (aggregate == "duration") return {"double", "s"};
+    const auto found = fields_.find(field);
+    if (found == fields_.end()) return {};
+    const std::set<FieldType>& types = found->second.types;
+    const bool has_texts = types.contains(FieldType::text),
+               has_tags = types.contains(FieldType::tag);
+    // A word among numbers is missing, unless the query asks for the stored values.
+    const bool numeric = !has_tags && *types.begin() <= FieldType::decimal;
+    std::string name = numeric ? "double" : "";
+    if (types.size() == 1 && !types.contains(FieldType::decimal))
+      name = has_tags ? "text" : to_string(*types.begin());
+    if (!is_among(aggregate, {"", "stored", "first", "last"}))
+      name = has_tags || (has_texts && !numeric && aggregate == "auto") ? "" : "double";
+    if (aggregate == "stored" && has_texts && numeric) name = "";
+    const bool keeps_unit =
+        is_among(aggregate, {"", "stored", "auto", "first", "last", "min", "max", "mean", "median",
+                             "percentile", "stddev", "circular_mean", "time_mean", "increase"});
+    return {name, keeps_unit ? unit_of(field, found->second) : ""};
+  }
+
+ private:
+  struct Declared {
+    std::set<FieldType> types;
+    std::string unit;
+    bool several_units = false;
+  };
+
+  std::string unit_of(const std::string& field, const Declared& declared) const {
+    const Field common{.name = field, .unit = declared.several_units ? "" : declared.unit};
+    if (metadata_ == nullptr) return common.unit;
+    const std::string unit = metadata_->describe(stream_, "", {}, common).unit;
+    const auto differs = [&](const auto* row) { return row->second.unit.value_or(unit) != unit; };
+    return std::ranges::any_of(metadata_->rows_of(stream_, field), differs) ? "" : unit;
+  }
+
+  const Metadata* metadata_;
+  std::string stream_;
+  std::map<std::string, Declared> fields_;
+};
+
+// Returns the aggregate that the arguments of a stream's table choose, "" or "stored" for none, and
+// "?" if they are not constants.
+std::string aggregate_in(std::span<const Operand> arguments) {
+  std::string chosen = "auto";
+  bool stored = false, plain = true;
+  for (const Operand& each : arguments) {
+    if (each.text() == nullptr) return "?";
+    stored = stored || *each.text() == "stored";
+    plain = plain && is_among(*each.text(), {"stored", "latest"});
+    if (const Result<Aggregate> named = parse_aggregate(*each.text()); named.ok())
+      chosen = named->type->name;
+  }
+  return plain ? (stored ? "stored" : "") : stored && chosen != "count" ? "?" : chosen;
+}
+
+class ColumnFinder {
+ public:
+  ColumnFinder(const Snapshot& context, const ReadColumns& reads) : context_(context) {
+    for (const auto& [schema, table, name] : reads) {
+      if (schema != "temp" || table == "nodes") reads_[{lower(table), lower(name)}] = schema;
+    }
+  }
+
+  std::optional<Operand> operator()(const std::string& table, std::span<const Operand> arguments,
+                                    const std::string& name) {
+    const auto read = reads_.find({table, name});
+    if (read == reads_.end()) return std::nullopt;
+    const auto& tables = context_.catalog->tables();
+    const auto stream = tables.find(table.starts_with("stream_") ? table : "stream_" + table);
+    const char* declared = nullptr;
+    if (sqlite3_table_column_metadata(context_.db->raw(), read->second.c_str(), table.c_str(),
+                                      name.c_str(), &declared, nullptr, nullptr, nullptr,
+                                      nullptr) == SQLITE_OK)
+      return of_declared(declared == nullptr ? "" : lower(declared));
+    const bool is_function = is_among(table, {"samples", "series", "latest", "gaps"});
+    if (!is_function && (stream == tables.end() || read->second != "main")) return Operand();
+    if (name == "time" || (table == "gaps" && name == "since")) {
+      const std::size_t options = table == "series" ? 3 : is_function ? arguments.size() : 1;
+      return Operand::time_in(zone_among(arguments.subspan(std::min(options, arguments.size()))));
+    }
+    if (!is_function) return of_stream(table, stream->second, arguments, name);
+    if (is_among(name, {"node", "device", "stream", "field", "tags", "epoch"}))
+      return of_declared("text");
+    if (is_among(name, {"seq", "row", "count"})) return of_declared("integer");
+    if (name == "ongoing") return Operand{Holds::number, {"bool"}};
+    if (name == "seconds") return Operand{Holds::number, {"double", "s"}};
+    return is_among(name, {"value", "first", "last"}) ? Operand() : of_declared("real");
+  }
+
+ private:
+  struct StreamTable {
+    FieldTypes types;
+    std::map<std::string, TableColumn> columns;  // by their names in lower case
+  };
+
+  static Operand of_declared(const std::string& type) {
+    if (type == "text") return {Holds::text, {"text"}};
+    if (type == "integer") return {Holds::number, {"int64"}};
+    return type == "real" ? Operand{Holds::number, {"double"}} : Operand();
+  }
+
+  Operand of_stream(const std::string& table, const Catalog::Stream& stream,
+                    std::span<const Operand> arguments, const std::string& name) {
+    if (!streams_.contains(table)) {
+      StreamTable fresh{{context_, stream}, {}};
+      for (TableColumn& each : columns_of(stream, table.starts_with("stream_")))
+        fresh.columns.emplace(lower(each.name), each);
+      streams_.emplace(table, std::move(fresh));
+    }
+    const StreamTable& known = streams_.at(table);
+    const auto found = known.columns.find(name);
+    if (found == known.columns.end() || found->second.mixed) return {};
+    const TableColumn& column = found->second;
+    if (column.kind != TableColumn::Kind::field) return of_declared(lower(column.type));
+    const std::string aggregate = aggregate_in(arguments);
+    if (aggregate == "?") return {};
+    const ColumnType type =
+        column.one_name ? known.types.of(column.declared, aggregate) : ColumnType();
+    // With arguments, a table shows aggregates in place of the texts.
+    if (column.type == "TEXT")
+      return {arguments.empty() ? Holds::text_field : Holds::unknown, type};
+    const bool hides_words = aggregate != "stored" && is_among(type.name, {"double", "int64"});
+    return {hides_words ? Holds::number_field : Holds::unknown, type};
+  }
+
+  const Snapshot& context_;
+  std::map<std::pair<std::string, std::string>, std::string> reads_;  // the schema of each column
+  std::map<std::string, StreamTable> streams_;
+};
+
+}  // namespace
+
+FindColumn column_finder(const Snapshot& context, const ReadColumns& reads) {
+  return ColumnFinder(context, reads);
+}
+
+ColumnTypes result_types(const SqlOutline& outline, Operands& operands,
+                         const std::vector<std::string>& columns) {
+  ColumnTypes types(columns.size());
+  if (!outline.is_any(outline.statement, {"select", "with", "values"})) return types;
+  for (std::size_t i = 0; i < columns.size(); ++i) {
+    // After a `*`, only the name tells where a column comes from.
+    const bool unique = std::ranges::count(columns, columns[i]) == 1;
+    types[i] = operands.result(outline.statement, i, unique ? lower(columns[i]) : "").type;
+    if (types[i].name != "time" || types[i].zone == kVaryingZone) types[i].zone.clear();
+  }
+  return types;
+}
+
+ColumnTypes aggregate_types_of(const Snapshot& context, const ChosenFields& fields,
+                               std::span<const Aggregate> aggregates) {
+  const FieldTypes known(context, *fields.stream);
+  ColumnTypes types;
+  for (const Aggregate& aggregate : aggregates) {
+    Operand any{Holds::null};
+    for (std::size_t i = 0; i < fields.columns.size(); ++i)
+      any = Operand::either(any, {{}, known.of(fields.column(i).declared, aggregate.type->name)});
+    types.push_back(any.type);
+  }
+  return types;
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <array>
+
+#include "common/query/aggregate.h"
+#include "common/query/sql/operands.h"
+#include "common/series/scan/series_set.h"
+#include "common/series/snapshot.h"
+
+namespace dunlin::query {
+
+// The schema, table and name of each column that a statement reads.
+using ReadColumns = std::set<std::array<std::string, 3>>;
+
+// Describes these columns. The result must not outlive the snapshot's transaction.
+FindColumn column_finder(const Snapshot& context, const ReadColumns& reads);
+
+// Returns the types of the results of a query, which has these columns.
+ColumnTypes result_types(const SqlOutline& outline, Operands& operands,
+                         const std::vector<std::string>& columns);
+
+// Returns the type and the unit on which some fields agree, for each of some aggregates of them.
+ColumnTypes aggregate_types_of(const Snapshot& context, const ChosenFields& fields,
+                               std::span<const Aggregate> aggregates);
+
+}  // namespace dunlin::query

@@ -1,0 +1,331 @@
+#include "common/query/sql/time_rewrite.h"
+
+#include <algorithm>
+
+#include "common/base/text.h"
+#include "common/series/datum.h"
+#include "common/series/time_functions.h"
+
+namespace dunlin::query {
+
+namespace {
+
+class TimeRewrite {
+ public:
+  TimeRewrite(const SqlOutline& outline, Operands& operands, ReadSet* read_set)
+      : sql_(outline), operands_(operands), read_set_(read_set) {}
+
+  Result<RewrittenSql> run() {
+    std::vector<bool> continues(sql_.words.size());  // marks the later words of each operand
+    for (std::size_t at = 0; at < sql_.words.size(); ++at) {
+      if (sql_.is(at + 1, "(")) DUNLIN_TRY(visit_call(at));
+      if (sql_.is(at, "case")) DUNLIN_TRY(visit_case(at));
+      if (continues[at] || operands_.end(at) == at) continue;
+      for (std::size_t i = at; i < operands_.end(at); i = sql_.after[i]) {
+        continues[i] = true;
+        if (sql_.is(i, "case")) continues[i = operands_.term_end(i) - 1] = true;
+      }
+      out_.has_times = out_.has_times || operands_.operand(at).is_time();
+      DUNLIN_TRY(visit_sum(at));
+      DUNLIN_TRY(visit_comparison(at));
+    }
+    if (operands_.too_deep()) return refusal("the statement is nested too deeply");
+    return finish();
+  }
+
+ private:
+  using Holds = Operand::Holds;
+  // An operand with its words, without `last`.
+  struct Side : Operand {
+    std::size_t first, last;
+    bool in_query = false;  // it is a result of the subquery in these words
+    bool alone = true;      // that subquery has no other results
+  };
+  struct Wrap {
+    std::size_t first, last;
+    std::string open, close;
+  };
+
+  static Error refusal(std::string why) { return {Errc::invalid_argument, std::move(why)}; }
+  static std::string zone_argument(const std::string& zone) {
+    return zone.empty() ? "" : ", '" + zone + "'";  // no name of a zone has a quote
+  }
+  Side side(std::size_t first, std::size_t last) {
+    return {operands_.between(first, last), first, last};
+  }
+  Side item(std::size_t at) { return {operands_.item(at), at, operands_.end(at)}; }
+  std::string spelled(const Side& of) const {
+    const std::size_t begin = sql_.words[of.first].begin;
+    return sql_.sql.substr(begin, sql_.words[of.last - 1].end - begin);
+  }
+  Error needs_zone(const Side& of, const std::string& remedy) const {
+    return refusal("the zone for " + spelled(of) + " may differ by row; give it to " + remedy);
+  }
+  // SQLite would sum a word as 0, and sort '9' above 100.
+  Error needs_number(const Side& field) const {
+    return refusal("the field " + spelled(field) + " has only texts; write CAST(" + spelled(field) +
+                   " AS REAL), in which a word is 0, or give the field a numeric type");
+  }
+  // Warns a query of a likely mistake, and refuses a correction. `example` ends the sentence.
+  Result<void> suspect(const std::string& sentence, const Side& example) const {
+    if (read_set_ == nullptr) return refusal(sentence + " " + spelled(example));
+    read_set_->warn(Warning::Code::incomplete, sentence, spelled(example));
+    return {};
+  }
+
+  // Makes a time of an operand that meets `time`.
+  Result<void> convert(const Side& other, const Operand& time) {
+    if (other.holds == Holds::seconds) {
+      return refusal("time is a number of microseconds, and " + spelled(other) +
+                     " is not; write '2026-03-01 08:30' or now() - days(7)");
+    }
+    if (other.number() && is_time_in_other_unit(*other.number()) && time.type.name == "time") {
+      return suspect(
+          "time is a number of microseconds, so the query means 1970 or the far future with",
+          other);
+    }
+    if (other.is_number() || other.holds == Holds::null || other.first == other.last) return {};
+    const bool has_zone =
+        other.is_text() && !other.type.zone.empty() && other.type.zone != kAnyZone;
+    const std::string& zone = has_zone ? other.type.zone : time.type.zone;
+    if (zone == kVaryingZone && other.is_text()) return needs_zone(other, "time_of()");
+    // Corrections store the result, and older nodes know only time_of().
+    const std::string open =
+        other.text() && !number_in_text(*other.text()) ? "time_of(" : "as_time(";
+    if (!other.in_query) {
+      wraps_.push_back({other.first, other.last, open, zone_argument(zone) + ")"});
+    } else if (other.alone) {
+      wraps_.push_back({other.first, other.last, "(WITH dunlin_times(x) AS ",
+                        " SELECT as_time(x" + zone_argument(zone) + ") FROM dunlin_times)"});
+    } else if (other.is_text()) {
+      return refusal("a time meets a text of " + spelled(other) + "; select time_of() of it there");
+    }
+    return {};
+  }
+
+  // Checks a comparison in which neither operand is a time.
+  Result<void> check(const Side& left, const Side& right, bool orders) const {
+    if (left.holds == Holds::text_field && orders && right.number()) return needs_number(left);
+    if (left.holds == Holds::number_field && right.text() && !number_in_text(*right.text())) {
+      return suspect(
+          "A word in a field of numbers is NULL, except in a query with the argument 'stored', as "
+          "in air('stored'). So no reading matches",
+          right);
+    }
+    // time_text() has a T where other texts have a blank.
+    const bool other_layout = right.text()
+                                  ? right.text()->find(' ') != std::string::npos
+                                  : sql_.is_any(right.first, {"datetime", "current_timestamp"});
+    if ((left.holds == Holds::scaled && right.is_text()) ||
+        (left.holds == Holds::time_text && (other_layout || right.is_number())))
+      return refusal(spelled(left) + " is not a time, so compare time itself with " +
+                     spelled(right));
+    return {};
+  }
+
+  // Handles operands of which SQLite compares the first with each other one.
+  Result<void> compare(const std::vector<Side>& sides, bool orders) {
+    const auto time = std::ranges::find_if(sides, &Operand::is_time);
+    if (sides.size() < 2 || (sides.size() == 2 && sides[1].holds == Holds::null)) return {};
+    for (const Side& each : sides) {
+      if (time != sides.end()) {
+        DUNLIN_TRY(convert(each, *time));
+      } else if (each.first < each.last && sides[0].first < sides[0].last) {
+        DUNLIN_TRY(check(sides[0], each, orders));
+        DUNLIN_TRY(check(each, sides[0], orders));
+      }
+    }
+    return {};
+  }
+
+  bool is_query(std::size_t at) const {
+    return sql_.is(at, "(") && sql_.is_any(at + 1, {"select", "with", "values"});
+  }
+  // Compares the operands that begin at some words. Rows such as (time, seq) compare by member.
+  // With `in_query`, the last operand is the subquery of IN.
+  Result<void> compare_rows(const std::vector<std::size_t>& rows, bool orders,
+                            bool in_query = false) {
+    std::vector<std::vector<std::size_t>> members;
+    std::size_t width = 1;
+    for (const std::size_t at : rows) {
+      const bool is_list = sql_.is(at, "(") && !is_query(at) && operands_.end(at) == sql_.after[at];
+      members.push_back(is_list ? operands_.items(at + 1) : std::vector{at});
+      width = std::max(width, members.back().size());
+    }
+    for (std::size_t i = 0; i < width; ++i) {
+      std::vector<Side> sides;
+      for (std::size_t n = 0; n < rows.size(); ++n) {
+        const std::size_t at = rows[n];
+        if (is_query(at) && (width > 1 || (in_query && n > 0))) {
+          sides.push_back({operands_.result(at + 1, i), at, sql_.after[at], true, width == 1});
+        } else if (members[n].size() == width) {
+          sides.push_back(width == 1 ? side(at, operands_.end(at)) : item(members[n][i]));
+        }
+      }
+      DUNLIN_TRY(compare(sides, orders));
+    }
+    return {};
+  }
+
+  // Handles the operator after the operand that begins at `left`.
+  Result<void> visit_comparison(std::size_t left) {
+    std::size_t at = operands_.end(left);
+    if (sql_.is(at, "not")) ++at;
+    if (sql_.is_any(at, {"like", "glob", "regexp"}) && operands_.operand(left).holds == Holds::time)
+      return refusal("time is a number of microseconds, so match date(time) or time_text(time)");
+    if (sql_.is(at, "between") && sql_.is(operands_.end(at + 1), "and"))
+      return compare_rows({left, at + 1, operands_.end(at + 1) + 1}, true);
+    if (sql_.is(at, "in") && is_query(at + 1)) return compare_rows({left, at + 1}, false, true);
+    if (sql_.is(at, "in") && sql_.is(at + 1, "(")) {
+      std::vector<std::size_t> rows = operands_.items(at + 2);
+      rows.insert(rows.begin(), left);
+      return compare_rows(rows, false);
+    }
+    if (!sql_.is_any(at, {"<", ">", "=", "!", "is"})) return {};
+    const bool orders = sql_.is_any(at, {"<", ">"}) && !sql_.is(at + 1, ">");
+    while (sql_.is_any(at, {"<", ">", "=", "!", "is", "not", "distinct", "from"})) ++at;
+    return compare_rows({left, at}, orders);
+  }
+
+  Result<void> visit_case(std::size_t at) {
+    if (operands_.end(at + 1) == at + 1) return {};
+    std::vector<std::size_t> rows{at + 1};
+    for (std::size_t i = at + 1; i < operands_.term_end(at);
+         i = std::max(operands_.end(i), i + 1)) {
+      if (sql_.is(i, "when")) rows.push_back(i + 1);
+    }
+    return compare_rows(rows, false);
+  }
+
+  // Handles what an operand adds to a time or subtracts from it.
+  Result<void> visit_sum(std::size_t first) {
+    const std::size_t last = operands_.end(first);
+    for (std::size_t at = operands_.product_end(first); at < last;
+         at = operands_.product_end(at + 1)) {
+      const Side left = side(first, at), right = side(at + 1, operands_.product_end(at + 1));
+      if (right.is_time() && left.is_text() && sql_.is(at, "-")) DUNLIN_TRY(convert(left, right));
+      if (!left.is_time()) continue;
+      if (right.text() && is_interval(*right.text())) {
+        wraps_.push_back({right.first, right.last, "as_duration(", ")"});
+      } else if (right.is_text() || right.holds == Holds::seconds) {
+        DUNLIN_TRY(convert(right, left));
+      }
+      const double micros = right.number() ? std::round(*right.number()) : 0;
+      const auto is_multiple = [micros](double of) { return std::fmod(micros, of) == 0; };
+      // Readings may well be a fraction of a second apart, so beside a column only hours stand out.
+      const bool seconds =
+          !is_multiple(1e6) && (!operands_.is_column(first, at) || is_multiple(3600));
+      const bool milliseconds = is_multiple(86'400e3) && !is_multiple(60e6);
+      if (micros <= 1 || micros >= 1e15 || !(seconds || milliseconds)) continue;
+      DUNLIN_TRY(
+          suspect("time is a number of microseconds, so write days(7), hours(1) or minutes(0.5) in "
+                  "place of",
+                  right));
+    }
+    return {};
+  }
+
+  // Gives a date function of SQLite the text of a time, as the clocks of its zone show it.
+  Result<void> visit_date_function(std::size_t at) {
+    const Operands::DateCall call = operands_.date_call(at);
+    if (call.arguments.empty()) return {};
+    const Side time = item(call.arguments[0]);
+    if (!time.is_time()) return {};
+    if (time.holds == Holds::time_or_text) DUNLIN_TRY(convert(time, time));
+    if (call.arguments.size() > 1) {
+      const Side next = item(call.arguments[1]);
+      if (next.text() && (lower(*next.text()) == "unixepoch" || lower(*next.text()) == "auto"))
+        wraps_.push_back({next.first, next.last, "ifnull('+0 days', ", ")"});
+    }
+    if (call.counts && !call.zone.empty() && call.arguments.size() > 1)
+      return refusal("seconds and Julian days have no zone; give them a result of date_trunc()");
+    if (call.counts || call.zone.empty() || call.converts) {
+      wraps_.push_back({time.first, time.last, "time_text(", ")"});
+    } else if (call.names_zone) {
+      wraps_.push_back(
+          {time.first, operands_.end(call.arguments[1]), "substr(time_text(", "), 1, 23)"});
+    } else if (call.zone == kVaryingZone) {
+      return needs_zone(time, sql_.words[at].text + "()");
+    } else {
+      wraps_.push_back(
+          {time.first, time.last, "substr(time_text(", zone_argument(call.zone) + "), 1, 23)"});
+    }
+    return {};
+  }
+
+  Result<void> visit_call(std::size_t at) {
+    if (sql_.is_any(at, {"date", "datetime", "time", "strftime", "julianday", "unixepoch"}))
+      return visit_date_function(at);
+    if (!sql_.is_name(at)) return {};
+    const std::vector<std::size_t> list = operands_.items(at + 2);
+    if (sql_.is_any(at, {"min", "max", "nullif"})) return compare_rows(list, false);
+    if (sql_.is_any(at, {"avg", "sum", "total"}) && item(list[0]).holds == Holds::text_field)
+      return needs_number(item(list[0]));
+    if (sql_.is(at, "value_at") && list.size() > 2)
+      return convert(item(list[2]), Operand::time_in(""));
+    // These functions take the zone of their time, unless they name one.
+    const bool buckets = sql_.is_any(at, {"time_bucket", "date_trunc"}) && list.size() > 1;
+    if (!buckets && !(sql_.is(at, "time_text") && list.size() == 1)) return {};
+    const Side time = item(list[buckets ? 1 : 0]);
+    if (!time.is_time() || time.type.zone.empty() || !operands_.zone_in(list, 2).empty()) return {};
+    if (time.type.zone != kVaryingZone)
+      wraps_.push_back({at + 2, sql_.after[at + 1] - 1, "", zone_argument(time.type.zone)});
+    if (time.type.zone == kVaryingZone && buckets)
+      return needs_zone(time, sql_.words[at].text + "()");
+    return {};
+  }
+
+  RewrittenSql finish() {
+    std::map<std::size_t, std::string> inserted;  // by the offset in the text
+    std::ranges::stable_sort(wraps_, {}, [](const Wrap& each) { return each.last - each.first; });
+    for (const Wrap& each : wraps_) {
+      inserted[sql_.words[each.first].begin].insert(0, " " + each.open);
+      inserted[sql_.words[each.last - 1].end] += each.close;
+    }
+    // Returns "" for a part of the text that stays the same.
+    const auto changed = [&](std::size_t begin, std::size_t end) {
+      std::string text;
+      for (auto each = inserted.lower_bound(begin); each != inserted.upper_bound(end); ++each) {
+        text += sql_.sql.substr(begin, each->first - begin) + each->second;
+        begin = each->first;
+      }
+      return text.empty() ? "" : text + sql_.sql.substr(begin, end - begin);
+    };
+    for (std::size_t at = 0; at < sql_.statement; at = sql_.after[at] + 1) {
+      const std::string text =
+          changed(sql_.words[at + 1].end, sql_.words[sql_.after[at] - 1].begin);
+      if (!text.empty()) out_.views[sql_.words[at + 1].text] = text;
+    }
+    if (sql_.statement < sql_.words.size())
+      out_.statement = changed(sql_.words[sql_.statement].begin, sql_.sql.size());
+    return std::move(out_);
+  }
+
+  const SqlOutline& sql_;
+  Operands& operands_;
+  ReadSet* const read_set_;
+  std::vector<Wrap> wraps_;
+  RewrittenSql out_;
+};
+
+}  // namespace
+
+Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands,
+                                   ReadSet* read_set) {
+  return TimeRewrite(outline, operands, read_set).run();
+}
+
+std::string without_interval_keywords(std::string sql) {
+  if (lower(sql).find("interval") == std::string::npos) return sql;
+  const std::vector<storage::Word> words = storage::words_of(sql);
+  for (std::size_t at = words.size(); at-- > 2;) {
+    const storage::Word &before = words[at - 2], &keyword = words[at - 1];
+    const bool in_operand = before.text == "+" || before.text == "-" || before.text == "(" ||
+                            (before.text == "," && before.depth > 0);
+    if (in_operand && storage::is(words, at - 1, "interval") && is_interval(words[at].text))
+      sql.erase(keyword.begin, words[at].begin - keyword.begin);
+  }
+  return sql;
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,30 @@
+#pragma once
+
+#include "common/query/sql/operands.h"
+#include "common/series/warnings/read_set.h"
+
+// The time of a reading is a number of microseconds, and SQLite sorts every number before every
+// text. So `time < '2016-01-01'` would select all readings, and `date(time)` would be NULL. We add
+// the conversions to such SQL before SQLite runs it.
+
+namespace dunlin::query {
+
+struct RewrittenSql {
+  std::string statement;                     // empty if it needs no conversion
+  std::map<std::string, std::string> views;  // the texts of the views that need one, by name
+  bool has_times = false;                    // if not, other parameters give the same result
+};
+
+// Converts the texts that a statement or an expression compares with times, and the times that it
+// gives to SQLite's date functions. A time keeps the zone of its buckets in both.
+//
+// Returns `invalid_argument` where no conversion is surely right, and for SQL that takes a field of
+// texts for numbers. A likely mistake, such as a time in seconds, may also be meant. So it is a
+// warning in `read_set`, and an error only if that is null.
+Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands,
+                                   ReadSet* read_set);
+
+// Removes PostgreSQL's keyword from `INTERVAL '1 day'`, which SQLite cannot parse.
+std::string without_interval_keywords(std::string sql);
+
+}  // namespace dunlin::query
