@@ -8,6 +8,7 @@ import glob
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -133,6 +134,39 @@ class LocalDates(unittest.TestCase):
              "SELECT to_char(time, 'YYYY-MM-DD HH24'), count(*) FROM hard GROUP BY 1 ORDER BY 1"),
             ("SELECT count(*) FROM hard WHERE time >= time_of('2024-09-08', ZONE) AND time < '2025-01-01'",
              "SELECT count(*) FROM hard WHERE time >= '2024-09-08' AND time < '2025-01-01 00:00Z'")])
+
+    def test_random_conditions(self):
+        """A date selects the rows and narrows the scan as its microseconds do."""
+        chance, times = random.Random(SEED), hard_times()
+        server.sql("CREATE VIEW moments AS SELECT time AS at FROM hard")
+        sources = [("hard", "time"), ("stream_hard h", 'h."time"'), ("moments", "at"), ("hard('1h')", "time"),
+                   ("(SELECT * FROM moments) m", "m.at"), ("(WITH c(x) AS (SELECT time FROM hard) SELECT * FROM c)", "x"),
+                   ("hard a JOIN hard('latest') b USING (device)", "a.time"),
+                   ("(SELECT max(time) last FROM hard GROUP BY time / days(9))", "last")]
+        terms = ["T", "T", "T", "(T)", "+T", "T + hours(1)", "minutes(5) + T", "coalesce(T, 0)", "(SELECT T)",
+                 "CASE WHEN T > 0 THEN T END", "time_bucket('1h', T)", "min(T, D)", "T - T % hours(1)"]
+        tests = ["X < D", "X>=D", "D<=X", "X = D", "X <> D", "X IS NOT D", "X BETWEEN D AND D", "X NOT BETWEEN D AND D",
+                 "X IN (D, D)", "X NOT IN (SELECT D)", "D BETWEEN X AND X + days(30)", "(X, 1) > (D, 0)",
+                 "X - D > days(3)", "CASE X WHEN D THEN 0 ELSE 1 END", "NOT X > D", "iif(X > D, 1, 0) = 1"]
+        for _ in range(200):
+            source, time = chance.choice(sources)
+            where = chance.choice([" AND ", " OR "]).join(chance.choices(tests, k=chance.randint(1, 2)))
+            where = re.sub(r"\bT\b", time, re.sub(r"\bX\b", lambda _: chance.choice(terms), where))
+            first, *parts = re.split(r"\bD\b", f"SELECT count(*), sum({time} % 1000) FROM {source} WHERE {where}")
+            numbers, dates, params = first, first, []
+            for part in parts:
+                at = chance.choice(times) // SECOND * SECOND
+                text = dt.datetime.fromtimestamp(at // SECOND, ZoneInfo(chance.choice(ZONES))).isoformat()
+                form = chance.choice(["'{}'", "?", "datetime('{}')", "(SELECT '{}')", "'' || '{}'"])
+                numbers, dates = numbers + str(at) + part, dates + form.format(text) + part
+                params += [text] * (form == "?")
+            with self.subTest(dates, params=params, seed=SEED):
+                self.assertEqual(ask(dates, *params)["rows"], ask(numbers)["rows"])
+        for source, time in sources[:3]:
+            sql = f"SELECT count(*) FROM {source} WHERE {time} >= '2024-01-01' AND date(?) > {time}"
+            scanned = server.ask("/v1/sql?completeness=always", {"sql": sql, "params": ["2025-01-01"]})
+            self.assertEqual([scanned["completeness"]["question"][end] for end in ("from", "to")],
+                             [1_704_067_200 * SECOND, 1_735_689_600 * SECOND - 1])
 
     def test_parameters_and_the_terminal(self):
         sql = "SELECT time_bucket('1 day', time, {}) AS day FROM hard WHERE day = {} LIMIT 1"

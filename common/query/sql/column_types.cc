@@ -53,9 +53,9 @@ class FieldTypes {
     if (!is_among(aggregate, {"", "stored", "first", "last"}))
       name = has_tags || (has_texts && !numeric && aggregate == "auto") ? "" : "double";
     if (aggregate == "stored" && has_texts && numeric) name = "";
-    const bool keeps_unit =
-        is_among(aggregate, {"", "stored", "auto", "first", "last", "min", "max", "mean", "median",
-                             "percentile", "stddev", "circular_mean", "time_mean", "increase"});
+    const bool keeps_unit = is_among(
+        aggregate, {"", "stored", "auto", "first", "last", "min", "max", "sum", "mean", "median",
+                    "percentile", "stddev", "circular_mean", "time_mean", "increase"});
     return {name, keeps_unit ? unit_of(field, found->second) : ""};
   }
 
@@ -104,17 +104,23 @@ class ColumnFinder {
 
   std::optional<Operand> operator()(const std::string& table, std::span<const Operand> arguments,
                                     const std::string& name) {
+    // SQLite's authorizer does not report the columns of USING, so look for `time` in any case.
     const auto read = reads_.find({table, name});
-    if (read == reads_.end()) return std::nullopt;
+    const bool is_read = read != reads_.end();
+    if (!is_read && name != "time") return std::nullopt;
+    const char* declared = nullptr;
+    const auto is_ordinary = [&](const char* column) {
+      return sqlite3_table_column_metadata(
+                 context_.db->raw(), is_read ? read->second.c_str() : nullptr, table.c_str(),
+                 column, &declared, nullptr, nullptr, nullptr, nullptr) == SQLITE_OK;
+    };
+    if (is_ordinary(name.c_str())) return of_declared(declared == nullptr ? "" : lower(declared));
     const auto& tables = context_.catalog->tables();
     const auto stream = tables.find(table.starts_with("stream_") ? table : "stream_" + table);
-    const char* declared = nullptr;
-    if (sqlite3_table_column_metadata(context_.db->raw(), read->second.c_str(), table.c_str(),
-                                      name.c_str(), &declared, nullptr, nullptr, nullptr,
-                                      nullptr) == SQLITE_OK)
-      return of_declared(declared == nullptr ? "" : lower(declared));
     const bool is_function = is_among(table, {"samples", "series", "latest", "gaps"});
-    if (!is_function && (stream == tables.end() || read->second != "main")) return Operand();
+    if (!is_function &&
+        (stream == tables.end() || (is_read ? read->second != "main" : is_ordinary(nullptr))))
+      return is_read ? std::optional(Operand()) : std::nullopt;
     if (name == "time" || (table == "gaps" && name == "since")) {
       const std::size_t options = table == "series" ? 3 : is_function ? arguments.size() : 1;
       return Operand::time_in(zone_among(arguments.subspan(std::min(options, arguments.size()))));
@@ -134,10 +140,13 @@ class ColumnFinder {
     std::map<std::string, TableColumn> columns;  // by their names in lower case
   };
 
+  // Follows SQLite's rules for the affinity of a column.
   static Operand of_declared(const std::string& type) {
-    if (type == "text") return {Holds::text, {"text"}};
-    if (type == "integer") return {Holds::number, {"int64"}};
-    return type == "real" ? Operand{Holds::number, {"double"}} : Operand();
+    const auto has = [&type](const char* part) { return type.find(part) != type.npos; };
+    if (has("int")) return {Holds::number, {"int64"}};
+    if (has("char") || has("clob") || has("text")) return {Holds::text, {"text"}};
+    if (has("real") || has("floa") || has("doub")) return {Holds::number, {"double"}};
+    return {};
   }
 
   Operand of_stream(const std::string& table, const Catalog::Stream& stream,

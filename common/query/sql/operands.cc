@@ -257,8 +257,10 @@ Operand Operands::arithmetic(std::size_t first, std::size_t last) {
     Operand sum = between(first, at);
     const bool is_unquoted_date = sql_.words[first].text.size() == 4 && sum.number() &&
                                   at == first + 1 && sql_.is(at, "-") && sql_.is(at + 2, "-");
-    for (; at < last; at = product_end(at + 1))
+    for (; at < last; at = product_end(at + 1)) {
+      known_.try_emplace({first, at}, sum);
       sum = sum_of(sum, sql_.is(at, "+"), between(at + 1, product_end(at + 1)));
+    }
     return is_unquoted_date ? Operand{Holds::seconds} : sum;
   }
   Operand product = between(first, term_end(first));
@@ -404,7 +406,11 @@ Operand Operands::call(std::size_t at) {
     if (first.is_time()) return {Holds::time, first.type};
     return {as_number(first), {"double", first.type.unit}};
   }
-  if (sql_.is_any(at, {"sum", "total", "stddev"})) return {as_number(first)};
+  if (sql_.is_any(at, {"sum", "total", "stddev"})) {
+    const bool whole =
+        sql_.is(at, "sum") && (first.type.name == "int64" || first.type.name == "bool");
+    return {as_number(first), {whole ? "int64" : "double", first.type.unit}};
+  }
   if (sql_.is_any(at, {"substr", "substring", "replace", "trim", "printf", "format"}))
     return {Holds::text, {"text"}};
   return {};
@@ -428,6 +434,17 @@ Operand Operands::column(std::size_t at) {
     if (outer_.at(select) == size_) return {};
   }
   return find_("", {}, name).value_or(Operand());
+}
+
+std::vector<Operand> Operands::joined(std::size_t at, const std::string& name) {
+  std::vector<Operand> found;
+  for (auto [each, last] = sources_.equal_range(select_of_[at]); each != last && each->second <= at;
+       ++each) {
+    const std::optional<Operand> column = in_source(each->second, name);
+    if (column && found.size() == 2) found.pop_back();
+    if (column) found.push_back(*column);
+  }
+  return found;
 }
 
 // Looks a column up in the tables of a SELECT. `table` is "" for all of them.

@@ -81,6 +81,9 @@ class Operands {
   // Describes a result column of the query that begins at a word. `name` serves after a `*`.
   Operand result(std::size_t query, std::size_t place, const std::string& name = "");
 
+  // Describes a column in the first and the last table that has it, of those up to a word of FROM.
+  std::vector<Operand> joined(std::size_t at, const std::string& name);
+
   // A call of one of SQLite's date functions.
   struct DateCall {
     std::vector<std::size_t> arguments;  // the value and its modifiers

@@ -101,6 +101,7 @@ SqlOutline::SqlOutline(std::string text) : sql(std::move(text)), words(storage::
     after[levels.back().open] = i + 1;
     levels.pop_back();
   }
+  for (std::size_t i = 1; i < levels.size(); ++i) after[levels[i].open] = words.size();
   for (std::size_t i = 0; i < words.size(); ++i) {
     const std::size_t as = is(i + 1, "(") ? after[i + 1] : i + 1;
     if (is(as, "as") && is_any(as + 1, {"(", "not", "materialized", "select", "with", "values"}))

@@ -20,6 +20,7 @@ class TimeRewrite {
     for (std::size_t at = 0; at < sql_.words.size(); ++at) {
       if (sql_.is(at + 1, "(")) DUNLIN_TRY(visit_call(at));
       if (sql_.is(at, "case")) DUNLIN_TRY(visit_case(at));
+      DUNLIN_TRY(visit_join(at));
       if (continues[at] || operands_.end(at) == at) continue;
       for (std::size_t i = at; i < operands_.end(at); i = sql_.after[i]) {
         continues[i] = true;
@@ -176,6 +177,10 @@ class TimeRewrite {
     if (sql_.is(at, "between") && sql_.is(operands_.end(at + 1), "and"))
       return compare_rows({left, at + 1, operands_.end(at + 1) + 1}, true);
     if (sql_.is(at, "in") && is_query(at + 1)) return compare_rows({left, at + 1}, false, true);
+    if (sql_.is(at, "in") && sql_.is_name(at + 1) && operands_.operand(left).is_time()) {
+      wraps_.push_back({at + 1, operands_.term_end(at + 1), "(SELECT * FROM ", ")"});
+      return convert({{}, at + 1, operands_.term_end(at + 1), true}, operands_.operand(left));
+    }
     if (sql_.is(at, "in") && sql_.is(at + 1, "(")) {
       std::vector<std::size_t> rows = operands_.items(at + 2);
       rows.insert(rows.begin(), left);
@@ -185,6 +190,21 @@ class TimeRewrite {
     const bool orders = sql_.is_any(at, {"<", ">"}) && !sql_.is(at + 1, ">");
     while (sql_.is_any(at, {"<", ">", "=", "!", "is", "not", "distinct", "from"})) ++at;
     return compare_rows({left, at}, orders);
+  }
+
+  // USING and NATURAL JOIN have no place for a conversion.
+  Result<void> visit_join(std::size_t at) {
+    bool on_time =
+        sql_.is(at - 1, "join") && (sql_.is(at - 2, "natural") || sql_.is(at - 3, "natural"));
+    for (const std::size_t name :
+         sql_.is(at, "using") ? operands_.items(at + 2) : std::vector<std::size_t>())
+      on_time = on_time || sql_.is(name, "time");
+    const std::vector<Operand> both =
+        on_time ? operands_.joined(at, "time") : std::vector<Operand>();
+    if (std::ranges::none_of(both, &Operand::is_time) ||
+        std::ranges::none_of(both, &Operand::is_text))
+      return {};
+    return refusal("one of the joined times is a text, so write ON a.time = b.time");
   }
 
   Result<void> visit_case(std::size_t at) {
@@ -258,7 +278,8 @@ class TimeRewrite {
       return visit_date_function(at);
     if (!sql_.is_name(at)) return {};
     const std::vector<std::size_t> list = operands_.items(at + 2);
-    if (sql_.is_any(at, {"min", "max", "nullif"})) return compare_rows(list, false);
+    if (sql_.is_any(at, {"min", "max"}) || (sql_.is(at, "nullif") && item(list[0]).is_time()))
+      return compare_rows(list, false);
     if (sql_.is_any(at, {"avg", "sum", "total"}) && item(list[0]).holds == Holds::text_field)
       return needs_number(item(list[0]));
     if (sql_.is(at, "value_at") && list.size() > 2)

@@ -259,6 +259,7 @@ INSERT INTO dunlin_views VALUES('renamed', '(at) AS SELECT max(time) FROM air'),
         "air WHERE time > '[\"1960-01-01\"]' ->> 0",
         "series('air', 't', '1h') WHERE time > printf('%d-01-01', 1960)",
         "air WHERE value_at('air', 't', '2016-01-01')",
+        "(WITH days AS (SELECT start FROM shifts) SELECT 1 FROM air('1h') WHERE time IN days)",
         "renamed WHERE at > '1960-01-01'",
         "air WHERE NOT EXISTS (SELECT 1 FROM nested)",
         "air WHERE strftime('%Y', time) = '1970'"})
@@ -270,6 +271,8 @@ INSERT INTO dunlin_views VALUES('renamed', '(at) AS SELECT max(time) FROM air'),
   for (const std::string condition :
        {"time > '2016'", "time > strftime('%s')", "time / 10 * 10 > '2016-01-01'"})
     expect_refusal("SELECT t FROM air WHERE " + condition, "is not a time");
+  for (const std::string join : {"shifts JOIN air USING (time)", "air NATURAL LEFT JOIN shifts"})
+    expect_refusal("SELECT count(*) FROM " + join, "ON a.time = b.time");
   expect_refusal("SELECT t = ? OR time > :a FROM air", "'soon' is not a time", {0.0, "soon"});
   for (const std::string rest :
        {"air WHERE time < time_of('2016-01-01') AND time = '1'",
