@@ -4,6 +4,7 @@
 #include <array>
 #include <charconv>
 #include <cmath>
+#include <map>
 #include <span>
 #include <variant>
 
@@ -126,6 +127,18 @@ struct LocalBuckets {
 
 // ---- functions ----
 
+// Loading a zone takes several system calls. Corrections run their SQL anew for each reading, and a
+// column may name the zones, so SQLite cannot always keep them for us.
+Result<TimeZone> cached_zone(const std::string& name) {
+  constexpr std::size_t kZonesMax = 32;
+  thread_local std::map<std::string, TimeZone> zones;
+  if (const auto known = zones.find(name); known != zones.end()) return known->second;
+  DUNLIN_ASSIGN(const TimeZone zone, TimeZone::from(name));
+  if (zones.size() == kZonesMax) zones.clear();
+  if (name != "local") zones.emplace(name, zone);  // the machine's zone may change
+  return zone;
+}
+
 // One call of an SQL function, of whose arguments none is NULL.
 struct TimeCall {
   sqlite3_context* out;
@@ -136,8 +149,7 @@ struct TimeCall {
     const auto* const data = reinterpret_cast<const char*>(sqlite3_value_text(values[at]));
     return data == nullptr ? "" : data;
   }
-  // Returns what `parse` makes of an argument. SQLite keeps the result for a constant argument,
-  // because loading a zone takes several system calls.
+  // Returns what `parse` makes of an argument. SQLite keeps the result for a constant argument.
   template <typename Parsed>
   Result<Parsed> parsed(std::size_t at, auto parse) const {
     const auto index = static_cast<int>(at);
@@ -149,7 +161,7 @@ struct TimeCall {
     return fresh;
   }
   Result<TimeZone> zone(std::size_t at) const {
-    return at < values.size() ? parsed<TimeZone>(at, TimeZone::from) : TimeZone();
+    return at < values.size() ? parsed<TimeZone>(at, cached_zone) : TimeZone();
   }
   Result<UtcMicros> date(std::size_t at, const TimeZone& zone) const {
     if (const std::optional<UtcMicros> time = TimeParser(zone).parse(text(at))) return *time;
@@ -238,7 +250,7 @@ Result<void> time_bucket_function(const TimeCall& call) {
   const auto parse_option = [](const std::string& text) -> Result<Option> {
     if (const std::optional<SqlInterval> offset = parse_interval(text)) return Option(*offset);
     if (text[0] >= '0' && text[0] <= '9') return Option(std::monostate());
-    DUNLIN_ASSIGN(const TimeZone zone, TimeZone::from(text));
+    DUNLIN_ASSIGN(const TimeZone zone, cached_zone(text));
     return Option(zone);
   };
   LocalBuckets buckets{width};

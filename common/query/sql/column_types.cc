@@ -114,7 +114,11 @@ class ColumnFinder {
                  context_.db->raw(), is_read ? read->second.c_str() : nullptr, table.c_str(),
                  column, &declared, nullptr, nullptr, nullptr, nullptr) == SQLITE_OK;
     };
-    if (is_ordinary(name.c_str())) return of_declared(declared == nullptr ? "" : lower(declared));
+    if (is_ordinary(name.c_str())) {
+      const Operand column = of_declared(declared == nullptr ? "" : lower(declared));
+      const bool is_ours = name == "time" && table.starts_with("fleet_") && column.is_number();
+      return is_ours ? Operand::time_in("") : column;
+    }
     const auto& tables = context_.catalog->tables();
     const auto stream = tables.find(table.starts_with("stream_") ? table : "stream_" + table);
     const bool is_function = is_among(table, {"samples", "series", "latest", "gaps"});

@@ -1,6 +1,7 @@
 #include "common/query/sql/operands.h"
 
 #include <algorithm>
+#include <cctype>
 #include <charconv>
 
 #include "common/base/text.h"
@@ -345,7 +346,12 @@ Operands::DateCall Operands::date_call(std::size_t at) {
   // A text that is computed is a modifier, and one from a table is a zone.
   const std::size_t second = call.arguments[1];
   const Operand named = item(second);
-  const std::string zone = mentions(named, "/") ? *named.text() : zone_among({&named, 1});
+  // SQLite would answer NULL for a misspelt zone, whereas time_text() names it.
+  const std::string text = named.text() ? *named.text() : "";
+  const bool like_zone = mentions(named, "/") ||
+                         (text.size() > 1 && !mentions(named, " ") &&
+                          std::isupper(text[0] & 0x7f) != 0 && std::islower(text[1] & 0x7f) != 0);
+  const std::string zone = like_zone ? text : zone_among({&named, 1});
   call.names_zone = !zone.empty() && (named.text() || is_column(second, end(second)) ||
                                       sql_.is(second + 1, "select"));
   if (call.names_zone) call.zone = zone.find('\'') == zone.npos ? zone : kVaryingZone;

@@ -105,7 +105,11 @@ class TimeRewrite {
   }
 
   // Checks a comparison in which neither operand is a time.
-  Result<void> check(const Side& left, const Side& right, bool orders) const {
+  Result<void> check(const Side& left, const Side& right, bool orders) {
+    if (left.type.unit == "us" && right.text() && is_interval(*right.text()) && !right.in_query) {
+      wraps_.push_back({right.first, right.last, "as_duration(", ")"});
+      return {};
+    }
     if (left.holds == Holds::text_field && orders && right.number()) return needs_number(left);
     if (left.holds == Holds::number_field && right.text() && !number_in_text(*right.text())) {
       return suspect(
@@ -341,7 +345,8 @@ std::string without_interval_keywords(std::string sql) {
   const std::vector<storage::Word> words = storage::words_of(sql);
   for (std::size_t at = words.size(); at-- > 2;) {
     const storage::Word &before = words[at - 2], &keyword = words[at - 1];
-    const bool in_operand = before.text == "+" || before.text == "-" || before.text == "(" ||
+    const bool in_operand = (before.text.size() == 1 &&
+                             std::string_view("+-(<=>").find(before.text) != std::string::npos) ||
                             (before.text == "," && before.depth > 0);
     if (in_operand && storage::is(words, at - 1, "interval") && is_interval(words[at].text))
       sql.erase(keyword.begin, words[at].begin - keyword.begin);

@@ -32,6 +32,16 @@ TEST(JsonRows, ReadsAnAnswerInAnyPieces) {
   }
 }
 
+TEST(JsonRows, ReadsTheTypesBeforeTheRows) {
+  const std::string answer =
+      R"({"columns":["day"],"types":["time"],"units":[null],"zones":["+01:00"],"rows":[[0]],)"
+      "\"truncated\":false}\n";
+  query::RowWriter writer(query::RowWriter::Format::text);
+  JsonRows rows(writer);
+  for (std::string pending; const char next : answer) ASSERT_TRUE(rows.take(pending += next).ok());
+  EXPECT_EQ(writer.finish(), "day\n1970-01-01T01:00:00.000+01:00\n");
+}
+
 TEST(JsonRows, ReportsWhyAnAnswerIsIncomplete) {
   const std::string failed =
       kSomeRows + "\n" + http::problem({Errc::corrupt, "a hole"}).body + "\n";
