@@ -68,7 +68,7 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
   }
   if (error.reason == query::kSyntaxError &&
       has_pattern(sql, R"((\sstream_|\b(from|join)\s+)\w+[-/]|\sstream_\w+[.])"))
-    return "; put such a name into brackets, like [stream_bed-room]";
+    return "; put such a name into brackets, like [bed-room]";
   if (error.reason == query::kNoSuchColumn && has_pattern(sql, "\""))
     return "; double quotes mean the exact name of a column, and a text needs single quotes";
   if (error.reason == query::kNoSuchColumn && has_pattern(error.context, R"([ .]name\b)") &&
