@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/node_clock.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
@@ -236,7 +237,10 @@ bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stam
   const std::int64_t said = *reading.time_us;
   const bool unset =
       times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
-  return !unset && (stamp.provisional || said < stamp.time_us + kUtcDay);
+  // A provisional time may be far behind.
+  const std::int64_t lead_max = stamp.provisional ? NodeClock::kAbsurdLead.count() : kUtcDay;
+  const bool knows_nothing = stamp.provisional && stamp.time_us < kEarliestPlausibleUtc;
+  return !unset && (knows_nothing || said < stamp.time_us + lead_max);
 }
 
 void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
