@@ -304,8 +304,8 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
     if (log.lost_readings == 0) continue;
     Losses& losses = losses_[log.log];
     if (losses.entries != log.lost_entries || losses.readings != log.lost_readings) {
-      DUNLIN_ASSIGN(std::vector<LostRange> ranges, read_lost(log.log));
-      losses = {log.lost_entries, log.lost_readings, std::move(ranges)};
+      DUNLIN_ASSIGN(std::vector<LostRange> ranges, read_lost(log.log, losses.declared));
+      losses = {log.lost_entries, log.lost_readings, std::move(ranges), losses.declared};
     }
     series::MovedEntries moved;
     for (const LostRange& range : losses.ranges) {
@@ -325,7 +325,10 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
       }
       gap.kind = Gap::Kind::lost;
       gap.readings = range.readings;
-      if (gap.before == MissingReadings::kOpen) gap.before = now;
+      // Without a later reading, the loss ends with its declaration, if that has a credible time.
+      const bool dated = gap.after != MissingReadings::kEver && losses.declared > gap.after;
+      if (gap.before == MissingReadings::kOpen)
+        gap.before = dated ? std::min(losses.declared + kDatedAhead.count(), now) : now;
       gaps.push_back(std::move(gap));
     }
   }
@@ -333,7 +336,8 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
 }
 
 // Returns the ranges that a log's author has declared lost, without the entries that we have.
-Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log) {
+Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log,
+                                                               UtcMicros& declared) {
   DUNLIN_ASSIGN(storage::Statement states,
                 select("SELECT state, id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3"));
   DUNLIN_ASSIGN(const bool stored, states.with(log).step());
@@ -358,6 +362,7 @@ Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log)
       for (const Op& op : entry.ops) {
         const auto* lost = std::get_if<Lost>(&op);
         if (lost == nullptr || lost->epoch != log.epoch || lost->track != log.track) continue;
+        declared = std::max(declared, static_cast<UtcMicros>(entry.hlc.millis()) * 1000);
         if (is_incremental_loss(lost->ranges)) {
           increments.insert(Interval{lost->ranges[0].first, lost->ranges[0].last});
           continue;

@@ -61,13 +61,14 @@ class MissingReadingsWatch {
   struct Losses {
     std::uint64_t entries = 0, readings = 0;  // as in the LogStatus for which we read `ranges`
     std::vector<LostRange> ranges;
+    UtcMicros declared = 0;  // when the author last declared a loss, by its logical clock
   };
 
   Result<void> add_gaps(const NodeReport& report, std::vector<Gap>& gaps);
   Result<void> add_awaited(const replication::NodeStatus& node, UtcMicros now,
                            std::vector<Gap>& gaps);
   Result<void> add_lost(const replication::NodeStatus& node, UtcMicros now, std::vector<Gap>& gaps);
-  Result<std::vector<LostRange>> read_lost(const LogId& log);
+  Result<std::vector<LostRange>> read_lost(const LogId& log, UtcMicros& declared);
   // Returns the times around some entries of a log in a gap of the kind `behind`.
   // The entry before them was written by the time `written`.
   Result<Gap> gap_of(const LogId& log, Interval entries, UtcMicros written);

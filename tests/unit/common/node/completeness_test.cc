@@ -68,6 +68,17 @@ TEST_F(AnswerCompleteness, CountsEachIncrementalLossOnce) {
   EXPECT_EQ(between(0, 60)["lost_readings"], 15);
 }
 
+TEST_F(AnswerCompleteness, ALossThatNoReadingFollowsEndsWithItsDeclaration) {
+  // The last reading is of 2020, and the fixture writes its entries in 2023.
+  origin_.append({storage::fleet::integers(1, {{1'600'000'000'000'000, {7}}})});
+  origin_.flush();
+  origin_.append(kControlTrack, {Lost{Epoch{1}, kSamplesTrack, {{5, 6, {}, {}, 2}}}});
+  origin_.flush(kControlTrack);
+  device().logs[1].lost_readings = 2;
+  EXPECT_EQ(between(-4 * 365 * 24 * 60, 60)["lost_readings"], 2);
+  EXPECT_EQ(between(0, 60)["complete"], true);
+}
+
 TEST_F(AnswerCompleteness, ReadingsMayWaitForTheirDefinitions) {
   device().logs[0].proven = 2;
   device().logs[0].head = 3;
