@@ -170,7 +170,7 @@ void AggregateScan::open_totals() {
                           .early = std::bind_front(&AggregateScan::add_totals, this),
                           .accepts = accepts,
                           .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros,
-                          .expired = layout_.counts_expired(),
+                          .expired = true,
                           .joined = true,
                           .buckets = archive_buckets(layout_)});
 }
@@ -192,14 +192,7 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
   TimeSpan bucket;
   std::size_t cell = 0;
   for (const Rollup& rollup : batch.rollups) {
-    if (rollup.expired && !layout_.fits(rollup.times)) {
-      context_.read_set.warn(
-          Warning::Code::approximate,
-          "Retention has left only hourly rollups, so the answer counts the whole of each hour "
-          "that the range or a bucket cuts, for",
-          fields_.column(rollup.field).name);
-    }
-    const UtcMicros time = std::max(rollup.times.first, request_.time_min);
+    const UtcMicros time = std::max(layout_.place(group, rollup), request_.time_min);
     if (!bucket.contains(time) || time < group.first_time) {
       bucket = layout_.bucket_at(time);
       cell = layout_.cell_at(group, time);
@@ -227,6 +220,10 @@ void AggregateScan::open_ordered() {
       return std::min(layout_.bucket_at(time).last, shared_.range.last);
     };
   }
+  // An expired hour at the end of the range holds beyond it, unless a raw reading follows.
+  if (layout_.holds() && !linear && context_.catalog->has_history() &&
+      whole_hours(request_.range()).last != request_.time_max)
+    hints.after = {1, kHourMicros};
   Selector selector = request_;
   if (layout_.needs(Input::counter)) {
     // The step to a reading right after the range still counts. Whether a value is an outlier
@@ -348,6 +345,10 @@ Result<void> AggregateScan::fill(std::size_t field) {
                             : std::max(rows.last, std::min(request_.time_max, utc_now()));
   for (UtcMicros start = is_open ? rows.first : request_.start_of(request_.time_min);
        start <= end && !is_open_end(start); start = layout_.bucket_at(start).last + 1) {
+    if (group.hourly.covers(layout_.bucket_at(start), request_.time_min)) {
+      const auto known = group.buckets.find(start);
+      if (known == group.buckets.end() || !group.cells[known->second + field].has_row) continue;
+    }
     const std::size_t cell = layout_.cell_at(group, start) + field;
     DUNLIN_TRY(layout_.check_size());
     group.cells[cell].has_row = true;
@@ -368,6 +369,7 @@ Value AggregateScan::value_between(const Point& before, const Point& after, UtcM
     return time - before.time < shared_.hold ? before.value : Value();
   const auto from = Datum::of(before.value).as_number(), to = Datum::of(after.value).as_number();
   if (!from || !to || after.time - before.time > shared_.hold) return {};
+  if (time <= before.time) return *from;  // an expired hour reaches into the bucket
   return std::lerp(
       *from, *to,
       static_cast<double>(time - before.time) / static_cast<double>(after.time - before.time));

@@ -25,6 +25,20 @@ TimeSpan BucketLayout::find_bucket(UtcMicros time) {
   return recent_;
 }
 
+UtcMicros BucketLayout::place_expired(UtcMicros time) {
+  const UtcMicros at = counts_at(time);
+  if (!request.range().contains(at)) return at;
+  const TimeSpan within = bucket_at(at).intersection(request.range());
+  return std::clamp(time, within.first, within.last);
+}
+
+UtcMicros BucketLayout::place(GroupBuckets& group, const Rollup& rollup) {
+  if (!rollup.expired) return rollup.times.first;
+  if (request.bucket > 0 && request.bucket < kHourMicros && request.range().contains(rollup.time()))
+    group.hourly.add(rollup.times.first);
+  return place_expired(rollup.times.first);
+}
+
 std::size_t BucketLayout::cell_at(GroupBuckets& group, UtcMicros time) {
   const UtcMicros start = request.bucket > 0 ? bucket_at(time).first : 0;
   group.first_time = std::min(group.first_time, time);

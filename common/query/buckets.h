@@ -42,6 +42,7 @@ struct GroupBuckets {
     bool has_values = false;  // a series of that kind has had a value
   };
   std::vector<Choice> choices = {};
+  HourlyPoints hourly = {};
 };
 
 // Says what the cells of a request hold, and keeps their memory within limits.
@@ -52,8 +53,6 @@ class BucketLayout {
 
   bool needs(Input input) const { return (inputs & bit_of(input)) != 0; }
   bool holds() const { return needs(Input::weighted) || needs(Input::states); }
-  // Returns whether the totals count deleted readings by their rollups.
-  bool counts_expired() const { return request.bucket == 0 || request.has_hourly_buckets(); }
 
   // Returns the bucket of a time. Local buckets are slow to find, so it remembers them.
   TimeSpan bucket_at(UtcMicros time) {
@@ -63,6 +62,10 @@ class BucketLayout {
   bool fits(TimeSpan times) {
     return request.range().contains(times) && times.last <= bucket_at(times.first).last;
   }
+  // Moves an expired time into the bucket and the range to which its hour belongs.
+  UtcMicros place_expired(UtcMicros time);
+  // Returns the time at which a rollup counts for a group, and notes an expired hour in the group.
+  UtcMicros place(GroupBuckets& group, const Rollup& rollup);
   // Returns the first cell of the bucket of a time, which it adds if necessary.
   std::size_t cell_at(GroupBuckets& group, UtcMicros time);
 

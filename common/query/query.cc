@@ -830,7 +830,10 @@ Result<std::optional<Reader::Span>> Reader::span_of_one(const std::string& strea
     const auto gaps = index.gaps(kAllTimes);
     if (!gaps.ok()) return gaps.error();
     for (const ChunkIndex::FoundGap& each : *gaps) {
-      const auto [first, last] = each.gap.times;
+      // An expired reading counts at the start of its hour.
+      const UtcMicros first =
+          (each.gap.rolled_up ? whole_hours(each.gap.times) : each.gap.times).first;
+      const UtcMicros last = each.gap.times.last;
       if (each.gap.rolled_up ||
           (context.archives != nullptr && each.gap.is_retention() && !is_open_end(first)))
         span = span ? Span{std::min(first, span->first), std::max(last, span->last)}

@@ -43,7 +43,6 @@ struct SeriesRequest : Selector {
   std::int64_t start_of(UtcMicros time) const;  // returns the start of the time's bucket
   // Returns whether the buckets around a time consist of whole hours of UTC.
   bool has_whole_hours(UtcMicros time) const;
-  bool has_hourly_buckets() const { return bucket > 0 && has_whole_hours(time_max); }
   // Returns whether buckets begin elsewhere than at the multiples of their length.
   bool has_calendar() const { return months > 0 || from_monday || zone || offset != 0; }
 

@@ -42,16 +42,60 @@ inline std::size_t WindowState::cell_at(UtcMicros time) {
   return place_.cell;
 }
 
-// Calls `visit(cell, from, to)` for each bucket's share of the time [from, to) in the range.
+// Calls `visit(cell, from, to)` for each bucket's share of the time [from, to) in the range. An
+// expired hour is not divided.
 template <typename Visit>
 void WindowState::for_each_share(UtcMicros from, UtcMicros to, Visit visit) {
-  to = std::min(to, shared_.range.last + 1);
-  for (from = std::max(from, shared_.range.first); from < to && !layout_.is_full();) {
-    const std::size_t cell = cell_at(from);
-    const UtcMicros end = std::min(to - 1, place_.bucket.last) + 1;
-    visit(cell, from, end);
-    from = end;
+  const auto divide = [&](UtcMicros until) {
+    until = std::min(until, shared_.range.last + 1);
+    for (UtcMicros at = std::max(from, shared_.range.first); at < until && !layout_.is_full();) {
+      const std::size_t cell = cell_at(at);
+      const UtcMicros end = std::min(until - 1, place_.bucket.last) + 1;
+      visit(cell, at, end);
+      at = end;
+    }
+  };
+  for (const TimeSpan& hour : expired_) {
+    const TimeSpan part = hour.intersection({from, to - 1});
+    if (part.empty()) continue;
+    divide(part.first);
+    if (const UtcMicros at = layout_.place_expired(part.first); shared_.range.contains(at))
+      visit(cell_at(at), part.first, part.last + 1);
+    from = part.last + 1;
   }
+  divide(to);
+}
+
+// Notes the hour of a rollup that counts at the time `at`.
+void WindowState::enter_hour(const Rollup& expired, UtcMicros at) {
+  constexpr std::size_t kHoursMax = 4;  // the step of a counter waits for further values
+  TimeSpan hour = whole_hours(expired.times);
+  if (last_raw_ >= hour.first) {
+    hour.first = std::max(last_raw_ + 1, expired.times.first);
+    // A late reading has already ended the bucket of the hour.
+    if (shared_.range.contains(at) && layout_.bucket_at(at).last < last_raw_) {
+      const int lost = inputs_ & (bit_of(Input::numbers) | bit_of(Input::counter));
+      Inputs& unknown = group_.cells[cell_at(at)].unknown;
+      unknown = static_cast<Inputs>(unknown | lost);
+      shared_.read_set.expired = shared_.read_set.expired || lost != 0;
+    }
+  }
+  if (hour.empty() || (!expired_.empty() && expired_.back().last >= hour.last)) return;
+  if (expired_.size() == kHoursMax) expired_.erase(expired_.begin());
+  expired_.push_back(hour);
+}
+
+inline void WindowState::leave_hour(UtcMicros raw) {
+  last_raw_ = raw;
+  if (!expired_.empty()) expired_.back().last = std::min(expired_.back().last, raw - 1);
+}
+
+// Returns the time at which something between the values counts.
+inline UtcMicros WindowState::place(UtcMicros time) {
+  for (const TimeSpan& hour : expired_) {
+    if (hour.contains(time)) return layout_.place_expired(time);
+  }
+  return time;
 }
 
 void WindowState::mark_unknown(TimeSpan times, int inputs) {
@@ -71,7 +115,9 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
   };
   if (layout_.holds() || needs(Input::counter)) {
     for (std::size_t row = begin; row < end; ++row) {
-      if (column.has(row)) move_to(sample(row));
+      if (!column.has(row)) continue;
+      leave_hour(batch.times[row]);
+      move_to(sample(row));
     }
     keep_text();
   }
@@ -84,8 +130,9 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
     std::size_t last = first;
     for (; begin < end && batch.times[begin] <= until; ++begin)
       last = column.has(begin) ? begin : last;
-    add_end(sample(first));
-    add_end(sample(last));
+    leave_hour(batch.times[last]);
+    add_end(sample(first), batch.times[first]);
+    add_end(sample(last), batch.times[last]);
     shared_.numbers.clear();
     for (std::size_t row = first; row <= last && needs(Input::numbers); ++row) {
       if (const auto number = column[row].as_number()) shared_.numbers.push_back(*number);
@@ -96,23 +143,26 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
 
 void WindowState::add(const Rollup& rollup) {
   const Sample first{rollup.times.first, rollup.from, rollup.first};
-  if (rollup.expired && needs(Input::totals) && !layout_.counts_expired())
-    mark_unknown(rollup.times, bit_of(Input::totals));
-  add_end(first);
+  const UtcMicros at = layout_.place(group_, rollup);
+  rollup.expired ? enter_hour(rollup, at) : leave_hour(first.time);
+  add_end(first, at);
   if (rollup.single) {
     move_to(first);
     keep_text();
-    if (const auto number = first.value.as_number()) add_numbers(first.time, {&*number, 1});
+    if (const auto number = first.value.as_number()) add_numbers(at, {&*number, 1});
     return;
   }
-  const bool whole = !first.value.is_null() && layout_.fits(rollup.times);
-  add_sequence(rollup, whole);
-  mark_unknown(rollup.times,
-               (whole && add_moments(rollup) ? bit_of(Input::states) : kEachValueInputs) |
-                   (!whole || rollup.pause > shared_.hold ? kHeldInputs : 0) |
-                   (!whole || rollup.resets < 0 ? bit_of(Input::counter) : 0));
-  if (!whole && ends_) add_unknown_ends(rollup);
-  add_end({rollup.times.last, rollup.from, rollup.last});
+  const bool counts = rollup.expired ? shared_.range.contains(at) : layout_.fits(rollup.times);
+  const bool whole = counts && !rollup.first.is_null() && !rollup.last.is_null();
+  add_sequence(rollup, at, whole);
+  keep_text();
+  if (counts) {
+    const int unknown = (add_moments(rollup, at) ? 0 : bit_of(Input::numbers)) |
+                        (whole ? 0 : kHeldInputs) |
+                        (!whole || rollup.resets < 0 ? bit_of(Input::counter) : 0);
+    mark_unknown(rollup.times, unknown);
+  }
+  add_end({rollup.times.last, rollup.from, rollup.last}, rollup.expired ? at : rollup.times.last);
 }
 
 void WindowState::finish(UtcMicros end) {
@@ -147,40 +197,33 @@ void WindowState::add_numbers(UtcMicros time, std::span<const double> numbers) {
 }
 
 // Returns whether all aggregates of numbers can use a rollup, which lies in one bucket.
-bool WindowState::add_moments(const Rollup& rollup) {
+bool WindowState::add_moments(const Rollup& rollup, UtcMicros at) {
   if (!needs(Input::numbers) || !rollup.expired) return false;
+  if (rollup.totals.numbers == 0) return true;
   bool merged = true;
-  layout_.feed(group_, numbers_cell_at(rollup.times.first), bit_of(Input::numbers),
+  layout_.feed(group_, numbers_cell_at(at), bit_of(Input::numbers),
                [&](Accumulator& each) { merged = each.merge(rollup.moments()) && merged; });
   return merged;
 }
 
-// Keeps a value if it is the first or the last of its bucket, or a neighbour of the range.
-inline void WindowState::add_end(const Sample& sample) {
+// Keeps a value if it is the first or the last of its bucket, or a neighbour of the range. It
+// counts at the time `at`.
+inline void WindowState::add_end(const Sample& sample, UtcMicros at) {
   if (!ends_) return;
   const auto keep = [&sample](Point& point, bool latest) {
     if (!point.exists() || (sample.from.order(sample.time) < point.order()) != latest)
       point = {sample.time, sample.from, sample.value.value()};
   };
-  if (shared_.range.contains(sample.time)) {
-    const std::size_t cell = cell_at(sample.time);
+  if (shared_.range.contains(at)) {
+    const std::size_t cell = cell_at(at);
     group_.cells[cell].has_row = true;
     keep(group_.first[cell], false);
     keep(group_.last[cell], true);
   } else if (layout_.fills) {
-    const bool before = sample.time < shared_.range.first;
+    const bool before = at < shared_.range.first;
     keep((before ? group_.before : group_.after)[field_], before);
   }
   if (sample.value.is_null()) shared_.read_set.expired = true;
-}
-
-// Notes that a rollup has unknown values on both sides of each edge that cuts it.
-void WindowState::add_unknown_ends(const Rollup& rollup) {
-  for_each_share(rollup.times.first, rollup.times.last + 1,
-                 [&](std::size_t, UtcMicros from, UtcMicros to) {
-                   if (from != rollup.times.first) add_end({from, rollup.from, {}});
-                   if (to - 1 != rollup.times.last) add_end({to - 1, rollup.from, {}});
-                 });
 }
 
 // ---- between the values ----
@@ -244,22 +287,48 @@ void WindowState::warn_of_silence() {
       utc_second_text(pauses_.longest_from) + " for " + name_);
 }
 
-// Moves over a rollup of several values. It is `whole` if it is known and lies in one bucket.
-void WindowState::add_sequence(const Rollup& rollup, bool whole) {
+// Lets the values of a rollup hold, except the last one.
+void WindowState::hold_within(const Rollup& rollup, UtcMicros at) {
+  const auto span = static_cast<double>(rollup.times.last - rollup.times.first);
+  if (rollup.pause > 0) pauses_.count += span / static_cast<double>(rollup.pause);
+  pauses_.micros += span;
+  const Totals& totals = rollup.totals;
+  double micros = span;
+  if (rollup.pause > shared_.hold) {  // only the longest pause is known, so this is an estimate
+    micros = std::min(span - static_cast<double>(rollup.pause - shared_.hold),
+                      static_cast<double>(totals.count - 1) * static_cast<double>(shared_.hold));
+  }
+  const auto hold = [&](Input input, const Datum& value, double share) {
+    if (share <= 0) return;
+    layout_.feed(group_, cell_at(at), bit_of(input),
+                 [&](Accumulator& each) { each.hold(value, share * micros); });
+  };
+  const bool words = rollup.first.kind == Datum::Kind::text;
+  const double level = words ? 0 : rollup.first.number() + rollup.area / span;
+  hold(Input::weighted, words ? rollup.first : Datum::of_real(level), 1);
+  if (rollup.steady) return hold(Input::states, rollup.first, 1);
+  if (words || decimals_of(totals) != 0 || totals.max - totals.min != 1)
+    return mark_unknown(rollup.times, bit_of(Input::states));
+  // There are only two states, such as off and on, so the mean tells the share of each.
+  const auto state = [&](double number) {
+    return rollup.first.kind == Datum::Kind::real ? Datum::of_real(number)
+                                                  : Datum::of_integer(std::llround(number));
+  };
+  hold(Input::states, state(totals.min), totals.max - level);
+  hold(Input::states, state(totals.max), level - totals.min);
+}
+
+// Moves over a rollup of several values. It is `whole` if it is known and counts in one bucket.
+void WindowState::add_sequence(const Rollup& rollup, UtcMicros at, bool whole) {
   const Sample first{rollup.times.first, rollup.from, rollup.first};
   const Sample last{rollup.times.last, rollup.from, rollup.last};
-  if (is_behind(first)) return add_overlapping(first, last, whole && rollup.resets == 0);
+  const bool words = first.value.kind == Datum::Kind::text;
+  if (is_behind(first)) return add_overlapping(first, last, whole && !words && rollup.resets == 0);
   const auto micros = static_cast<double>(last.time - first.time);
   hold_until(first.time);
   last_ = last;
-  if (whole && micros > 0 && layout_.holds()) {
-    if (rollup.pause > 0) pauses_.count += micros / static_cast<double>(rollup.pause);
-    pauses_.micros += micros;
-    layout_.feed(group_, cell_at(first.time), bit_of(Input::weighted), [&](Accumulator& each) {
-      each.hold(Datum::of_real(rollup.first.number() + rollup.area / micros), micros);
-    });
-  }
-  if (!needs(Input::counter)) return;
+  if (whole && micros > 0 && layout_.holds()) hold_within(rollup, at);
+  if (!needs(Input::counter) || words) return;
   const auto counted = [&rollup](const Sample& end) {
     return CounterValue{end.time, rollup.resets < 0 ? std::nullopt : end.value.as_number(),
                         end.value.decimals};
@@ -273,7 +342,7 @@ void WindowState::add_sequence(const Rollup& rollup, bool whole) {
   if (!whole || rollup.resets < 0) return;
   const double from = first.value.number(), to = last.value.number();
   if (rollup.resets == 0) steady_ = std::minmax(from, to);
-  add_rise(first.time, {to - from + rollup.resets, micros, first.value.decimals});
+  add_rise(at, {to - from + rollup.resets, micros, first.value.decimals});
 }
 
 // Adds values that lie among those of a rollup, so that their order is lost. The increase does not
@@ -291,9 +360,9 @@ void WindowState::add_overlapping(const Sample& first, const Sample& last, bool 
   accept_pending();
   const CounterValue next{last.time, steady ? last.value.as_number() : std::nullopt,
                           last.value.decimals};
-  if (steady_ && shared_.range.contains(last.time)) {
-    add_rise(last.time, {*next.number - *accepted_->number,
-                         static_cast<double>(last.time - accepted_->time), next.decimals});
+  if (steady_ && shared_.range.contains(place(last.time))) {
+    add_rise(place(last.time), {*next.number - *accepted_->number,
+                                static_cast<double>(last.time - accepted_->time), next.decimals});
   }
   accepted_ = next;
 }
@@ -304,8 +373,8 @@ inline void WindowState::count(const CounterValue& next) {
   if (!pending_ || !accepted_ || !accepted_->number || !next.number ||
       !is_outlier(*accepted_->number, *pending_->number, *next.number)) {
     accept_pending();
-  } else if (shared_.range.overlaps({time_of_step(accepted_->time, pending_->time),
-                                     time_of_step(pending_->time, next.time)})) {
+  } else if (shared_.range.overlaps({place(time_of_step(accepted_->time, pending_->time)),
+                                     place(time_of_step(pending_->time, next.time))})) {
     warn("The answer has skipped single values after which a counter went on where it was:",
          *pending_);
   }
@@ -326,7 +395,8 @@ void WindowState::accept_pending() {
   if (!before->number || !next.number)
     return mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
   const double from = *before->number, to = *next.number;
-  const bool counts = shared_.range.overlaps({spreads ? before->time : time, time});
+  const UtcMicros at = place(time);
+  const bool counts = shared_.range.overlaps({spreads ? place(before->time) : at, at});
   steps_since_range_ = counts ? 0 : steps_since_range_ + 1;
   const std::size_t off = rebounds_.step(from, to);
   if (falls_below_zero(from, to)) {
@@ -340,14 +410,13 @@ void WindowState::accept_pending() {
   const double amount = is_reset(from, to) ? to : to - from;
   const std::uint8_t decimals = std::max(before->decimals, next.decimals);
   if (!spreads) {
-    if (shared_.range.contains(time))
-      add_rise(time, {amount, static_cast<double>(pause), decimals});
+    if (shared_.range.contains(at)) add_rise(at, {amount, static_cast<double>(pause), decimals});
     return;
   }
   for_each_share(before->time, next.time, [&](std::size_t, UtcMicros begin, UtcMicros end) {
     const auto micros = static_cast<double>(end - begin);
-    add_rise(begin, {amount * (micros / static_cast<double>(pause)), micros,
-                     end - begin == pause ? decimals : kNoDecimals});
+    add_rise(place(begin), {amount * (micros / static_cast<double>(pause)), micros,
+                            end - begin == pause ? decimals : kNoDecimals});
   });
 }
 

@@ -61,20 +61,23 @@ class WindowState {
   std::size_t cell_at(UtcMicros time);
   template <typename Visit>
   void for_each_share(UtcMicros from, UtcMicros to, Visit visit);
+  void enter_hour(const Rollup& expired, UtcMicros at);
+  void leave_hour(UtcMicros raw);
+  UtcMicros place(UtcMicros time);
   void mark_unknown(TimeSpan times, int inputs);
   void keep_text();
 
   std::size_t numbers_cell_at(UtcMicros time);
-  bool add_moments(const Rollup& rollup);
+  bool add_moments(const Rollup& rollup, UtcMicros at);
   void add_numbers(UtcMicros time, std::span<const double> numbers);
-  void add_end(const Sample& sample);
-  void add_unknown_ends(const Rollup& rollup);
+  void add_end(const Sample& sample, UtcMicros at);
   bool is_behind(const Sample& sample) const;
   void move_to(const Sample& sample);
   void hold_until(UtcMicros until);
   void note_pause(UtcMicros until);
   void warn_of_silence();
-  void add_sequence(const Rollup& rollup, bool whole);
+  void add_sequence(const Rollup& rollup, UtcMicros at, bool whole);
+  void hold_within(const Rollup& rollup, UtcMicros at);
   void add_overlapping(const Sample& first, const Sample& last, bool steady);
 
   void count(const CounterValue& next);
@@ -95,6 +98,9 @@ class WindowState {
   std::optional<std::size_t> numbers_cell_;
   std::optional<Sample> last_;
   std::vector<char> text_;  // of `last_`
+  // The last few expired hours in their order, without the parts from a raw reading on.
+  std::vector<TimeSpan> expired_;
+  UtcMicros last_raw_ = kAllTimes.first;
 
   // The pauses between the values, which tell a dead sensor from a slow one.
   struct Pauses {

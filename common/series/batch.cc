@@ -7,6 +7,15 @@
 
 namespace dunlin::series {
 
+void Rollup::keep_texts() {
+  const auto text_of = [](const Datum& end) {
+    return end.kind == Datum::Kind::text ? end.text() : std::string_view();
+  };
+  texts = std::make_shared<const std::string>(std::string(text_of(first)).append(text_of(last)));
+  if (first.kind == Datum::Kind::text) first.data = texts->data();
+  if (last.kind == Datum::Kind::text) last.data = texts->data() + first.size;
+}
+
 void ValueColumn::add_to(Totals& totals, std::size_t begin, std::size_t end) const {
   for (std::size_t next = begin + 1; begin < end; begin = next++) {
     const std::uint8_t type = types_[begin];

@@ -1,8 +1,10 @@
 #pragma once
 
+#include <memory>
 #include <span>
 #include <tuple>
 
+#include "common/series/rollups/expired_time.h"
 #include "common/series/rollups/totals.h"
 
 // What a SeriesCursor delivers.
@@ -50,9 +52,16 @@ struct Rollup {
   double resets = 0;
   double area = 0;         // each value less `first`, times the microseconds until the next one
   std::int64_t pause = 0;  // the longest time between two values
-  // If it is `expired`, it also has `totals` and these members of Moments.
+  // If it is `expired`, it also has `totals` and these members.
   double squares = 0;
   std::optional<std::complex<double>> direction = {};
+  bool steady = false;                            // all its values are `first`
+  std::shared_ptr<const std::string> texts = {};  // owns the words in `first` and `last`
+
+  // Makes the rollup independent of the texts that `first` and `last` point to.
+  void keep_texts();
+  // Returns the time that decides to which range, bucket and batch it belongs.
+  UtcMicros time() const { return expired ? counts_at(times.first) : times.first; }
 
   Moments moments() const {
     return {static_cast<double>(totals.numbers), totals.mean(), squares, direction};

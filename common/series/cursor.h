@@ -44,8 +44,9 @@ class SeriesCursor {
     bool hourly = true;   // false spares the rollups of chunks, which cover an hour of UTC
     JoinUntil join = {};  // set it in the order `by_series` if ends and resets are all that counts
 
-    // Also deliver the rollups of deleted readings, whether or not `accepts` agrees. They may
-    // overlap what follows them. Else the cursor warns of deleted readings.
+    // Also deliver the rollups of deleted readings, whether or not `accepts` agrees. These are the
+    // hours that count in the range (expired_time.h), so some may end after it. They may overlap
+    // what follows them. Else the cursor warns of deleted readings.
     bool expired = false;
 
     // In the order `by_series`, the values next to the range come as rollups of one value.

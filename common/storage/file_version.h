@@ -13,7 +13,7 @@ struct FileFormat {
   std::int64_t oldest = 0, newest = 0;
 };
 
-inline constexpr FileFormat kLogFormat{0x444e4c4e, 14, 15};     // "DNLN" in ASCII
+inline constexpr FileFormat kLogFormat{0x444e4c4e, 14, 16};     // "DNLN" in ASCII
 inline constexpr FileFormat kSegmentsFormat{0x444e4c58, 2, 2};  // "DNLX" in ASCII
 inline constexpr FileFormat kTablesFormat{0, 9, 9};
 inline constexpr FileFormat kProgressFormat{0, 3, 3};

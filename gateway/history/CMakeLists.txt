@@ -11,7 +11,7 @@ dunlin_library(gateway_history
     job.cc
     peer_link.cc
     ranges.cc
-    rollup_builder.cc rollups.cc
+    rollups.cc
     scrubber.cc
     settle.cc
     series_room.cc

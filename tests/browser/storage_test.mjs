@@ -1,6 +1,8 @@
 // Tests the page Storage.
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { eventually } from './fleet.mjs';
+import { post } from './network.mjs';
 
 scenario('a rule of retention is set and removed after its preview', async (fleet, browser) => {
   const gateway = await fleet.gateway();
@@ -21,3 +23,19 @@ scenario('a rule of retention is set and removed after its preview', async (flee
   await click(page, 'Remove the rule');
   await shows(page, retention, ['forever']);
 });
+
+scenario('a day whose readings have expired still draws', async (fleet, browser) => {
+  const START = Date.UTC(2025, 6, 1), MINUTE = 60_000;
+  const gateway = await fleet.gateway();
+  await gateway.write(Array.from({ length: 1441 }, (_, n) => [
+    `plug watts=${100 + Math.floor(n / 60)} ${START + n * MINUTE}`,
+    `door state="${n < 380 ? 'shut' : 'open'}" ${START + n * MINUTE}`]).flat());
+  await post(gateway.port, '/v1/retention', { streams: '*', raw: '1s', strict: true });
+  await eventually(async () => (await gateway.get('v1/streams')).rows.every((row) => row[1] === 0));
+  const day = `span=${1440 * MINUTE}&end=${START + 1440 * MINUTE}`;
+  const page = await browser.open(`${gateway.url}#/explore?stream=plug&${day}`);
+  await shows(page, '.legend li', /124/);
+  await page.getByText('or of an hour where the readings have expired').waitFor();
+  await page.goto(`${gateway.url}#/explore?stream=door&${day}`);
+  await page.getByRole('img', { name: /open for 17 hours.*, shut for 6 hours/ }).waitFor();
+}, { alone: true });

@@ -35,7 +35,13 @@ def expand(word):
     return [f"{Decimal(first) + n * Decimal(step or 0)}{suffix}" for n in range(int(steps) + 1)]
 
 
+class Between(namedtuple("Between", "low high")):
+    """Stands for any number from one to another."""
+
+
 def value_of(word):
+    if match := re.fullmatch(r"(-?[\d.e+-]*\d)\.\.(.+)", word):
+        return Between(*map(float, match.groups()))
     if word.startswith("@"):
         return parse_time(word[1:])
     return json.loads(word.removesuffix("i"))
@@ -78,10 +84,15 @@ class Statement:
     def __init__(self, text):
         self.text, self.rows, self.error = text, [], None
         self.warnings, self.allowed_warnings, self.excepted = [], [], []
+        self.expired = None  # the same statement with its outcome after retention
 
     def add(self, line):
         first, _, rest = line.partition(" ")
-        if first == "error":
+        if first == "expired":
+            self.expired = self.expired or type(self)(self.text)
+            if rest:
+                self.expired.add(rest)
+        elif first == "error":
             self.error = rest
         elif first in ("warning", "warning?"):
             self.allowed_warnings.append(rest)
@@ -170,6 +181,7 @@ class Case:
         self.start, self.end = min(times), max(times) + 1
         self.described = any(isinstance(step, Describe) for step in self.steps)
         self.kinds = {}
+        self.words = {word for reading in readings for word in reading.fields.values() if word[0] == '"'}
         for reading in readings:
             for field, word in reading.fields.items():
                 kind = {'"': "text", "t": "boolean", "f": "boolean"}.get(word[0], "number")

@@ -141,6 +141,10 @@ class Generator:
     def row(self, at, label, value):
         self.lines.append("  " + " ".join(filter(None, [at and iso(at), label, json.dumps(value)])))
 
+    def expired_row(self, at, label, low, high):
+        value = json.dumps(low) if low == high else f"{low}..{high}"
+        self.lines.append("  expired " + " ".join(filter(None, [at and iso(at), label, value])))
+
     def ask_aggregate(self, name, field, auto=False):
         is_counter = name in ("increase", "rate")
         holds = not is_counter and name not in model.OF_VALUES
@@ -156,6 +160,7 @@ class Generator:
             end = min(end, start + {"20m": 6 * HOUR, "1h": DAY}.get(every, math.inf)) + self.step
         edges = list(buckets(start, end, every, zone)) if every else [(start, end)]
         skipped = []
+        hours = {label: list(map(model.by_hour, group)) for label, group in groups.items()}
         for group in groups.values() if is_counter else ():
             for series in group:
                 series[:], times = model.without_outliers(series)
@@ -175,12 +180,22 @@ class Generator:
         self.query("auto" if auto else name, field, selector, {
             "every": every, "zone": zone, "fill": fill, "hold": hold, "by": by,
             **({"from": iso(start), "to": iso(end)} if bounded else {})})
+        hold_micros = duration(hold) if hold else math.inf
+        # After retention, a series has readings in the range only if one of its hours begins there.
+        states_expired = not fill or all(any(edges[0][0] <= hour < edges[-1][1] for hour in each)
+                                         for group in hours.values() for each in group)
+        self.lines += ["  expired"] * states_expired
         for label, group in groups.items():
             for edge in edges:
-                value = model.aggregate(name, group, *edge, fill,
-                                        duration(hold) if hold else math.inf)
+                value = model.aggregate(name, group, *edge, fill, hold_micros)
                 if value is not None or fill:
                     self.row(every and edge[0], label, value)
+                covered = model.is_covered(*edge, hours[label], edges[0][0])
+                low, high = model.expired_aggregate(
+                    name, group, hours[label], *edge, None if covered and not is_counter else fill,
+                    hold_micros)
+                if states_expired and (low is not None or (fill and not covered)):
+                    self.expired_row(every and edge[0], label, low, high)
         if name in ("time_mean", "integral") and not hold:
             self.lines.append("  warning? unusually long")
         if auto:  # an export also has the counter
@@ -194,19 +209,30 @@ class Generator:
 
     def ask_values(self, field):
         groups, start = self.groups(field), self.some_time()
-        end = start + 30 * self.step
+        end = start + max(30 * self.step, HOUR)
         self.query("readings", field, options={"from": iso(start), "to": iso(end)})
         for label, (series,) in groups.items():
             for at, value in series:
                 if start <= at < end:
                     self.row(at, label, value)
+        self.lines += ["  expired", "  expired warning? one point stands for"]
+        for label, (series,) in groups.items():
+            for hour, values in model.by_hour(series).items():
+                for at, value in model.chart_points(hour, values) if start <= hour < end else ():
+                    if at < end:
+                        self.expired_row(at, label, value, value)
         self.query("latest", field)
         for label, (series,) in groups.items():
             self.row(series[-1][0], label, series[-1][1])
         label, hold = "device=agent,room=hall", self.pick(None, "1h")
         self.query("value_at", field, label, {"hold": hold})
         for at in [self.some_time() for _ in range(6)]:
-            self.row(at, "", model.value_at(groups[label][0], at, HOUR if hold else math.inf))
+            value = model.value_at(groups[label][0], at, HOUR if hold else math.inf)
+            self.row(at, "", value)
+            hour = model.by_hour(groups[label][0]).get(at - at % HOUR, [(at + 1, None)])
+            vague = field != "state" and hour[0][0] <= at < hour[-1][0]
+            earlier = [each for time, each in hour if time <= at] if vague else None
+            self.expired_row(at, "", *((min(earlier), max(earlier)) if vague else (value, value)))
 
     def ask_rule(self):
         """Watches two streams, whose values often change at the same instant."""

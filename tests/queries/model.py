@@ -5,7 +5,7 @@ A series is a list of (time, value), by time and then in the order of writing.
 import math
 import statistics
 
-from times import SECOND
+from times import HOUR, SECOND
 
 
 def as_number(value):
@@ -127,3 +127,73 @@ def aggregate(name, group, start, end, fill, hold):
                          if name in ("duration", f"duration({value})"))
     area = math.fsum(value * seconds for value, seconds in spans)
     return area / {"integral": 3600, "time_mean": math.fsum(each[1] for each in spans)}[name]
+
+
+# ---- after retention ----
+
+def by_hour(series):
+    hours = {}
+    for at, value in series:
+        hours.setdefault(at - at % HOUR, []).append((at, value))
+    return hours
+
+
+def after_hour(edge, hours):
+    """Moves an edge that cuts one of some expired hours to the end of that hour."""
+    start = edge - edge % HOUR
+    return start + HOUR if edge > start and start in hours else edge
+
+
+def expired_aggregate(name, group, hours, start, end, fill, hold):
+    """Returns the least and the greatest result that rollups may give. `hours` has by_hour() of each
+    series. An hour counts in the bucket that holds its start."""
+    edges = [(after_hour(start, each), after_hour(end, each)) for each in hours]
+    if name in OF_VALUES:
+        joined = sorted((each for series, (a, b) in zip(group, edges) for each in series
+                         if a <= each[0] < b), key=lambda each: each[0])
+        if joined:
+            return (OF_VALUES[name]([value for _, value in joined]),) * 2
+        reached = [at for series, (a, _) in zip(group, edges) for at, _ in series if start <= at < a]
+        start = max(reached) + 1 if reached else start
+        return (aggregate(name, group, start, start, fill, hold),) * 2
+
+    def total(function):
+        parts = [aggregate(function, [series], a, b, fill, hold)
+                 for series, (a, b) in zip(group, edges) if a < b]
+        parts = [part for part in parts if part is not None]
+        return math.fsum(parts) if parts else None
+
+    value = total("integral" if name == "time_mean" else name)
+    if value is None or name in ("increase", "rate"):
+        return value, value
+    # Rollups know only the longest pause of an hour, so `hold` makes that hour an estimate.
+    vague = [values for each in hours for hour, values in each.items() if start <= hour < end
+             and any(b[0] - a[0] > hold for a, b in zip(values, values[1:]))]
+    if name.startswith("duration"):
+        return value - 3600 * len(vague), value + 3600 * len(vague)
+    slack = sum(2 * max(abs(number) for _, number in values) for values in vague)
+    if name == "integral":
+        return value - slack, value + slack
+    if not vague:
+        return (value * 3600 / total("duration"),) * 2
+    numbers = [number for series, (a, b) in zip(group, edges) for number, _ in held(series, a, b, hold)]
+    numbers += [number for values in vague for _, number in values]
+    return min(numbers), max(numbers)
+
+
+def is_covered(start, end, hours, range_start):
+    """Returns whether an expired hour stands for a shorter bucket, which then gets no fill."""
+    hour = start - start % HOUR
+    if end > hour + HOUR:
+        return False
+    return any(hour + HOUR in each if hour < range_start else start > hour and hour in each
+               for each in hours)
+
+
+def chart_points(hour, values):
+    """Returns the raw values that InfluxQL shows for an expired hour."""
+    changes = [b for a, b in zip(values, values[1:]) if a[1] != b[1]]
+    if isinstance(values[0][1], str) or (
+            len(changes) <= 12 and all(value in range(16) for _, value in values)):
+        return [(hour, values[0][1]), *changes]
+    return [(hour, statistics.fmean(value for _, value in values))]

@@ -1,6 +1,6 @@
 dunlin_library(influxql
   SOURCES
-    deletion.cc expression.cc influxql.cc lexer.cc measurement.cc parser.cc pass.cc pattern.cc plan.cc reducers.cc select.cc
-    show.cc subquery.cc time_range.cc transforms.cc writer.cc
+    deletion.cc expression.cc influxql.cc lexer.cc measurement.cc parser.cc pass.cc pattern.cc plan.cc reducers.cc
+    rollups.cc select.cc show.cc subquery.cc time_range.cc transforms.cc writer.cc
   DEPS dunlin::query dunlin::retention
   PRIVATE_DEPS dunlin::formats dunlin::format_table)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/formats/text.h"
 #include "common/query/field_kinds.h"
 #include "common/series/warnings/repeats.h"
 
@@ -56,11 +57,59 @@ bool is_plain(const Selection& selection, const Call& call) {
   return !selection.plan.reads_beside && call.input.cast <= Cast::tag && !has_fields(selection);
 }
 
-// Returns whether a call that reads readings can use the rollups of the deleted ones.
-bool takes_rollups(const Selection& selection, const Track* track) {
+// Returns whether a rollup has values of the field of a call.
+bool is_input(const Call& call, const series::Rollup& run) {
+  const Expr& input = call.input;
+  const bool second = !input.args.empty() && input.args[0].kind == Expr::Kind::field;
+  return (run.field == input.slot || (second && run.field == input.args[0].slot)) &&
+         (run.totals.numbers > 0 || call.takes(Type::text));
+}
+
+// Returns whether a rollup can serve a function, at least roughly.
+bool serves(const series::Rollup& run, Reduce reduce) {
   using enum Reduce;
-  return std::ranges::count(std::array{first, last, min, max, stddev}, track->call.reduce) > 0 &&
-         is_plain(selection, track->call);
+  if (reduce == count || reduce == first || reduce == last) return true;
+  if (reduce == distinct || reduce == count_distinct) return run.steady;
+  if (reduce == median || reduce == mode || reduce == percentile) return run.single;
+  return !run.first.is_null();
+}
+
+bool accumulates(const Call& call) {
+  return std::ranges::count(call.steps, Step::Kind::cumulative_sum, &Step::kind) > 0;
+}
+
+// Returns whether the values of a call add up to the same, however long its buckets are. Only the
+// steps before a cumulative_sum() count.
+bool is_additive(const Call& call) {
+  const auto end = std::ranges::find(call.steps, Step::Kind::cumulative_sum, &Step::kind);
+  if (end != call.steps.begin()) return end[-1].kind == Step::Kind::difference;
+  return call.reduce == Reduce::sum || call.reduce == Reduce::count ||
+         call.reduce == Reduce::integral;
+}
+
+bool shows_readings(const Plan& plan) {
+  return std::ranges::all_of(plan.calls,
+                             [](const Call& call) { return call.reduce == Reduce::none; });
+}
+
+// Returns whether a call of an outer statement can do with one row for each hour.
+bool takes_hourly(const Plan& outer, const Call& call, const Plan& inner) {
+  using enum Reduce;
+  const bool points = shows_readings(inner);
+  if (!points && outer.interval == inner.interval && call.reduce != none) return true;
+  if (call.reduce == sum || (call.reduce == none && accumulates(call) && call.steps.size() == 1))
+    return !inner.calls.empty() && std::ranges::all_of(inner.calls, is_additive);
+  return call.reduce != count &&
+         (!inner.calls.empty() ||
+          std::ranges::count(std::array{none, mean, integral, first, last}, call.reduce) > 0);
+}
+
+Error needs_raw_readings(const Call& call) {
+  return {Errc::invalid_argument,
+          "retention has left only hourly rollups of a part of this range, so the result for " +
+              formats::excerpt(call.input.text) +
+              " would be wrong; select later times, or use sum(), count() or integral() of the "
+              "field itself, without a condition on fields"};
 }
 
 }  // namespace
@@ -101,6 +150,43 @@ Result<void> Selection::check_limits() const {
   return {Errc::too_large,
           "a series of the result needs more than 40 MB; use fewer functions, a shorter range, or "
           "another interval in GROUP BY time()"};
+}
+
+const Plan* Selection::consumer() const {
+  const Selection* outer = scope.outer;
+  while (outer != nullptr && outer->plan.calls.empty()) outer = outer->scope.outer;
+  return outer == nullptr ? nullptr : &outer->plan;
+}
+
+Result<void> Selection::add_hourly(UtcMicros hour) {
+  const bool points = shows_readings(plan);
+  if (!points && (plan.interval == 0 || plan.buckets.bucket >= series::kHourMicros)) return {};
+  const bool checked = !hourly.empty() || (plan.calls.empty() && measurement == nullptr);
+  hourly.add(hour);
+  for (std::size_t i = 0; !checked && !points && i < plan.calls.size(); ++i) {
+    if (accumulates(plan.calls[i]) && !is_additive(plan.calls[i]))
+      return needs_raw_readings(plan.calls[i]);
+  }
+  if (const Plan* const outer = checked ? nullptr : consumer()) {
+    for (const Call& call : outer->calls) {
+      if (!takes_hourly(*outer, call, plan)) return needs_raw_readings(call);
+    }
+  }
+  return scope.outer == nullptr ? Result<void>() : scope.outer->add_hourly(hour);
+}
+
+Result<void> Selection::add_unknown(Track& track, std::int64_t time) const {
+  using enum Reduce;
+  if (std::ranges::count(std::array{count, count_distinct, sum, integral}, track.call.reduce) > 0 ||
+      accumulates(track.call) || consumer() != nullptr)
+    return needs_raw_readings(track.call);
+  session.context.read_set.expired = true;
+  track.unknown.insert(bucket_of(time));
+  return {};
+}
+
+std::int64_t Selection::bucket_of(std::int64_t time) const {
+  return plan.interval == 0 ? 0 : nanos_of(plan.buckets.start_of(micros_of(time)));
 }
 
 Pass::Mode Pass::mode_for(const Selection& selection, const Track& track) {
@@ -178,6 +264,7 @@ Result<void> Pass::start() {
   if (selection_.measurement == nullptr) {
     Scope scope = selection_.scope;
     scope.range = range_;
+    scope.outer = &selection_;
     return subqueries_.emplace(plan, selection_.session)
         .open(std::move(scope), slots_.fields.columns);
   }
@@ -197,12 +284,13 @@ Result<void> Pass::start() {
   const auto order = mode_ == Mode::latest         ? latest
                      : mode_ == Mode::newest_first ? newest_first
                                                    : oldest_first;
-  const bool expired =
-      std::ranges::any_of(tracks_, std::bind_front(takes_rollups, std::cref(selection_)));
   const bool plain_rows = std::ranges::all_of(
       tracks_, [](const Track* track) { return track->call.reduce == Reduce::none; });
   if (!plain_rows && mode_ != Mode::latest && !can_end_early())
     DUNLIN_TRY(series::note_twins(context, request, slots_.fields, false));
+  // A chart has a start. Other plain rows may be an export, which must have only real readings.
+  const bool expired =
+      !tracks_.empty() || range_.min != TimeRange::kOpenMin || selection_.consumer() != nullptr;
   cursor_.emplace(
       context, std::move(request), slots_.fields,
       series::SeriesCursor::Hints{.order = order, .expired = expired, .plain_rows = plain_rows});
@@ -229,7 +317,8 @@ Result<void> Pass::next_group() {
   return {};
 }
 
-void Pass::add_totals(Track& track) const {
+Result<void> Pass::add_totals(Track& track) const {
+  for (const UtcMicros hour : totals_->hourly.starts()) DUNLIN_TRY(selection_.add_hourly(hour));
   const Reduce reduce = track.call.reduce;
   track.samples.reserve(totals_->buckets.size());
   for (const auto& [start, cell] : totals_->buckets) {
@@ -238,6 +327,7 @@ void Pass::add_totals(Track& track) const {
     track.samples.push_back({selection_.plan.interval > 0 ? nanos_of(start) : start_of(range_),
                              reduce_totals(reduce, totals, track.type)});
   }
+  return selection_.check_limits();
 }
 
 // The series stay apart until here, because InfluxQL has its own rule for equal times.
@@ -249,7 +339,7 @@ void Pass::add_latest() {
       const series::Point& point = points[track->call.input.slot];
       const Sample sample{nanos_of(point.time),
                           selection_.measurement->datum_of(point.value, track->column)};
-      reducer_for(*track, sample).add(sample);
+      reducer_for(*track, sample, sample.time).add(sample);
     }
   }
 }
@@ -276,7 +366,7 @@ void Pass::finish_track(Track& track) const {
   track.parked_bytes = 0;
 }
 
-void Pass::enter_bucket(Track& track, const Sample& sample) const {
+void Pass::enter_bucket(Track& track, const Sample& sample, std::int64_t time) const {
   if (track.any_order) {
     park(track);
   } else {
@@ -284,7 +374,7 @@ void Pass::enter_bucket(Track& track, const Sample& sample) const {
   }
   track.bucket = {start_of(range_), TimeRange::kOpenMax};
   if (selection_.plan.interval > 0) {
-    const auto [first, last] = selection_.plan.buckets.bucket_at(micros_of(sample.time));
+    const auto [first, last] = selection_.plan.buckets.bucket_at(micros_of(time));
     track.bucket = {nanos_of(first), nanos_of(last + 1)};
   }
   if (track.reducer) return;
@@ -293,62 +383,183 @@ void Pass::enter_bucket(Track& track, const Sample& sample) const {
   if (!track.reducer) track.reducer = make_reducer(track);
 }
 
-inline Reducer& Pass::reducer_for(Track& track, const Sample& sample) const {
-  if (!track.bucket || (selection_.plan.interval > 0 &&
-                        (sample.time >= track.bucket->end || sample.time < track.bucket->start)))
-    enter_bucket(track, sample);
+inline Reducer& Pass::reducer_for(Track& track, const Sample& sample, std::int64_t time) const {
+  if (!track.bucket ||
+      (selection_.plan.interval > 0 && (time >= track.bucket->end || time < track.bucket->start)))
+    enter_bucket(track, sample, time);
   return *track.reducer;
 }
 
-// Returns whether a rollup has numbers, and lies in the range and in one bucket.
-bool Pass::is_whole(const series::Rollup& rollup) const {
-  const Plan& plan = selection_.plan;
-  const auto [first, last] = rollup.times;
-  return !rollup.first.is_null() && nanos_of(first) >= range_.min && nanos_of(last) <= range_.max &&
-         (plan.interval == 0 || last <= plan.buckets.bucket_at(first).last);
+Result<const Datum*> Pass::tags_of(std::uint32_t id) {
+  const auto [known, fresh] = series_.try_emplace(id);
+  if (fresh) {
+    const series::Series& series = cursor_->series(id);
+    DUNLIN_TRY(known->second.tags.read({series.log->node, series.log->name, series.tags},
+                                       *selection_.measurement));
+    known->second.tags.select(slots_.tags, known->second.values);
+  }
+  return std::as_const(known->second.values).data();
 }
 
-void Pass::add_rollup(Track& track, const series::Rollup& rollup) {
-  const Plan& plan = selection_.plan;
-  const Reduce reduce = track.call.reduce;
-  const Sample first{nanos_of(rollup.times.first), rollup.first};
-  const Sample last{nanos_of(rollup.times.last), rollup.last};
-  Sample sample = reduce == Reduce::last ? last : first;
-  const double extreme = reduce == Reduce::min ? rollup.totals.min : rollup.totals.max;
-  if ((reduce == Reduce::min || reduce == Reduce::max) && extreme != first.value.number()) {
-    sample.value = first.value.kind == Type::boolean
-                       ? Datum::of_boolean(extreme != 0)
-                       : reduce_totals(reduce, rollup.totals, track.type);
-    if (plan.keeps_times()) {
-      selection_.session.context.read_set.warn(
-          Warning::Code::approximate,
-          "Retention has left only hourly rollups, so the time may be up to an hour early for the "
-          "extreme of",
-          track.call.input.text);
-    }
+// ---- expired hours ----
+
+// Feeds the tracks with the rollups of a batch, and with its readings between them.
+Result<void> Pass::add_expired(std::span<const series::Rollup> rollups) {
+  std::vector<ExpiredHour> hours = hours_of(rollups);
+  for (ExpiredHour& hour : hours) {
+    DUNLIN_ASSIGN(hour.tags, tags_of(hour.series));
+    DUNLIN_TRY(selection_.add_hourly(micros_of(hour.time)));
   }
-  Reducer& reducer = reducer_for(track, sample);
-  reduce == Reduce::stddev ? reducer.merge(rollup.moments()) : reducer.add(sample);
+  const bool by_fields = condition_ && condition_->contains(Expr::Kind::field);
+  if (tracks_.empty()) {
+    DUNLIN_ASSIGN(readings_, with_points(hours, StandIn::mean));
+  }
+  for (Track* const track : tracks_) {
+    if (track->call.reduce != Reduce::none) continue;
+    const Step::Kind step = track->call.steps[0].kind;
+    const bool sums = step == Step::Kind::cumulative_sum;
+    if (step == Step::Kind::elapsed || (sums && by_fields)) {
+      DUNLIN_TRY(selection_.add_unknown(*track, hours[0].time));
+      DUNLIN_TRY(add_readings(*track, readings_));
+      continue;
+    }
+    DUNLIN_ASSIGN(const std::vector<InputRow> rows,
+                  with_points(hours, sums                                 ? StandIn::sum
+                                     : step == Step::Kind::moving_average ? StandIn::mean
+                                                                          : StandIn::first));
+    DUNLIN_TRY(add_readings(*track, rows));
+  }
+  for (std::size_t i = 0; by_fields && i < hours.size(); ++i)
+    select_runs(*condition_, slots_.fields, selection_.session.expired, hours[i]);
+  if (mode_ == Mode::newest_first) std::ranges::reverse(hours);
+  for (Track* const track : tracks_) {
+    if (track->call.reduce != Reduce::none) DUNLIN_TRY(add_hours(*track, hours));
+  }
+  return selection_.check_limits();
 }
 
-void Pass::add_rollups(Track& track, std::span<const series::Rollup> rollups) {
-  if (rollups.empty()) return;
-  const bool usable = takes_rollups(selection_, &track), last = track.call.reduce == Reduce::last;
-  track.any_order |= usable;  // the readings of the batch may come before them
-  std::set<std::pair<std::uint32_t, UtcMicros>> seen;  // for the rule of is_outranked()
-  for (std::size_t i = 0; i < rollups.size(); ++i) {
-    const series::Rollup& each = rollups[last ? rollups.size() - 1 - i : i];
-    if (usable && each.field != track.call.input.slot) continue;
-    const bool outranked =
-        (last || track.call.reduce == Reduce::first) &&
-        !seen.emplace(each.from.series, last ? each.times.last : each.times.first).second;
-    if (!usable || !is_whole(each)) {
-      selection_.session.context.read_set.expired = true;
-    } else if (!outranked) {
-      add_rollup(track, each);
+// Returns the selected readings, and among them the points that stand for some hours. The rows are
+// valid until the next call.
+Result<std::vector<InputRow>> Pass::with_points(std::span<const ExpiredHour> hours,
+                                                StandIn wanted) {
+  series::ReadSet& said = selection_.session.context.read_set;
+  const bool by_fields = condition_ && condition_->contains(Expr::Kind::field);
+  std::vector<InputRow> rows;
+  points_.clear();
+  for (const ExpiredHour& hour : hours) {
+    for (const series::Rollup* const run : hour.runs) said.expired |= run->first.is_null();
+    for (auto& [time, row] : points_of(hour, slots_.fields.columns.size(), wanted)) {
+      const Datum* const fields = points_.emplace_back(std::move(row)).data();
+      if (time <= range_.max &&
+          (!by_fields || holds(*condition_, {selection_.session.expired, fields, hour.tags})))
+        rows.push_back({time, fields, hour.tags, hour.series});
     }
   }
+  said.warn(Warning::Code::approximate,
+            "Retention has left only hourly rollups, so one point stands for the readings of an "
+            "hour in",
+            selection_.scope.name);
+  DUNLIN_TRY(selection_.session.check_time());
+  rows.insert(rows.end(), readings_.begin(), readings_.end());
+  std::ranges::stable_sort(rows, [this](const InputRow& a, const InputRow& b) {
+    return mode_ == Mode::newest_first ? b.time < a.time : a.time < b.time;
+  });
+  return rows;
 }
+
+// The hours come in the order of the pass.
+Result<void> Pass::add_hours(Track& track, std::span<const ExpiredHour> hours) {
+  std::span<const InputRow> rest = readings_;
+  while (!hours.empty()) {
+    const std::int64_t time = hours[0].time;
+    const auto earlier = std::ranges::find_if(rest, [&](const InputRow& row) {
+      return (row.time >= time) != (mode_ == Mode::newest_first);
+    });
+    if (earlier != rest.begin()) DUNLIN_TRY(add_readings(track, {rest.begin(), earlier}));
+    rest = {earlier, rest.end()};
+    const auto later =
+        std::ranges::find_if(hours, [&](const ExpiredHour& hour) { return hour.time != time; });
+    for (auto hour = hours.begin(); hour != later; ++hour) DUNLIN_TRY(add_hour(track, *hour));
+    if (track.call.reduce == Reduce::integral) add_areas(track, {hours.begin(), later});
+    hours = {later, hours.end()};
+  }
+  return add_readings(track, rest);
+}
+
+Result<void> Pass::add_hour(Track& track, const ExpiredHour& hour) {
+  using enum Reduce;
+  const Call& call = track.call;
+  const Reduce reduce = call.reduce;
+  const bool is_end = reduce == first || reduce == last;
+  const std::size_t width = slots_.fields.columns.size();
+  if (selection_.plan.reads_beside || !call.among.empty()) {
+    beside_ = row_of(hour.runs, width,
+                     !is_end          ? StandIn::mean
+                     : reduce == last ? StandIn::last
+                                      : StandIn::first);
+    beside_.insert(beside_.end(), hour.tags, hour.tags + slots_.tags.size());
+  }
+  const auto time_of = [&](const series::Rollup& run) {
+    if (!is_end && selection_.plan.interval > 0) return hour.time;
+    return std::min(nanos_of(reduce == last ? run.times.last : run.times.first), range_.max);
+  };
+  for (const series::Rollup* const run : hour.undecided) {
+    if (!is_input(call, *run)) continue;
+    // An end stays known if another value outranks this null.
+    const Sample unknown{time_of(*run)};
+    if (is_end) reducer_for(track, unknown, hour.time).add(unknown);
+    if (!is_end) DUNLIN_TRY(selection_.add_unknown(track, hour.time));
+  }
+  // Of several values with one time, an end takes the first or the last that was written.
+  const series::Rollup* end = nullptr;
+  Runs runs;
+  for (const series::Rollup* const run : hour.runs) {
+    if (!is_input(call, *run)) continue;
+    if (!serves(*run, reduce)) return selection_.add_unknown(track, hour.time);
+    if (end == nullptr || (reduce == last && run->times.last >= end->times.last)) end = run;
+    if (reduce != integral) runs.push_back(run);
+  }
+  if (is_end && end != nullptr) runs = {end};
+  for (const series::Rollup* const run : runs) {
+    Sample sample{time_of(*run), reduce == last ? run->last : run->first};
+    if (reduce >= min && reduce != percentile && !run->steady) {
+      const Reduce extreme = reduce == min || reduce == bottom ? min : max;
+      sample.value = reduce_totals(extreme, run->totals, track.type);
+      if (run->first.kind == Type::boolean) sample.value = Datum::of_boolean(extreme == max);
+    }
+    if (sample.value.kind == Type::boolean && !call.takes(Type::boolean))
+      sample.value.kind = Type::integer;
+    if (call.input.cast > Cast::tag && !sample.value.is_null()) {
+      sample.value = converted(sample.value, type_of(call.input.cast));
+      if (sample.value.is_null()) continue;
+    }
+    if (selection_.plan.reads_beside || !call.among.empty()) {
+      beside_[run->field] = sample.value;
+      sample.beside = beside_.data();
+    }
+    reducer_for(track, sample, hour.time).merge(sample, *run);
+  }
+  return {};
+}
+
+// Adds the series of one hour to an integral. It draws one line through the values of all series,
+// so its level is their mean.
+void Pass::add_areas(Track& track, std::span<const ExpiredHour> hours) {
+  Runs runs;
+  for (const ExpiredHour& hour : hours) {
+    std::ranges::copy_if(hour.runs, std::back_inserter(runs),
+                         [&](const series::Rollup* run) { return is_input(track.call, *run); });
+  }
+  std::ranges::stable_sort(runs, {}, [](const series::Rollup* run) { return run->times.first; });
+  const std::optional<series::Rollup> all = pooled(runs);
+  if (all) runs = {&*all};
+  for (const series::Rollup* const run : runs) {
+    const Sample first{nanos_of(run->times.first), run->first};
+    reducer_for(track, first, hours[0].time).merge(first, *run);
+  }
+}
+
+// ---- readings ----
 
 Result<void> Pass::select_readings(const series::Batch& batch) {
   const bool by_fields = condition_ && condition_->contains(Expr::Kind::field);
@@ -364,14 +575,7 @@ Result<void> Pass::select_readings(const series::Batch& batch) {
         static_cast<std::int64_t>(static_cast<std::uint64_t>(batch.times[row]) * 1000 +
                                   static_cast<std::uint64_t>(from.nanos));
     if (with_tags && (row == 0 || from.series != batch.from[row - 1].series)) {
-      const auto [known, fresh] = series_.try_emplace(from.series);
-      if (fresh) {
-        const series::Series& series = cursor_->series(from.series);
-        DUNLIN_TRY(known->second.tags.read({series.log->node, series.log->name, series.tags},
-                                           *selection_.measurement));
-        known->second.tags.select(slots_.tags, known->second.values);
-      }
-      tags = known->second.values.data();
+      DUNLIN_ASSIGN(tags, tags_of(from.series));
     }
     Datum* const fields = fields_.data() + row * width;
     for (std::size_t i = 0; i < width; ++i) fields[i] = batch.fields[i][row];
@@ -394,7 +598,7 @@ Result<void> Pass::add_readings(Track& track, std::span<const InputRow> readings
     if (is_outranked(readings, reading, track.call)) continue;
     // The hourly rollups also count a boolean among numbers as 0 or 1.
     if (sample.value.kind == Type::boolean && !takes_booleans) sample.value.kind = Type::integer;
-    if (!track.reducer) {
+    if (track.call.reduce == Reduce::none) {
       track.samples.push_back(sample);
       continue;
     }
@@ -404,9 +608,9 @@ Result<void> Pass::add_readings(Track& track, std::span<const InputRow> readings
       sample.beside = beside_.data();
       if (selection_.store.bytes() > kHeldBytesMax) break;
     }
-    reducer_for(track, sample).add(sample);
+    reducer_for(track, sample, sample.time).add(sample);
   }
-  if (!track.reducer) {
+  if (track.call.reduce == Reduce::none) {
     for (Transform& transform : track.transforms) transform.apply(track.samples, known);
   }
   return selection_.check_limits();
@@ -415,10 +619,7 @@ Result<void> Pass::add_readings(Track& track, std::span<const InputRow> readings
 Result<bool> Pass::read_more() {
   readings_.clear();
   if (mode_ == Mode::totals) {
-    for (Track* const track : tracks_) {
-      add_totals(*track);
-      DUNLIN_TRY(selection_.check_limits());
-    }
+    for (Track* const track : tracks_) DUNLIN_TRY(add_totals(*track));
     return false;
   }
   if (mode_ == Mode::latest) add_latest();
@@ -431,10 +632,11 @@ Result<bool> Pass::read_more() {
     return false;
   }
   DUNLIN_TRY(select_readings(*batch));
-  for (Track* const track : tracks_) {
-    add_rollups(*track, batch->rollups);
-    DUNLIN_TRY(add_readings(*track, readings_));
+  if (!batch->rollups.empty()) {
+    DUNLIN_TRY(add_expired(batch->rollups));
+    return true;
   }
+  for (Track* const track : tracks_) DUNLIN_TRY(add_readings(*track, readings_));
   return true;
 }
 

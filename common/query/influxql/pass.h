@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/query/influxql/rollups.h"
 #include "common/query/influxql/subquery.h"
 #include "common/query/influxql/transforms.h"
 
@@ -23,6 +24,7 @@ struct Track {
   };
   std::map<std::int64_t, Parked> parked = {};
   std::size_t parked_bytes = 0;
+  std::set<std::int64_t> unknown = {};  // the starts of the buckets that rollups cannot answer
 
   std::size_t bytes() const;
 };
@@ -35,12 +37,25 @@ struct Selection {
   const Measurement* measurement = nullptr;  // null if the plan reads subqueries
   std::deque<Track> tracks = {};             // one for each call of the plan
   SampleStore store = {};
+  // The expired hours of the current group that have one value in place of several.
+  series::HourlyPoints hourly = {};
 
   // Works like Measurement::bind(). For subqueries, the columns are those of Plan::inputs.
   void bind(Expr& expr, Slots& slots) const;
   Type type_of_column(std::size_t column) const;
   // Returns `too_large` if the tracks hold too much, and `timeout`.
   Result<void> check_limits() const;
+
+  // Returns the nearest outer statement that has functions, or null.
+  const Plan* consumer() const;
+  // Notes that an expired hour gives one value in place of several. Returns an error if this or an
+  // outer statement would add these values up, or count them.
+  Result<void> add_hourly(UtcMicros hour);
+  // Notes that rollups cannot give a track a value at a time. Returns an error if that would make a
+  // total or an outer statement wrong.
+  Result<void> add_unknown(Track& track, std::int64_t time) const;
+  // Returns the start of the bucket of a time; 0 without GROUP BY time().
+  std::int64_t bucket_of(std::int64_t time) const;
 };
 
 // One scan of a measurement or of subqueries, which feeds some tracks group by group. It translates
@@ -79,15 +94,19 @@ class Pass {
   std::unique_ptr<Reducer> make_reducer(const Track& track) const;
   bool allows_any_order() const;
   bool can_end_early() const;
-  void add_totals(Track& track) const;
+  Result<void> add_totals(Track& track) const;
   void add_latest();
   Result<void> select_readings(const series::Batch& batch);
   Result<void> add_readings(Track& track, std::span<const InputRow> readings);
-  void add_rollups(Track& track, std::span<const series::Rollup> rollups);
-  bool is_whole(const series::Rollup& rollup) const;
-  void add_rollup(Track& track, const series::Rollup& rollup);
-  Reducer& reducer_for(Track& track, const Sample& sample) const;
-  void enter_bucket(Track& track, const Sample& sample) const;
+  Result<const Datum*> tags_of(std::uint32_t series);
+  Result<void> add_expired(std::span<const series::Rollup> rollups);
+  Result<std::vector<InputRow>> with_points(std::span<const ExpiredHour> hours, StandIn wanted);
+  Result<void> add_hours(Track& track, std::span<const ExpiredHour> hours);
+  Result<void> add_hour(Track& track, const ExpiredHour& hour);
+  void add_areas(Track& track, std::span<const ExpiredHour> hours);
+  // `time` chooses the bucket.
+  Reducer& reducer_for(Track& track, const Sample& sample, std::int64_t time) const;
+  void enter_bucket(Track& track, const Sample& sample, std::int64_t time) const;
   void finish_bucket(Track& track, const Sample* next) const;
   void finish_track(Track& track) const;
 
@@ -107,6 +126,7 @@ class Pass {
   std::unordered_map<std::uint32_t, KnownSeries> series_;  // by id
   std::vector<InputRow> readings_;
   std::vector<Datum> fields_, beside_;
+  std::deque<std::vector<Datum>> points_;  // the fields of the rows that stand for expired hours
 };
 
 }  // namespace dunlin::influxql

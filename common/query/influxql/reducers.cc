@@ -42,6 +42,7 @@ class OfTotals final : public Reducer {
   explicit OfTotals(const Setting& setting) : reduce_(setting.call.reduce), type_(setting.type) {}
 
   void add(const Sample& sample) override { totals_.add(sample.value); }
+  void merge(const Sample&, const series::Rollup& run) override { totals_.add(run.totals); }
   void finish(const Bucket& bucket, std::vector<Sample>& out) override {
     out.push_back({bucket.start, reduce_totals(reduce_, std::exchange(totals_, {}), type_)});
   }
@@ -58,7 +59,9 @@ class OfNumbers final : public Reducer {
   explicit OfNumbers(std::string_view name) : aggregate_(*query::parse_aggregate(name)) {}
 
   void add(const Sample& sample) override { running_->add(std::array{sample.value.number()}); }
-  void merge(const series::Moments& numbers) override { running_->merge(numbers); }
+  void merge(const Sample& sample, const series::Rollup& run) override {
+    run.single ? add(sample) : void(running_->merge(run.moments()));
+  }
   void finish(const Bucket& bucket, std::vector<Sample>& out) override {
     const Datum value = Datum::of(std::exchange(running_, aggregate_.accumulator())->finish());
     // A bucket with values is never filled, even if its result is null.
@@ -237,16 +240,33 @@ class Integral final : public Reducer {
 
   void add(const Sample& sample) override { move_to(sample.time, sample.value.number()); }
 
+  // A rollup has the area under steps. Straight lines add half a step for each change.
+  void merge(const Sample& first, const series::Rollup& run) override {
+    add(first);
+    hour_end_ = nanos_of(series::whole_hours(run.times).last + 1);
+    if (nanos_of(run.times.last) <= *time_) return;
+    const auto micros = static_cast<double>(run.times.last - run.times.first);
+    const double steps = static_cast<double>(std::max<std::uint64_t>(run.totals.count, 2) - 1);
+    const double level = run.first.number() + run.area / micros +
+                         (run.last.number() - run.first.number()) / 2 / steps;
+    area_ += level * (span_to(nanos_of(run.times.last)) / unit_);
+    time_ = nanos_of(run.times.last);
+    value_ = run.last.number();
+  }
+
   void finish(const Bucket& bucket, std::vector<Sample>& out) override {
-    if (bucket.next != nullptr) {
+    if (bucket.next != nullptr && bucket.next->time > *time_) {
+      const std::int64_t end = std::min(std::max(bucket.end, hour_end_), bucket.next->time);
       const double slope = (bucket.next->value.number() - value_) / span_to(bucket.next->time);
-      move_to(bucket.end, value_ + slope * span_to(bucket.end));
+      move_to(end, value_ + slope * span_to(end));
     }
     // The last bucket has no area if its only value is at its start.
     if (bucket.next != nullptr || time_ != bucket.start || bucket.end == TimeRange::kOpenMax)
       out.push_back({bucket.start, Datum::of_real(area_)});
     area_ = 0;
-    if (bucket.next == nullptr) time_.reset();
+    if (bucket.next != nullptr) return;
+    time_.reset();
+    hour_end_ = TimeRange::kOpenMin;
   }
 
  private:
@@ -255,6 +275,7 @@ class Integral final : public Reducer {
                                static_cast<std::uint64_t>(*time_));
   }
   void move_to(std::int64_t time, double value) {
+    if (time_ && time < *time_) return;  // a rollup has covered this time
     if (time_) area_ += 0.5 * (value + value_) * (span_to(time) / unit_);
     time_ = time;
     value_ = value;
@@ -262,6 +283,7 @@ class Integral final : public Reducer {
 
   const double unit_;
   std::optional<std::int64_t> time_;
+  std::int64_t hour_end_ = TimeRange::kOpenMin;  // a bucket has all of its last expired hour
   double value_ = 0, area_ = 0;
 };
 

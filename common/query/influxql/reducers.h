@@ -4,6 +4,7 @@
 #include <unordered_set>
 
 #include "common/query/influxql/plan.h"
+#include "common/series/batch.h"
 
 namespace dunlin::influxql {
 
@@ -54,7 +55,8 @@ class Reducer {
   // Takes a value of a type that the call takes. It is valid only during this call. Values come by
   // rising time, or in any order for a function that does not depend on it.
   virtual void add(const Sample& sample) = 0;
-  virtual void merge(const series::Moments& /*numbers*/) {}  // only for stddev()
+  // Takes deleted readings. `sample` is the one that a selector would choose, or the first.
+  virtual void merge(const Sample& sample, const series::Rollup& /*run*/) { add(sample); }
   // Appends the results of a bucket that has values, and begins the next one. Selectors give the
   // times of their readings, and the other functions the start of the bucket.
   virtual void finish(const Bucket& bucket, std::vector<Sample>& out) = 0;

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <cmath>
 
 #include "common/formats/text.h"
 #include "common/query/influxql/pass.h"
@@ -173,8 +174,10 @@ class Selector final : public ResultCursor {
     rows_ = 0;
     group_done_ = false;
     selection_.store.clear();
+    selection_.hourly = {};
     for (Track& track : selection_.tracks) {
       track.samples.clear();
+      track.unknown.clear();
       track.transforms = std::vector<Transform>(track.call.steps.begin(), track.call.steps.end());
     }
     values_.assign(selection_.tracks.size(), {});
@@ -205,11 +208,16 @@ class Selector final : public ResultCursor {
   // Fills the empty buckets of a track, puts it into the statement's order, and transforms it.
   Result<void> complete(Track& track) {
     const Reduce reduce = track.call.reduce;
-    if (reduce == Reduce::none || track.samples.empty()) return {};
+    if (reduce == Reduce::none) return {};
+    for (const Sample& each : track.samples) {
+      if (each.value.is_null()) DUNLIN_TRY(selection_.add_unknown(track, each.time));
+    }
     const bool fills = plan_.interval > 0 && statement_.fill != Fill::none &&
                        reduce != Reduce::distinct && reduce != Reduce::integral &&
                        reduce < Reduce::top;
-    if (fills) DUNLIN_TRY(add_empty_buckets(track.samples, plan_.buckets, track.range));
+    if (fills && !track.samples.empty())
+      DUNLIN_TRY(add_empty_buckets(track.samples, plan_.buckets, track.range));
+    drop_expired_buckets(track);
     if (statement_.descending) std::ranges::reverse(track.samples);
     if (fills) {
       const bool counts = reduce == Reduce::count || reduce == Reduce::count_distinct;
@@ -219,7 +227,29 @@ class Selector final : public ResultCursor {
                        : number_for(track.call.reduced_type(track.type)));
     }
     for (Transform& transform : track.transforms) transform.apply(track.samples);
+    if (fills || plan_.calls.size() > 1) add_unknown_buckets(track);
     return selection_.check_limits();
+  }
+
+  // Removes the buckets that rollups cannot answer, and the empty ones within expired hours.
+  void drop_expired_buckets(Track& track) const {
+    if (track.unknown.empty() && selection_.hourly.empty()) return;
+    const UtcMicros from = micros_of(track.range.min);
+    std::erase_if(track.samples, [&](const Sample& each) {
+      return track.unknown.contains(selection_.bucket_of(each.time)) ||
+             (each.value.is_null() &&
+              selection_.hourly.covers(plan_.buckets.bucket_at(micros_of(each.time)), from));
+    });
+  }
+
+  // Shows the buckets that rollups cannot answer as null, whatever the fill.
+  void add_unknown_buckets(Track& track) const {
+    if (track.unknown.empty()) return;
+    const std::int64_t whole = track.range.min == TimeRange::kOpenMin ? 0 : track.range.min;
+    for (const std::int64_t start : track.unknown)
+      track.samples.push_back({plan_.interval > 0 ? start : whole, Datum::of_real(std::nan(""))});
+    std::ranges::stable_sort(track.samples, {}, &Sample::time);
+    if (statement_.descending) std::ranges::reverse(track.samples);
   }
 
   // Applies fill() to the missing fields of a plain row.

@@ -4,6 +4,8 @@
 
 namespace dunlin::influxql {
 
+struct Selection;
+
 // What a SELECT inherits from the statement that reads its rows.
 struct Scope {
   std::string name = {};  // the measurement; rows of different names never meet
@@ -13,7 +15,8 @@ struct Scope {
   // The tags of a label. Those of outer statements come first, so that the series which an outer
   // statement joins follow each other.
   std::vector<std::string> keys = {};
-  bool reversed = false;  // the labels come in falling order
+  bool reversed = false;       // the labels come in falling order
+  Selection* outer = nullptr;  // null for the outermost statement
 
   void add_key(const std::string& key);
   Tags tags_of(std::string_view label) const;

@@ -67,16 +67,14 @@ class ValueWindow {
     batch.in_order(
         [&](std::size_t begin, std::size_t end) {
           for (std::size_t row = begin; row < end; ++row) {
-            if (batch.fields[0].has(row)) add(batch.times[row], batch.fields[0][row]);
+            if (batch.fields[0].has(row))
+              add(batch.times[row], batch.fields[0][row], batch.times[row]);
           }
         },
         [&](const Rollup& rollup) {
-          // Within an earlier rollup, the values stay unknown until this one ends too.
-          if (!changes.empty() && rollup.times.first < changes.back().first &&
-              rollup.times.last >= changes.back().first)
-            changes.back().second = {};
-          if (!rollup.single) add(rollup.times.first, {});
-          add(rollup.times.last, rollup.last);
+          // The first value stands for those that retention has deleted.
+          if (!rollup.single) add(rollup.times.first, rollup.first, rollup.times.last);
+          add(rollup.times.last, rollup.last, rollup.times.last);
         });
     if (bytes > known &&
         std::exchange(series_, batch.series).value_or(batch.series) != batch.series) {
@@ -89,15 +87,21 @@ class ValueWindow {
   }
 
   static constexpr std::size_t kBytesMax = 16 << 20;
-  std::vector<std::pair<UtcMicros, Value>> changes;  // by time; NULL for deleted values
+  struct Change {
+    UtcMicros time;
+    UtcMicros seen;  // `hold` counts from here
+    Value value;     // NULL if it is deleted
+  };
+  std::vector<Change> changes;  // by time
   std::size_t bytes = 256;
   UtcMicros first = 0, last = 0;
 
  private:
-  void add(UtcMicros time, const Datum& value) {
+  void add(UtcMicros time, const Datum& value, UtcMicros seen) {
     bytes += sizeof changes[0] + value.size;
     // A value among deleted ones may have been followed by one of these.
-    if (changes.empty() || time >= changes.back().first) changes.emplace_back(time, value.value());
+    if (changes.empty() || time >= changes.back().time)
+      changes.push_back({time, seen, value.value()});
   }
 
   std::optional<std::uint32_t> series_;
@@ -126,11 +130,10 @@ class ValueCache {
       window = source.windows.insert_or_assign(last, std::move(loaded)).first;
     }
     const auto& changes = window->second.changes;
-    const auto after =
-        std::ranges::upper_bound(changes, time, {}, &std::pair<UtcMicros, Value>::first);
-    if (after == changes.begin() || time - after[-1].first >= source.hold) return Value();
-    if (after[-1].second.index() == 0) context.read_set.expired = true;
-    return after[-1].second;
+    const auto after = std::ranges::upper_bound(changes, time, {}, &ValueWindow::Change::time);
+    if (after == changes.begin() || time - after[-1].seen >= source.hold) return Value();
+    if (after[-1].value.index() == 0) context.read_set.expired = true;
+    return after[-1].value;
   }
 
  private:
@@ -249,7 +252,7 @@ class GapFinder {
       : context_(context),
         range_(selector.range()),
         longer_than_(longer_than),
-        cursor_(context, selector, fields,
+        cursor_(context, in_whole_hours(selector), fields,
                 {.order = SeriesCursor::Order::by_series,
                  .early = std::bind_front(&GapFinder::add_batch, this),
                  .accepts = [this](const Rollup& rollup) { return rollup.pause <= longer_than_; },
@@ -272,6 +275,14 @@ class GapFinder {
 
  private:
   static constexpr UtcMicros kNever = ScanFilter::kLowest;
+
+  // A gap may end in an expired hour that the range cuts.
+  static Selector in_whole_hours(Selector selector) {
+    const TimeSpan hours = whole_hours(selector.range());
+    selector.time_min = hours.first;
+    selector.time_max = hours.last;
+    return selector;
+  }
 
   Result<void> add_batch(const Batch& batch) {
     GapLine& gap = next_[batch.series];

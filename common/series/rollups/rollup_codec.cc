@@ -14,6 +14,7 @@ namespace {
 
 constexpr std::size_t kReadingsField = 0xffff;  // its table counts the readings of each hour
 constexpr std::uint8_t kOfWords = 4;            // is added to the Detail of a table
+constexpr std::uint8_t kWithTexts = 7;          // the form of a table of words that has them
 constexpr std::uint8_t kDirectionDecimals = 12;
 constexpr std::size_t kRollupsMax = 1 << 17;
 
@@ -56,7 +57,12 @@ class RollupWriter {
       (ordered_ && each->single ? singles_ : runs_).push_back(each);
       if (ordered_ && each->single) places_.push_back(std::ssize(runs_));
     }
-    out_.push_back(static_cast<std::uint8_t>(static_cast<int>(detail) + (words ? kOfWords : 0)));
+    const bool texts =
+        words && detail == Detail::moments && std::ranges::any_of(all, [](auto* run) {
+          return !run->first.is_null() || !run->last.is_null();
+        });
+    const int form = texts ? kWithTexts : static_cast<int>(detail) + (words ? kOfWords : 0);
+    out_.push_back(static_cast<std::uint8_t>(form));
     append_varint(out_, runs_.size());
     ints(runs_, [](Of run) { return start_of_hour(run.times.first) / kHourMicros; });
     if (detail >= Detail::order) {
@@ -65,6 +71,7 @@ class RollupWriter {
     }
     if (ordered_) write_order(all);
     ints(runs_, [](Of run) { return to_signed(run.totals.count); });
+    if (texts) write_texts();
     if (!words) write_totals();
     if (!words && detail == Detail::moments) write_moments();
     return std::move(out_);
@@ -115,6 +122,26 @@ class RollupWriter {
     reals(runs_, of_all_, &Rollup::resets);
     ints(runs_, &Rollup::pause);
     reals(runs_, of_all_, &Rollup::area);
+  }
+
+  void write_texts() {
+    std::map<std::string_view, std::int64_t> numbers;
+    for (const Rollup* const run : runs_) {
+      for (const Datum& value : {run->first, run->last}) {
+        if (!value.is_null()) numbers[value.text()];
+      }
+    }
+    append_varint(out_, numbers.size());
+    for (std::int64_t count = 0; auto& [text, number] : numbers) {
+      append_sized(out_, as_bytes(text));
+      number = ++count;
+    }
+    const auto number_of = [&](const Datum& value) {
+      return value.is_null() ? 0 : numbers.at(value.text());
+    };
+    ints(runs_, [&](Of run) { return number_of(run.first); });
+    ints(runs_, [&](Of run) { return run.steady ? -1 : number_of(run.last); });
+    ints(runs_, &Rollup::pause);
   }
 
   void write_totals() {
@@ -172,7 +199,8 @@ class RollupReader {
     in_ = PayloadReader(table);
     DUNLIN_ASSIGN(const std::uint8_t form, in_.byte());
     words_ = form >= kOfWords;
-    stored_ = static_cast<Detail>(words_ ? form - kOfWords : form);
+    stored_ =
+        form == kWithTexts ? Detail::moments : static_cast<Detail>(words_ ? form - kOfWords : form);
     if (stored_ > Detail::moments) return invalid();
     if (stored_ < wanted.detail) return false;
     ordered_ = stored_ >= Detail::order && !words_;
@@ -183,6 +211,8 @@ class RollupReader {
     if (ordered_) DUNLIN_TRY(read_ends());
     if (!joins) DUNLIN_TRY(read_totals());
     if (moments) DUNLIN_TRY(read_moments());
+    const bool texts = form == kWithTexts && wanted.detail == Detail::moments;
+    if (texts) DUNLIN_TRY(read_texts());
     if (!joins && stored_ == wanted.detail && !in_.at_end()) return invalid();
     for (std::size_t run = 0, single = 0; run < runs_ || single < singles_;) {
       const std::uint64_t place = single < singles_ ? to_unsigned(place_[single]) : runs_;
@@ -192,12 +222,13 @@ class RollupReader {
         if (is_open_end(time_[single])) return invalid();
         rollup.times = {time_[single], time_[single]};
         rollup.first = rollup.last = datum(value_[single++]);
-        rollup.single = true;
+        rollup.single = rollup.steady = true;
         if (!joins) rollup.totals.add(rollup.first);
         if (moments) rollup.direction = unit_vector(rollup.first.number());
       } else if (joins) {
         run = join(run, static_cast<std::size_t>(place), (*wanted.join)(from_[run]), rollup);
       } else {
+        if (texts) fill_texts(run, rollup);
         fill(run++, moments, rollup);
       }
     }
@@ -289,6 +320,33 @@ class RollupReader {
     return read_reals(rows, across_);
   }
 
+  Result<void> read_texts() {
+    DUNLIN_ASSIGN(const std::uint64_t count, in_.varint());
+    if (count > 2 * runs_) return invalid();
+    texts_.assign(1, {});
+    while (texts_.size() <= count) {
+      DUNLIN_ASSIGN(const ByteView text, read_sized(in_));
+      if (text.size() > kWordBytesMax) return invalid();
+      texts_.push_back(Datum::of_text(as_text(text)));
+    }
+    DUNLIN_TRY(read_columns(runs_, {&first_, &last_, &pause_}));
+    for (std::size_t i = 0; i < runs_; ++i) {
+      const bool steady = last_[i] == -1 && first_[i] > 0;
+      if (to_unsigned(first_[i]) > count || (!steady && to_unsigned(last_[i]) > count))
+        return invalid();
+    }
+    return {};
+  }
+
+  void fill_texts(std::size_t i, Rollup& out) const {
+    out.steady = last_[i] < 0;
+    out.single = out.steady && count_[i] == 1;
+    out.first = texts_[static_cast<std::size_t>(first_[i])];
+    out.last = out.steady ? out.first : texts_[static_cast<std::size_t>(last_[i])];
+    out.pause = pause_[i];
+    out.keep_texts();
+  }
+
   Datum datum(std::int64_t cell) const {
     if (kind_ == Datum::Kind::real) return Datum::of_real(loaded_number(cell, of_ends_), of_ends_);
     return kind_ == Datum::Kind::integer ? Datum::of_integer(cell) : Datum::of_boolean(cell != 0);
@@ -332,6 +390,7 @@ class RollupReader {
     join(i, i + 1, 0, out);
     out.pause = pause_[i];
     out.area = area_[i];
+    out.steady = min == max;
     if (!moments) return;
     const auto count = static_cast<double>(totals.count);
     out.squares = squares_[i] / count;
@@ -351,6 +410,7 @@ class RollupReader {
   Ints place_, time_, value_;  // of the single values
   Ints hour_, from_, to_, first_, last_, pause_, count_, min_, max_, sum_, has_direction_;
   Reals resets_, area_, squares_, along_, across_;
+  std::vector<Datum> texts_;  // they point into the table, and the first is null
 };
 
 // Calls `take(field, table)` for the tables up to those of the field `last`.

@@ -15,6 +15,8 @@ enum class Detail : std::uint8_t {
   moments,
 };
 
+inline constexpr std::size_t kWordBytesMax = 255;  // rollups only count longer texts
+
 // Appends the rollups of one field to some `hours`. They must be in the order of time, and each
 // must lie within an hour, and have either only numbers or only words.
 void append_field(Bytes& hours, std::size_t field, std::span<const Rollup> rollups, Detail detail);
@@ -64,9 +66,5 @@ struct RollupBody {
   static Result<RollupBody> decode(ByteView bytes);
   static Result<RollupBody> of_record(ByteView bytes);  // also checks that it has one series
 };
-
-constexpr UtcMicros start_of_hour(UtcMicros time) {
-  return time - (time % kHourMicros + kHourMicros) % kHourMicros;
-}
 
 }  // namespace dunlin::series

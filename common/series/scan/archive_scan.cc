@@ -18,6 +18,9 @@ class ArchiveScan {
   ArchiveScan(SeriesSet& set, const SeriesCursor::Hints& hints, std::vector<Archive> archives);
   Result<void> read(TimeSpan times);
   bool has_failed() const { return failed_; }
+  // Makes read() keep what it finds until release().
+  void hold_back() { held_.emplace(); }
+  Result<void> release();
   // Returns whether some archive has delivered all readings that a gap may stand for.
   Result<bool> fills(const ChunkIndex::FoundGap& found);
 
@@ -46,6 +49,7 @@ class ArchiveScan {
   void take_fuller(Source& source, const std::vector<Archive::Line>& lines, Shares& fullest);
   Result<void> count_own(TimeSpan times, Shares& shares);
   Result<void> deliver(const Key& key, const Share& share);
+  Result<void> deliver(const Rollup& rollup);
   Result<const std::vector<TimeSpan>*> lacking(const Source& source, const NodeId& node);
 
   SeriesSet& set_;
@@ -54,6 +58,7 @@ class ArchiveScan {
   std::vector<Source> sources_;
   Archive::Question question_;
   std::map<std::pair<const Source*, NodeId>, std::vector<TimeSpan>> lacking_;
+  std::optional<std::vector<Rollup>> held_;
   int splits_left_ = 32;
   bool failed_ = false;
 };
@@ -143,7 +148,7 @@ Result<void> ArchiveScan::count_own(TimeSpan times, Shares& shares) {
         batch.fields[i].add_to(totals_of(id, i, bucket), begin, end);
     }
     for (const Rollup& each : batch.rollups) {
-      const TimeSpan bucket = hints_.buckets->at(std::max(each.times.first, times.first));
+      const TimeSpan bucket = hints_.buckets->at(std::max(each.time(), times.first));
       totals_of(batch.series, each.field, bucket).add(each.totals);
     }
     return {};
@@ -177,10 +182,21 @@ Result<void> ArchiveScan::deliver(const Key& key, const Share& share) {
   } else {
     rollup.totals.sum.add(sum);
   }
+  if (!held_) return deliver(rollup);
+  held_->push_back(rollup);
+  return {};
+}
+
+Result<void> ArchiveScan::deliver(const Rollup& rollup) {
   Batch batch = set_.new_batch();
-  batch.series = series->id;
+  batch.series = rollup.from.series;
   batch.rollups.push_back(rollup);
   return hints_.early(batch);
+}
+
+Result<void> ArchiveScan::release() {
+  for (const Rollup& each : *held_) DUNLIN_TRY(deliver(each));
+  return {};
 }
 
 Result<void> ArchiveScan::read(TimeSpan times) {
@@ -263,50 +279,71 @@ Result<TimeSpan> times_before_history(storage::Connection& db) {
   return TimeSpan{-kTimeLimit, first.empty() ? utc_now() : first[0].arrived_utc};
 }
 
+// Returns the times of the range for which archives may have more than the node.
+TimeSpan times_to_ask(TimeSpan range, TimeSpan before, std::span<const ChunkIndex::FoundGap> gaps) {
+  TimeSpan times;
+  times.extend(before.intersection(range));
+  for (const ChunkIndex::FoundGap& each : gaps) times.extend(each.gap.times.intersection(range));
+  return times;
+}
+
 }  // namespace
 
-Result<void> read_archives(SeriesSet& set, const SeriesCursor::Hints& hints,
+Result<void> read_archives(SeriesSet& set, const SeriesCursor::Hints& given,
                            std::vector<ChunkIndex::FoundGap>& gaps) {
   Snapshot& context = set.context();
   if (context.archives == nullptr || set.width() == 0) return {};
   const std::string& stream = set.fields().stream->declared;
   Archives archives = *context.archives;
   std::erase_if(archives, [&stream](const Archive& each) { return !each.takes(stream); });
+  if (archives.empty()) return {};
   const TimeSpan range = set.selector().range().intersection({-kTimeLimit, kTimeLimit});
   TimeSpan before;
   if (std::ranges::any_of(archives, [](const Archive& each) { return each.is_older(); })) {
     DUNLIN_ASSIGN(before, times_before_history(*context.db));
   }
-  TimeSpan times = before.intersection(range);
-  if (times.empty()) times = {};
-  for (const ChunkIndex::FoundGap& each : gaps) times.extend(each.gap.times.intersection(range));
-  if (archives.empty() || times.empty()) return {};
-
-  bool answered = hints.buckets.has_value();
+  bool answered = given.buckets.has_value();
   for (std::size_t i = 0; i < set.width(); ++i) {
     if (set.fields().column(i).type == "TEXT" || set.fields().stored.contains(i)) answered = false;
   }
-  if (!answered) {
+  // Where buckets cut hours, archives are more exact than rollups, but the two do not add up. So
+  // archives answer only if they have all that the rollups have.
+  SeriesCursor::Hints hints = given;
+  const bool finer = hints.expired && hints.buckets && hints.buckets->step % kHourMicros != 0;
+  std::vector<ChunkIndex::FoundGap> asked = gaps;
+  if (finer) {
+    set.index().use_rollups(hints.expired = false);
+    DUNLIN_ASSIGN(asked, set.gaps(range));
+    set.index().use_rollups(true);
+  }
+  if (!answered && !times_to_ask(range, before, gaps).empty()) {
     context.read_set.warn(
         Warning::Code::incomplete,
         "A sink may have older readings, but answers only count, mean, min, max and sum of the "
         "numbers in",
         stream);
   }
-  if (hints.buckets) {
-    if (hints.expired) {
-      const auto hour_of = [](UtcMicros time) {
-        return time - (time % kHourMicros + kHourMicros) % kHourMicros;
-      };
-      times = range.intersection({hour_of(times.first), hour_of(times.last) + kHourMicros - 1});
-    }
+  const TimeSpan times = times_to_ask(range, before, asked);
+  if (hints.buckets && !times.empty()) {
     ArchiveScan scan(set, hints, std::move(archives));
-    DUNLIN_TRY(scan.read(times));
-    for (ChunkIndex::FoundGap& each : std::exchange(gaps, {})) {
+    if (finer) scan.hold_back();
+    ReadSet unasked = context.read_set;
+    DUNLIN_TRY(scan.read(hints.expired ? range.intersection(whole_hours(times)) : times));
+    bool replaces = true;  // the rollups
+    for (ChunkIndex::FoundGap& each : std::exchange(asked, {})) {
       DUNLIN_ASSIGN(const bool filled, answered ? scan.fills(each) : false);
-      if (!filled) gaps.push_back(std::move(each));
+      replaces = replaces && (filled || !each.gap.rolled_up);
+      if (!filled) asked.push_back(std::move(each));
     }
-    answered = answered && !scan.has_failed();
+    const bool used = !finer || replaces;
+    if (used) gaps = std::move(asked);
+    // Where the rollups leave no gap, the failure of an archive costs nothing.
+    if (!used && times_to_ask(range, before, gaps).empty()) context.read_set = std::move(unasked);
+    if (used && finer) {
+      set.index().use_rollups(false);
+      DUNLIN_TRY(scan.release());
+    }
+    answered = answered && used && !scan.has_failed();
   }
   if (!answered && before.overlaps(range))
     context.read_set.add_gap({.times = before, .reason = storage::Gap::Reason::missing}, stream,

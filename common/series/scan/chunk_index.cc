@@ -71,6 +71,12 @@ Result<void> ChunkIndex::start(ScanFilter filter) {
   return catalog.has_history() ? find_heads() : Result<void>();
 }
 
+// Retention writes a gap with each record of rollups.
+bool ChunkIndex::may_find_rollups() const {
+  return filter_.rollups && snapshot_->catalog->has_history() &&
+         (!snapshot_->cache || snapshot_->cache->has_gaps);
+}
+
 ChunkIndex::Log* ChunkIndex::find(std::int64_t log) {
   const auto found =
       std::ranges::lower_bound(by_id_, log, {}, &decltype(by_id_)::value_type::first);
@@ -147,7 +153,9 @@ Result<void> ChunkIndex::offer(const SeriesInfo& info, const TakeStored& take) {
   if (!filter_.wanted.stream)
     shape = snapshot_->catalog->find(info.key.node, info.key.stream).second;
   if (log == nullptr || shape == nullptr) return {};
-  if (info.time_max < filter_.time_min && info.key.tags != storage::SeriesKey::kUntimed) return {};
+  // An expired reading on the full hour counts just after it.
+  const UtcMicros newest = saturating_add(info.time_max, filter_.rollups ? 1 : 0);
+  if (newest < filter_.time_min && info.key.tags != storage::SeriesKey::kUntimed) return {};
   DUNLIN_ASSIGN(StoredSeries series, resolver_->series(info, *log, *shape));
   const auto least = filter_.rollups ? SeriesInfo::Content::rollups : SeriesInfo::Content::readings;
   if (info.content < least && info.dirty.empty() && info.stamp == series.stamp()) return {};

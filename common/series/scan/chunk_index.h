@@ -59,6 +59,8 @@ class ChunkIndex {
   const ScanFilter& filter() const { return filter_; }
   TimeSpan times() const { return {filter_.time_min, filter_.time_max}; }
   void merge_points() { resolver_->allow_replaced_points(filter_.as_written = false); }
+  void use_rollups(bool used) { filter_.rollups = used; }
+  bool may_find_rollups() const;
   std::vector<Log>& logs() { return logs_; }  // in the catalog's order
   Log* find(std::int64_t log);                // by row id; null if the filter excludes the log
   // Returns the entries that history has. They do not count in a head segment.

@@ -10,7 +10,8 @@ Result<bool> add_accepted_rollups(SeriesSet& set, const SeriesChunk& source, boo
   const bool used =
       !source.has_readings() || std::all_of(out.begin() + known, out.end(), std::cref(accepts));
   const auto is_unused = [used, range = set.selector().range()](const Rollup& rollup) {
-    return !used || !range.overlaps(rollup.times);
+    return !used ||
+           !(rollup.expired ? range.contains(rollup.time()) : range.overlaps(rollup.times));
   };
   out.erase(std::remove_if(out.begin() + known, out.end(), is_unused), out.end());
   return used;
@@ -246,7 +247,7 @@ Result<bool> Merger::next(Batch& out) {
     out.keep(sorted_rows(out));
   // A rollup belongs to the batch in which it begins.
   std::erase_if(out.rollups, [&](const Rollup& rollup) {
-    return !keys.contains(std::max(flip(rollup.times).first, all_keys_.first));
+    return !keys.contains(std::max(key_of(rollup.time()), all_keys_.first));
   });
   if (!std::ranges::is_sorted(out.rollups, {}, &Rollup::order))
     std::ranges::stable_sort(out.rollups, {}, &Rollup::order);

@@ -7,8 +7,8 @@ namespace dunlin::series {
 // Says whether a rollup is as good as its readings. It also gets those outside the range.
 using AcceptRollup = std::function<bool(const Rollup&)>;
 
-// Appends the rollups of a chunk that overlap the range, if `accepts` takes all of them, or if the
-// chunk has no readings any more. Returns whether it did.
+// Appends the rollups of a chunk that belong to the range, if `accepts` takes all of them, or if
+// the chunk has no readings any more. Returns whether it did.
 Result<bool> add_accepted_rollups(SeriesSet& set, const SeriesChunk& source, bool ordered,
                                   const AcceptRollup& accepts, std::vector<Rollup>& out);
 

@@ -118,19 +118,19 @@ Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
   DUNLIN_TRY(set_.read_rollups(source, true, batch_.rollups));
   for (const Rollup& rollup : batch_.rollups) {
     UtcMicros time = newest_ ? rollup.times.last : rollup.times.first;
-    Datum value = newest_ ? rollup.last : rollup.first;
-    if (set_.seeks_latest() && time > times_.last && times_.overlaps(rollup.times)) {
-      time = times_.last;
-      value = {};
-    }
-    if (!times_.contains(time)) continue;
+    const Datum value = newest_ ? rollup.last : rollup.first;
+    if (newest_ ? rollup.time() > times_.last || time < times_.first
+                : rollup.time() < times_.first || time > times_.last)
+      continue;
+    if (set_.seeks_latest()) time = std::min(time, times_.last);
     DUNLIN_TRY(offer(*source.series, rollup.field,
                      {{time, rollup.from, value.value()},
                       source.chunk.shape,
                       source.chunk.info.id,
                       value.decimals,
                       rollup.single,
-                      rollup.resets < 0}));
+                      rollup.resets < 0,
+                      true}));
   }
   batch_.clear();
   return {};
@@ -227,6 +227,7 @@ void NearestValues::add_rollups(const Series& series, std::vector<Rollup>& out) 
     out.push_back({.field = field,
                    .times = {near.time, near.time},
                    .from = near.from,
+                   .expired = near.expired,
                    .first = value,
                    .last = value,
                    .single = near.single,

@@ -11,6 +11,7 @@ struct NearValue : Point {
   std::uint8_t decimals = kNoDecimals;
   bool single = true;      // false for an end of a rollup of several values
   bool irregular = false;  // the increase within that rollup is unknown
+  bool expired = false;    // it comes from a rollup
 };
 
 // Finds the few newest or oldest values of each field of each series within some times. These are

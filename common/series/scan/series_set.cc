@@ -36,6 +36,11 @@ TimeSpan times_of(const SegmentRows::Part& part, std::size_t begin, std::size_t 
   return found;
 }
 
+// Covers the expired times that count in a range.
+TimeSpan counting_in(TimeSpan range) {
+  return range.empty() ? range : TimeSpan{saturating_add(range.first, -1), whole_hours(range).last};
+}
+
 }  // namespace
 
 void ChosenFields::show_all_as_stored() {
@@ -448,10 +453,12 @@ Result<bool> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, s
   const bool texts = !numeric && (chunk.shape->fields[field].type == FieldType::text ||
                                   fields_.stored.contains(chosen));
   for (Rollup& each : std::span(out).subspan(known)) {
-    each.times = each.times.intersection(source.times());
+    each.times = each.times.intersection(chunk.times());
     if (each.times.empty()) return false;
-    if (texts) each.first = each.last = {};
-    if (texts) each.single = false;
+    if (!texts || each.first.kind == Datum::Kind::text || each.last.kind == Datum::Kind::text)
+      continue;
+    each.first = each.last = {};
+    each.single = each.steady = false;
   }
   source.series->with_values |= bit;
   if (!options_.latest &&
@@ -496,7 +503,9 @@ void SeriesSet::note_words(const Series& series) {
 SeriesChunks::SeriesChunks(SeriesSet& set, std::span<Series* const> series, Options options)
     : set_(set),
       options_(std::move(options)),
-      queue_(set.index(), {options_.times, options_.newest_first, options_.interleaved}) {
+      expired_(set.index().may_find_rollups()),
+      queue_(set.index(), {expired_ ? counting_in(options_.times) : options_.times,
+                           options_.newest_first, options_.interleaved}) {
   for (const Series* const each : series) {
     for (const Series::Indexed& indexed : each->indexed) {
       if (indexed.needed_from < ScanFilter::kHighest)
@@ -514,7 +523,10 @@ Result<bool> SeriesChunks::pop(std::vector<SeriesChunk>& out) {
   DUNLIN_TRY(set_.context().check_time());
   Series& series = set_.series()[queue_.owner()];
   DUNLIN_TRY(queue_.pop(chunks_));
-  for (Chunk& chunk : chunks_) out.push_back({&series, std::move(chunk), options_.rollups});
+  for (Chunk& chunk : chunks_) {
+    if (!chunk.has_readings() || chunk.times().overlaps(options_.times))
+      out.push_back({&series, std::move(chunk), options_.rollups});
+  }
   return true;
 }
 

@@ -50,7 +50,8 @@ struct SeriesChunk {
   Chunk chunk;
   bool rollups;  // whether they may stand for readings that still exist
 
-  TimeSpan times() const { return chunk.times(); }
+  // Covers the times at which its readings or rollups count.
+  TimeSpan times() const { return has_readings() ? chunk.times() : whole_hours(chunk.times()); }
   bool has_readings() const { return chunk.has_readings(); }
 };
 
@@ -203,7 +204,8 @@ class SeriesChunks {
 
   // Returns times that cover the next chunks, or nothing at the end.
   std::optional<TimeSpan> peek() const {
-    return queue_.empty() ? std::nullopt : std::optional(queue_.times());
+    if (queue_.empty()) return std::nullopt;
+    return expired_ ? whole_hours(queue_.times()) : queue_.times();
   }
   // Replaces `out` with the next chunks, which are of one series. Returns false at the end.
   Result<bool> pop(std::vector<SeriesChunk>& out);
@@ -211,6 +213,7 @@ class SeriesChunks {
  private:
   SeriesSet& set_;
   const Options options_;
+  const bool expired_;  // some chunks may have only rollups
   ChunkQueue queue_;
   std::vector<Chunk> chunks_;
 };

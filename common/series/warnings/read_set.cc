@@ -89,14 +89,15 @@ Warnings ReadSet::warnings() const {
     add(withheld.lacking.empty() ? Code::approximate : Code::incomplete, withheld.note());
   bool explained = false;
   for (const auto& [kind, lack] : gaps) {
-    add(Code::incomplete, sentence_of(kind.first, lack) +
-                              (kind.second ? " Buckets of whole hours reach further back." : ""));
+    add(Code::incomplete,
+        sentence_of(kind.first, lack) +
+            (kind.second ? " Aggregates such as the mean reach further back." : ""));
     explained = explained || storage::Gap{.reason = kind.first}.is_retention();
   }
   if (expired && !explained) {
     add(Code::incomplete,
-        "Retention has deleted older readings, so the answer may lack some. Their rollups serve "
-        "only whole hours, and not every aggregate.");
+        "Retention has deleted older readings, so the answer may lack some. Their hourly rollups "
+        "cannot answer this question.");
   }
   std::set<std::string> mixed;
   for (const auto& [field, units] : units_) {

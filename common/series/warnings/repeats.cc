@@ -102,7 +102,8 @@ Result<std::map<std::string, TimeSpan>> find_twins(Snapshot& context, const Sele
         spans[batch.series_at(row)].extend({batch.times[row], batch.times[row]});
     }
     for (const Rollup& each : batch.rollups) {
-      if (range.overlaps(each.times)) spans[batch.series].extend(range.intersection(each.times));
+      spans[batch.series].extend(
+          range.intersection({each.time(), std::max(each.time(), each.times.last)}));
     }
     return {};
   };
@@ -143,7 +144,7 @@ Result<bool> share_a_point(Snapshot& context, Selector selector, const ChosenFie
       if (batch == nullptr) break;
       if ((compared += batch->size()) > kComparedMax) return true;
       for (const Rollup& each : batch->rollups) {
-        if (twin->second.overlaps(each.times)) return true;
+        if (twin->second.overlaps(whole_hours(each.times))) return true;
       }
       for (std::size_t row = 1; row < batch->size(); ++row) {
         const Provenance &a = batch->from[row - 1], &b = batch->from[row];

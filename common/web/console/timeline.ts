@@ -22,8 +22,9 @@ function spansOf(points: Point[], bucket: number, label: (state: string) => stri
       parts.unshift([last[0], last[1] / 2]);
     } else parts.sort((a, b) => goesOn(b) - goesOn(a));
     // The first state of a series begins within its bucket, and the newest one ends there.
+    // After retention, a short bucket has the states of its whole hour.
     const length = parts.reduce((sum, [, seconds]) => sum + seconds * 1000, 0);
-    let from = !previous && points.length > 1 ? time + bucket - length : time;
+    let from = !previous && points.length > 1 ? time + Math.max(0, bucket - length) : time;
     for (const [value, seconds] of parts) {
       const to = from + seconds * 1000, state = label(value);
       const open = spans[spans.length - 1];

@@ -260,15 +260,20 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
     const bool whole = length == "all" && question.fill.empty();
     const bool by_room = question.aggregate != "last" && below(3) == 0;
     std::vector<std::string> options{question.aggregate};
-    if (!whole) options.push_back(pick({"UTC", "Europe/Berlin", "Europe/Berlin", "Asia/Kolkata"}));
+    // After retention, ask_parts() tests the edges that cut hours, and tests/queries their values.
+    const char* const cutting = expired_ ? "UTC" : "Asia/Kolkata";
+    if (!whole) options.push_back(pick({"UTC", "Europe/Berlin", "Europe/Berlin", cutting}));
     if (!question.fill.empty()) options.push_back(question.fill);
-    if (question.takes_hold && below(2) == 0) options.push_back(pick({"hold=5m", "hold=2h"}));
+    if (question.takes_hold && below(2) == 0)
+      options.push_back(pick({expired_ ? "hold=1h" : "hold=5m", "hold=2h"}));
     if (by_room) options.emplace_back("by=room");
     SeriesRequest request;
     const std::string bucket = length == "all" && !whole ? "3h" : length;
     ASSERT_TRUE(read_arguments(whole ? "" : bucket, options, request).ok());
-    const UtcMicros from = kBegin - kDayMicros / 2 + below(clock_ - kBegin);
-    const UtcMicros to = from + 1 + below(clock_ + kDayMicros / 2 - from);
+    UtcMicros from = kBegin - kDayMicros / 2 + below(clock_ - kBegin);
+    UtcMicros to = from + 1 + below(clock_ + kDayMicros / 2 - from);
+    if (expired_)
+      std::tie(from, to) = std::pair(start_of_hour(from), start_of_hour(to) + kHourMicros);
 
     std::string sql =
         "SELECT time, ifnull(node, '') || room, " + question.field + " FROM meter('" + bucket + "'";
@@ -280,8 +285,7 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
       got[{whole ? from : std::get<std::int64_t>(row[0]), std::get<std::string>(row[1])}] =
           number_or_nothing(row[2]);
     }
-    const bool outlives = !whole && request.has_whole_hours(from) && request.hold == 0 &&
-                          question.field != "state" && question.aggregate != "percentile(90)";
+    const bool outlives = question.field != "state" && question.aggregate != "percentile(90)";
     for (const auto& [key, group] : groups_of(question.field, by_room)) {
       PlainBucket in{from, to, request.hold > 0 ? request.hold : 1000 * kDayMicros,
                      question.fill == "linear"};
@@ -298,6 +302,27 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
     EXPECT_THAT(got, testing::IsEmpty());
   }
 
+  // However buckets and ranges cut the hours, their parts must add up to the whole.
+  void ask_parts() {
+    const UtcMicros end = start_of_hour(clock_) + kDayMicros,
+                    middle = kBegin + below(clock_ - kBegin);
+    for (const auto& [field, aggregate] :
+         {std::pair("energy", "increase"), {"power", "integral"}, {"power", "sum"}}) {
+      const auto sum = [&, of = std::string(field), name = std::string(aggregate)](
+                           const std::string& buckets, UtcMicros from, UtcMicros to) {
+        const std::string sql = "SELECT total(" + of + ") FROM meter(" + buckets + ", '" + name +
+                                "') WHERE time >= " + std::to_string(from) + " AND time < " +
+                                std::to_string(to);
+        return number_or_nothing(rows_of(sql).at(0)[0]).value_or(0);
+      };
+      SCOPED_TRACE(std::string(aggregate) + " cut at " + std::to_string(middle));
+      const UtcMicros begin = kBegin - 2 * kDayMicros;
+      const double whole = sum("'all'", begin, end);
+      expect_value(sum("'all'", begin, middle) + sum("'all'", middle, end), whole, false);
+      expect_value(sum("'30m'", begin, middle) + sum("'30m'", middle, end), whole, false);
+    }
+  }
+
   void ask_values_at() {
     const std::string node = origins_[0].node();
     const PlainSeries all = groups_of("power", false)[node + "hall"].at(0);
@@ -305,8 +330,12 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
          rows_of("SELECT time, value_at('meter', 'power', time, 'room=hall', 'node=" + node +
                  "', 'hold=1h') FROM meter WHERE room = 'shed' AND state = '1'")) {
       const UtcMicros time = std::get<std::int64_t>(row[0]);
-      expect_value(number_or_nothing(row[1]), plain_fill(all, {time + 1, 0, kHourMicros + 1}),
-                   expired_);
+      const std::optional<double> got = number_or_nothing(row[1]);
+      const auto is_of_the_hour = [&](const PlainValue& each) {
+        return each.time >= start_of_hour(time) && each.time <= time && each.number == got;
+      };
+      if (expired_ && std::ranges::any_of(all, is_of_the_hour)) continue;
+      expect_value(got, plain_fill(all, {time + 1, 0, kHourMicros + 1}), false);
     }
   }
 
@@ -389,6 +418,7 @@ TEST_P(OrderedAggregates, MatchAPlainImplementation) {
   for (UtcMicros time = kBegin; time < clock_; time += below((clock_ - kBegin) / 5)) {
     ASSERT_TRUE(test::roll_up_until(*store_, time).ok());
     ask({"energy", "increase"});
+    ask_parts();
   }
   ASSERT_TRUE(test::roll_up_until(*store_).ok());
   ask_all();

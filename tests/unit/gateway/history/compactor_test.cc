@@ -248,7 +248,7 @@ TEST_F(HistoryTest, AnAnswerSaysThatRetentionHasCutIt) {
   release();
   for (int step = 0; step < 2; ++step) {
     EXPECT_TRUE(is_cut("SELECT t FROM air"));
-    EXPECT_TRUE(is_cut("SELECT t FROM air('5m')"));
+    EXPECT_FALSE(is_cut("SELECT t FROM air('5m')"));
     EXPECT_TRUE(is_cut("SELECT t FROM air ORDER BY time LIMIT 1"));
     EXPECT_TRUE(is_cut("SELECT t FROM air ORDER BY time DESC"));
     EXPECT_FALSE(is_cut("SELECT t FROM air ORDER BY time DESC LIMIT 1"));

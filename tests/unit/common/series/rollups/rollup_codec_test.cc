@@ -5,7 +5,7 @@
 #include "common/base/random.h"
 #include "common/query/series_names.h"
 #include "common/series/rollups/rolled_points.h"
-#include "gateway/history/rollup_builder.h"
+#include "gateway/rollup_builder.h"
 #include "tests/vectors/golden.h"
 
 namespace dunlin::query {
@@ -13,17 +13,27 @@ namespace {
 
 constexpr UtcMicros kValueStep = 60'000'000;
 
-std::vector<gateway::history::TimedValue> each_minute(
-    std::int64_t count, const std::function<Datum(std::int64_t)>& value) {
-  std::vector<gateway::history::TimedValue> values;
+std::vector<gateway::TimedValue> each_minute(std::int64_t count,
+                                             const std::function<Datum(std::int64_t)>& value) {
+  std::vector<gateway::TimedValue> values;
   for (std::int64_t i = 0; i < count; ++i) values.push_back({i * kValueStep, value(i)});
   return values;
 }
 
 // Three hours that rise by 0.1 each minute, with one stray value and one word.
-std::vector<gateway::history::TimedValue> counter_values() {
+std::vector<gateway::TimedValue> counter_values() {
   return each_minute(180, [](std::int64_t i) {
     return i == 70 ? Datum::of_text("off") : Datum::of_decimal(i == 90 ? 0 : 1000 + i, 1);
+  });
+}
+
+// A door opens after 20 minutes. The second hour has too many different words for a state.
+std::vector<gateway::TimedValue> text_values() {
+  return each_minute(120, [](std::int64_t i) {
+    constexpr std::string_view kLetters = "abcdefghijk";
+    return Datum::of_text(i < 20   ? "shut"
+                          : i < 60 ? "open"
+                                   : kLetters.substr(static_cast<std::size_t>(i % 11), 1));
   });
 }
 
@@ -61,11 +71,11 @@ void expect_same_rollups(const std::vector<Rollup>& got, const std::vector<Rollu
 }
 
 TEST(RollupCodec, HasItsGoldenBytes) {
-  const std::vector<Rollup> rollups = gateway::history::roll_up_values(counter_values());
+  std::vector<Rollup> rollups = gateway::roll_up_values(counter_values());
+  rollups[0].first = rollups[0].last = {};  // version 0.3.0 only counted words
   Bytes totals, order;
   append_field(totals, 0, std::vector{rollups[3]}, Detail::totals);
-  append_field(order, 0, gateway::history::roll_up_values(counter_values(), Detail::order),
-               Detail::order);
+  append_field(order, 0, gateway::roll_up_values(counter_values(), Detail::order), Detail::order);
   const RollupBody body{{{"a", {}}, {"b", {5, 9}}}, {{{{"room", "hall"}}, stored_hours(rollups)}}};
   const RolledPoints points{"air", {5, 9}, {{LogId{}, {1, 3}}}};
   storage::ChunkRecord record{};
@@ -78,7 +88,9 @@ TEST(RollupCodec, HasItsGoldenBytes) {
       {{"totals", "the totals of 58 values", totals},
        {"order", "three cached hours", order},
        {"record", "these hours as a record that follows two corrections", body.encode()},
-       {"points", "a record of merged points of a renamed stream, without hours", record.body}});
+       {"points", "a record of merged points of a renamed stream, without hours", record.body},
+       {"texts", "an hour of two states, and an hour of free text",
+        stored_hours(gateway::roll_up_values(text_values()))}});
   EXPECT_EQ(RollupBody::of_record(body.encode())->followed, body.followed);
   EXPECT_EQ(encode_hours(*decode_hours(body.series[0].hours)), body.series[0].hours);
 }
@@ -86,17 +98,33 @@ TEST(RollupCodec, HasItsGoldenBytes) {
 TEST(RollupCodec, EveryKindOfNumberComesBack) {
   Random random(1);
   for (std::size_t round = 0; round < 60; ++round) {
-    const std::vector<Rollup> rollups =
-        gateway::history::roll_up_values(each_minute(200, [&](std::int64_t) {
-          const auto n = static_cast<std::int64_t>(random.below(2000)) - 100;
-          return std::array{Datum::of_boolean(n % 2 == 0),
-                            Datum::of_decimal(n, 2),
-                            Datum::of_integer(n * (std::int64_t{1} << 51) + 1),
-                            Datum::of_integer(n),
-                            Datum::of_real(static_cast<double>(n) / 7),
-                            Datum::of_real(static_cast<double>(n) / 10)}[round % 6];
-        }));
+    const std::vector<Rollup> rollups = gateway::roll_up_values(each_minute(200, [&](std::int64_t) {
+      const auto n = static_cast<std::int64_t>(random.below(2000)) - 100;
+      return std::array{Datum::of_boolean(n % 2 == 0),
+                        Datum::of_decimal(n, 2),
+                        Datum::of_integer(n * (std::int64_t{1} << 51) + 1),
+                        Datum::of_integer(n),
+                        Datum::of_real(static_cast<double>(n) / 7),
+                        Datum::of_real(static_cast<double>(n) / 10)}[round % 6];
+    }));
     expect_same_rollups(stored_rollups(rollups), rollups);
+  }
+}
+
+TEST(RollupCodec, StatesKeepTheirChangesAndFreeTextItsEnds) {
+  const std::vector<gateway::TimedValue> values = text_values();
+  const std::vector<Rollup> whole = stored_rollups(gateway::roll_up_values(values));
+  std::vector<std::tuple<Value, Value, bool, std::uint64_t>> found;
+  for (const Rollup& each : whole)
+    found.emplace_back(each.first.value(), each.last.value(), each.steady, each.totals.count);
+  EXPECT_EQ(found,
+            (decltype(found){
+                {"shut", "shut", true, 20}, {"open", "open", true, 40}, {"f", "j", false, 60}}));
+  for (auto cut = values.begin() + 1; cut != values.end(); ++cut) {
+    std::vector<Rollup> pieces = stored_rollups(gateway::roll_up_values({values.begin(), cut}));
+    std::ranges::copy(stored_rollups(gateway::roll_up_values({cut, values.end()})),
+                      std::back_inserter(pieces));
+    expect_same_rollups(gateway::join_rollups(pieces, {}), whole);
   }
 }
 
@@ -105,23 +133,21 @@ TEST(RollupCodec, DoublesWithFewDecimalsTakeLittleRoom) {
   const auto temperature = [&](std::int64_t) {
     return Datum::of_real(static_cast<double>(200 + random.below(10)) / 10);
   };
-  EXPECT_LT(
-      stored_hours(gateway::history::roll_up_values(each_minute(60 * 720, temperature))).size(),
-      720U * 14);
+  EXPECT_LT(stored_hours(gateway::roll_up_values(each_minute(60 * 720, temperature))).size(),
+            720U * 14);
 }
 
 TEST(RollupCodec, JoinedPiecesEqualTheWhole) {
-  const std::vector<gateway::history::TimedValue> values = counter_values();
+  const std::vector<gateway::TimedValue> values = counter_values();
   for (auto cut = values.begin() + 1; cut != values.end(); ++cut) {
-    std::vector<Rollup> pieces =
-        stored_rollups(gateway::history::roll_up_values({values.begin(), cut}));
-    std::ranges::copy(stored_rollups(gateway::history::roll_up_values({cut, values.end()})),
+    std::vector<Rollup> pieces = stored_rollups(gateway::roll_up_values({values.begin(), cut}));
+    std::ranges::copy(stored_rollups(gateway::roll_up_values({cut, values.end()})),
                       std::back_inserter(pieces));
-    expect_same_rollups(gateway::history::join_rollups(pieces, {}),
-                        stored_rollups(gateway::history::roll_up_values(values)));
+    expect_same_rollups(gateway::join_rollups(pieces, {}),
+                        stored_rollups(gateway::roll_up_values(values)));
     const TimeSpan raw{cut->time - 1, cut->time - 1};
     const std::vector<TimeSpan> spans =
-        *read_spans(stored_hours(gateway::history::join_rollups(pieces, {&raw, 1})), 0);
+        *read_spans(stored_hours(gateway::join_rollups(pieces, {&raw, 1})), 0);
     EXPECT_TRUE(std::ranges::none_of(spans, std::bind_front(&TimeSpan::overlaps, raw)));
   }
 }
@@ -129,15 +155,15 @@ TEST(RollupCodec, JoinedPiecesEqualTheWhole) {
 TEST(RollupCodec, TheReaderJoinsHoursWithTheResetsBetweenThem) {
   const auto counter = [](std::int64_t i) { return Datum::of_integer(i < 120 ? 5000 + i : i); };
   const JoinUntil until = [](UtcMicros) { return 3 * kHourMicros - 1; };
-  const std::vector<Rollup> found = stored_rollups(
-      gateway::history::roll_up_values(each_minute(240, counter)), {Detail::order, &until});
+  const std::vector<Rollup> found =
+      stored_rollups(gateway::roll_up_values(each_minute(240, counter)), {Detail::order, &until});
   ASSERT_EQ(found.size(), 6U);
   EXPECT_EQ(found[2].times, (TimeSpan{2 * kValueStep, 179 * kValueStep}));
   EXPECT_EQ(found[2].resets, 5119);
 }
 
 TEST(RollupCodec, TakesAnyBytes) {
-  const Bytes good = stored_hours(gateway::history::roll_up_values(counter_values()));
+  const Bytes good = stored_hours(gateway::roll_up_values(counter_values()));
   for (std::size_t size = 1; size < good.size(); ++size)
     EXPECT_FALSE(decode_hours(ByteView(good).first(size)).ok());
   for (std::size_t bit = 0; bit < good.size() * 8; ++bit) {
@@ -148,8 +174,7 @@ TEST(RollupCodec, TakesAnyBytes) {
       EXPECT_EQ(hours.error().code, Errc::corrupt);
       continue;
     }
-    for (auto& [start, hour] : *hours)
-      hour.fields[0] = gateway::history::join_rollups(hour.fields[0], {});
+    for (auto& [start, hour] : *hours) hour.fields[0] = gateway::join_rollups(hour.fields[0], {});
     EXPECT_TRUE(decode_hours(encode_hours(*hours)).ok()) << bit;
   }
 }

@@ -1,8 +1,10 @@
-#include "gateway/history/rollup_builder.h"
+#include "gateway/rollup_builder.h"
+
+#include <set>
 
 #include "common/series/rollups/counter.h"
 
-namespace dunlin::gateway::history {
+namespace dunlin::gateway {
 
 namespace {
 
@@ -95,6 +97,7 @@ series::Rollup run_of(std::span<const TimedValue> numbers, series::Detail detail
       .field = owner, .times = {time, time}, .first = first, .last = first, .single = true};
   for (const TimedValue& each : numbers) run.totals.add(each.value);
   for (const TimedValue& each : numbers.subspan(1)) step_to(run, each.time, each.value);
+  run.steady = run.totals.min == run.totals.max;
   if (detail < series::Detail::moments) return run;
   if (std::max(-run.totals.min, run.totals.max) <= kDegreesMax) run.direction = 0;
   const double mean = std::clamp(run.totals.mean(), run.totals.min, run.totals.max);
@@ -106,39 +109,102 @@ series::Rollup run_of(std::span<const TimedValue> numbers, series::Detail detail
 }
 
 void join_two(series::Rollup& run, const series::Rollup& next) {
-  if (run.totals.numbers > 0) {
-    const bool known = run.resets >= 0 && next.resets >= 0;
-    step_to(run, next.times.first, next.first);
-    run.resets = known ? run.resets + next.resets : -1;
-    run.pause = std::max(run.pause, next.pause);
-    run.area += next.area + exact_difference(next.first, run.first) *
-                                static_cast<double>(next.times.last - next.times.first);
-    run.last = next.last;
-    series::Moments both = run.moments();
-    both.add(next.moments());
-    run.squares = both.squares;
-    run.direction = both.direction;
-  }
+  const bool known = run.resets >= 0 && next.resets >= 0;
+  step_to(run, next.times.first, next.first);
+  run.resets = known ? run.resets + next.resets : -1;
+  run.pause = std::max(run.pause, next.pause);
+  run.area += next.area + exact_difference(next.first, run.first) *
+                              static_cast<double>(next.times.last - next.times.first);
+  run.last = next.last;
+  series::Moments both = run.moments();
+  both.add(next.moments());
+  run.squares = both.squares;
+  run.direction = both.direction;
   run.times.extend(next.times);
   run.totals.add(next.totals);
+  run.steady = run.totals.min == run.totals.max;
 }
 
+// Joins the words of one hour. A state keeps each of its changes. Of free text, only the first and
+// the last value of each owner stay.
+class HourOfWords {
+ public:
+  explicit HourOfWords(std::vector<series::Rollup>& out) : out_(out) {}
+
+  // Takes the next words in the order of time. Their texts must be valid until finish().
+  void add(const series::Rollup& next) {
+    constexpr std::size_t kStatesMax = 8, kChangesMax = 240;
+    if (!runs_.empty() && series::start_of_hour(next.times.first) > runs_[0].times.first) finish();
+    if (!runs_.empty() && runs_.back().field == next.field && is_same(runs_.back(), next))
+      return join(runs_.back(), next);
+    runs_.push_back(next);
+    if (next.steady && !free_) states_.insert(next.first.text());
+    free_ = free_ || !next.steady || states_.size() > kStatesMax || runs_.size() > kChangesMax;
+    if (!free_) return;
+    for (const series::Rollup& each : std::exchange(runs_, {})) {
+      const auto own = std::ranges::find(runs_, each.field, &series::Rollup::field);
+      own == runs_.end() ? runs_.push_back(each) : join(*own, each);
+    }
+  }
+
+  void finish() {
+    for (series::Rollup& each : std::exchange(runs_, {})) {
+      each.keep_texts();
+      out_.push_back(std::move(each));
+    }
+    states_.clear();
+    free_ = false;
+  }
+
+ private:
+  static bool is_same(const series::Rollup& a, const series::Rollup& b) {
+    return a.steady && b.steady && a.first.text() == b.first.text();
+  }
+  static void join(series::Rollup& run, const series::Rollup& next) {
+    run.steady = is_same(run, next);
+    run.single = false;
+    run.pause = std::max({run.pause, next.pause, next.times.first - run.times.last});
+    if (next.times.last >= run.times.last) run.last = next.last;
+    run.times.extend(next.times);
+    run.totals.add(next.totals);
+  }
+
+  std::vector<series::Rollup>& out_;
+  std::vector<series::Rollup> runs_;
+  std::set<std::string_view> states_;
+  bool free_ = false;
+};
+
 // Takes the words out of some values and returns their rollups. Other texts become numbers.
-std::vector<series::Rollup> take_words(std::vector<TimedValue>& values) {
-  std::map<std::pair<UtcMicros, std::size_t>, series::Rollup> hours;
+std::vector<series::Rollup> take_words(std::vector<TimedValue>& values, series::Detail detail) {
+  std::vector<series::Rollup> out;
+  HourOfWords hour(out);
   for (TimedValue& each : values) {
     if (each.value.kind != series::Datum::Kind::text) continue;
-    each.value = series::meaning_of(each.value.text(), {.name = {}, .type = FieldType::text}, true);
+    const series::Datum word = each.value;
+    each.value = series::meaning_of(word.text(), {.name = {}, .type = FieldType::text}, true);
     if (!each.value.is_null()) continue;
-    series::Rollup& hour = hours[{series::start_of_hour(each.time), each.owner}];
-    hour.field = each.owner;
-    hour.times.extend({each.time, each.time});
-    hour.totals.count += 1;
+    series::Rollup one{.field = each.owner, .times = {each.time, each.time}, .totals = {1}};
+    one.single = one.steady =
+        detail == series::Detail::moments && word.size <= series::kWordBytesMax;
+    if (one.steady) one.first = one.last = word;
+    hour.add(one);
   }
+  hour.finish();
   std::erase_if(values, [](const TimedValue& each) { return each.value.is_null(); });
-  std::vector<series::Rollup> out;
-  for (const auto& [key, hour] : hours) out.push_back(hour);
   return out;
+}
+
+// Numbers that change more often within an hour count as a measurement.
+constexpr std::size_t kChangesOfNumbersMax = 12;
+
+bool is_hour_of_states(std::span<const TimedValue> hour) {
+  std::size_t changes = 0;
+  for (std::size_t i = 0; i < hour.size(); ++i) {
+    changes += i > 0 && hour[i].value.number() != hour[i - 1].value.number();
+    if (!series::is_state(hour[i].value) || changes > kChangesOfNumbersMax) return false;
+  }
+  return true;
 }
 
 // Appends one rollup for each owner, if the owners of an hour take turns too often to keep their
@@ -159,14 +225,38 @@ bool add_interleaved(std::span<TimedValue> hour, series::Detail detail,
   return true;
 }
 
+// Returns for each rollup whether it begins another state, in an hour that has few such changes.
+std::vector<bool> find_changes(std::span<const series::Rollup> rollups) {
+  std::vector<bool> changes(rollups.size());
+  for (std::size_t begin = 0, end = 0; begin < rollups.size(); begin = end) {
+    const TimeSpan hour = series::whole_hours(rollups[begin].times);
+    bool steady = true;
+    std::vector<TimedValue> values;
+    for (; end < rollups.size() && rollups[end].times.first <= hour.last; ++end) {
+      steady = steady && rollups[end].steady;
+      values.push_back({0, rollups[end].first});
+    }
+    if (!steady || !is_hour_of_states(values)) continue;
+    for (std::size_t i = begin + 1; i < end; ++i)
+      changes[i] = rollups[i].first.number() != rollups[i - 1].first.number();
+  }
+  return changes;
+}
+
 void join_neighbours(std::span<const series::Rollup> rollups, std::vector<series::Rollup>& out) {
+  if (rollups[0].totals.numbers == 0) {
+    HourOfWords hour(out);
+    for (const series::Rollup& each : rollups) hour.add(each);
+    return hour.finish();
+  }
   std::vector<CounterEnds> ends;
   for (const series::Rollup& each : rollups)
     ends.push_back({each.first.number(), each.last.number(), each.single});
   mark_strays(ends, 2);
   const auto alone = [&ends](std::size_t i) { return ends[i].stray || ends[i].edge; };
+  const std::vector<bool> changes = find_changes(rollups);
   for (std::size_t i = 0; i < rollups.size(); ++i) {
-    if (i > 0 && !alone(i - 1) && !alone(i) &&
+    if (i > 0 && !alone(i - 1) && !alone(i) && !changes[i] &&
         series::start_of_hour(rollups[i].times.first) <= out.back().times.first) {
       join_two(out.back(), rollups[i]);
     } else {
@@ -225,7 +315,7 @@ std::vector<TimedValue> counter_in(const series::SegmentRows& chunk, std::size_t
 }  // namespace
 
 std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, series::Detail detail) {
-  std::vector<series::Rollup> out = take_words(values);
+  std::vector<series::Rollup> out = take_words(values, detail);
   if (detail == series::Detail::moments) find_decimals(values);
   std::vector<CounterEnds> ends;
   ends.reserve(values.size());
@@ -243,9 +333,15 @@ std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values, serie
         noisy ? hour.size() <= 4
               : std::ranges::count_if(hour, &CounterEnds::stray) <= 8 + std::ssize(hour) / 16;
     const auto alone = [&](std::size_t i) { return ends[i].edge || (few && ends[i].stray); };
+    const bool states = detail == series::Detail::moments &&
+                        is_hour_of_states(std::span(values).subspan(begin, stop - begin));
+    const auto continues = [&](std::size_t i) {
+      return values[i].owner == values[i - 1].owner &&
+             (!states || values[i].value.number() == values[i - 1].value.number());
+    };
     for (std::size_t end = begin + 1; begin < stop; begin = end++) {
       bool stray = ends[begin].stray;
-      while (end < stop && !alone(begin) && !alone(end) && values[end].owner == values[begin].owner)
+      while (end < stop && !alone(begin) && !alone(end) && continues(end))
         stray = ends[end++].stray || stray;
       out.push_back(run_of(std::span(values).subspan(begin, end - begin), detail));
       if (stray && !out.back().single) out.back().resets = -1;
@@ -275,6 +371,32 @@ std::vector<series::Rollup> join_rollups(std::vector<series::Rollup> rollups,
     begin = end;
   }
   return out;
+}
+
+std::size_t rolled_up_bytes(const series::SegmentRows& chunk) {
+  if (chunk.parts().empty()) return 0;
+  const series::SegmentRows::Columns& columns = chunk.chunk();
+  series::RolledHours hours;
+  for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
+    const Field& declared = columns.shape->fields[i];
+    if (declared.type == FieldType::tag || static_cast<int>(i) == columns.shape->nanos_field)
+      continue;
+    std::vector<TimedValue> values;
+    for (const series::SegmentRows::Part& part : chunk.parts()) {
+      for (std::size_t row = part.begin; row < part.end; ++row) {
+        const std::optional<UtcMicros> time = part.time(row);
+        const series::Datum value = series::meaning_of(columns.fields[i], row, declared, false);
+        if (time && !series::is_open_end(*time) && !value.is_null())
+          values.push_back({*time, value});
+      }
+    }
+    for (const series::Rollup& each : roll_up_values(std::move(values))) {
+      series::RolledHour& hour = hours[series::start_of_hour(each.times.first)];
+      hour.fields[i].push_back(each);
+      hour.readings = std::max(hour.readings, hour.totals(i).count);
+    }
+  }
+  return series::encode_hours(hours).size();
 }
 
 Bytes cached_hours(const series::SegmentRows& chunk) {
@@ -307,4 +429,4 @@ Bytes cached_hours(const series::SegmentRows& chunk) {
   return out;
 }
 
-}  // namespace dunlin::gateway::history
+}  // namespace dunlin::gateway

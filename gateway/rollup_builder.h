@@ -3,7 +3,7 @@
 #include "common/series/rollups/rollup_codec.h"
 
 // Turns values into rollups, and joins rollups.
-namespace dunlin::gateway::history {
+namespace dunlin::gateway {
 
 // One value of a field, as it is stored.
 struct TimedValue {
@@ -13,7 +13,8 @@ struct TimedValue {
 };
 // Returns the rollups of all values that a series has in some time, which come in their order.
 // Rollup::field is the owner. The values that a query must judge itself stay single: strays of a
-// counter, and those at both edges, whose neighbours only the query knows.
+// counter, and those at both edges, whose neighbours only the query knows. A state gets a
+// rollup for each of its changes.
 std::vector<series::Rollup> roll_up_values(std::vector<TimedValue> values,
                                            series::Detail detail = series::Detail::moments);
 
@@ -26,4 +27,7 @@ std::vector<series::Rollup> join_rollups(std::vector<series::Rollup> rollups,
 // Only counters get more than their totals.
 Bytes cached_hours(const series::SegmentRows& chunk);
 
-}  // namespace dunlin::gateway::history
+// Returns about how many bytes the rollups of such a chunk would take in place of its readings.
+std::size_t rolled_up_bytes(const series::SegmentRows& chunk);
+
+}  // namespace dunlin::gateway
