@@ -30,17 +30,22 @@ Result<void> print_retention_preview(const nlohmann::json& preview, const std::s
     daemon::print_line(preview.dump());
     return {};
   }
-  std::int64_t readings = 0, bytes = 0;
+  std::int64_t readings = 0, bytes = 0, freed = 0;
   for (const nlohmann::json& row : preview.at("rows")) {
     readings += row.at(5).get<std::int64_t>();
     bytes += row.at(6).get<std::int64_t>();
+    freed += row.back().get<std::int64_t>();  // a gateway of 0.3.0 ends with `old_bytes`
   }
   if (!preview.at("rows").empty()) DUNLIN_TRY(daemon::print_result(rows_in(preview), format));
-  if (bytes > 0 || readings > 0)
+  if (bytes > 0 || readings > 0) {
     daemon::print_line("Older than the rules allow: about " + count_of(readings, "raw reading") +
-                       ", and " + count_of(bytes, "byte") +
+                       ", whose expiry frees about " +
+                       count_of(std::max<std::int64_t>(freed, 0), "byte") +
                        ".\nThey expire once the gateway has also held them that long. Nobody can "
                        "undo that.");
+  } else if (!preview.at("rows").empty()) {
+    daemon::print_line("The rules free no room now.");
+  }
   if (preview.at("warning").is_string())
     daemon::print_line("Warning: " + query::printable(preview.at("warning")));
   return {};

@@ -108,7 +108,7 @@ class Endpoints {
                        const RetentionRules& after) const {
     struct Effect {
       std::set<std::string> before, after;
-      double readings = 0, bytes = 0, old_readings = 0, old_bytes = 0;
+      double readings = 0, bytes = 0, old_readings = 0, old_bytes = 0, freed_bytes = 0;
     };
     std::map<std::string, Effect> effects;
     std::map<Group, std::pair<Effect*, Keep>> groups;
@@ -126,7 +126,8 @@ class Endpoints {
         effect->after.insert(keep.describe());
       }
       if (effect == nullptr) return;
-      const double old = piece.share_older(piece.rollup ? keep.hourly : keep.raw, now);
+      const auto [old, freed] = piece.expiry(keep, now);
+      effect->freed_bytes += freed;
       effect->readings += piece.readings;
       effect->bytes += piece.bytes;
       effect->old_readings += old * piece.readings;
@@ -136,10 +137,10 @@ class Endpoints {
                   survey(context_.log_path(), before, std::chrono::seconds(3), add));
     json rows = json::array();
     for (const auto& [stream, effect] : effects) {
-      rows.push_back(
-          json::array({stream, joined(effect.before), joined(effect.after),
-                       std::llround(effect.readings), std::llround(effect.bytes),
-                       std::llround(effect.old_readings), std::llround(effect.old_bytes)}));
+      rows.push_back(json::array({stream, joined(effect.before), joined(effect.after),
+                                  std::llround(effect.readings), std::llround(effect.bytes),
+                                  std::llround(effect.old_readings), std::llround(effect.old_bytes),
+                                  std::llround(effect.freed_bytes)}));
     }
     const json warning =
         effects.empty() ? json("No stream matches " + rule.streams +
@@ -147,7 +148,8 @@ class Endpoints {
         : all           ? json()
                         : json("The numbers leave out some readings that arrived in the last day.");
     return json{{"columns",
-                 {"stream", "before", "after", "readings", "bytes", "old_readings", "old_bytes"}},
+                 {"stream", "before", "after", "readings", "bytes", "old_readings", "old_bytes",
+                  "freed_bytes"}},
                 {"rows", std::move(rows)},
                 {"truncated", false},
                 {"warning", warning}};

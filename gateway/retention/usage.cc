@@ -5,8 +5,10 @@
 #include "common/core/log/summary_stream.h"
 #include "common/core/log/tags.h"
 #include "common/series/catalog.h"
+#include "common/series/corrections/resolver.h"
 #include "common/storage/history.h"
 #include "common/storage/row_values.h"
+#include "gateway/rollup_builder.h"
 
 namespace dunlin::gateway::retention {
 
@@ -14,9 +16,52 @@ namespace {
 
 using storage::ChunkInfo;
 
-Result<void> survey_chunks(storage::Connection& db, const RetentionRules& rules,
-                           const VisitPiece& visit) {
+// Rolls up a sample of the chunks, to learn how much smaller they get.
+class RollupTrial {
+ public:
+  RollupTrial(storage::Connection& db, const series::Catalog& catalog) {
+    snapshot_.db = &db;
+    snapshot_.catalog = &catalog;
+    snapshot_.expired = [] { return false; };
+  }
+
+  // Tries one of 16 chunks of a series. After two seconds, it tries only further streams.
+  double share_of(const storage::SeriesInfo& series, const ChunkInfo& chunk) {
+    constexpr int kStep = 16;
+    if (std::exchange(series_, series.id) != series.id) chunks_ = 0;
+    const auto [known, fresh] = shares_.try_emplace(series.key.stream, 1);
+    if (fresh || (chunks_ % kStep == 0 && steady_now() < deadline_)) {
+      if (const Result<double> tried = try_chunk(series, chunk); tried.ok()) known->second = *tried;
+    }
+    chunks_ += 1;
+    return known->second;
+  }
+
+ private:
+  Result<double> try_chunk(const storage::SeriesInfo& series, const ChunkInfo& info) {
+    const auto [log, shape] = snapshot_.catalog->find(series.key.node, series.key.stream);
+    if (log == nullptr) return 1.0;
+    if (!resolver_) resolver_.emplace(snapshot_, series::WantedFields(), false);
+    DUNLIN_ASSIGN(const series::StoredSeries stored, resolver_->series(series, *log, *shape));
+    const std::optional<series::Chunk> chunk = resolver_->chunk(stored, info);
+    if (!chunk) return 1.0;
+    DUNLIN_ASSIGN(const auto record, storage::History(*snapshot_.db).record(info));
+    series::SegmentRows rows;
+    DUNLIN_TRY(resolver_->read(*chunk, series::WantedFields(), rows));
+    return static_cast<double>(rolled_up_bytes(rows)) / static_cast<double>(record.body.size());
+  }
+
+  series::Snapshot snapshot_;
+  std::optional<series::Resolver> resolver_;
+  const Instant deadline_ = steady_now() + std::chrono::seconds(2);
+  std::map<std::string, double> shares_;  // the last one of each stream
+  std::int64_t series_ = 0, chunks_ = 0;
+};
+
+Result<void> survey_chunks(storage::Connection& db, const series::Catalog& catalog,
+                           const RetentionRules& rules, const VisitPiece& visit) {
   const storage::History history(db);
+  RollupTrial trial(db, catalog);
   const auto of_series = [&](const storage::SeriesInfo& series) -> Result<void> {
     Group group{rules.shown_name(summarised_stream(series.key.stream)), {}, {}};
     if (!series.key.is_mixed()) {
@@ -27,7 +72,10 @@ Result<void> survey_chunks(storage::Connection& db, const RetentionRules& rules,
       group.track = chunk.log.track;
       const bool shows = chunk.state == ChunkInfo::State::visible;
       visit(group, {chunk.times, shows ? static_cast<double>(chunk.readings) : 0,
-                    static_cast<double>(chunk.bytes), !chunk.has_readings()});
+                    static_cast<double>(chunk.bytes), !chunk.has_readings(), series.key.is_mixed(),
+                    [&] { return !shows         ? 0
+                                 : chunk.sparse ? 1
+                                                : trial.share_of(series, chunk); }});
       return Result<void>();
     };
     return history.for_each<ChunkInfo>(
@@ -92,6 +140,16 @@ double Piece::share_older(Duration age, UtcMicros now) const {
                     0.0, 1.0);
 }
 
+// Mirrors gateway/history/expire.cc. The head counts as expiring, but as freeing nothing.
+Piece::Expiry Piece::expiry(const Keep& keep, UtcMicros now) const {
+  const double erased = share_older(keep.hourly, now);
+  const double rolled = rollup ? 0 : share_older(keep.raw, now) - erased;
+  if (rolled <= 0 || (mixed && !keep.strict)) return {erased, erased * bytes};
+  const double left = mixed ? 0 : rollup_share ? rollup_share() : 1;
+  if (rollup_share && !keep.strict && left >= 7.0 / 8) return {erased, erased * bytes};
+  return {erased + rolled, (erased + rolled * (1 - left)) * bytes};
+}
+
 Result<std::set<std::string>> stream_names(storage::Connection& db, const RetentionRules& rules) {
   DUNLIN_ASSIGN(auto select, db.prepare("SELECT DISTINCT name FROM streams"));
   std::set<std::string> names;
@@ -114,7 +172,7 @@ Result<bool> survey(const std::string& log_path, const RetentionRules& rules, Du
     unseen.erase(group.stream);
     visit(group, piece);
   };
-  DUNLIN_TRY(survey_chunks(db, rules, noting));
+  DUNLIN_TRY(survey_chunks(db, *catalog, rules, noting));
   DUNLIN_ASSIGN(const bool whole,
                 survey_head(db, *catalog, rules, steady_now() + head_time, noting));
   for (const std::string& stream : unseen) visit({stream, std::nullopt, kSamplesTrack}, {});

@@ -20,12 +20,22 @@ struct Piece {
   TimeSpan times = {};
   double readings = 0, bytes = 0;
   bool rollup = false;
+  bool mixed = false;  // its series are beyond the quota, and get no rollups
+  // Estimates the size of its rollups as a share of `bytes`, which may take a millisecond or two.
+  // It is empty in the head, and valid only during the visit.
+  std::function<double()> rollup_share = {};
 
   // Estimates which share is older than `age`, where 0 means for ever.
   double share_older(Duration age, UtcMicros now) const;
+  // Estimates what retention takes of the piece as soon as it may.
+  struct Expiry {
+    double share = 0;
+    double freed_bytes = 0;  // negative if strict retention makes larger rollups
+  };
+  Expiry expiry(const Keep& keep, UtcMicros now) const;
 };
 
-// Visits all that a gateway stores. It reads the index and the head, but no chunk. Returns false if
+// Visits all that a gateway stores. It reads the index and the head. Returns false if
 // `head_time` did not suffice for the head. Each stream gets at least an empty piece.
 using VisitPiece = std::function<void(const Group&, const Piece&)>;
 Result<bool> survey(const std::string& log_path, const RetentionRules& rules, Duration head_time,

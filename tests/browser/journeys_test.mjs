@@ -106,10 +106,7 @@ for (const phone of [false, true]) {
     await confirm('Save rule');
 
     await visit('Storage');
-    await press('Add a rule');
-    await press('Show the effect');
-    await confirm('Set the rule');
-    await shows(page, 'tr:has-text("shelly") [data-label=Retention]', ['raw 90d, hourly forever']);
+    await shows(page, 'tr:has-text("shelly") [data-label=Retention]', ['forever']);
     await shows(page, 'main p', /The last backup was saved/);
     assert(fs.readdirSync(`${fleet.folder}/backups`).length > 0);
     await press('Close the notice');

@@ -15,19 +15,21 @@ interface Stream {
   stream: string; readings: number; raw_bytes: number; rollup_bytes: number; retention: string;
 }
 interface Effect {
-  stream: string; before: string; after: string; old_readings: number; old_bytes: number;
+  stream: string; before: string; after: string; old_readings: number; freed_bytes: number;
 }
 type Preview = Rows & { warning: string | null };
 
 function describe(preview: Preview): Child {
-  const all = records<Effect>(preview).sort((a, b) => b.old_bytes - a.old_bytes);
-  const sum = (key: "old_readings" | "old_bytes") => all.reduce((total, each) => total + each[key], 0);
+  const all = records<Effect>(preview).sort((a, b) => b.freed_bytes - a.freed_bytes);
+  const sum = (key: "old_readings" | "freed_bytes") =>
+    Math.max(0, all.reduce((total, each) => total + each[key], 0));
   return [
     preview.warning && h("p", { class: "error" }, preview.warning),
     all.length > 0 && [
       h("p", {}, `This affects ${count(all.length, "stream")}. Older than the rules allow: about ` +
-        `${count(sum("old_readings"), "raw reading")}, and ${bytes(sum("old_bytes"))}. They expire ` +
-        "once they have also been stored that long. Nobody can undo that."),
+        `${count(sum("old_readings"), "raw reading")}, whose expiry frees about ` +
+        `${bytes(sum("freed_bytes"))}. They expire once they have also been stored that long. ` +
+        "Nobody can undo that."),
       table("Affected streams", ["Stream", "Before", "After", "Old readings"], all.slice(0, 200)
         .map(each => [each.stream, each.before, each.after, number(each.old_readings)]))],
   ];
