@@ -215,7 +215,7 @@ void Rules::take(const StreamSchema& schema, const Rows& rows, bool provisional)
   const UtcMicros now = clocks.first;
   const auto time_of = [&](UtcMicros time) {
     // The clock may have been corrected since the input read it.
-    if (provisional) time += clocks.second.correction.count();
+    if (provisional) time += clocks.second.anchor_offset.count();
     if (clocks.second.plausible()) return time;
     return std::min(time + (now - clocks.second.utc), now);
   };

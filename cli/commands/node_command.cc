@@ -8,6 +8,7 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/units.h"
+#include "common/node/process_clock.h"
 #include "common/storage/file_version.h"
 
 namespace dunlin::cli {
@@ -30,7 +31,10 @@ Result<Target> find_node(const TargetOptions& named, Needs needs) {
   if (needs == Needs::gateway) role = Role::gateway;
   DUNLIN_ASSIGN(const std::vector<Target> found, find_targets(named, role));
   const Target& node = found.front();
-  if (node.has_files()) DUNLIN_TRY(storage::check_data_format(node.data_dir));
+  if (node.has_files()) {
+    DUNLIN_TRY(storage::check_data_format(node.data_dir));
+    node::process_clock::follow(node.data_dir);
+  }
   if (needs != Needs::files || node.has_files()) return node;
   if (node.url.empty())
     return {Errc::io, "you may not open " + node.data_dir + "; run this command with sudo"};

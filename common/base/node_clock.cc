@@ -2,22 +2,33 @@
 
 namespace dunlin {
 
+void NodeClock::go_on_after(const SystemClock& system, UtcMicros logged) {
+  const Moment now = read(system);
+  const Duration behind(logged - now.utc);
+  // A log that is further ahead comes from a wrong clock, which must not outlive its boot.
+  if (now.synchronised() || behind <= Duration() || behind > std::chrono::days(1)) return;
+  state_->offset += behind;
+  state_->first_boot_time += behind.count();
+}
+
 Moment NodeClock::read(const SystemClock& system) {
   const UtcMicros boot_time = system.utc - system.uptime.count();
   State& state = state_ ? *state_ : state_.emplace(State{boot_time, boot_time});
-  const Duration step(boot_time - state.boot_time);
-  const bool stepped = std::chrono::abs(step) >= kStepMin;
-  if (stepped) state.boot_time = boot_time;
+  Duration step(boot_time - state.boot_time);
+  if (std::chrono::abs(step) < kStepMin) step = {};
+  state.boot_time += step.count();
 
-  if (system.utc < kEarliestPlausibleUtc) {
-    if (stepped) state.offset -= step;
-  } else if (system.ntp || stepped || state.source == ClockSource::ntp) {
+  const bool plausible = system.utc >= kEarliestPlausibleUtc;
+  if (plausible &&
+      (system.ntp || std::chrono::abs(step) >= kSetMin || state.source == ClockSource::ntp)) {
     state.source = system.ntp ? ClockSource::ntp : ClockSource::set;
     state.offset = {};
     told_uncertainty_.reset();
-  } else if (state.source == ClockSource::none && gateway_ && system.uptime >= kGatewayWait) {
-    state.source = ClockSource::unconfirmed;
+  } else if (!plausible || state.source == ClockSource::none) {
+    state.offset -= step;
   }
+  if (plausible && gateway_ && state.source == ClockSource::none && system.uptime >= kGatewayWait)
+    state.source = ClockSource::unconfirmed;
 
   Moment now{system.mono, system.utc + state.offset.count(), state.source,
              Duration(state.boot_time - state.first_boot_time) + state.offset};
@@ -25,15 +36,19 @@ Moment NodeClock::read(const SystemClock& system) {
   return now;
 }
 
-void NodeClock::tell(const SystemClock& system, const TimeTold& told) {
+void NodeClock::tell(const SystemClock& system, const GatewayTime& told) {
   const Moment now = read(system);
-  if (now.source == ClockSource::ntp || (now.confirmed() && !told.confirmed)) return;
-  state_->source = told.confirmed ? ClockSource::gateway : ClockSource::unconfirmed;
-
   const UtcMicros theirs = told.utc + (system.mono - told.mono).count();
   const Duration lead(now.utc - theirs);
-  const bool absurd = std::chrono::abs(lead) > kAbsurdLead;
-  if (!told.confirmed && now.plausible() && (lead > Duration()) != absurd) return;
+  if (now.source == ClockSource::ntp) return;
+  // Only a stale clock at the boot explains a jump, so one fast gateway cannot move a running
+  // fleet.
+  if (!told.confirmed &&
+      (now.confirmed() || (now.synchronised() && std::chrono::abs(lead) > kDriftMax)))
+    return;
+  state_->source = told.confirmed ? ClockSource::gateway : ClockSource::unconfirmed;
+  const bool garbled = std::chrono::abs(lead) > kLeadMax;
+  if (!told.confirmed && now.plausible() && (lead > Duration()) != garbled) return;
   // The delays of the network must not move a clock that is right.
   if (std::chrono::abs(lead) <= told.uncertainty + kStepMin) return;
   state_->offset = Duration(theirs - system.utc);

@@ -15,7 +15,7 @@ struct SystemClock {
 };
 
 // A gateway's answer to a question for the time.
-struct TimeTold {
+struct GatewayTime {
   Instant mono;
   UtcMicros utc = 0;  // at `mono`
   Duration uncertainty{};
@@ -31,15 +31,19 @@ class NodeClock {
  public:
   // A gateway waits this long after the boot for a confirmation, and then uses its own clock.
   static constexpr Duration kGatewayWait = std::chrono::minutes(15);
-  // The system clock was set if it moves this far against the uptime.
+  // The system clock has stepped if it moves this far against the uptime.
   static constexpr Duration kStepMin = std::chrono::milliseconds(100);
+  // A step of this size confirms the clock. Smaller ones may only make up for drift.
+  static constexpr Duration kSetMin = std::chrono::seconds(5);
+  // After the anchor, an unconfirmed gateway moves the clock by at most this much.
+  static constexpr Duration kDriftMax = std::chrono::minutes(1);
   // An unconfirmed clock that is this far ahead of another one has a garbled date.
-  static constexpr Duration kAbsurdLead = std::chrono::years(5);
+  static constexpr Duration kLeadMax = std::chrono::years(5);
 
   // What a later process of the same boot needs to go on.
   struct State {
-    UtcMicros first_boot_time = 0;  // the system clock minus the uptime, at the first reading
-    UtcMicros boot_time = 0;        // the same after the latest step
+    UtcMicros first_boot_time = 0;  // provisional times minus the uptime
+    UtcMicros boot_time = 0;        // the system clock minus the uptime
     Duration offset{};              // the node's clock minus the system clock
     ClockSource source = ClockSource::none;
     bool operator==(const State&) const = default;
@@ -49,10 +53,13 @@ class NodeClock {
 
   // Makes the clock end its wait after kGatewayWait.
   void serve_as_gateway() { gateway_ = true; }
+  // Lets an unconfirmed clock go on from `logged`, where the node's log ends, if that is later.
+  // Some systems save their time only once an hour. Call it before the boot's first reading.
+  void go_on_after(const SystemClock& system, UtcMicros logged);
   // Returns the node's time. Notices steps of the system clock, so call it regularly.
   Moment read(const SystemClock& system);
   // Takes a gateway's time, if that is better than the node's.
-  void tell(const SystemClock& system, const TimeTold& told);
+  void tell(const SystemClock& system, const GatewayTime& told);
   // Is empty before the first reading.
   const std::optional<State>& state() const { return state_; }
 

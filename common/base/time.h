@@ -42,9 +42,9 @@ struct Moment {
   Instant mono;       // monotonic time, which never jumps
   UtcMicros utc = 0;  // the node's clock, which may jump
   ClockSource source = ClockSource::ntp;
-  // `utc` minus the provisional time, which counts on from the system clock's first value in this
-  // boot. It is 0 while the source is `none`.
-  Duration correction{};
+  // What the boot's anchor adds to provisional times. Those count on from the system clock's first
+  // value in this boot, so it is 0 while the source is `none`.
+  Duration anchor_offset{};
   Duration uncertainty = std::chrono::seconds(1);  // of `utc`, against its source
 
   // Returns whether `utc` is final for the readings that get it.

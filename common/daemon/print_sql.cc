@@ -12,6 +12,7 @@
 #include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/client/lateness.h"
+#include "common/node/process_clock.h"
 #include "common/query/output/format_table.h"
 #include "common/series/warnings/read_set.h"
 
@@ -93,6 +94,7 @@ Result<void> print_result(const Result<SqlResult>& result, const std::string& fo
 
 Result<void> print_query(const std::string& data_dir, const std::string& sql,
                          const std::string& format) {
+  node::process_clock::follow(data_dir);
   const std::string database = log_file_in(data_dir), name = "the node in " + data_dir;
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database));
   const client::NodeClient running(client::socket_transport(data_dir + "/" + kCommandSocket, name),

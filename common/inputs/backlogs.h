@@ -16,7 +16,7 @@ namespace dunlin::inputs {
 // Thread-safe. Does nothing on a gateway. Errors: those of the file `backlogs`, and of appending.
 class Backlogs {
  public:
-  // Call it before storing rows of a file. `times` ends with kAllTimes if they count from boot.
+  // Call it before storing rows of a file. `times` ends with kAllTimes if they are provisional.
   // `behind` says whether the input has yet to reach the end.
   Result<void> note(Database& database, node::Node& node, const std::string& stream, TimeSpan times,
                     bool behind);

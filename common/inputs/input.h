@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
+#include "common/base/time.h"
 #include "common/formats/reading.h"
 #include "common/inputs/format_names.h"
 #include "dunlin/stream.h"
@@ -25,6 +26,11 @@ inline constexpr char kEndedCleanly[] = "ended_cleanly";
 struct Stamp {
   std::int64_t time_us = 0;
   bool provisional = false;
+
+  // Returns `time_us`, or nothing if the clock was never set.
+  std::optional<UtcMicros> utc() const {
+    return provisional && time_us < kEarliestPlausibleUtc ? std::nullopt : std::optional(time_us);
+  }
 };
 
 // A reading or a value that the cleaning steps of an input have left out on purpose.

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/node_clock.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
@@ -237,10 +236,9 @@ bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stam
   const std::int64_t said = *reading.time_us;
   const bool unset =
       times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
-  // A provisional time may be far behind.
-  const std::int64_t lead_max = stamp.provisional ? NodeClock::kAbsurdLead.count() : kUtcDay;
-  const bool knows_nothing = stamp.provisional && stamp.time_us < kEarliestPlausibleUtc;
-  return !unset && (knows_nothing || said < stamp.time_us + lead_max);
+  // A provisional time is as far behind as the machine was switched off.
+  const std::int64_t lead_max = (stamp.provisional ? 90 : 1) * kUtcDay;
+  return !unset && (!stamp.utc() || said < stamp.time_us + lead_max);
 }
 
 void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
@@ -290,7 +288,7 @@ void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std
 }
 
 Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, InputSink& sink) {
-  repeated_hour_.resolve(reading, stamp.provisional ? std::nullopt : std::optional(stamp.time_us));
+  repeated_hour_.resolve(reading, stamp.utc());
   if (times_ == Times::recorded && reading.time_us && !has_own_time(reading, stamp))
     return {Errc::malformed,
             "the time reads as " + utc_text(*reading.time_us) +

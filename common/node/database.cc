@@ -465,9 +465,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
     if (!noted.ok()) telemetry::warn("interest_not_noted", {{"error", noted.error().message()}});
   }
   replication::OriginOptions& origin = node.replica.origin;
-  const node::process_clock::Boot boot = node::process_clock::open(options.data_dir, gateway);
-  origin.boot_id = boot.kernel_id;
-  DUNLIN_ASSIGN(origin.boot, store.note_boot(boot.key));
+  node::process_clock::open(options.data_dir);
   // After an error, the status errs on the safe side: it may call an imported stream silent.
   if (auto imported = node::imported_streams(impl->path, self); imported.ok()) {
     origin.imported_streams = *std::move(imported);

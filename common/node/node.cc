@@ -117,6 +117,11 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
                                           std::unique_ptr<Transport> transport, Signer& signer,
                                           Verifier& verifier, std::unique_ptr<Verifier> ahead) {
   DUNLIN_ASSIGN(storage::Contents contents, store.load());
+  const process_clock::Boot boot =
+      process_clock::start(options.replica.role == Role::gateway,
+                           static_cast<UtcMicros>(contents.own_hlc.millis()) * 1000);
+  options.replica.origin.boot_id = boot.kernel_id;
+  DUNLIN_ASSIGN(options.replica.origin.boot, store.note_boot(boot.key));
   options.disk.node = signer.node();
   options.disk.role = options.replica.role;
   options.disk.former_nodes = options.replica.former_nodes;
@@ -670,7 +675,7 @@ void Node::run() {
     read_bulk();
     const Moment moment = now();
     const std::optional<Instant> deadline = replica_.next_deadline();
-    const std::pair clock(moment.source, moment.correction);
+    const std::pair clock(moment.source, moment.anchor_offset);
     if (std::exchange(last_clock, clock) != clock || (deadline && *deadline <= moment.mono))
       step(moment, DeadlinePassed{});
   }
@@ -753,7 +758,7 @@ void Node::carry_out(const Moment& now) {
           ->set_value(changed->seq > 0 ? Result<Seq>(changed->seq) : ended);
     } else if (std::holds_alternative<TablesBehind>(*output)) {
       if (on_event_) on_event_({Event::Kind::change, ""});
-    } else if (const auto* told = std::get_if<TimeTold>(&*output)) {
+    } else if (const auto* told = std::get_if<GatewayTime>(&*output)) {
       process_clock::tell(*told);
     } else if (auto* imported = std::get_if<Imported>(&*output)) {
       std::exchange(import_, nullptr)->set_value(imported->stored);

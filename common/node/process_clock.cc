@@ -35,13 +35,15 @@ bool may_call_adjtimex() {
   return status == 0;
 }
 
-bool ntp_keeps_the_clock() {
+bool is_synchronised_by_ntp() {
   static const bool trusted = environment_variable("DUNLIN_TRUST_CLOCK") == "1";
   if (trusted) return true;
   static const bool may_ask = may_call_adjtimex();
-  // This is timedatectl's test. Some daemons leave the flag STA_UNSYNC set on purpose.
-  constexpr long kErrorMaxUs = 16'000'000;
-  if (timex state{}; may_ask && ::adjtimex(&state) >= 0) return state.maxerror < kErrorMaxUs;
+  // This is timedatectl's test; some daemons leave the flag STA_UNSYNC set on purpose. But ntpd
+  // reports an error of 16 microseconds from its start, before any server has answered.
+  constexpr long kErrorMaxUs = 16'000'000, kInitialErrorOfNtpdUs = 16;
+  if (timex state{}; may_ask && ::adjtimex(&state) >= 0)
+    return state.maxerror < kErrorMaxUs && state.esterror != kInitialErrorOfNtpdUs;
   return ::access("/run/systemd/timesync/synchronized", F_OK) == 0;
 }
 
@@ -105,22 +107,26 @@ class ProcessClock {
     return moment;
   }
 
-  void tell(const TimeTold& told) {
+  void tell(const GatewayTime& told) {
     const std::lock_guard lock(mutex_);
     clock_.tell(read_system(), told);
   }
 
-  Boot open(const std::string& data_dir, bool gateway) {
+  // Returns whether the node has a clock of its own.
+  bool follow(const std::string& data_dir) {
     const std::lock_guard lock(mutex_);
-    if (path_.empty()) {
-      path_ = data_dir + "/clock";
-      const Result<std::string> id = read_small_file("/proc/sys/kernel/random/boot_id");
-      if (id.ok()) kernel_id_ = id->substr(0, id->find('\n'));
-      const Result<std::string> text = read_small_file(path_);
-      if (const auto saved = state_from(text.ok() ? *text : "", kernel_id_))
-        clock_ = NodeClock(saved);
-      published_.reset();
-    }
+    if (path_.empty()) load(data_dir + "/clock");
+    return clock_.state() && clock_.state()->offset != Duration();
+  }
+
+  void open(const std::string& data_dir) {
+    const std::lock_guard lock(mutex_);
+    if (path_.empty()) first_of_boot_ = !load(path_ = data_dir + "/clock");
+  }
+
+  Boot start(bool gateway, UtcMicros logged) {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(first_of_boot_, false)) clock_.go_on_after(read_system(), logged);
     if (gateway) clock_.serve_as_gateway();
     clock_.read(read_system());
     return {kernel_id_,
@@ -128,10 +134,22 @@ class ProcessClock {
   }
 
  private:
+  // Returns whether the file has a state of this boot.
+  bool load(const std::string& path) {
+    const Result<std::string> id = read_small_file("/proc/sys/kernel/random/boot_id");
+    if (id.ok()) kernel_id_ = id->substr(0, id->find('\n'));
+    const Result<std::string> text = read_small_file(path);
+    const auto saved = state_from(text.ok() ? *text : "", kernel_id_);
+    if (saved) clock_ = NodeClock(saved);
+    published_.reset();
+    return saved.has_value();
+  }
+
   SystemClock read_system() {
-    // Ask first, or a step between the two calls would confirm the time before it.
+    // Ask about NTP before reading the clock. Otherwise NTP might confirm a time from before its
+    // step.
     if (const Duration uptime = system_uptime(); uptime >= ask_at_) {
-      ntp_ = ntp_keeps_the_clock();
+      ntp_ = is_synchronised_by_ntp();
       ask_at_ = uptime + std::chrono::seconds(1);
     }
     SystemClock system{.ntp = ntp_};
@@ -145,11 +163,11 @@ class ProcessClock {
   }
 
   // The state ends with the boot, so it need not survive a power cut. If it is lost anyway, the
-  // next process counts as a new boot.
+  // next process only has to learn the time again.
   void save(const NodeClock::State& state) const {
-    const bool always_right =
+    const bool ntp_from_the_start =
         state.source == ClockSource::ntp && state.boot_time == state.first_boot_time;
-    if (!path_.empty() && !always_right)
+    if (!path_.empty() && !ntp_from_the_start)
       (void)overwrite_small_file(path_, text_of(kernel_id_, state));
   }
 
@@ -157,6 +175,7 @@ class ProcessClock {
   NodeClock clock_;
   std::optional<NodeClock::State> published_;  // as utc_now() and the file have it
   std::string path_, kernel_id_;
+  bool first_of_boot_ = false;  // no node has started in this boot
   bool ntp_ = false;
   Duration ask_at_{};  // the uptime at which `ntp_` expires
 };
@@ -167,12 +186,20 @@ Moment now() {
   return ProcessClock::get().now();
 }
 
-void tell(const TimeTold& told) {
+void tell(const GatewayTime& told) {
   ProcessClock::get().tell(told);
 }
 
-Boot open(const std::string& data_dir, bool gateway) {
-  return ProcessClock::get().open(data_dir, gateway);
+void open(const std::string& data_dir) {
+  ProcessClock::get().open(data_dir);
+}
+
+Boot start(bool gateway, UtcMicros logged) {
+  return ProcessClock::get().start(gateway, logged);
+}
+
+void follow(const std::string& data_dir) {
+  if (ProcessClock::get().follow(data_dir)) now();
 }
 
 }  // namespace dunlin::node::process_clock

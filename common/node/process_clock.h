@@ -13,16 +13,20 @@ namespace dunlin::node {
 namespace process_clock {
 
 Moment now();
-void tell(const TimeTold& told);
+void tell(const GatewayTime& told);
 
-// Names the provisional times that this process gives.
+// Identifies the boot that the provisional times of this process belong to.
 struct Boot {
   std::string kernel_id;
   std::string key;  // processes with the same key give the same provisional times
 };
 // Lets the clock of the first node continue where the last process of this boot has left it. From
 // then on, the clock keeps its state in the file `clock` of `data_dir`.
-Boot open(const std::string& data_dir, bool gateway);
+void open(const std::string& data_dir);
+// Call it when a node starts, with the time at which its log ends.
+Boot start(bool gateway, UtcMicros logged);
+// Gives a command the time of the node in `data_dir`, which may differ from the system clock.
+void follow(const std::string& data_dir);
 
 }  // namespace process_clock
 }  // namespace dunlin::node

@@ -598,6 +598,10 @@ class Planner {
         preview.wrong_clocks.insert(log.name);
       preview.writers[log.log.node] = log.name;
       if (lag > 0) out_.lags[node] = lag;
+      // An anchor may move these readings to after the correction.
+      if (std::ranges::any_of(log.boots->by_number,
+                              [](const auto& each) { return !each.second.anchored; }))
+        out_.heads[log.log] = newest.first;
       if (newest.second >= out_.written_before - lag)
         ahead.emplace(newest.second, std::pair(log.log, newest.first));
     }

@@ -205,7 +205,7 @@ struct Reader::Impl {
   storage::Sandbox db;
   std::int64_t data_version = -1;
   // We compare these numbers to find out whether the cached list of streams is out of date. They
-  // count stream definitions, logs, boot times, and revocations or rollbacks. The last two are the
+  // count stream definitions, logs, anchors, and revocations or rollbacks. The last two are the
   // version of the schema and a hash of node names.
   using Counts = std::array<std::int64_t, 6>;
   Counts counts{-1};

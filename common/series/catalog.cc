@@ -584,8 +584,8 @@ class Catalog::Builder {
       const UtcMicros utc = select.integer(5);
       const auto uncertainty = static_cast<std::int64_t>(
           std::min<std::uint64_t>(storage::loaded(select.integer(6)), kLatestUtc));
-      if (boots.by_number.try_emplace(boot, first).second &&
-          std::cmp_greater_equal(uncertainty, TimeAnchor::kEstimateUs))
+      boots.by_number.try_emplace(boot, first);
+      if (std::cmp_greater_equal(uncertainty, TimeAnchor::kEstimateUs))
         boots.estimated.push_back({utc - uncertainty, saturating_add(utc, uncertainty)});
       return true;
     };

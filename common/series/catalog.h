@@ -243,7 +243,7 @@ class Catalog {
   std::vector<std::pair<std::size_t, std::uint64_t>> definitions_of(const Stream& stream) const;
   // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
   const std::map<std::string, Stream>& tables() const { return data_->tables; }
-  // Returns the nodes of which definitions, boot times or columns are left out for lack of room.
+  // Returns the nodes of which definitions, anchors or columns are left out for lack of room.
   const std::set<NodeId>& over_quota() const { return data_->over_quota; }
   // Returns the places in logs() of those that have estimated times.
   const std::vector<std::size_t>& with_estimates() const { return data_->with_estimates; }

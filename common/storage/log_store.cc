@@ -522,7 +522,7 @@ Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op)
   return anchor == nullptr ? Result<void>() : add_anchor(db_, log, seq, *anchor);
 }
 
-// Rebuilds a node's stream definitions and boot times from its log of metadata, after a rollback
+// Rebuilds a node's stream definitions and anchors from its log of metadata, after a rollback
 // has removed entries from that log.
 Result<void> LogStore::apply_definitions_again(const LogRow& row) {
   const LogId& log = row.state.id();
@@ -798,12 +798,12 @@ std::vector<LogId> LogStore::logs_of(const NodeId& node) const {
   return logs;
 }
 
-Result<std::uint64_t> LogStore::note_boot(std::string_view boot_id) {
+Result<std::uint64_t> LogStore::note_boot(std::string_view key) {
   DUNLIN_ASSIGN(const std::string last_id, read_meta(db_, "boot_id"));
   DUNLIN_ASSIGN(const std::uint64_t last, read_meta_number(db_, "boot"));
-  if (last_id == boot_id) return last;
+  if (last_id == key) return last;
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db_));
-  DUNLIN_TRY(write_meta(db_, "boot_id", boot_id));
+  DUNLIN_TRY(write_meta(db_, "boot_id", key));
   DUNLIN_TRY(write_meta(db_, "boot", std::to_string(last + 1)));
   DUNLIN_TRY(transaction.commit());
   return last + 1;

@@ -65,7 +65,7 @@ class LogStore {
   // `stored`, `duplicate`, `won` (it replaced conflicting entries) or `fork` (it lost such a
   // conflict and is kept only as evidence; see "Forks" in docs/internals/replication.md).
   //
-  // Rolling back a node's log of metadata undoes only its stream definitions and boot times.
+  // Rolling back a node's log of metadata undoes only its stream definitions and anchors.
   Result<std::vector<WriteOutcome>> commit(const Changes& changes);
 
   // Returns stored segments that hold entries of `wanted`, newest first, up to `bytes_max` bytes
@@ -114,7 +114,7 @@ class LogStore {
   std::vector<LogId> logs_of(const NodeId& node) const;
 
   // Maps the key of a boot to a sequential number. Idempotent within one boot.
-  Result<std::uint64_t> note_boot(std::string_view boot_id);
+  Result<std::uint64_t> note_boot(std::string_view key);
 
   // Returns the used bytes of the database.
   Result<std::uint64_t> used_bytes();

@@ -8,7 +8,7 @@ namespace {
 // `streams` is a CBOR array of the segment's stream ids. `definition` is an encoded Define. Times
 // are UTC in microseconds; time_max < time_min if no reading of the segment has a UTC time.
 //
-// `boot_spans` and `anchors` give a UTC time to readings that are timed since boot. The times in
+// `boot_spans` and `anchors` give a UTC time to readings with provisional times. The times in
 // `log_presence` change every few minutes, so they are stored apart from the large rows of `nodes`.
 //
 // A salvage recognises rows by the types of their columns, so remains.cc must follow each change.

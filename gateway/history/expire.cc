@@ -407,8 +407,7 @@ class Oldest {
       DUNLIN_ASSIGN(const auto ranges,
                     job.history.ranges(log->id, {chunk.entries.last, chunk.entries.last}));
       // A clock that has not been set says nothing about the future.
-      constexpr UtcMicros kSetClock = 1'700'000'000'000'000;
-      if (!ranges.empty() && std::min(ranges[0].arrived_utc, job.now.utc) > kSetClock)
+      if (!ranges.empty() && std::min(ranges[0].arrived_utc, job.now.utc) > kEarliestPlausibleUtc)
         item.age = {ranges[0].arrived_utc, ranges[0].arrived_utc};
     }
     bytes_ += item.bytes;

@@ -20,7 +20,17 @@ constexpr Duration kGapNoticedWithin = std::chrono::seconds(10);
 void DeviceRules::follow(const std::set<std::string>& conditions, const Moment& now) {
   const Duration offset = Duration(now.utc) - now.mono.time_since_epoch();
   const Duration step = offset - std::exchange(clock_offset_, offset);
-  if (step < -kSlack) hosted_.clear();
+  // The clock was stale since the boot, and its correction is no time that has passed. Episodes
+  // keep their beginnings, by which channels know them.
+  const bool moved = std::exchange(anchor_offset_, now.anchor_offset) != now.anchor_offset;
+  const bool corrected = !std::exchange(confirmed_, now.confirmed()) && moved;
+  const UtcMicros was = now.utc - step.count();
+  for (auto& [text, hosted] : hosted_) {
+    if (corrected && was >= kEarliestPlausibleUtc)
+      hosted.engine.shift(
+          {.since = was - now.mono.time_since_epoch().count(), .from = was, .to = now.utc});
+  }
+  if (step < -kSlack && !corrected) hosted_.clear();
   // The machine was suspended, or had started with the time of its last shutdown.
   if (step > kSlack && !hosted_.empty()) {
     deaf_at_ = now.mono;

@@ -89,9 +89,10 @@ class DeviceRules {
   bool in_grace(Hosted& hosted, const Observation& observed) const;
 
   std::map<std::string, Hosted> hosted_;
-  Duration clock_offset_{};  // UTC minus monotonic time
+  Duration clock_offset_{};   // UTC minus monotonic time
+  Duration anchor_offset_{};  // of the last Moment, like `confirmed_`
   std::optional<Duration> skew_;
-  bool summarises_ = false, has_clock_ = true;
+  bool summarises_ = false, has_clock_ = true, confirmed_ = true;
   Instant deaf_at_{};  // when the gateway last could not hear the device
   std::optional<Instant> behind_since_;
   // Since when the device and the gateway have both been connected to the broker, and take() has

@@ -305,7 +305,7 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
 }
 
 Result<Entries> StoredLogs::entries_since(UtcMicros time, UtcMicros until) {
-  // Some readings have only a time since their device's boot. Include their segments if their UTC
+  // Some readings have only a provisional time. Include their segments if their UTC
   // time is still unknown, or is not before `time`.
   DUNLIN_ASSIGN(storage::Statement select, follower_.db().prepare(R"sql(
 SELECT node, epoch, track, first, last FROM log_spans s JOIN logs l ON l.id = s.log

@@ -49,7 +49,9 @@ std::string file(const char* name) {
 extern "C" int adjtimex(timex* state) {
   if (::syscall(SYS_adjtimex, state) < 0) return -1;
   const bool ntp = ::access(file("ntp").c_str(), F_OK) == 0;
-  state->maxerror = ntp ? 50'000 : 16'000'000;
+  // Without a server, the kernel says what it does just after ntpd has started.
+  state->maxerror = 50'000;
+  state->esterror = ntp ? 1000 : 16;
   return ntp ? TIME_OK : TIME_ERROR;
 }
 

@@ -123,7 +123,6 @@ Result<void> SimNode::open_store() {
 bool SimNode::start(Instant now) {
   now_ = booted_ = now;
   clock_ = NodeClock();
-  if (options_.replica.role == Role::gateway) clock_.serve_as_gateway();
   if (!open_store().ok()) return false;
   Result<SimStore::Contents> contents = store_->load();
   if (!contents.ok()) {
@@ -131,6 +130,8 @@ bool SimNode::start(Instant now) {
     return false;
   }
   observer_.on_opened(index_, *contents);
+  if (options_.replica.role == Role::gateway) clock_.serve_as_gateway();
+  clock_.go_on_after(system_clock(), static_cast<UtcMicros>(contents->own_hlc.millis()) * 1000);
   options_.replica.seed = random_.next();
   options_.replica.origin.boot += 1;
   instance_ = Nonce{random_.next()};
@@ -338,7 +339,7 @@ void SimNode::carry_out() {
       requests_.push(std::move(*read));
     } else if (auto* list = std::get_if<ListOldest>(&*output)) {
       requests_.push(std::move(*list));
-    } else if (const auto* told = std::get_if<TimeTold>(&*output)) {
+    } else if (const auto* told = std::get_if<GatewayTime>(&*output)) {
       clock_.tell(system_clock(), *told);
       (void)take(replication::DeadlinePassed{});
     }

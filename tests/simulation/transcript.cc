@@ -76,7 +76,7 @@ struct Describe {
     return "replicated " + replicated.log.to_string() + " to " + std::to_string(replicated.last);
   }
   std::string operator()(const TablesBehind&) { return "has news for its tables"; }
-  std::string operator()(const TimeTold&) { return "has heard the time"; }
+  std::string operator()(const GatewayTime&) { return "has heard the time"; }
   std::string operator()(const Imported&) { return "has imported a segment"; }
   std::string operator()(const Notice& notice) { return "says: " + notice.detail; }
 };
@@ -101,7 +101,7 @@ struct Mix {
     return mix_number(hash, replicated.last);
   }
   std::uint64_t operator()(const TablesBehind&) { return hash; }
-  std::uint64_t operator()(const TimeTold& told) {
+  std::uint64_t operator()(const GatewayTime& told) {
     return mix_number(hash, static_cast<std::uint64_t>(told.utc));
   }
   std::uint64_t operator()(const Imported&) { return hash; }

@@ -202,8 +202,9 @@ struct Notice {
   std::string detail;
 };
 
-// The runtime passes a TimeTold to its NodeClock, and then steps the replica with DeadlinePassed.
+// The runtime passes a GatewayTime to its NodeClock, and then steps the replica with
+// DeadlinePassed.
 using Output = std::variant<Write, Read, ListOldest, Send, Durable, Changed, Replicated, Notice,
-                            TablesBehind, Imported, TimeTold>;
+                            TablesBehind, Imported, GatewayTime>;
 
 }  // namespace dunlin::replication

@@ -124,8 +124,8 @@ class Rows {
     cells_.reserve(rows * fields_);
   }
 
-  // Starts a row. The time is in microseconds since 1970 UTC, or since boot on a device without
-  // UTC.
+  // Starts a row. The time is in microseconds since 1970 UTC. Database::append_since_boot()
+  // takes another clock.
   void begin_row(std::int64_t time_us) {
     ragged_ = !complete();
     times_.push_back(time_us);

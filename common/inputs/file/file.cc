@@ -307,8 +307,7 @@ class Replay {
         line.ok() ? parser_->parse(*line, {options_.format.stream, now_.time_us}) : line.error();
     const std::optional<Error> dropped = parser_->take_dropped();
     for (Reading& reading : read.ok() ? *read : std::span<Reading>())
-      repeated_hour_.resolve(
-          reading, caught_up_ && !now_.provisional ? std::optional(now_.time_us) : std::nullopt);
+      repeated_hour_.resolve(reading, caught_up_ ? now_.utc() : std::nullopt);
     if (was_read(offset)) return {};
     if (!read.ok() && read.error().code == Errc::config && pass_ == Pass::rest && !identified_) {
       other_file_ = true;

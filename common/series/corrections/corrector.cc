@@ -534,7 +534,8 @@ Result<void> Corrector::select(const Step& step, const Catalog::Log& log,
   const IntervalSet* const entries =
       correction.entries.empty() ? nullptr : &correction.entries.at(log.log);
   // A device that does not know the time stamps its entries with an old clock.
-  const bool by_time = part.started.value_or(0) != 0 && !correction.is_standing() && !entries;
+  const bool by_time = part.started.value_or(0) != 0 && !correction.is_standing() && !entries &&
+                       !correction.heads.contains(log.log);
   std::size_t row = 0;
   const CorrectionSql::Row value_at = [&](std::size_t i) -> Value {
     const Correction::Column& column = correction.columns[i];

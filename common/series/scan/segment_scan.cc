@@ -25,7 +25,7 @@ Result<void> SegmentScan::prepare() {
   const std::string table = std::string(" segments s INDEXED BY ") +
                             (snapshot.catalog->has_history() ? "segments_head" : "segments_by_log");
   // This selects a log's segments that overlap both a range of entries and a range of time.
-  // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
+  // For provisional times, it takes the UTC range from the view `anchored_spans`.
   // A segment with more than kBootSpansMax boots has no spans, and covers all times.
   const std::string selected = R"sql(
   compacted = 0 AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4

@@ -22,7 +22,7 @@ Result<void> TimeScan::start(ScanFilter filter, Order order) {
   first_phase_ = true;
   in_part_ = false;
   DUNLIN_TRY(index_.start(filter));
-  // Only if we know the UTC time of some boot can we order readings that are timed since boot.
+  // Readings that name a boot have a place in time only if some boot has an anchor.
   bool anchored = false, has_head = false;
   for (const ChunkIndex::Log& log : index_.logs()) {
     anchored = anchored || !log.log->boots->by_number.empty();
@@ -37,7 +37,7 @@ Result<void> TimeScan::start(ScanFilter filter, Order order) {
 }
 
 // Prepares the two queries that list the segments by time. One lists segments
-// with UTC timestamps, and the other lists those whose timestamps count from the device's boot.
+// with UTC timestamps, and the other lists those with provisional times.
 Result<void> TimeScan::add_sources(bool anchored) {
   const bool newest = order_ == Order::newest_first;
   const std::string order = newest ? " ORDER BY 6 DESC" : " ORDER BY 6";
@@ -54,10 +54,10 @@ Result<void> TimeScan::add_sources(bool anchored) {
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.with(index_.filter().time_min, index_.filter().time_max);
   }
-  // Never switch the query for segments timed since boot to a more selective one. SQLite computes
+  // Never switch the query for segments with a boot to a more selective one. SQLite computes
   // that query's whole result before it returns the first row, so a switch would save nothing.
   sources_.back().passed_max = ScanFilter::kHighest;
-  // Times since boot cannot be converted unless the UTC time of some boot is known.
+  // Provisional times cannot be converted unless some boot has an anchor.
   if (!anchored) sources_.pop_back();
   // Finds how far earlier segments overlap a given one. An entry that is in several segments is
   // read only from the first, as in SegmentScan.

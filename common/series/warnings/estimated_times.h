@@ -22,10 +22,10 @@ inline void warn_of_estimated_times(Snapshot& snapshot, const ReadSet::Scan& sca
     if ((selects(scan.devices, log.name) || selects(scan.devices, log.node)) &&
         std::ranges::any_of(log.boots->estimated, in_range) &&
         std::ranges::any_of(*log.definitions, in_streams))
-      snapshot.read_set.warn(Warning::Code::approximate,
-                             "Some times are approximate, because a device was switched off before "
-                             "it had learnt the time:",
-                             log.name.empty() ? log.node : log.name);
+      snapshot.read_set.warn(
+          Warning::Code::approximate,
+          "Some times are approximate, because they were taken without a confirmed clock on",
+          log.name.empty() ? log.node : log.name);
   }
 }
 

@@ -151,7 +151,7 @@ groups:
         annotations:
           summary: "The clock of {{ or $labels.name $labels.node }} is {{ $value | humanizeDuration }} off"
           description: >-
-            Both clocks claim to be synchronised, so one of them uses a wrong time server. Compare
+            One of the two clocks is stale, or uses a wrong time server. Compare
             `timedatectl` on the node and the gateway. The times of the readings may be wrong by this much.
 
   - name: dunlin-nodes-storage

@@ -31,5 +31,5 @@ tests:
             exp_annotations:
               summary: The clock of 0a1b is 8s off
               description: >-
-                Both clocks claim to be synchronised, so one of them uses a wrong time server. Compare
+                One of the two clocks is stale, or uses a wrong time server. Compare
                 `timedatectl` on the node and the gateway. The times of the readings may be wrong by this much.

@@ -130,7 +130,7 @@ void Summariser::write_batch(const Moment& now) {
     Rows mark(repeat_marks_schema().fields.size());
     mark.begin_row(now.utc);
     mark.add_text(kAllInDoubt);
-    mark.add_integer(now.synchronised() ? now.utc : INT64_MAX);
+    mark.add_integer(now.plausible() ? now.utc : INT64_MAX);
     summaries.push_back({.schema = repeat_marks_schema(), .boot = {}, .rows = std::move(mark)});
   }
   run_bytes_ += bytes;

@@ -40,7 +40,7 @@ std::vector<TimeAnchor> estimate_anchors(std::span<const UnanchoredBoot> boots,
   }
 
   // The error of the present clock has built up over all pauses since the last anchor.
-  std::int64_t error = present.correction.count();
+  std::int64_t error = present.anchor_offset.count();
   if (std::abs(error) <= kToleranceUs) error = 0;
   for (auto i = std::ssize(placed) - 1; i >= 0; --i) {
     Placement& boot = placed[static_cast<std::size_t>(i)];

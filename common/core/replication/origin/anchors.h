@@ -10,8 +10,8 @@ namespace dunlin::replication {
 
 // What a node knows of the present boot, once its clock is synchronised.
 struct AnchoredBoot {
-  UtcMicros began = 0;    // all earlier boots had ended by then
-  Duration correction{};  // how far its own clock was behind at first
+  UtcMicros began = 0;       // all earlier boots had ended by then
+  Duration anchor_offset{};  // how far its own clock was behind at first
 };
 
 // Estimates the anchors of boots that ended without one. `boots` has each boot once, oldest first,

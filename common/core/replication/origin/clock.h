@@ -8,8 +8,8 @@ namespace dunlin::replication {
 // The hybrid logical clock (HLC) that timestamps entries.
 //
 // It follows the node's clock while that is plausible, and never goes back. Peers' timestamps
-// advance it to at most kAheadMax beyond the node's clock, so that one wrong clock cannot affect
-// the whole fleet.
+// advance it to at most kAheadMax beyond the node's clock, so that one wrong device cannot affect
+// the stamps of the whole fleet.
 class Clock {
  public:
   static constexpr Duration kAheadMax = std::chrono::seconds(60);

@@ -885,7 +885,7 @@ void Origin::switch_epoch(const Moment& now) {
   for (const Define& define : defines_) cut_entry(now, control_, {define});
   for (const Entry& entry : control) {
     cut_again(now, control_, entry.ops);
-    // The readings of an unwritten anchor may stay behind.
+    // The anchor moves to the new epoch, but its written readings stay in the former one.
     const auto* const anchor = std::get_if<TimeAnchor>(&entry.ops.front());
     if (anchor != nullptr && !anchor->epoch) cut_former_anchors(now, *anchor, {former_epoch});
   }
@@ -935,6 +935,7 @@ void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) 
 // ---- time ----
 
 void Origin::check_clock(const Moment& now) {
+  mark_misdated(now);
   if (!now.synchronised() || (unanchored_.empty() && (anchored_ || !has_provisional_))) return;
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   const auto write = [&](const TimeAnchor& anchor, const std::set<Epoch>& epochs) {
@@ -943,11 +944,11 @@ void Origin::check_clock(const Moment& now) {
     cut_former_anchors(now, anchor, epochs);
   };
   std::vector<UnanchoredBoot> ended = std::exchange(unanchored_, {});
-  AnchoredBoot present{now.utc - (now.mono - started_).count(), now.correction};
+  AnchoredBoot present{now.utc - (now.mono - started_).count(), now.anchor_offset};
   std::optional<std::set<Epoch>> earlier_runs;  // of this boot
   if (!ended.empty() && ended.back().boot == options_.boot) {
-    present.began =
-        std::min(present.began, saturating_add(ended.back().times.first, now.correction.count()));
+    present.began = std::min(present.began,
+                             saturating_add(ended.back().times.first, now.anchor_offset.count()));
     earlier_runs = std::move(ended.back().epochs);
     ended.pop_back();
   }
@@ -956,11 +957,28 @@ void Origin::check_clock(const Moment& now) {
 
   if (earlier_runs || (has_provisional_ && !anchored_)) {
     if (!anchor_)
-      anchor_ = {options_.boot, options_.boot_id, now.utc - now.correction.count(), now.utc,
+      anchor_ = {options_.boot, options_.boot_id, now.utc - now.anchor_offset.count(), now.utc,
                  static_cast<std::uint64_t>(now.uncertainty.count())};
     write(*anchor_, earlier_runs.value_or(std::set<Epoch>()));
     anchored_ = true;
   }
+  start_write(now);
+}
+
+// Stored times never move. So if a confirmation shows that the clock was wrong, an uncertain anchor
+// with the former offset marks both the stored and the true times of this run as approximate.
+void Origin::mark_misdated(const Moment& now) {
+  const bool unconfirmed = now.source == ClockSource::unconfirmed;
+  const std::optional<Duration> before = std::exchange(
+      unconfirmed_offset_, unconfirmed ? std::optional(now.anchor_offset) : std::nullopt);
+  if (!before || unconfirmed || c_.stats.readings_appended == 0) return;
+  const Duration error = now.anchor_offset - *before;
+  if (std::chrono::abs(error) <= NodeClock::kDriftMax) return;
+  const std::int64_t half = (now.mono - started_ + std::chrono::abs(error)).count() / 2;
+  const UtcMicros middle = now.utc - std::min<std::int64_t>(error.count(), 0) - half;
+  cut_entry(now, control_,
+            {TimeAnchor{options_.boot, options_.boot_id, middle - before->count(), middle,
+                        static_cast<std::uint64_t>(half)}});
   start_write(now);
 }
 

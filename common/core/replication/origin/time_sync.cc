@@ -83,7 +83,7 @@ Result<void> TimeSync::on_reply(const Moment& now, const NodeId& gateway, const 
   DUNLIN_TRY(c_.verifier.verify(key, time_statement(gateway, reply, later), reply.signature));
   if (reply.utc < kEarliestPlausibleUtc) return {Errc::malformed, "the gateway's clock is wrong"};
   const Duration half = (now.mono - asked_->at) / 2;
-  c_.outputs.push_back(TimeTold{now.mono, reply.utc + half.count(), half, reply.confirmed});
+  c_.outputs.push_back(GatewayTime{now.mono, reply.utc + half.count(), half, reply.confirmed});
   asked_.reset();
   // Another gateway may have a confirmed clock, so each gets one question.
   unconfirmed_answers_ = reply.confirmed ? 0 : unconfirmed_answers_ + 1;
@@ -146,9 +146,9 @@ Result<void> TimeSync::on_clock_reply(const Moment& now, const NodeId& peer, con
 // ---- the state of the clock ----
 
 bool TimeSync::tick(const Moment& now) {
-  const Duration correction = std::exchange(correction_, now.correction);
+  const Duration before = std::exchange(anchor_offset_, now.anchor_offset);
   // A confirmed gateway may know better than the person who has just set our clock.
-  if (now.source == ClockSource::set && correction != now.correction) ask_soon(now);
+  if (now.source == ClockSource::set && before != now.anchor_offset) ask_soon(now);
   if (follows(now) && ask_at_ <= now.mono) {
     if (c_.link_up && !c_.peers.gateways().empty()) ask(now);
     ask_after_ = (c_.schedule.paced && asked_ ? kAskForTimePaced : kAskForTime).after(ask_after_);

@@ -62,7 +62,7 @@ class TimeSync {
   Instant ask_at_{};
   Duration ask_after_{};  // the back-off; 0 after an answer
   std::size_t unconfirmed_answers_ = 0;
-  Duration correction_{};  // of the last Moment
+  Duration anchor_offset_{};  // of the last Moment
   std::optional<Announced> announced_;
   Instant answers_since_{};
   std::set<NodeId> answered_;  // nodes to which we have told the time in the current second

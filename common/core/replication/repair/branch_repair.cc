@@ -45,7 +45,7 @@ void mark_doubts(const Moment& now, Origin& origin, std::set<std::string>& doubt
   for (const std::string& stream : doubts) {
     rows.begin_row(now.utc);
     rows.add_text(stream);
-    rows.add_integer(now.synchronised() ? now.utc : INT64_MAX);
+    rows.add_integer(now.plausible() ? now.utc : INT64_MAX);
   }
   if (!origin.append(now, {schema, std::move(rows)}).ok()) return;
   doubts.clear();

@@ -125,6 +125,10 @@ void check_running(const NodeStatus& node, const node::NodeReport& report, Probl
     const auto skew = std::chrono::round<std::chrono::seconds>(*node.skew).count();
     out.push_back(make_problem("clock_skew", "The clock is " + std::to_string(std::abs(skew)) +
                                                  " seconds " + (skew > 0 ? "ahead." : "behind.")));
+    if (skew > 0 && !report.now.confirmed())
+      out.back().advice =
+          "The gateway's own clock is not confirmed, and probably stale. Set it, or let it reach a "
+          "time server.";
   }
 }
 
@@ -200,6 +204,17 @@ Problems own_problems(const node::NodeReport& report) {
     out.push_back(
         make_problem("store_not_writable",
                      "New readings are refused, because the disk is full, read-only or broken."));
+  const auto is_this_gateway = [&](const NodeStatus& node) {
+    return node.node == report.self && node.role == Role::gateway;
+  };
+  if (report.now.source == ClockSource::unconfirmed &&
+      std::ranges::any_of(report.nodes, is_this_gateway) &&
+      Duration(utc_now() - system_utc()) > NodeClock::kDriftMax)
+    out.push_back(make_problem(
+        "clock_skew",
+        "The system clock was behind after the boot, and nothing has confirmed the time since. New "
+        "readings may be dated too early.",
+        {.advice = "Set the clock of the gateway, or let it reach a time server."}));
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back(
         make_problem("broker_not_connected", "The broker is unreachable: " + report.broker.reason));

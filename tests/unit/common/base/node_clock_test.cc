@@ -33,7 +33,7 @@ TEST_F(NodeClockTest, AStepOfTheClockGivesTheCorrectionOfEarlierTimes) {
   EXPECT_FALSE(now().synchronised()) << "a suspend is no step, and an agent waits for ever";
   error_ = {};
   EXPECT_EQ(now().source, ClockSource::set);
-  EXPECT_EQ(now().correction, 6h);
+  EXPECT_EQ(now().anchor_offset, 6h);
   ntp_ = true;
   tell(1h, true);
   EXPECT_EQ(off(), 0s);
@@ -47,7 +47,7 @@ TEST_F(NodeClockTest, AGatewayWaitsAQuarterOfAnHour) {
   EXPECT_FALSE(now().synchronised());
   uptime_ = 15min;
   EXPECT_EQ(now().source, ClockSource::unconfirmed);
-  EXPECT_EQ(now().correction, 0s);
+  EXPECT_EQ(now().anchor_offset, 0s);
 }
 
 TEST_F(NodeClockTest, AClockOf1970NeverCounts) {
@@ -64,15 +64,38 @@ TEST_F(NodeClockTest, AClockOf1970NeverCounts) {
 }
 
 TEST_F(NodeClockTest, OfTwoUnconfirmedClocksTheLaterWins) {
-  tell(-7h, false);
-  EXPECT_EQ(now().source, ClockSource::unconfirmed);
-  EXPECT_EQ(off(), -6h);
-  tell(std::chrono::years(70), false);
-  EXPECT_EQ(off(), -6h);
-  tell(-1h, false);
-  EXPECT_EQ(off(), -1h);
-  EXPECT_EQ(now().correction, 5h);
+  const auto off_after = [this](Duration error) {
+    clock_ = NodeClock();
+    tell(error, false);
+    EXPECT_EQ(now().source, ClockSource::unconfirmed);
+    return off();
+  };
+  EXPECT_EQ(off_after(-7h), -6h);
+  EXPECT_EQ(off_after(std::chrono::years(70)), -6h);
+  EXPECT_EQ(off_after(-1h), -1h);
+  EXPECT_EQ(now().anchor_offset, 5h);
   EXPECT_EQ(now().uncertainty, 20ms);
+  tell(-1h + 2s, false);
+  tell(24h, false);
+  EXPECT_EQ(off(), -1h + 2s) << "after the anchor, it follows only drift";
+}
+
+TEST_F(NodeClockTest, AStaleClockGoesOnAfterTheEndOfTheLog) {
+  clock_.go_on_after(system(), truth() + Duration(48h).count());
+  EXPECT_EQ(off(), -6h);
+  clock_.go_on_after(system(), truth() - Duration(5h).count());
+  EXPECT_EQ(off(), -5h);
+  EXPECT_EQ(now().anchor_offset, 0s);
+  error_ = {};
+  EXPECT_EQ(off(), 0s);
+  EXPECT_EQ(now().anchor_offset, 5h);
+}
+
+TEST_F(NodeClockTest, ASmallStepConfirmsNothing) {
+  EXPECT_EQ(off(), -6h);
+  error_ += 1s;
+  EXPECT_FALSE(now().synchronised());
+  EXPECT_EQ(off(), -6h);
 }
 
 TEST_F(NodeClockTest, AnAbsurdClockGivesWay) {

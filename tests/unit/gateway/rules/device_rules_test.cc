@@ -332,6 +332,24 @@ TEST_F(GatewayRules, SilencesAreThoseOfAPlainModel) {
   EXPECT_GT(episode().count, 20);
 }
 
+TEST_F(GatewayRules, TheCorrectionOfAStaleClockIsNoTimeThatHasPassed) {
+  evaluator_.follow({condition_ = "air.t > 1 for 10m"}, {at(0).mono, at(0).utc, ClockSource::none});
+  arrives(0, 0, 5);
+  EXPECT_NE(state(0), "firing");
+  const auto state_at = [this](int minute) {
+    const Moment now{at(minute).mono, at(480 + minute).utc, ClockSource::ntp,
+                     std::chrono::hours(8)};
+    evaluator_.follow({condition_}, now);
+    evaluator_.take(
+        {now.utc, "air", "", "", {{"t", 5.0}}, static_cast<std::uint64_t>(now.utc / 1000) << 16},
+        now);
+    evaluator_.decide({.now = now, .up = true, .listening = true});
+    return rules::state_name(evaluator_.alert_states(condition_).at("").state);
+  };
+  EXPECT_NE(state_at(1), "firing");
+  EXPECT_EQ(state_at(11), "firing");
+}
+
 TEST_F(GatewayRules, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
   follow("air missing for 10m");
   evaluator_.expect("air", at(0));

@@ -24,7 +24,7 @@ class TimeSyncTest : public ReplicaTest {
   }
   void append_provisional() {
     Append append{kNoise, Rows(2), true, next_ticket()};
-    append.rows.begin_row(now_.utc - now_.correction.count());
+    append.rows.begin_row(now_.utc - now_.anchor_offset.count());
     append.rows.add_integer(1);
     append.rows.add_text("x");
     ASSERT_TRUE(step(std::move(append)).ok());
@@ -55,14 +55,14 @@ class TimeSyncTest : public ReplicaTest {
   }
   // Plays the runtime, with a NodeClock that takes every answer.
   void follow_told_time() {
-    for (const TimeTold& told : take<TimeTold>()) {
+    for (const GatewayTime& told : take<GatewayTime>()) {
       now_.uncertainty = told.uncertainty;
       set_clock(told.utc, told.confirmed ? ClockSource::gateway : ClockSource::unconfirmed);
       ASSERT_TRUE(step(DeadlinePassed{}).ok());
     }
   }
   void set_clock(UtcMicros utc, ClockSource source) {
-    now_.correction += Duration(utc - now_.utc);
+    now_.anchor_offset += Duration(utc - now_.utc);
     now_.utc = utc;
     now_.source = source;
   }
@@ -195,7 +195,7 @@ TEST_F(TimeSyncTest, TheOwnClockCanAnchorABoot) {
   pass(60s);  // the agent notices that its clock was set
   const auto found = anchors();
   ASSERT_EQ(found.size(), 1u);
-  EXPECT_EQ(found[0].utc_us - found[0].monotonic_us, now_.correction.count());
+  EXPECT_EQ(found[0].utc_us - found[0].monotonic_us, now_.anchor_offset.count());
   EXPECT_EQ(found[0].uncertainty_us, 1'000'000u);
   EXPECT_TRUE(sent<TimeQuery>().empty());
 }
