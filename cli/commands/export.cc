@@ -97,7 +97,7 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
     if (rows >= 1000) report_progress(count_of(rows, "row"));
     return print_compressed(text, options.compression);
   }));
-  if (rows == 0) std::fputs("The stream has no such readings in this time.\n", stderr);
+  if (rows == 0) std::fputs("The export has no rows for this time.\n", stderr);
   return completeness.finish();
 }
 

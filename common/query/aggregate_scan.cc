@@ -38,6 +38,16 @@ std::optional<SeriesCursor::Hints::Buckets> archive_buckets(BucketLayout& layout
   return {{step, std::bind_front(&BucketLayout::bucket_at, &layout)}};
 }
 
+// Returns whether all aggregates pick one value, so that the changes of a state can answer them.
+bool picks_values(const SeriesRequest& request) {
+  return !request.aggregates.empty() &&
+         std::ranges::all_of(request.aggregates, [](const Aggregate& each) {
+           const std::string_view name = each.type->name;
+           return each.is_auto() || name == "first" || name == "last" || name == "min" ||
+                  name == "max";
+         });
+}
+
 }  // namespace
 
 AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields)
@@ -171,6 +181,8 @@ void AggregateScan::open_totals() {
                           .accepts = accepts,
                           .hourly = request_.bucket == 0 || request_.bucket >= kHourMicros,
                           .expired = true,
+                          .resolution = request_.bucket > 0 ? request_.bucket : kHourMicros,
+                          .states = picks_values(request_),
                           .joined = true,
                           .buckets = archive_buckets(layout_)});
 }
@@ -192,12 +204,18 @@ Result<void> AggregateScan::add_totals(const Batch& batch) {
   TimeSpan bucket;
   std::size_t cell = 0;
   for (const Rollup& rollup : batch.rollups) {
-    const UtcMicros time = std::max(layout_.place(group, rollup), request_.time_min);
-    if (!bucket.contains(time) || time < group.first_time) {
-      bucket = layout_.bucket_at(time);
-      cell = layout_.cell_at(group, time);
+    const auto add_at = [&](UtcMicros time) {
+      if (!bucket.contains(time) || time < group.first_time) {
+        bucket = layout_.bucket_at(time);
+        cell = layout_.cell_at(group, time);
+      }
+      group.totals[cell + rollup.field].add(rollup.totals);
+    };
+    if (!rollup.state) {
+      add_at(std::max(layout_.place(group, rollup), request_.time_min));
+    } else if (!layout_.is_full()) {
+      rollup.spread(request_.range(), request_.bucket, add_at);
     }
-    group.totals[cell + rollup.field].add(rollup.totals);
   }
   return layout_.check_size();
 }
@@ -211,6 +229,8 @@ void AggregateScan::open_ordered() {
                             .early = std::bind_front(&AggregateScan::add_ordered, this),
                             .accepts = [this](const Rollup& each) { return shared_.accepts(each); },
                             .expired = true,
+                            .resolution = request_.bucket > 0 ? request_.bucket : kHourMicros,
+                            .states = picks_values(request_),
                             .before = {carries ? 1U : 0U, shared_.hold},
                             .after = {linear ? 1U : 0U, shared_.hold},
                             .silent_series = carries};

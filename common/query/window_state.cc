@@ -142,6 +142,11 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
 }
 
 void WindowState::add(const Rollup& rollup) {
+  if (rollup.state) {
+    return rollup.spread(shared_.range, layout_.request.bucket, [&](UtcMicros time) {
+      if (!layout_.is_full()) add_end({time, rollup.from, rollup.first}, time);
+    });
+  }
   const Sample first{rollup.times.first, rollup.from, rollup.first};
   const UtcMicros at = layout_.place(group_, rollup);
   rollup.expired ? enter_hour(rollup, at) : leave_hour(first.time);

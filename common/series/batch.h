@@ -55,13 +55,31 @@ struct Rollup {
   // If it is `expired`, it also has `totals` and these members.
   double squares = 0;
   std::optional<std::complex<double>> direction = {};
-  bool steady = false;                            // all its values are `first`
+  bool steady = false;  // all its values are `first`
+  bool state = false;   // it is steady, and counts at its own times (SeriesCursor::Hints::states)
   std::shared_ptr<const std::string> texts = {};  // owns the words in `first` and `last`
 
   // Makes the rollup independent of the texts that `first` and `last` point to.
   void keep_texts();
   // Returns the time that decides to which range, bucket and batch it belongs.
   UtcMicros time() const { return expired ? counts_at(times.first) : times.first; }
+  // Calls `visit(time)` for the readings of a state within a range, as if they had come at regular
+  // times. It skips some if each bucket still gets one. `bucket` is in microseconds, or 0.
+  template <typename Visit>
+  void spread(TimeSpan range, std::int64_t bucket, Visit visit) const {
+    constexpr std::int64_t kStepsMax = 3600;
+    range = range.intersection(whole_hours(times));
+    if (range.empty()) return;
+    const std::int64_t span = times.last - times.first;
+    const std::int64_t length =
+        std::min(bucket > 0 ? bucket : kHourMicros, range.last - range.first + 1);
+    const std::int64_t steps =
+        std::min({static_cast<std::int64_t>(totals.count) - 1, 2 * span / length + 1, kStepsMax});
+    for (std::int64_t i = 0; i <= steps; ++i) {
+      const UtcMicros at = times.first + (i > 0 ? span * i / steps : 0);
+      if (range.contains(at)) visit(at);
+    }
+  }
 
   Moments moments() const {
     return {static_cast<double>(totals.numbers), totals.mean(), squares, direction};

@@ -21,6 +21,10 @@ TimeSpan limited(TimeSpan range) {
 
 SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints) {
   using enum SeriesCursor::Order;
+  const TimeSpan asked = limited(range);
+  const bool within_hours =
+      hints.resolution > 0 && hints.order != latest &&
+      (hints.resolution < kHourMicros || counts_at(asked.last - 1) < asked.first);
   if (hints.order == by_series) {
     range = kLimitedTimes.intersection(
         {limited(range).first - (hints.before.count > 0 ? hints.before.distance : 0),
@@ -29,6 +33,8 @@ SeriesSet::Options options_for(TimeSpan range, const SeriesCursor::Hints& hints)
   return {.reach = range,
           .provenance = hints.order != any,
           .expired = hints.expired || (hints.order == latest && !hints.raw_only),
+          .within_hours = within_hours,
+          .states = within_hours && hints.states,
           .joined = hints.joined,
           .latest = hints.order == latest,
           .empty_readings = hints.empty_readings,

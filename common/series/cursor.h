@@ -48,6 +48,11 @@ class SeriesCursor {
     // hours that count in the range (expired_time.h), so some may end after it. They may overlap
     // what follows them. Else the cursor warns of deleted readings.
     bool expired = false;
+    // The length of the caller's buckets in microseconds, or 0 if it shows none. If the buckets or
+    // the range lie within hours, the cursor warns of each expired hour that it cannot divide.
+    std::int64_t resolution = 0;
+    // In that case, deliver the rollups of states wherever they overlap the range (Rollup::state).
+    bool states = false;
 
     // In the order `by_series`, the values next to the range come as rollups of one value.
     Neighbours before = {}, after = {};

@@ -36,6 +36,7 @@ scenario('a day whose readings have expired still draws', async (fleet, browser)
   const page = await browser.open(`${gateway.url}#/explore?stream=plug&${day}`);
   await shows(page, '.legend li', /124/);
   await page.getByText('or of an hour where the readings have expired').waitFor();
+  assert.equal(await page.locator('.chart-note').first().textContent(), '');
   await page.goto(`${gateway.url}#/explore?stream=door&${day}`);
   await page.getByRole('img', { name: /open for 17 hours.*, shut for 6 hours/ }).waitFor();
 }, { alone: true });

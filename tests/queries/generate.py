@@ -145,13 +145,16 @@ class Generator:
         value = json.dumps(low) if low == high else f"{low}..{high}"
         self.lines.append("  expired " + " ".join(filter(None, [at and iso(at), label, value])))
 
-    def ask_aggregate(self, name, field, auto=False):
+    def ask_aggregate(self, name, field, auto=False, steps=False):
+        """With `steps`, it asks as a chart of states does."""
         is_counter = name in ("increase", "rate")
         holds = not is_counter and name not in model.OF_VALUES
         every = self.pick(None, None, "20m", "1h", "1h", "6h", "1d", self.pick("1w", "1mo"))
+        every = "20m" if steps else every
         zone = every and self.pick(None, None, "Europe/Berlin", "Asia/Kolkata")
         selector = self.pick(None, None, "room=hall", "device=agent")
         by = self.pick(None, None, None, "room", "device", "")
+        selector, by = ("room=hall", None) if steps else (selector, by)
         groups = self.groups(field, selector, by)
         bounded = holds or every in ("20m", "1h") or self.chance(0.6)
         start, end = self.start - DAY, self.end + DAY
@@ -177,6 +180,7 @@ class Generator:
             fill = self.pick(None, "null", "linear" if is_counter else "previous",
                              "previous" if field == "state" else "linear")
         hold = self.pick(None, "10m", "2h") if holds or fill in ("previous", "linear") else None
+        fill, hold = ("previous", None) if steps and fill else (fill, hold)
         self.query("auto" if auto else name, field, selector, {
             "every": every, "zone": zone, "fill": fill, "hold": hold, "by": by,
             **({"from": iso(start), "to": iso(end)} if bounded else {})})
@@ -184,7 +188,18 @@ class Generator:
         # After retention, a series has readings in the range only if one of its hours begins there.
         states_expired = not fill or all(any(edges[0][0] <= hour < edges[-1][1] for hour in each)
                                          for group in hours.values() for each in group)
+        first, last = edges[0][0], edges[-1][1]
+        divides = every == "20m" or first + -first % HOUR >= last
+        # States keep their changes, but the times of their other readings are estimates.
+        exact = divides and (name, field, fill, hold, by) == ("last", "state", "previous", None, None)
+        if divides and name in ("first", "last", "min", "max") and any(
+                model.is_state(value) and first - HOUR < at < last + HOUR
+                for group in groups.values() for series in group for at, value in series):
+            states_expired = exact and not auto
         self.lines += ["  expired"] * states_expired
+        if states_expired and divides and not exact:
+            counts = any(first <= hour < last for group in hours.values() for each in group for hour in each)
+            self.lines.append(f"  expired warning{'' if counts else '?'} one point stands for")
         for label, group in groups.items():
             for edge in edges:
                 value = model.aggregate(name, group, *edge, fill, hold_micros)
@@ -194,6 +209,8 @@ class Generator:
                 low, high = model.expired_aggregate(
                     name, group, hours[label], *edge, None if covered and not is_counter else fill,
                     hold_micros)
+                if exact:
+                    low, high, covered = value, value, False
                 if states_expired and (low is not None or (fill and not covered)):
                     self.expired_row(every and edge[0], label, low, high)
         if name in ("time_mean", "integral") and not hold:
@@ -209,6 +226,10 @@ class Generator:
 
     def ask_values(self, field):
         groups, start = self.groups(field), self.some_time()
+        # Where a range cuts the repeats of a state, the time of its first point is an estimate.
+        if any(model.is_state(value) and 0 <= at - start < -start % HOUR
+               for (series,) in groups.values() for at, value in series):
+            start -= start % HOUR
         end = start + max(30 * self.step, HOUR)
         self.query("readings", field, options={"from": iso(start), "to": iso(end)})
         for label, (series,) in groups.items():
@@ -268,6 +289,7 @@ def generate(seed):
     generator.ask_values(generator.pick("level", "total", "state"))
     for field in ("level", *KINDS):
         generator.ask_aggregate(KINDS[field][1] if field in KINDS else "mean", field, auto=True)
+    generator.ask_aggregate("last", "state", steps=True)
     generator.ask_rule()
     return "\n".join(generator.lines)
 

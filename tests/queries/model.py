@@ -190,10 +190,14 @@ def is_covered(start, end, hours, range_start):
                for each in hours)
 
 
+def is_state(value):
+    return isinstance(value, str) or value in range(16)
+
+
 def chart_points(hour, values):
     """Returns the raw values that InfluxQL shows for an expired hour."""
     changes = [b for a, b in zip(values, values[1:]) if a[1] != b[1]]
     if isinstance(values[0][1], str) or (
             len(changes) <= 12 and all(value in range(16) for _, value in values)):
-        return [(hour, values[0][1]), *changes]
+        return [values[0], *changes]
     return [(hour, statistics.fmean(value for _, value in values))]

@@ -58,7 +58,7 @@ def send_command(command):
     done = dunlin(*shlex.split(command)[1:])
     rows = [json.loads(line) for line in done.stdout.splitlines()]
     # No other route has these notes.
-    own = ("The stream has no such readings", "Note: Only the format")
+    own = ("The export has no rows", "Note: Only the format")
     return rows, " ".join(line for line in done.stderr.splitlines() if not line.startswith(own))
 
 

@@ -92,6 +92,66 @@ bool shows_readings(const Plan& plan) {
                              [](const Call& call) { return call.reduce == Reduce::none; });
 }
 
+// Returns whether the values of a call have the same mean, however long its buckets are.
+bool is_level(const Call& call) {
+  using enum Reduce;
+  const auto is_amount = [](const Step& step) {
+    return step.kind == Step::Kind::difference || step.kind == Step::Kind::elapsed;
+  };
+  if (std::ranges::any_of(call.steps, is_amount)) return false;
+  if (call.reduce == min || call.reduce == max)
+    return std::ranges::count(call.steps, Step::Kind::derivative, &Step::kind) > 0;
+  return std::ranges::count(std::array{none, mean, first, last}, call.reduce) > 0;
+}
+
+// Returns whether all calls pick one value, so that the changes of a state can answer them.
+bool picks_values(const Plan& plan) {
+  return !plan.reads_beside && std::ranges::all_of(plan.calls, [](const Call& call) {
+    return call.reduce >= Reduce::first && call.reduce <= Reduce::max;
+  });
+}
+
+// Returns the value of an hour that plain rows show. It is an extreme if the outer statement wants
+// nothing else of them.
+StandIn stand_in_for(const Selection& rows) {
+  const Plan& plan = rows.plan;
+  const auto is_name = [](const Expr& column) { return column.kind == Expr::Kind::name; };
+  if (rows.scope.outer == nullptr || rows.measurement == nullptr || has_fields(rows) ||
+      !std::ranges::all_of(plan.columns, is_name) || plan.statement.limit > 0 ||
+      plan.statement.offset > 0)
+    return StandIn::mean;
+  const Plan& outer = rows.scope.outer->plan;
+  const auto wants_only = [&outer](Reduce reduce) {
+    return !outer.where.rest && !outer.reads_beside && !outer.calls.empty() &&
+           std::ranges::count(outer.calls, reduce, &Call::reduce) == std::ssize(outer.calls);
+  };
+  return wants_only(Reduce::max)   ? StandIn::max
+         : wants_only(Reduce::min) ? StandIn::min
+                                   : StandIn::mean;
+}
+
+// Puts 0 in place of a name. Returns false if the expression has other names.
+bool set_to_zero(Expr& expr, const std::string& name) {
+  if (expr.kind != Expr::Kind::name)
+    return std::ranges::all_of(expr.args, [&](Expr& arg) { return set_to_zero(arg, name); });
+  if (expr.text != name) return false;
+  expr = {};
+  expr.value = Datum::of_integer(0);
+  return true;
+}
+
+// Returns whether the outer statement drops the rows for a repeated state, whose difference is 0.
+bool ignores_repeats(const Selection& rows) {
+  const Plan& plan = rows.plan;
+  if (rows.scope.outer == nullptr || plan.columns.size() != 1 ||
+      plan.columns[0].kind != Expr::Kind::track || plan.calls[0].steps.size() != 1 ||
+      plan.calls[0].steps[0].kind != Step::Kind::difference)
+    return false;
+  std::optional<Expr> condition = rows.scope.outer->plan.where.rest;
+  return condition && set_to_zero(*condition, plan.names[1]) &&
+         !holds(*condition, {rows.session.expired});
+}
+
 // Returns whether a call of an outer statement can do with one row for each hour.
 bool takes_hourly(const Plan& outer, const Call& call, const Plan& inner) {
   using enum Reduce;
@@ -99,17 +159,20 @@ bool takes_hourly(const Plan& outer, const Call& call, const Plan& inner) {
   if (!points && outer.interval == inner.interval && call.reduce != none) return true;
   if (call.reduce == sum || (call.reduce == none && accumulates(call) && call.steps.size() == 1))
     return !inner.calls.empty() && std::ranges::all_of(inner.calls, is_additive);
+  if (call.reduce == mean || call.reduce == integral) {
+    return inner.statement.fill != Fill::previous && std::ranges::all_of(inner.calls, is_level);
+  }
   return call.reduce != count &&
          (!inner.calls.empty() ||
-          std::ranges::count(std::array{none, mean, integral, first, last}, call.reduce) > 0);
+          std::ranges::count(std::array{none, first, last}, call.reduce) > 0);
 }
 
 Error needs_raw_readings(const Call& call) {
   return {Errc::invalid_argument,
           "retention has left only hourly rollups of a part of this range, so the result for " +
               formats::excerpt(call.input.text) +
-              " would be wrong; select later times, or use sum(), count() or integral() of the "
-              "field itself, without a condition on fields"};
+              " would be wrong; select later times, or apply the function to the field "
+              "itself, without a subquery or a condition on fields"};
 }
 
 }  // namespace
@@ -163,16 +226,25 @@ Result<void> Selection::add_hourly(UtcMicros hour) {
   if (!points && (plan.interval == 0 || plan.buckets.bucket >= series::kHourMicros)) return {};
   const bool checked = !hourly.empty() || (plan.calls.empty() && measurement == nullptr);
   hourly.add(hour);
+  hourly_rows = points ? hourly_rows + 1 : hourly.starts().size();
   for (std::size_t i = 0; !checked && !points && i < plan.calls.size(); ++i) {
     if (accumulates(plan.calls[i]) && !is_additive(plan.calls[i]))
       return needs_raw_readings(plan.calls[i]);
   }
-  if (const Plan* const outer = checked ? nullptr : consumer()) {
+  if (const Plan* const outer =
+          checked || stand_in_for(*this) != StandIn::mean ? nullptr : consumer()) {
     for (const Call& call : outer->calls) {
       if (!takes_hourly(*outer, call, plan)) return needs_raw_readings(call);
     }
   }
   return scope.outer == nullptr ? Result<void>() : scope.outer->add_hourly(hour);
+}
+
+Result<void> Selection::check_weights(std::size_t rows) const {
+  const Plan* const outer = hourly.empty() || rows <= hourly_rows ? nullptr : consumer();
+  if (outer == nullptr || outer->interval > 0) return {};
+  const auto mean = std::ranges::find(outer->calls, Reduce::mean, &Call::reduce);
+  return mean == outer->calls.end() ? Result<void>() : needs_raw_readings(*mean);
 }
 
 Result<void> Selection::add_unknown(Track& track, std::int64_t time) const {
@@ -255,6 +327,20 @@ bool Pass::can_end_early() const {
                              [ending](const Track* track) { return track->call.reduce == ending; });
 }
 
+// Returns whether states answer at their own times within an expired hour.
+bool Pass::takes_states() const {
+  const Plan& plan = selection_.plan;
+  if (shows_readings(plan)) {
+    return std::ranges::none_of(plan.calls, [](const Call& call) {
+      return call.steps[0].kind == Step::Kind::cumulative_sum;
+    });
+  }
+  // Only whole hours can answer a condition on another field.
+  const std::vector<std::size_t>& columns = slots_.fields.columns;
+  return picks_values(plan) && (!has_fields(selection_) ||
+                                std::ranges::count(columns, columns[0]) == std::ssize(columns));
+}
+
 Result<void> Pass::start() {
   const Plan& plan = selection_.plan;
   for (Track* const track : tracks_) {
@@ -277,6 +363,7 @@ Result<void> Pass::start() {
     request.bucket = plan.buckets.bucket;
     request.offset = plan.buckets.offset;
     request.zone = plan.buckets.zone;
+    if (takes_states()) request.aggregates = {*query::parse_aggregate("max")};  // also serves min()
     scan_.emplace(context, std::move(request), slots_.fields);
     return {};
   }
@@ -291,9 +378,13 @@ Result<void> Pass::start() {
   // A chart has a start. Other plain rows may be an export, which must have only real readings.
   const bool expired =
       !tracks_.empty() || range_.min != TimeRange::kOpenMin || selection_.consumer() != nullptr;
-  cursor_.emplace(
-      context, std::move(request), slots_.fields,
-      series::SeriesCursor::Hints{.order = order, .expired = expired, .plain_rows = plain_rows});
+  const std::int64_t bucket = plan.interval > 0 ? plan.buckets.bucket : series::kHourMicros;
+  cursor_.emplace(context, std::move(request), slots_.fields,
+                  series::SeriesCursor::Hints{.order = order,
+                                              .expired = expired,
+                                              .resolution = plain_rows ? 1 : bucket,
+                                              .states = takes_states(),
+                                              .plain_rows = plain_rows});
   return {};
 }
 
@@ -406,19 +497,27 @@ Result<const Datum*> Pass::tags_of(std::uint32_t id) {
 // Feeds the tracks with the rollups of a batch, and with its readings between them.
 Result<void> Pass::add_expired(std::span<const series::Rollup> rollups) {
   std::vector<ExpiredHour> hours = hours_of(rollups);
+  // Plain rows show a state only where it changes, so they lack the readings that repeat it.
+  const bool points = shows_readings(selection_.plan);
+  const bool needs_repeats = points && !ignores_repeats(selection_);
+  bool exact = true;
   for (ExpiredHour& hour : hours) {
     DUNLIN_ASSIGN(hour.tags, tags_of(hour.series));
+    if (has_only_states(hour, needs_repeats)) continue;
+    exact = false;
+    if (points)
+      series::warn_of_hourly(selection_.session.context.read_set, slots_.fields.stream->name);
     DUNLIN_TRY(selection_.add_hourly(micros_of(hour.time)));
   }
   const bool by_fields = condition_ && condition_->contains(Expr::Kind::field);
   if (tracks_.empty()) {
-    DUNLIN_ASSIGN(readings_, with_points(hours, StandIn::mean));
+    DUNLIN_ASSIGN(readings_, with_points(hours, stand_in_for(selection_)));
   }
   for (Track* const track : tracks_) {
     if (track->call.reduce != Reduce::none) continue;
     const Step::Kind step = track->call.steps[0].kind;
     const bool sums = step == Step::Kind::cumulative_sum;
-    if (step == Step::Kind::elapsed || (sums && by_fields)) {
+    if ((step == Step::Kind::elapsed && !exact) || (sums && by_fields)) {
       DUNLIN_TRY(selection_.add_unknown(*track, hours[0].time));
       DUNLIN_TRY(add_readings(*track, readings_));
       continue;
@@ -448,17 +547,13 @@ Result<std::vector<InputRow>> Pass::with_points(std::span<const ExpiredHour> hou
   points_.clear();
   for (const ExpiredHour& hour : hours) {
     for (const series::Rollup* const run : hour.runs) said.expired |= run->first.is_null();
-    for (auto& [time, row] : points_of(hour, slots_.fields.columns.size(), wanted)) {
+    for (auto& [time, row] : points_of(hour, slots_.fields.columns.size(), wanted, range_.min)) {
       const Datum* const fields = points_.emplace_back(std::move(row)).data();
       if (time <= range_.max &&
           (!by_fields || holds(*condition_, {selection_.session.expired, fields, hour.tags})))
         rows.push_back({time, fields, hour.tags, hour.series});
     }
   }
-  said.warn(Warning::Code::approximate,
-            "Retention has left only hourly rollups, so one point stands for the readings of an "
-            "hour in",
-            selection_.scope.name);
   DUNLIN_TRY(selection_.session.check_time());
   rows.insert(rows.end(), readings_.begin(), readings_.end());
   std::ranges::stable_sort(rows, [this](const InputRow& a, const InputRow& b) {
@@ -512,14 +607,19 @@ Result<void> Pass::add_hour(Track& track, const ExpiredHour& hour) {
   }
   // Of several values with one time, an end takes the first or the last that was written.
   const series::Rollup* end = nullptr;
-  Runs runs;
+  Runs runs, states;
   for (const series::Rollup* const run : hour.runs) {
     if (!is_input(call, *run)) continue;
     if (!serves(*run, reduce)) return selection_.add_unknown(track, hour.time);
+    if (run->state) {
+      states.push_back(run);
+      continue;
+    }
     if (end == nullptr || (reduce == last && run->times.last >= end->times.last)) end = run;
     if (reduce != integral) runs.push_back(run);
   }
   if (is_end && end != nullptr) runs = {end};
+  runs.insert(runs.end(), states.begin(), states.end());
   for (const series::Rollup* const run : runs) {
     Sample sample{time_of(*run), reduce == last ? run->last : run->first};
     if (reduce >= min && reduce != percentile && !run->steady) {
@@ -537,7 +637,17 @@ Result<void> Pass::add_hour(Track& track, const ExpiredHour& hour) {
       beside_[run->field] = sample.value;
       sample.beside = beside_.data();
     }
-    reducer_for(track, sample, hour.time).merge(sample, *run);
+    if (!run->state) {
+      reducer_for(track, sample, hour.time).merge(sample, *run);
+      continue;
+    }
+    track.any_order = true;  // other series and later batches may have values among these
+    run->spread({micros_of(range_.min), micros_of(range_.max)}, selection_.plan.buckets.bucket,
+                [&](UtcMicros time) {
+                  sample.time = nanos_of(time);
+                  reducer_for(track, sample, sample.time).add(sample);
+                });
+    DUNLIN_TRY(selection_.check_limits());
   }
   return {};
 }

@@ -39,6 +39,7 @@ struct Selection {
   SampleStore store = {};
   // The expired hours of the current group that have one value in place of several.
   series::HourlyPoints hourly = {};
+  std::size_t hourly_rows = 0;  // how many rows of the group stand for these hours
 
   // Works like Measurement::bind(). For subqueries, the columns are those of Plan::inputs.
   void bind(Expr& expr, Slots& slots) const;
@@ -49,8 +50,11 @@ struct Selection {
   // Returns the nearest outer statement that has functions, or null.
   const Plan* consumer() const;
   // Notes that an expired hour gives one value in place of several. Returns an error if this or an
-  // outer statement would add these values up, or count them.
+  // outer statement would make a wrong total or mean of these values.
   Result<void> add_hourly(UtcMicros hour);
+  // Takes the number of rows with values that a group had. Returns an error if only some stand for
+  // hours, and an outer mean of the whole range would weigh them all alike.
+  Result<void> check_weights(std::size_t rows) const;
   // Notes that rollups cannot give a track a value at a time. Returns an error if that would make a
   // total or an outer statement wrong.
   Result<void> add_unknown(Track& track, std::int64_t time) const;
@@ -99,6 +103,7 @@ class Pass {
   Result<void> select_readings(const series::Batch& batch);
   Result<void> add_readings(Track& track, std::span<const InputRow> readings);
   Result<const Datum*> tags_of(std::uint32_t series);
+  bool takes_states() const;
   Result<void> add_expired(std::span<const series::Rollup> rollups);
   Result<std::vector<InputRow>> with_points(std::span<const ExpiredHour> hours, StandIn wanted);
   Result<void> add_hours(Track& track, std::span<const ExpiredHour> hours);

@@ -9,6 +9,10 @@ namespace {
 
 using series::Rollup;
 
+bool differs(const Datum& before, const Datum& value) {
+  return before.is_null() || is_less(before, value) || is_less(value, before);
+}
+
 // The values of one field in some rollups.
 struct FieldValues {
   series::Totals totals;
@@ -23,7 +27,7 @@ struct FieldValues {
     totals.add(run.totals);
     known = known && !run.first.is_null();
     steady = steady && run.steady && !is_less(first, last) && !is_less(last, first);
-    states = states && run.steady && series::is_state(run.first);
+    states = states && run.state;
   }
   bool has_range() const { return known && totals.count > 0 && totals.numbers == totals.count; }
   Datum typed(double number) const {
@@ -34,9 +38,11 @@ struct FieldValues {
   }
   Datum stand_in(StandIn wanted) const {
     if (wanted == StandIn::last) return last;
+    if (has_range() && wanted >= StandIn::min)
+      return typed(wanted == StandIn::min ? totals.min : totals.max);
     if (!has_range() || first.kind == Type::boolean) return first;
     if (wanted == StandIn::sum) return reduce_totals(Reduce::sum, totals, first.kind);
-    return wanted == StandIn::first || states || steady ? first : typed(totals.mean());
+    return wanted == StandIn::first || steady ? first : typed(totals.mean());
   }
 };
 
@@ -124,6 +130,14 @@ std::vector<ExpiredHour> hours_of(std::span<const Rollup> rollups) {
   return hours;
 }
 
+bool has_only_states(const ExpiredHour& hour, bool each_reading) {
+  std::map<std::size_t, Datum> before;
+  return std::ranges::all_of(hour.runs, [&](const Rollup* run) {
+    const bool changes = differs(std::exchange(before[run->field], run->first), run->first);
+    return run->state && (!each_reading || (run->single && changes));
+  });
+}
+
 void select_runs(const Expr& condition, const series::ChosenFields& fields,
                  const std::function<bool()>& expired, ExpiredHour& hour) {
   // The rollups of different fields end at different times, so only whole hours compare.
@@ -148,17 +162,23 @@ std::vector<Datum> row_of(const Runs& runs, std::size_t width, StandIn wanted) {
 }
 
 std::map<std::int64_t, std::vector<Datum>> points_of(const ExpiredHour& hour, std::size_t width,
-                                                     StandIn wanted) {
-  std::map<std::int64_t, std::vector<Datum>> points{{hour.time, row_of(hour.runs, width, wanted)}};
-  if (wanted == StandIn::sum) return points;
+                                                     StandIn wanted, std::int64_t from) {
+  std::map<std::int64_t, std::vector<Datum>> points;
+  const auto row_at = [&](std::int64_t time) -> auto& {
+    return points.try_emplace(time, width).first->second;
+  };
   const std::vector<FieldValues> fields = values_of(hour.runs, width);
-  std::vector<Datum> shown = points.begin()->second;
+  std::vector<Datum> shown(width);
+  std::int64_t start = hour.time;
   for (const Rollup* const run : hour.runs) {
     Datum& before = shown[run->field];
-    if (!fields[run->field].states || !(is_less(before, run->first) || is_less(run->first, before)))
-      continue;
-    before = run->first;
-    points.try_emplace(nanos_of(run->times.first), width).first->second[run->field] = before;
+    if (!fields[run->field].states) continue;
+    const std::int64_t time = std::max(nanos_of(run->times.first), from);
+    if (run->times.first == hour.runs[0]->times.first) start = time;
+    if (differs(before, run->first)) row_at(time)[run->field] = before = run->first;
+  }
+  for (std::size_t i = 0; i < width; ++i) {
+    if (!fields[i].states) row_at(start)[i] = fields[i].stand_in(wanted);
   }
   return points;
 }

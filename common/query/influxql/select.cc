@@ -62,6 +62,7 @@ class Selector final : public ResultCursor {
     const std::string group = *next;
     take_ = &take;
     DUNLIN_TRY(answer_group(group));
+    DUNLIN_TRY(selection_.check_weights(rows_with_values_));
     for (auto& [key, pass] : passes_) {
       if (pass.label() != nullptr && *pass.label() == group) DUNLIN_TRY(pass.next_group());
     }
@@ -175,6 +176,7 @@ class Selector final : public ResultCursor {
     group_done_ = false;
     selection_.store.clear();
     selection_.hourly = {};
+    selection_.hourly_rows = rows_with_values_ = 0;
     for (Track& track : selection_.tracks) {
       track.samples.clear();
       track.unknown.clear();
@@ -334,6 +336,7 @@ class Selector final : public ResultCursor {
     if (++rows_ % 256 == 0) DUNLIN_TRY(session_.check_time());
     if (rows_ <= statement_.offset) return {};
     for (std::size_t i = 0; i < columns_.size(); ++i) row_[i] = evaluate(columns_[i], row);
+    if (!std::ranges::all_of(row_, &Datum::is_null)) rows_with_values_ += 1;
     DUNLIN_ASSIGN(const bool wants_more, (*take_)(time, row_));
     group_done_ = !wants_more || rows_ - statement_.offset == statement_.limit;
     return {};
@@ -350,6 +353,7 @@ class Selector final : public ResultCursor {
 
   const Take* take_ = nullptr;
   std::int64_t series_ = 0, rows_ = 0;  // how many there were, including the skipped ones
+  std::size_t rows_with_values_ = 0;    // of the current group
   bool group_done_ = false;
   std::vector<std::size_t> next_;  // the next sample of each track
   std::vector<Datum> values_, beside_, row_;

@@ -34,6 +34,10 @@ inline bool is_state(const Datum& value) {
   return number >= 0 && number < 16 && number == std::floor(number);
 }
 
+struct ReadSet;
+// Warns that an answer has one point for an expired hour of a stream, in place of several.
+void warn_of_hourly(ReadSet& read_set, const std::string& stream);
+
 // The expired hours of an answer with shorter buckets.
 class HourlyPoints {
  public:

@@ -9,9 +9,17 @@ Result<bool> add_accepted_rollups(SeriesSet& set, const SeriesChunk& source, boo
   if (!found) return false;
   const bool used =
       !source.has_readings() || std::all_of(out.begin() + known, out.end(), std::cref(accepts));
-  const auto is_unused = [used, range = set.selector().range()](const Rollup& rollup) {
-    return !used ||
-           !(rollup.expired ? range.contains(rollup.time()) : range.overlaps(rollup.times));
+  const TimeSpan range = set.selector().range();
+  // The hour that the start of the range cuts is left out, which also needs the warning.
+  const auto is_undivided = [range](const Rollup& rollup) {
+    return rollup.expired && !rollup.state && rollup.time() <= range.last &&
+           std::max(rollup.time(), rollup.times.last) >= range.first;
+  };
+  if (set.divides_hours() && std::any_of(out.begin() + known, out.end(), is_undivided))
+    warn_of_hourly(set.context().read_set, source.chunk.shape->stream->name);
+  const auto is_unused = [used, range](const Rollup& rollup) {
+    return !used || !(rollup.expired && !rollup.state ? range.contains(rollup.time())
+                                                      : range.overlaps(rollup.times));
   };
   out.erase(std::remove_if(out.begin() + known, out.end(), is_unused), out.end());
   return used;
@@ -247,7 +255,7 @@ Result<bool> Merger::next(Batch& out) {
     out.keep(sorted_rows(out));
   // A rollup belongs to the batch in which it begins.
   std::erase_if(out.rollups, [&](const Rollup& rollup) {
-    return !keys.contains(std::max(key_of(rollup.time()), all_keys_.first));
+    return !keys.contains(std::clamp(key_of(rollup.time()), all_keys_.first, all_keys_.last));
   });
   if (!std::ranges::is_sorted(out.rollups, {}, &Rollup::order))
     std::ranges::stable_sort(out.rollups, {}, &Rollup::order);

@@ -119,18 +119,19 @@ Result<void> NearestValues::offer_rollups(const SeriesChunk& source) {
   for (const Rollup& rollup : batch_.rollups) {
     UtcMicros time = newest_ ? rollup.times.last : rollup.times.first;
     const Datum value = newest_ ? rollup.last : rollup.first;
-    if (newest_ ? rollup.time() > times_.last || time < times_.first
-                : rollup.time() < times_.first || time > times_.last)
+    if (rollup.state ? !times_.overlaps(rollup.times)
+        : newest_    ? rollup.time() > times_.last || time < times_.first
+                     : rollup.time() < times_.first || time > times_.last)
       continue;
-    if (set_.seeks_latest()) time = std::min(time, times_.last);
+    if (set_.seeks_latest() || rollup.state) time = std::clamp(time, times_.first, times_.last);
     DUNLIN_TRY(offer(*source.series, rollup.field,
                      {{time, rollup.from, value.value()},
                       source.chunk.shape,
                       source.chunk.info.id,
                       value.decimals,
-                      rollup.single,
+                      rollup.single || rollup.state,
                       rollup.resets < 0,
-                      true}));
+                      !rollup.state}));
   }
   batch_.clear();
   return {};

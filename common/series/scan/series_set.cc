@@ -41,6 +41,15 @@ TimeSpan counting_in(TimeSpan range) {
   return range.empty() ? range : TimeSpan{saturating_add(range.first, -1), whole_hours(range).last};
 }
 
+// Marks the rollups of the hours in which a field has only states.
+void mark_states(std::span<Rollup> rollups) {
+  std::set<UtcMicros> others;
+  for (const Rollup& each : rollups) {
+    if (!each.steady || !is_state(each.first)) others.insert(others.end(), each.time());
+  }
+  for (Rollup& each : rollups) each.state = !others.contains(each.time());
+}
+
 }  // namespace
 
 void ChosenFields::show_all_as_stored() {
@@ -439,7 +448,10 @@ Result<bool> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, s
   const Rollup blank{.field = chosen,
                      .from = {chunk.log, chunk.info.entries.first, source.series->id},
                      .expired = !chunk.has_readings()};
-  WantedRollups wanted{!ordered ? Detail::totals : blank.expired ? Detail::moments : Detail::order};
+  const bool states = blank.expired && options_.states;
+  WantedRollups wanted{!ordered && !states ? Detail::totals
+                       : blank.expired     ? Detail::moments
+                                           : Detail::order};
   // Other values of the series may lie between the rollups of deleted readings.
   if (wanted.detail == Detail::order && options_.join) wanted.join = &options_.join;
   DUNLIN_ASSIGN(const bool enough, read_field(hours, field, wanted, blank, out));
@@ -460,6 +472,7 @@ Result<bool> SeriesSet::add_rollups(const SeriesChunk& source, ByteView hours, s
     each.first = each.last = {};
     each.single = each.steady = false;
   }
+  if (states) mark_states(std::span(out).subspan(known));
   source.series->with_values |= bit;
   if (!options_.latest &&
       selector_.range().overlaps({out[known].times.first, out.back().times.last}))

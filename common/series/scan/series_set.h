@@ -65,10 +65,12 @@ struct SeriesChunk {
 class SeriesSet {
  public:
   struct Options {
-    TimeSpan reach = {};      // the selector's range, and where neighbours are searched
-    bool provenance = false;  // always fill Batch::from, and leave out readings without a value
-    bool expired = false;     // also list the chunks of which only rollups remain
-    bool joined = false;      // treat all series of a group as one
+    TimeSpan reach = {};        // the selector's range, and where neighbours are searched
+    bool provenance = false;    // always fill Batch::from, and leave out readings without a value
+    bool expired = false;       // also list the chunks of which only rollups remain
+    bool within_hours = false;  // the buckets or the range divide hours
+    bool states = false;        // set Rollup::state
+    bool joined = false;        // treat all series of a group as one
     // Load Indexed::newest. Also keep points that later ones replace, until merge_points().
     bool latest = false;
     bool empty_readings = false;  // keep readings without a value in spite of `provenance`
@@ -87,6 +89,7 @@ class SeriesSet {
   std::size_t width() const { return fields_.columns.size(); }
   Batch new_batch() const { return {.fields = std::vector<ValueColumn>(width())}; }
   bool seeks_latest() const { return options_.latest; }
+  bool divides_hours() const { return options_.within_hours; }
   ScanFilter filter(TimeSpan times) const;
   // Returns the field of a schema that a chosen column shows, or -1.
   int field_in(const Catalog::Shape& shape, std::size_t chosen) const;

@@ -2,6 +2,7 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/series/rollups/expired_time.h"
 
 namespace dunlin::series {
 
@@ -45,7 +46,25 @@ std::string sentence_of(storage::Gap::Reason reason, const ReadSet::Lack& lack) 
   return "This gateway lacks readings" + which + " that another gateway has stored.";
 }
 
+// Says how to read the rollups that remain.
+std::string advice_for(const ReadSet::Lack& lack) {
+  const std::string& stream = *lack.streams.rbegin();
+  const bool plain = !stream.empty() && !std::isdigit(static_cast<unsigned char>(stream[0])) &&
+                     std::ranges::all_of(stream, [](unsigned char each) {
+                       return std::isalnum(each) != 0 || each == '_';
+                     });
+  return " Hourly rollups remain. Ask for buckets, such as " + (plain ? stream : "STREAM") +
+         "('1h') in SQL, GROUP BY time(1h) in InfluxQL, or --every 1h in an export.";
+}
+
 }  // namespace
+
+void warn_of_hourly(ReadSet& read_set, const std::string& stream) {
+  read_set.warn(Warning::Code::approximate,
+                "Retention has left only hourly rollups, so one point stands for a whole hour. "
+                "Shorter buckets and ranges cannot divide the expired hours of",
+                stream);
+}
 
 void ReadSet::add_gap(const storage::Gap& gap, const std::string& stream,
                       const std::string& device) {
@@ -89,9 +108,7 @@ Warnings ReadSet::warnings() const {
     add(withheld.lacking.empty() ? Code::approximate : Code::incomplete, withheld.note());
   bool explained = false;
   for (const auto& [kind, lack] : gaps) {
-    add(Code::incomplete,
-        sentence_of(kind.first, lack) +
-            (kind.second ? " Aggregates such as the mean reach further back." : ""));
+    add(Code::incomplete, sentence_of(kind.first, lack) + (kind.second ? advice_for(lack) : ""));
     explained = explained || storage::Gap{.reason = kind.first}.is_retention();
   }
   if (expired && !explained) {

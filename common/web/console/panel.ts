@@ -318,8 +318,7 @@ export class Panel {
     const about = this.aggregates.get(aggregate || "mean");
     const label = about?.title.toLowerCase() ?? aggregate;
     const length = period ? `a local ${PERIODS.get(period)}` : duration(bucket);
-    const hourly = !period && bucket < HOUR && lines.some(({ points }) => points.some(
-      (each, n) => each.count > 1 && each.time % HOUR === 0 && points[n + 1]?.time === each.time + HOUR));
+    const hourly = this.parts.some(part => part.series.hourly);
     const text = [
       `Each ${asBars ? "bar" : "point"} is the ${label} of ${length}` +
         `${hourly ? ", or of an hour where the readings have expired" : ""}.`,

@@ -123,6 +123,7 @@ export class Series {
   private staleFrom = 0;
   private warned = false;  // the last answer had warnings, or used summaries
   note = "";  // which devices are late or have lost readings, and the warnings
+  hourly = false;  // some points stand for expired hours; `note` leaves that warning out
   changesFrom = Infinity;  // readings from this time on may still arrive
   withheld: string[] = [];  // the devices whose raw readings the points do not show
 
@@ -173,7 +174,9 @@ export class Series {
         ["stream", selection.stream], ["from", `${Math.floor(from)}000`],
         ["to", `${Math.ceil(to)}000`], ...selection.nodes.map(node => ["device", node])])}`);
     }
-    this.note = withLocalTimes(completeness?.note);
+    const hourly = completeness?.warnings.find(each => each.includes("one point stands for"));
+    this.hourly = Boolean(hourly);
+    this.note = withLocalTimes(completeness?.note.replace(hourly ?? "", "").trim());
     this.changesFrom = Number(completeness?.may_change_from_us ?? Infinity) / 1000;
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(answer.rows);
