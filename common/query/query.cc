@@ -128,6 +128,12 @@ bool needs_corrections(const SqlOutline& outline, const Catalog& catalog) {
   });
 }
 
+bool spells_times(std::span<const Value> parameters) {
+  return std::ranges::any_of(parameters, [](const Value& each) {
+    return std::holds_alternative<std::string>(each) && spells_time(std::get<std::string>(each));
+  });
+}
+
 struct Binder {
   sqlite3_stmt* stmt;
   int index;
@@ -360,25 +366,11 @@ bool Reader::Impl::hides_tables(const std::string& sql) const {
          std::ranges::any_of(views, [&](const auto& view) { return has(view.first); });
 }
 
-// Returns the outline of a statement, with the views that it uses as subqueries before it.
 SqlOutline Reader::Impl::outline_of(const std::string& sql) const {
-  SqlOutline outline(sql);
-  for (std::set<std::string> added;;) {
-    std::string texts;
-    for (const std::size_t table : outline.tables) {
-      if (outline.is(table - 2, "main") && outline.is(table - 1, ".")) continue;
-      const auto view = views.find(outline.words[table].text);
-      if (view != views.end() && added.insert(view->first).second)
-        texts += "(" + double_quoted(view->first) + " " + view->second + "\n);";
-    }
-    if (texts.empty()) break;
-    outline = SqlOutline(texts + outline.sql);
-  }
-  const auto in_view = [&](const storage::Word& word) {
-    return word.begin < outline.sql.size() - sql.size();
-  };
-  outline.statement = static_cast<std::size_t>(std::ranges::count_if(outline.words, in_view));
-  return outline;
+  return outline_with_views(sql, [this](const std::string& name) {
+    const auto view = views.find(name);
+    return view == views.end() ? nullptr : &view->second;
+  });
 }
 
 // Puts `main.` before each stream that a table or view with a weak name would hide.
@@ -691,7 +683,7 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
   constexpr std::size_t kCachedMax = 16;
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
   // We cache only statements that read nothing but replicated tables.
-  access.beyond_tables = hides_tables(sql);
+  access.beyond_tables = hides_tables(sql) || spells_times(parameters);
   DUNLIN_ASSIGN(Prepared prepared, prepare(sql, parameters));
   Result<Table> table = execute(prepared, parameters, limits, take);
   if (table.ok() && !access.beyond_tables &&
@@ -749,7 +741,8 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
                                   const QueryLimits& limits, const TakeRows& take) {
   attach_tables();
   (void)update_views();  // a query that needs a view will report it as missing
-  if (const auto cached = table_queries.find(sql); cached != table_queries.end()) {
+  if (const auto cached = table_queries.find(sql);
+      cached != table_queries.end() && !spells_times(parameters)) {
     access.trusted = false;
     Result<Table> table = execute(cached->second, parameters, limits, take);
     access.trusted = true;

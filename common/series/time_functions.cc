@@ -29,6 +29,7 @@ Error wrong_argument(std::string why) {
 
 struct SqlInterval {
   std::int64_t months = 0, micros = 0;
+  std::int64_t days = 0;  // how many of the 24 hours in `micros` were given as days or weeks
 };
 
 std::optional<SqlInterval> interval_unit(std::string_view name) {
@@ -38,8 +39,8 @@ std::optional<SqlInterval> interval_unit(std::string_view name) {
       {" s sec secs second seconds ", {0, kMicrosPerSecond}},
       {" m min mins minute minutes ", {0, 60 * kMicrosPerSecond}},
       {" h hr hrs hour hours ", {0, kMicrosPerHour}},
-      {" d day days ", {0, kUtcDay}},
-      {" w week weeks ", {0, 7 * kUtcDay}},
+      {" d day days ", {0, kUtcDay, 1}},
+      {" w week weeks ", {0, 7 * kUtcDay, 7}},
       {" mo mon mons month months ", {1, 0}},
       {" quarter quarters ", {3, 0}},
       {" y yr yrs year years ", {12, 0}},
@@ -55,7 +56,7 @@ std::optional<SqlInterval> parse_interval(std::string_view text) {
   const auto skip_blanks = [&text] {
     text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
   };
-  double months = 0, micros = 0;
+  double months = 0, micros = 0, days = 0;
   do {
     skip_blanks();
     double count = 0;
@@ -67,13 +68,14 @@ std::optional<SqlInterval> parse_interval(std::string_view text) {
     if (error != std::errc() || !unit) return std::nullopt;
     months += count * static_cast<double>(unit->months);
     micros += count * static_cast<double>(unit->micros);
+    days += std::trunc(count * static_cast<double>(unit->days));
     text.remove_prefix(name.size());
     skip_blanks();
   } while (!text.empty());
   if (months != std::trunc(months) || !(std::fabs(months) <= 12'000) ||
-      !(std::fabs(micros) < kBucketRange))
+      !(std::fabs(micros) < kBucketRange) || !(std::fabs(days) < kBucketRange / kUtcDay))
     return std::nullopt;
-  return SqlInterval{std::llround(months), std::llround(micros)};
+  return SqlInterval{std::llround(months), std::llround(micros), std::llround(days)};
 }
 
 std::int64_t round_down(std::int64_t number, std::int64_t step) {
@@ -84,6 +86,15 @@ std::int64_t offset_of(const TimeZone& zone, UtcMicros time) {
   return zone.offset_at(round_down(std::max(time, -kBucketRange), kMicrosPerSecond) /
                         kMicrosPerSecond) *
          kMicrosPerSecond;
+}
+
+UtcMicros utc_of(const TimeZone& zone, std::int64_t local) {
+  const std::int64_t whole = round_down(local, kMicrosPerSecond);
+  return zone.to_utc(whole / kMicrosPerSecond) * kMicrosPerSecond + (local - whole);
+}
+
+std::chrono::year_month_day date_at(std::int64_t local) {
+  return std::chrono::sys_days(std::chrono::days(round_down(local, kUtcDay) / kUtcDay));
 }
 
 // Divides the local time of a zone. All members but `zone` count local microseconds or months.
@@ -100,14 +111,13 @@ struct LocalBuckets {
     // Short buckets keep their length, so an hour that the clocks repeat makes two of them.
     if (width.months == 0 && width.micros <= kMicrosPerHour) return time - (local - start);
     // If the clocks skip the start of a bucket, its first times may belong to the one before.
-    while (to_utc(start) > time) start = local_start_of(start - 1);
-    return to_utc(start);
+    while (utc_of(zone, start) > time) start = local_start_of(start - 1);
+    return utc_of(zone, start);
   }
 
  private:
   static std::chrono::year_month month_at(std::int64_t local) {
-    const std::chrono::year_month_day date{
-        std::chrono::sys_days(std::chrono::days(round_down(local, kUtcDay) / kUtcDay))};
+    const std::chrono::year_month_day date = date_at(local);
     return date.year() / date.month();
   }
   std::int64_t local_start_of(std::int64_t local) const {
@@ -118,10 +128,6 @@ struct LocalBuckets {
         round_down((month_at(local - offset) - first).count(), width.months));
     return std::chrono::sys_days((first + passed) / 1).time_since_epoch().count() * kUtcDay +
            offset;
-  }
-  UtcMicros to_utc(std::int64_t local) const {
-    const std::int64_t whole = round_down(local, kMicrosPerSecond);
-    return zone.to_utc(whole / kMicrosPerSecond) * kMicrosPerSecond + (local - whole);
   }
 };
 
@@ -226,6 +232,17 @@ Result<void> as_time_function(const TimeCall& call) {
   return call.give(call.time(0, zone));
 }
 
+// Passes on a value that is compared with a date, or else with a number.
+template <bool meets_date>
+Result<void> comparable_function(const TimeCall& call) {
+  if (meets_date ? !call.is_text(0) : call.is_text(0) && begins_like_date(call.text(0))) {
+    return wrong_argument("a number and a date are compared at " + call.text(0) +
+                          "; put the date into time_of() for microseconds, or into unixepoch()");
+  }
+  sqlite3_result_value(call.out, call.values[0]);
+  return {};
+}
+
 Result<SqlInterval> interval_in(const std::string& text) {
   if (const std::optional<SqlInterval> interval = parse_interval(text)) return *interval;
   return wrong_argument("'" + text + "' is not an interval such as '15 minutes' or '1 day'");
@@ -234,7 +251,27 @@ Result<SqlInterval> interval_in(const std::string& text) {
 Result<void> as_duration_function(const TimeCall& call) {
   DUNLIN_ASSIGN(const SqlInterval length, call.parsed<SqlInterval>(0, interval_in));
   if (length.months == 0) return call.give(length.micros);
-  return wrong_argument("months differ in length; write days(30), or datetime('now', '-1 month')");
+  return wrong_argument("months differ in length; write days(30), or add the months to a time");
+}
+
+// As in PostgreSQL, months and days keep the local time of day, and 31 March less a month is the
+// end of February.
+Result<void> add_interval_function(const TimeCall& call) {
+  DUNLIN_ASSIGN(const TimeZone zone, call.zone(3));
+  DUNLIN_ASSIGN(const SqlInterval length, call.parsed<SqlInterval>(2, interval_in));
+  DUNLIN_ASSIGN(UtcMicros time, call.time(0, zone));
+  if (time < -kBucketRange || time > kBucketRange)
+    return wrong_argument("intervals need times within 9,000 years of 1970");
+  const std::int64_t sign = sqlite3_value_int64(call.values[1]) < 0 ? -1 : 1;
+  if (length.months != 0 || length.days != 0) {
+    using std::chrono::sys_days;
+    const std::int64_t local = time + offset_of(zone, time);
+    const auto from = date_at(local), to = from + std::chrono::months(sign * length.months);
+    const sys_days day =
+        to.ok() ? sys_days(to) : sys_days(to.year() / to.month() / std::chrono::last);
+    time = utc_of(zone, local + ((day - sys_days(from)).count() + sign * length.days) * kUtcDay);
+  }
+  return call.give(time + sign * (length.micros - length.days * kUtcDay));
 }
 
 Result<void> time_bucket_function(const TimeCall& call) {
@@ -303,6 +340,9 @@ constexpr TimeFunction kTimeFunctions[] = {{"now", 0, 0, now_function},
                                            {"time_text", 1, 2, time_text_function},
                                            {"time_of", 1, 2, time_of_function},
                                            {"as_time", 1, 2, as_time_function},
+                                           {"as_date", 1, 1, comparable_function<true>},
+                                           {"as_number", 1, 1, comparable_function<false>},
+                                           {"add_interval", 3, 4, add_interval_function},
                                            {"as_duration", 1, 1, as_duration_function},
                                            {"time_bucket", 2, 5, time_bucket_function},
                                            {"date_trunc", 2, 3, date_trunc_function}};
@@ -332,6 +372,11 @@ Result<void> register_time_functions(storage::Connection& db) {
 
 bool is_interval(std::string_view text) {
   return parse_interval(text).has_value();
+}
+
+bool begins_like_date(std::string_view text) {
+  return text.size() > 5 && text.find_first_not_of("0123456789") == 4 &&
+         (text[4] == '-' || text[4] == '/') && text[5] >= '0' && text[5] <= '9';
 }
 
 bool is_time_in_other_unit(double number) {

@@ -15,6 +15,9 @@ namespace dunlin::series {
 //   time_bucket(width, time, ...)   as in TimescaleDB, with a zone, an origin and an offset
 //   date_trunc(unit, time [, zone]) as in PostgreSQL
 //   as_time(x [, zone])             x if it is a number, and else the time that it spells
+//   as_date(x)                      x, or an error if it is a number
+//   as_number(x)                    x, or an error if it begins like a date
+//   add_interval(time, sign, text [, zone])   counts months and days on the zone's calendar
 //   as_duration(text)               the length of an interval such as '7 days'
 //
 // `zone` is a name such as 'Europe/Berlin' (see TimeZone::from()) and defaults to UTC. It is not
@@ -23,6 +26,9 @@ Result<void> register_time_functions(storage::Connection& db);
 
 // Returns whether a text is an interval such as '1 hour 30 minutes', '2 months' or '15m'.
 bool is_interval(std::string_view text);
+
+// Returns whether a text begins with a year and a month, as '2026-03' does.
+bool begins_like_date(std::string_view text);
 
 // Returns whether a number is a time of these decades in seconds, milliseconds or nanoseconds, or
 // spells a date, as 20260301 does.

@@ -9,6 +9,7 @@
 #include "common/tables/operator_mark.h"
 #include "common/tables/parse_definitions.h"
 #include "common/tables/tables.h"
+#include "common/tables/write_times.h"
 
 namespace dunlin::tables {
 
@@ -123,10 +124,20 @@ class Tables::Script {
       if (defines || (verb == "update" && !fresh_.empty())) DUNLIN_TRY(write_rows());
       std::vector<Definition> made;
       if (defines) {
-        DUNLIN_ASSIGN(made, parse_definitions(statement, schema_));
+        // Queries convert the intervals of a view, but nothing converts those of a DEFAULT.
+        std::string text(statement);
+        if (storage::is(storage::words_of(text), 1, "view"))
+          text = query::without_interval_keywords(text);
+        DUNLIN_ASSIGN(made, parse_definitions(text, schema_));
       } else {
         made = parse_fills(statement, schema_, fresh_);
-        if (!made.empty()) DUNLIN_TRY(check_rounded(statement));
+        if (!made.empty()) {
+          DUNLIN_TRY(check_rounded(statement));
+          // A fill has only SQLite's functions, so an UPDATE with conversions is an ordinary one.
+          DUNLIN_ASSIGN(const auto times,
+                        convert_times(store_, std::string(statement), sql_.values));
+          if (!times.statement.empty()) made.clear();
+        }
       }
       if (own_id_ && made.empty() && !defines && copies_rows(statement)) {
         DUNLIN_TRY(copy_rows(statement));

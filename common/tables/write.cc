@@ -6,6 +6,7 @@
 #include "common/tables/layout.h"
 #include "common/tables/local_change.h"
 #include "common/tables/tables.h"
+#include "common/tables/write_times.h"
 
 namespace dunlin::tables {
 
@@ -274,9 +275,12 @@ Result<void> Tables::check_end(const Sql& sql) {
 // Executes each statement of `sql` in order. Stops at one that lacks values; see check_end().
 Result<void> Tables::run(const Sql& sql) {
   storage::Sandbox& db = store_->db();
+  const bool spells_times = std::ranges::any_of(sql.values, [](const Value& each) {
+    return each.kind == Value::Kind::text && query::spells_time(each.bytes);
+  });
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
-    auto known = statements_.find(rest);
-    std::optional<Prepared> once;  // a statement with readings is not cached
+    auto known = spells_times ? statements_.end() : statements_.find(rest);
+    std::optional<Prepared> once;  // a statement with readings or times is not cached
     std::size_t length = 0;
     if (known == statements_.end()) {
       const std::string_view first = first_statement(rest);
@@ -289,16 +293,31 @@ Result<void> Tables::run(const Sql& sql) {
       }
       if (statements_.size() >= kStatementsMax) statements_.clear();
       (void)guard_.take_updated();  // SQLite may have prepared an earlier statement again
-      Result<storage::Statement> statement = db.compile(rest.substr(0, length));
+      const std::string written(rest.substr(0, length));
+      std::string text = query::without_interval_keywords(written);
+      Result<storage::Statement> statement = db.compile(text);
       const bool reads = !statement.ok() && needs_readings(db);
+      if (!statement.ok() && !reads) return statement.error();
+      DUNLIN_ASSIGN(query::RewrittenSql times, convert_times(*store_, text, sql.values));
+      if (!times.statement.empty()) text = times.statement;
       if (reads) {
-        DUNLIN_ASSIGN(const std::string rewritten, with_readings(first, sql));
+        DUNLIN_ASSIGN(text, with_readings(first_statement(text), sql));
+        // The queries of readings have taken their views with them.
+        if (!times.views.empty()) {
+          DUNLIN_ASSIGN(times, convert_times(*store_, text, sql.values));
+        }
+      }
+      if (!times.views.empty()) {
+        return {Errc::invalid_argument, "a write cannot convert the times in the view " +
+                                            times.views.begin()->first + "; write out its query"};
+      }
+      if (reads || text != written) {
         (void)guard_.take_updated();
-        statement = db.compile(rewritten);
+        statement = db.compile(text);
       }
       if (!statement.ok()) return statement.error();
       Prepared prepared{*std::move(statement), {guard_.take_updated(), insert_form(first)}};
-      if (reads)
+      if (reads || text != written || spells_times || (times.has_times && !sql.values.empty()))
         once = std::move(prepared);
       else
         known = statements_.emplace(rest, std::move(prepared)).first;

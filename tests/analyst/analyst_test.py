@@ -114,6 +114,14 @@ class LocalDates(unittest.TestCase):
                   ("date(time, ZONE, 'start of month')", "date_trunc('month', time)::date"),
                   ("date(date_trunc('day', time, ZONE))", "time::date"),
                   ("unixepoch(date_trunc('day', time, ZONE))", "us(date_trunc('day', time)) / 1000000")]
+        pairs += [(f"date_trunc('day', time, ZONE) {step}", f"us(date_trunc('day', time) {step})")
+                  for step in ["- INTERVAL '1 day'", "+ INTERVAL '1 week 36 hours'", "-INTERVAL '1 year 2 months'",
+                               "+ INTERVAL '1 month'-INTERVAL '1.5 days'", "+ 2 * INTERVAL '12 hours'"]]
+        pairs += [("datetime(time_text(time), ZONE)", "to_char(time, 'YYYY-MM-DD HH24:MI:SS')"),
+                  ("strftime('%F %T %%F', time, ZONE)", "to_char(time, 'YYYY-MM-DD HH24:MI:SS') || ' %F'"),
+                  ("date(date(time, ZONE) - INTERVAL '1 month')", "(time::date - INTERVAL '1 month')::date"),
+                  ("strftime('%H', time, ZONE) >= 8", "(extract(hour FROM time) >= 8)::int"),
+                  ("strftime('%w', time, ZONE) IN (0, 6)", "(extract(dow FROM time) IN (0, 6))::int")]
         self.compare([(f"SELECT time, {ours} FROM hard ORDER BY time",
                        f"SELECT us(time), {theirs} FROM hard ORDER BY time") for ours, theirs in pairs])
 
@@ -129,6 +137,9 @@ class LocalDates(unittest.TestCase):
             (f"SELECT date(time), n FROM hard('1d', 'count', ZONE) WHERE time {days}", by("day", f"day {days}")),
             ("SELECT date(day), count(*) FROM (SELECT time_bucket('1 day', time, ZONE) AS day FROM hard)"
              f" WHERE day {days} GROUP BY 1", by("day", f"day {days}")),
+            ("SELECT date(time), n FROM hard('1d', 'count', ZONE)"
+             " WHERE time BETWEEN ('2024-03-01' - INTERVAL '2 months') AND '2024-09-01' + INTERVAL '7 days'",
+             by("day", f"day {days}")),
             ("SELECT date(date_trunc('year', time)), sum(n) FROM hard('1d', 'count', ZONE) GROUP BY 1", by("year")),
             ("SELECT strftime('%Y-%m-%d %H', time), sum(n) FROM hard('1h', 'count', ZONE) GROUP BY 1",
              "SELECT to_char(time, 'YYYY-MM-DD HH24'), count(*) FROM hard GROUP BY 1 ORDER BY 1"),
@@ -186,6 +197,82 @@ class LocalDates(unittest.TestCase):
         self.assertEqual(ask(f"{start} date(day, zone) {days}")["rows"], [["2024-01-01"], ["2023-12-31"]])
         for unclear in f"date(day) {days}", f"1 {days} WHERE day = '2024-01-01'":
             self.assertRaisesRegex(Refused, "may differ by row", ask, start + unclear)
+
+
+class OwnTables(unittest.TestCase):
+    """Row n has noon of day n of March 2026, in several forms."""
+
+    @classmethod
+    def setUpClass(cls):
+        server.write("\n".join(f"meter w=1 {MARCH + n * HOUR}" for n in range(5 * 24)))
+        ask("CREATE TABLE ev(id INTEGER PRIMARY KEY, at TIMESTAMP, until TIMESTAMP, text TEXT, time INTEGER,"
+            " us TIMESTAMP, seen INTEGER);"
+            "CREATE VIEW early AS SELECT id FROM ev WHERE at + INTERVAL '1 day' < '2026-03-04'")
+
+    def setUp(self):
+        rows = [f"({n}, '2026-03-0{n} 12:00', '2026-03-0{n} 1{2 + n}:00', '2026-03-0{n}T12:00Z', {at}, {at}, 0)"
+                for n in range(1, 7) for at in [MARCH + (24 * n - 12) * HOUR]]
+        ask("REPLACE INTO ev VALUES " + ", ".join(rows))
+
+    def statements(self, where):
+        return [f"SELECT id FROM ev WHERE {where}",
+                f"UPDATE ev SET us = us, (time, seen) = (time, now()) WHERE {where} RETURNING id",
+                f"UPDATE OR IGNORE ev SET seen = now() FROM (SELECT 1) WHERE {where} RETURNING id",
+                f"INSERT INTO ev(id, seen) SELECT id, 1 FROM ev WHERE {where} ON CONFLICT DO UPDATE SET seen = 1 RETURNING id",
+                f"INSERT INTO ev(id) VALUES (1), (2), (3), (4), (5), (6) ON CONFLICT DO UPDATE SET seen = 2 WHERE {where} RETURNING id",
+                f"DELETE FROM ev WHERE {where} RETURNING id"]
+
+    def test_a_write_takes_the_rows_of_its_select(self):
+        third = MARCH + 48 * HOUR
+        for where, params, wanted in [
+            ("at < time_of('2026-03-03')", [], [1, 2]),
+            ("ev.text > time_of('2026-03-08') - days(3)", [], [5, 6]),
+            ("at > now() + INTERVAL '900 years' OR us < time_of('2026-03-02')", [], [1]),
+            ("at < '2026-03-03'", [], [1, 2]),
+            ("time < ?", [third], [1, 2]),
+            ("time + hours(13) < ?", ["2026-03-03"], [1]),
+            ("at + INTERVAL '1 month' >= '2026-04-05' AND hours(1)+at < '2026-03-06'", [], [5]),
+            ("at - ? < ?", ["1 day", third], [1, 2, 3]),
+            ("at + id * hours(12) < '2026-03-04'", [], [1, 2]),
+            ("at < time_of('2026-03-04') - (id + days(1))", [], [1, 2]),
+            ("until - at > hours(4)", [], [5, 6]),
+            ("(until - at) <= INTERVAL '2 hours'", [], [1, 2]),
+            ("time_of('2026-03-04') - at > days(1)", [], [1, 2]),
+            ("date(at, 'Pacific/Auckland') = '2026-03-03'", [], [2]),
+            ("strftime('%d', at) BETWEEN 2 AND 3", [], [2, 3]),
+            ("at > (SELECT max(time) FROM meter WHERE time < '2026-03-05')", [], [5, 6]),
+            ("id IN (SELECT id FROM early, meter('latest'))", [], [1, 2]),
+        ]:
+            for sql in self.statements(where):
+                if "meter" in where and "VALUES" in sql:
+                    continue  # an upsert of values cannot read readings
+                with self.subTest(sql):
+                    self.assertEqual(sorted(row[0] for row in ask(sql, *params)["rows"]), wanted)
+            self.setUp()
+
+    def test_a_number_never_meets_a_date(self):
+        for where, params in [("time < '2026-03-03'", []), ("date('now') > time", []), ("us >= '2026-03-03'", []),
+                              ("time BETWEEN 0 AND ?", ["2026-03-03"]), ("us < ?", ["2026-03-03"]),
+                              ("time < at", []), ("time < (SELECT max(text) FROM ev)", [])]:
+            for sql in self.statements(where):
+                with self.subTest(sql):
+                    if params:
+                        self.assertEqual(ask(sql, 5)["rows"], [])  # the node may keep this statement
+                    self.assertRaisesRegex(Refused, "time_of", ask, sql, *params)
+        self.assertRaisesRegex(Refused, "view early", ask, "DELETE FROM ev WHERE id IN (SELECT id FROM early)")
+        self.assertRaisesRegex(Refused, "its unit", ask, "DELETE FROM ev WHERE time - seen < INTERVAL '1 hour'")
+        self.assertRaisesRegex(Refused, "days", ask, "DELETE FROM ev WHERE at < now() - 30 * 86400")
+        self.assertEqual(ask("SELECT count(*) FROM ev")["rows"], [[6]])
+
+    def test_readings_around_an_event(self):
+        for span in "at AND at + INTERVAL '2 hours'", "at - hours(2) AND at", "text - minutes(60) AND at + hours(1)":
+            with self.subTest(span):
+                self.assertEqual(ask(f"SELECT count(*) FROM ev JOIN meter ON meter.time BETWEEN {span} WHERE id = 2")["rows"], [[3]])
+
+    def test_the_update_of_a_new_column(self):
+        ask("CREATE TABLE notes(id INTEGER PRIMARY KEY, at TEXT); INSERT INTO notes VALUES (1, '2026-03-01'), (2, '2026-03-09')")
+        ask("ALTER TABLE notes ADD COLUMN hour INTEGER; UPDATE notes SET hour = strftime('%d', at) > 5")
+        self.assertEqual(ask("SELECT hour FROM notes ORDER BY id")["rows"], [[0], [1]])
 
 
 class Types(unittest.TestCase):

@@ -94,6 +94,46 @@ std::string aggregate_in(std::span<const Operand> arguments) {
   return plain ? (stored ? "stored" : "") : stored && chosen != "count" ? "?" : chosen;
 }
 
+// Follows SQLite's rules for the affinity of a column.
+Operand of_declared(const std::string& type) {
+  const auto has = [&type](const char* part) { return type.find(part) != type.npos; };
+  if (has("int")) return {Holds::number, {"int64"}};
+  if (has("char") || has("clob") || has("text")) return {Holds::text, {"text"}};
+  if (has("real") || has("floa") || has("doub")) return {Holds::number, {"double"}};
+  return {type == "any" ? Holds::any : Holds::unknown};
+}
+
+// Describes a column of a table that SQLite stores. `schema` may be null.
+std::optional<Operand> stored_column(sqlite3* db, const char* schema, const std::string& table,
+                                     const std::string& name) {
+  const char* declared = nullptr;
+  if (sqlite3_table_column_metadata(db, schema, table.c_str(), name.c_str(), &declared, nullptr,
+                                    nullptr, nullptr, nullptr) != SQLITE_OK)
+    return std::nullopt;
+  const Operand column = of_declared(declared == nullptr ? "" : lower(declared));
+  const bool is_ours = name == "time" && table.starts_with("fleet_") && column.is_number();
+  return is_ours ? Operand::time_in("") : column;
+}
+
+bool is_stored_table(sqlite3* db, const std::string& table) {
+  return sqlite3_table_column_metadata(db, nullptr, table.c_str(), nullptr, nullptr, nullptr,
+                                       nullptr, nullptr, nullptr) == SQLITE_OK;
+}
+
+bool is_table_function(const std::string& table) {
+  return is_among(table, {"samples", "series", "latest", "gaps"});
+}
+
+// Describes a column of a table of readings if it holds times.
+std::optional<Operand> time_column(const std::string& table, std::span<const Operand> arguments,
+                                   const std::string& name) {
+  if (name != "time" && (table != "gaps" || name != "since")) return std::nullopt;
+  const std::size_t options = table == "series"          ? 3
+                              : is_table_function(table) ? arguments.size()
+                                                         : 1;
+  return Operand::time_in(zone_among(arguments.subspan(std::min(options, arguments.size()))));
+}
+
 class ColumnFinder {
  public:
   ColumnFinder(const Snapshot& context, const ReadColumns& reads) : context_(context) {
@@ -108,27 +148,16 @@ class ColumnFinder {
     const auto read = reads_.find({table, name});
     const bool is_read = read != reads_.end();
     if (!is_read && name != "time") return std::nullopt;
-    const char* declared = nullptr;
-    const auto is_ordinary = [&](const char* column) {
-      return sqlite3_table_column_metadata(
-                 context_.db->raw(), is_read ? read->second.c_str() : nullptr, table.c_str(),
-                 column, &declared, nullptr, nullptr, nullptr, nullptr) == SQLITE_OK;
-    };
-    if (is_ordinary(name.c_str())) {
-      const Operand column = of_declared(declared == nullptr ? "" : lower(declared));
-      const bool is_ours = name == "time" && table.starts_with("fleet_") && column.is_number();
-      return is_ours ? Operand::time_in("") : column;
-    }
+    sqlite3* const db = context_.db->raw();
+    if (auto stored = stored_column(db, is_read ? read->second.c_str() : nullptr, table, name))
+      return stored;
     const auto& tables = context_.catalog->tables();
     const auto stream = tables.find(table.starts_with("stream_") ? table : "stream_" + table);
-    const bool is_function = is_among(table, {"samples", "series", "latest", "gaps"});
+    const bool is_function = is_table_function(table);
     if (!is_function &&
-        (stream == tables.end() || (is_read ? read->second != "main" : is_ordinary(nullptr))))
+        (stream == tables.end() || (is_read ? read->second != "main" : is_stored_table(db, table))))
       return is_read ? std::optional(Operand()) : std::nullopt;
-    if (name == "time" || (table == "gaps" && name == "since")) {
-      const std::size_t options = table == "series" ? 3 : is_function ? arguments.size() : 1;
-      return Operand::time_in(zone_among(arguments.subspan(std::min(options, arguments.size()))));
-    }
+    if (auto time = time_column(table, arguments, name)) return time;
     if (!is_function) return of_stream(table, stream->second, arguments, name);
     if (is_among(name, {"node", "device", "stream", "field", "tags", "epoch"}))
       return of_declared("text");
@@ -143,15 +172,6 @@ class ColumnFinder {
     FieldTypes types;
     std::map<std::string, TableColumn> columns;  // by their names in lower case
   };
-
-  // Follows SQLite's rules for the affinity of a column.
-  static Operand of_declared(const std::string& type) {
-    const auto has = [&type](const char* part) { return type.find(part) != type.npos; };
-    if (has("int")) return {Holds::number, {"int64"}};
-    if (has("char") || has("clob") || has("text")) return {Holds::text, {"text"}};
-    if (has("real") || has("floa") || has("doub")) return {Holds::number, {"double"}};
-    return {};
-  }
 
   Operand of_stream(const std::string& table, const Catalog::Stream& stream,
                     std::span<const Operand> arguments, const std::string& name) {
@@ -186,6 +206,15 @@ class ColumnFinder {
 
 FindColumn column_finder(const Snapshot& context, const ReadColumns& reads) {
   return ColumnFinder(context, reads);
+}
+
+FindColumn shared_column_finder(sqlite3* db) {
+  return [db](const std::string& table, std::span<const Operand> arguments,
+              const std::string& name) -> std::optional<Operand> {
+    if (table.empty() || table.starts_with("json_") || is_stored_table(db, table))
+      return stored_column(db, nullptr, table, name);
+    return time_column(table, arguments, name).value_or(Operand());
+  };
 }
 
 ColumnTypes result_types(const SqlOutline& outline, Operands& operands,

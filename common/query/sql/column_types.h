@@ -15,6 +15,10 @@ using ReadColumns = std::set<std::array<std::string, 3>>;
 // Describes these columns. The result must not outlive the snapshot's transaction.
 FindColumn column_finder(const Snapshot& context, const ReadColumns& reads);
 
+// Describes the columns of shared tables on their own connection, which must outlive the result. Of
+// the tables of readings, it knows only the times.
+FindColumn shared_column_finder(sqlite3* db);
+
 // Returns the types of the results of a query, which has these columns.
 ColumnTypes result_types(const SqlOutline& outline, Operands& operands,
                          const std::vector<std::string>& columns);

@@ -18,7 +18,8 @@ constexpr int kOperandDepthMax = 200;
 
 Operand constant_operand(const SqlValue& value) {
   if (value.index() == 0) return {Holds::null};
-  if (std::holds_alternative<std::string>(value)) return {Holds::text, {"text"}, value};
+  if (const auto* const text = std::get_if<std::string>(&value))
+    return {begins_like_date(*text) ? Holds::date : Holds::text, {"text"}, value};
   const std::optional<double> number = Datum::of(value).as_number();
   if (!number) return {};
   return {Holds::number, {std::holds_alternative<double>(value) ? "double" : "int64"}, *number};
@@ -35,18 +36,44 @@ bool mentions(const Operand& constant, std::string_view part) {
   return constant.text() != nullptr && constant.text()->find(part) != std::string::npos;
 }
 
+// Returns whether a modifier of a date function is meant as the name of a zone. SQLite would answer
+// NULL for a misspelt one, whereas time_text() names it.
+bool is_zone_name(const Operand& modifier) {
+  const std::string text = modifier.text() ? lower(*modifier.text()) : "";
+  return !text.empty() && std::isalpha(text[0] & 0x7f) != 0 && !mentions(modifier, " ") &&
+         std::string_view(" auto ceiling floor julianday localtime subsec subsecond unixepoch utc ")
+                 .find(' ' + text + ' ') == std::string_view::npos;
+}
+
 Operand sum_of(const Operand& left, bool adds, const Operand& right) {
-  if (adds && right.is_time() && !left.is_time()) return sum_of(right, adds, left);
-  if (!left.is_time()) return {as_number(right) == Holds::scaled ? Holds::scaled : as_number(left)};
-  const bool is_length = right.type.unit == "us" || (right.text() && is_interval(*right.text())) ||
-                         (right.number() && std::fabs(*right.number()) < 1e15);
-  if (is_length) return Operand::time_in(left.type.zone);
-  if (right.is_time() || right.is_text()) return {Holds::scaled, {"", adds ? "" : "us"}};
+  if (adds && !left.is_time() && (right.is_time() || (left.is_length() && !right.is_length())))
+    return sum_of(right, adds, left);
+  if (left.takes_length() && right.is_length()) {
+    const bool is_time = (left.is_time() && !left.may_be_length) || left.may_be_date();
+    return {Holds::time, {is_time ? "time" : "", "", left.zone()}, {}, !is_time};
+  }
+  if (!left.is_time()) {
+    return {as_number(right) == Holds::scaled ? Holds::scaled
+            : left.is_interval()              ? Holds::number
+                                              : as_number(left),
+            {"", (left.is_length() && right.is_length()) || right.is_time() ? "us" : ""}};
+  }
+  if (right.number() && std::fabs(*right.number()) < 1e15) return Operand::time_in(left.type.zone);
+  if ((right.is_time() && !right.may_be_length) || right.is_text())
+    return {Holds::scaled, {"", adds ? "" : "us"}};
   // The other operand may be a time, too, so the answer does not call the result one.
   return {Holds::time, {"", "", left.type.zone}};
 }
 
 }  // namespace
+
+bool spells_time(std::string_view text) {
+  return begins_like_date(text) || (text.find_first_of("-.0123456789 ") == 0 && is_interval(text));
+}
+
+bool Operand::is_interval() const {
+  return text() != nullptr && series::is_interval(*text());
+}
 
 std::string zone_among(std::span<const Operand> arguments) {
   std::string zone;
@@ -151,7 +178,8 @@ bool Operands::is_column(std::size_t first, std::size_t last) const {
 std::vector<std::size_t> Operands::items(std::size_t at) const {
   while (sql_.is_any(at, {"select", "distinct", "all"})) ++at;
   std::vector<std::size_t> found{at};
-  for (; at < size_ && !sql_.is_any(at, {")", "select", "where", "group", "order", "limit"}) &&
+  for (; at < size_ &&
+         !sql_.is_any(at, {")", "select", "where", "group", "order", "limit", "returning"}) &&
          (!sql_.is(at, "from") || sql_.is(at - 1, "distinct"));
        at = sql_.after[at]) {
     if (sql_.is(at, ",")) found.push_back(at + 1);
@@ -169,6 +197,12 @@ void Operands::read_scopes() {
     if (sql_.is(at, "select")) {
       levels.back().select = at;
       outer_[at] = levels[levels.size() - 2].select;
+    }
+    // The table of a write stands for a SELECT around its other clauses.
+    if (sql_.target && (at == sql_.target || sql_.is(at, "returning") ||
+                        (sql_.is(at, "conflict") && sql_.is(at - 1, "on") && levels.size() == 2))) {
+      levels.back().select = *sql_.target;
+      outer_[*sql_.target] = size_;
     }
     select_of_.push_back(levels.back().select);
     close_of_.push_back(levels.back().close);
@@ -280,8 +314,8 @@ Operand Operands::arithmetic(std::size_t first, std::size_t last) {
     }
     const bool is_length = sql_.is(at, "%")
                                ? product.is_time()
-                               : sql_.is(at, "*") && (product.number() || right.number()) &&
-                                     (product.type.unit == "us" || right.type.unit == "us") &&
+                               : (sql_.is(at, "*") ? product.is_length() != right.is_length()
+                                                   : product.is_length() && right.number()) &&
                                      product.holds != Holds::scaled && right.holds != Holds::scaled;
     product = {as_number(product) == Holds::scaled ? Holds::scaled : Holds::number,
                {"", is_length ? "us" : ""}};
@@ -297,7 +331,9 @@ Operand Operands::term(std::size_t at) {
   if (sql_.is(at, "+")) return between(at + 1, term_end(at));
   if (sql_.is(at, "-")) {
     const Operand positive = between(at + 1, term_end(at));
-    return {as_number(positive), {}, positive.number() ? -*positive.number() : SqlValue()};
+    return {as_number(positive),
+            {"", positive.is_length() ? "us" : ""},
+            positive.number() ? -*positive.number() : SqlValue()};
   }
   if (sql_.is(at, "("))
     return sql_.is_any(at + 1, {"select", "with", "values"}) ? result(at + 1, 0) : item(at + 1);
@@ -308,10 +344,10 @@ Operand Operands::term(std::size_t at) {
     }
     return {any.holds, any.type};
   }
-  if (sql_.is(at, "current_date")) return {Holds::text, {"text", "", kAnyZone}};
+  if (sql_.is(at, "current_date")) return {Holds::date, {"text", "", kAnyZone}};
   if (sql_.is_any(at, {"true", "false"})) return {Holds::number, {"bool"}};
   if (sql_.is_any(at, {"current_time", "current_timestamp"}))
-    return {Holds::text, {"text", "", "UTC"}};
+    return {Holds::date, {"text", "", "UTC"}};
   if (sql_.is_name(at)) return sql_.is(at + 1, "(") ? call(at) : column(at);
   const std::string text =
       sql_.sql.substr(word.begin, sql_.words[term_end(at) - 1].end - word.begin);
@@ -338,20 +374,17 @@ Operands::DateCall Operands::date_call(std::size_t at) {
     const Operand modifier = item(each);
     if (modifier.text() && (lower(*modifier.text()) == "localtime" || *modifier.text() == "utc"))
       call.converts = true;
+    if (each != call.arguments[0] && is_zone_name(modifier))
+      (each == call.arguments[1] ? call.names_zone : call.late_zone) = true;
   }
   const Operand value = call.arguments.empty() ? Operand() : item(call.arguments[0]);
-  if (!value.is_time() || call.converts) return call;
+  if (!call.names_zone && (!value.is_time() || call.converts)) return call;
   call.zone = value.type.zone;
   if (call.arguments.size() == 1) return call;
-  // A text that is computed is a modifier, and one from a table is a zone.
+  // After a time, a text that is computed is a modifier, and one from a table is a zone.
   const std::size_t second = call.arguments[1];
   const Operand named = item(second);
-  // SQLite would answer NULL for a misspelt zone, whereas time_text() names it.
-  const std::string text = named.text() ? *named.text() : "";
-  const bool like_zone = mentions(named, "/") ||
-                         (text.size() > 1 && !mentions(named, " ") &&
-                          std::isupper(text[0] & 0x7f) != 0 && std::islower(text[1] & 0x7f) != 0);
-  const std::string zone = like_zone ? text : zone_among({&named, 1});
+  const std::string zone = call.names_zone ? *named.text() : zone_among({&named, 1});
   call.names_zone = !zone.empty() && (named.text() || is_column(second, end(second)) ||
                                       sql_.is(second + 1, "select"));
   if (call.names_zone) call.zone = zone.find('\'') == zone.npos ? zone : kVaryingZone;
@@ -361,7 +394,14 @@ Operands::DateCall Operands::date_call(std::size_t at) {
 // A date names a day in any zone, whereas a time of day belongs to one zone.
 Operand Operands::date_text(std::size_t at) {
   const DateCall call = date_call(at);
-  bool has_clock = sql_.is(at, "strftime") ? mentions(item(at + 2), "%H") : !sql_.is(at, "date");
+  const Operand format =
+      sql_.is(at, "strftime") ? item(at + 2) : constant_operand(sql_.is(at, "date") ? "%F" : "%T");
+  bool has_clock = mentions(format, "%H") || mentions(format, "%T");
+  Holds holds = format.text() ? Holds::digits : Holds::text;
+  for (std::size_t i = 0; format.text() && i < format.text()->size(); i += 2) {
+    const std::string part = format.text()->substr(i, 2);
+    if (part[0] != '%' || part.find_first_of("FTRpP") != part.npos) holds = Holds::date;
+  }
   std::string zone = call.zone;
   for (const std::size_t each : call.arguments) {
     const Operand argument = item(each);
@@ -370,7 +410,7 @@ Operand Operands::date_text(std::size_t at) {
     if (call.converts && (text == "localtime" || text == "utc"))
       zone = text == "utc" ? "UTC" : "local";
   }
-  return {Holds::text, {"text", "", !zone.empty() ? zone : has_clock ? "UTC" : kAnyZone}};
+  return {holds, {"text", "", !zone.empty() ? zone : has_clock ? "UTC" : kAnyZone}};
 }
 
 Operand Operands::cast(std::size_t at) {
@@ -392,6 +432,7 @@ Operand Operands::call(std::size_t at) {
   if (sql_.is(at, "count")) return {Holds::number, {"int64"}};
   if (sql_.is(at, "time_text")) return {Holds::time_text, {"text"}};
   const std::vector<std::size_t> list = items(at + 2);
+  if (sql_.is(at, "add_interval")) return Operand::time_in(zone_in(list, 3));
   if (sql_.is_any(at, {"time_bucket", "date_trunc"}) && list.size() > 1) {
     const std::string zone = zone_in(list, 2);
     const Operand time = item(list[1]);
@@ -431,6 +472,7 @@ Operand Operands::column(std::size_t at) {
   const std::string &name = sql_.words[at].text, table = at > first ? sql_.words[at - 2].text : "";
   for (std::size_t select = select_of_[at]; select != size_; select = outer_.at(select)) {
     if (const std::optional<Operand> found = in_sources(select, table, name)) return *found;
+    if (select == sql_.target) return {};
     const auto source = sources_.lower_bound(select);
     if (source == sources_.end() || source->first != select) continue;
     for (const Item& each : results_of(select)) {
@@ -462,7 +504,9 @@ std::optional<Operand> Operands::in_sources(std::size_t select, const std::strin
         sql_.after[sql_.is(source + 1, "(") && sql_.is_name(source) ? source + 1 : source];
     if (sql_.is(alias, "as")) ++alias;
     const bool has_alias = sql_.is_name(alias) && !sql_.is_any(alias, {"full", "right", "window"});
-    if (!table.empty() && table != sql_.words[has_alias ? alias : source].text) continue;
+    const bool is_new_row = source == sql_.target && table == "excluded";
+    if (!table.empty() && !is_new_row && table != sql_.words[has_alias ? alias : source].text)
+      continue;
     const auto [known, fresh] = known_columns_.try_emplace({source, name});
     too_deep_ = ++depth_ > kOperandDepthMax || too_deep_;
     if (fresh && !too_deep_) known->second = in_source(source, name);
@@ -475,6 +519,7 @@ std::optional<Operand> Operands::in_sources(std::size_t select, const std::strin
 std::optional<Operand> Operands::in_source(std::size_t source, const std::string& name) {
   if (sql_.is(source, "(")) return in_query(source + 1, size_, name);
   const std::string& table = sql_.words[source].text;
+  if (source == sql_.target) return find_(table, {}, name);
   // The innermost common table of this name counts. A view counts everywhere.
   std::size_t definition = size_;
   for (auto [each, last] = sql_.subqueries.equal_range(table); each != last; ++each) {

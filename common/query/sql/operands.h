@@ -18,6 +18,7 @@ inline constexpr const char* kAnyZone = "*";
 struct Operand {
   enum class Holds {
     unknown,
+    any,  // a column such as one of the type TIMESTAMP, which keeps numbers and texts
     null,
     number,
     number_field,
@@ -27,15 +28,29 @@ struct Operand {
     time_or_text,
     text,
     text_field,
+    digits,     // a text such as that of strftime('%H', ...)
+    date,       // a text that spells a date or a time of day
     time_text,  // a result of time_text()
   };
   Holds holds = Holds::unknown;
-  ColumnType type = {};    // a text has the zone in which a date function has made it
-  SqlValue constant = {};  // a text or a double, if the value is known
+  ColumnType type = {};        // a text has the zone in which a date function has made it
+  SqlValue constant = {};      // a text or a double, if the value is known
+  bool may_be_length = false;  // it is a time only because a length was added to some number
 
   bool is_time() const { return holds == Holds::time || holds == Holds::time_or_text; }
   bool is_text() const { return holds >= Holds::text; }
   bool is_number() const { return holds >= Holds::number && holds <= Holds::time; }
+  bool is_interval() const;  // a text such as '7 days'
+  bool is_length() const { return type.unit == "us" || is_interval(); }
+  bool may_be_date() const {
+    return holds == Holds::any || holds == Holds::time_or_text || (is_text() && !is_interval());
+  }
+  // Whether a sum of this operand and a length is a time.
+  bool takes_length() const {
+    return !is_length() && holds != Holds::scaled && holds != Holds::null;
+  }
+  // Returns the zone of a time, or the one in which a date function has made a text, or "".
+  std::string zone() const { return type.zone == kAnyZone ? "" : type.zone; }
   const std::string* text() const { return std::get_if<std::string>(&constant); }
   const double* number() const { return std::get_if<double>(&constant); }
 
@@ -43,6 +58,10 @@ struct Operand {
   // Returns what holds for a value that is one of the two.
   static Operand either(const Operand& a, const Operand& b);
 };
+
+// Returns whether a text is an interval or begins like a date. A statement that was prepared for
+// other parameters may lack the conversions for such a one.
+bool spells_time(std::string_view text);
 
 // Returns the zone that one of some arguments names, or "". It may vary if one is not a constant.
 std::string zone_among(std::span<const Operand> arguments);
@@ -89,6 +108,7 @@ class Operands {
     std::vector<std::size_t> arguments;  // the value and its modifiers
     std::string zone = {};               // that of the value, unless the call names one
     bool names_zone = false;             // the second argument is a zone
+    bool late_zone = false;              // a later argument is one
     bool converts = false;               // a modifier converts UTC to local time, or back
     bool counts = false;                 // the result counts seconds or Julian days
   };
@@ -127,9 +147,9 @@ class Operands {
   const std::size_t size_;
   const FindColumn find_;
   std::vector<std::size_t> term_ends_, ends_;
-  std::vector<std::size_t> select_of_;        // for each word, where its SELECT begins, or `size_`
-  std::vector<std::size_t> close_of_;         // for each word, the parenthesis that ends its level
-  std::map<std::size_t, std::size_t> outer_;  // the SELECT around each SELECT
+  std::vector<std::size_t> select_of_;  // for each word: its SELECT, a write's table or `size_`
+  std::vector<std::size_t> close_of_;   // for each word, the parenthesis that ends its level
+  std::map<std::size_t, std::size_t> outer_;         // the SELECT around each SELECT
   std::multimap<std::size_t, std::size_t> sources_;  // the tables and subqueries of each SELECT
   std::map<std::size_t, Operand> parameters_;
   // These members cache what the functions have found.

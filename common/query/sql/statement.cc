@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "common/base/text.h"
 #include "common/storage/sql_words.h"
 
 namespace dunlin::query {
@@ -89,11 +90,15 @@ SqlOutline::SqlOutline(std::string text) : sql(std::move(text)), words(storage::
   for (std::size_t i = 0; i < words.size(); ++i) {
     after.push_back(i + 1);
     const bool source = levels.back().in_from && is_any(i - 1, {"from", "join", ",", "("});
-    if (source && is_name(i)) tables.insert(is(i + 1, ".") && is_name(i + 2) ? i + 2 : i);
+    const bool written = is_any(i - 1, {"into", "update"}) || is(i - 2, "delete") ||
+                         (is(i - 3, "update") && is(i - 2, "or"));
+    const std::size_t table = is(i + 1, ".") && is_name(i + 2) ? i + 2 : i;
+    if ((source || written) && is_name(i)) tables.insert(table);
+    if (written && is_name(i)) target = table;
     if (source && is(i, "(") && is_any(i + 1, {"select", "with", "values"}))
       derived_tables.insert(i);
-    if (is_any(i, {"from", "select", "where", "group", "order", "limit", "values", "with",
-                   "window"}) &&
+    if (is_any(i, {"from", "select", "where", "group", "order", "limit", "values", "with", "window",
+                   "set", "returning"}) &&
         !is(i - 1, "distinct"))
       levels.back().in_from = is(i, "from");
     if (is(i, "(")) levels.push_back({i, source});
@@ -116,17 +121,39 @@ SqlOutline::SqlOutline(std::string text) : sql(std::move(text)), words(storage::
   }
 }
 
+SqlOutline outline_with_views(const std::string& sql, const FindView& find_view) {
+  SqlOutline outline(sql);
+  for (std::set<std::string> added;;) {
+    std::string texts;
+    for (const std::size_t table : outline.tables) {
+      if (outline.is(table - 2, "main") && outline.is(table - 1, ".")) continue;
+      const std::string& name = outline.words[table].text;
+      const std::string* const text = find_view(name);
+      if (text != nullptr && added.insert(name).second)
+        texts += "(" + double_quoted(name) + " " + *text + "\n);";
+    }
+    if (texts.empty()) break;
+    outline = SqlOutline(texts + outline.sql);
+  }
+  const auto in_view = [&](const storage::Word& word) {
+    return word.begin < outline.sql.size() - sql.size();
+  };
+  outline.statement = static_cast<std::size_t>(std::ranges::count_if(outline.words, in_view));
+  return outline;
+}
+
 bool SqlOutline::is_any(std::size_t at, std::initializer_list<std::string_view> texts) const {
   return at < words.size() && !words[at].quoted && std::ranges::count(texts, words[at].text) > 0;
 }
 
 bool SqlOutline::is_name(std::size_t at) const {
   static const std::set<std::string_view> kSyntax = {
-      "all",    "and",     "as",       "asc",   "between",   "by",     "case",  "collate",
-      "cross",  "desc",    "distinct", "else",  "except",    "exists", "from",  "glob",
-      "group",  "having",  "in",       "inner", "intersect", "is",     "join",  "like",
-      "limit",  "natural", "not",      "null",  "on",        "or",     "order", "regexp",
-      "select", "then",    "union",    "using", "values",    "when",   "where", "with"};
+      "all",     "and",    "as",    "asc",      "between", "by",     "case",
+      "collate", "cross",  "desc",  "distinct", "else",    "except", "exists",
+      "from",    "glob",   "group", "having",   "in",      "inner",  "intersect",
+      "is",      "join",   "like",  "limit",    "natural", "not",    "null",
+      "on",      "or",     "order", "regexp",   "select",  "then",   "union",
+      "using",   "values", "when",  "where",    "with",    "set",    "returning"};
   if (at >= words.size()) return false;
   const auto first = static_cast<unsigned char>(sql[words[at].begin]);
   if (words[at].quoted) return first != '\'';

@@ -50,7 +50,13 @@ struct SqlOutline {
   // The first word of the statement. Views may precede it, each as `("name" AS SELECT ...);`.
   std::size_t statement = 0;
   std::map<std::string, std::string> aliases;  // the table for each of its names
+  std::optional<std::size_t> target;           // the one of `tables` that a write changes
 };
+
+// Returns what follows the name of a view in CREATE VIEW, or null if no view has this name.
+using FindView = std::function<const std::string*(const std::string& name)>;
+// Returns the outline of a statement, with the views that it uses as subqueries before it.
+SqlOutline outline_with_views(const std::string& sql, const FindView& find_view);
 
 // Returns a name or a text as it was written, without its quotes.
 std::string name_in(const std::string& sql, const storage::Word& word);

@@ -1,8 +1,10 @@
 #include "common/query/sql/time_rewrite.h"
 
 #include <algorithm>
+#include <deque>
 
 #include "common/base/text.h"
+#include "common/query/sql/column_types.h"
 #include "common/series/datum.h"
 #include "common/series/time_functions.h"
 
@@ -18,7 +20,14 @@ class TimeRewrite {
   Result<RewrittenSql> run() {
     std::vector<bool> continues(sql_.words.size());  // marks the later words of each operand
     for (std::size_t at = 0; at < sql_.words.size(); ++at) {
+      // The columns that a write assigns are no operands.
+      if (at == sql_.target && sql_.is(at + 1, "(")) at = sql_.after[at + 1] - 1;
+      for (const std::size_t each :
+           sql_.is(at, "set") ? operands_.items(at + 1) : std::vector<std::size_t>()) {
+        if (each < continues.size()) continues[each] = true;
+      }
       if (sql_.is(at + 1, "(")) DUNLIN_TRY(visit_call(at));
+      visit_factor(at);
       if (sql_.is(at, "case")) DUNLIN_TRY(visit_case(at));
       DUNLIN_TRY(visit_join(at));
       if (continues[at] || operands_.end(at) == at) continue;
@@ -27,8 +36,8 @@ class TimeRewrite {
         if (sql_.is(i, "case")) continues[i = operands_.term_end(i) - 1] = true;
       }
       out_.has_times = out_.has_times || operands_.operand(at).is_time();
-      DUNLIN_TRY(visit_sum(at));
       DUNLIN_TRY(visit_comparison(at));
+      DUNLIN_TRY(visit_sum(at));
     }
     if (operands_.too_deep()) return refusal("the statement is nested too deeply");
     return finish();
@@ -59,6 +68,18 @@ class TimeRewrite {
     const std::size_t begin = sql_.words[of.first].begin;
     return sql_.sql.substr(begin, sql_.words[of.last - 1].end - begin);
   }
+  // Keeps the words of the operand, which may be a parameter.
+  void replace(const Side& old, const std::string& sql) {
+    wraps_.push_back({old.first, old.last, "ifnull(" + sql + ", ", ")"});
+  }
+  bool has_column(const Side& of) const {
+    for (std::size_t at = of.first; at < of.last; ++at) {
+      if (sql_.is_name(at) && !sql_.is(at + 1, "(") && !sql_.is_any(at - 1, {":", "@", "$"}) &&
+          !sql_.words[at].text.starts_with("current_"))
+        return true;
+    }
+    return false;
+  }
   Error needs_zone(const Side& of, const std::string& remedy) const {
     return refusal("the zone for " + spelled(of) + " may differ by row; give it to " + remedy);
   }
@@ -86,10 +107,12 @@ class TimeRewrite {
           other);
     }
     if (other.is_number() || other.holds == Holds::null || other.first == other.last) return {};
-    const bool has_zone =
-        other.is_text() && !other.type.zone.empty() && other.type.zone != kAnyZone;
-    const std::string& zone = has_zone ? other.type.zone : time.type.zone;
+    const std::string zone = other.is_text() && !other.zone().empty() ? other.zone() : time.zone();
     if (zone == kVaryingZone && other.is_text()) return needs_zone(other, "time_of()");
+    if (other.text() && lower(*other.text()) == "now" && !other.in_query) {
+      replace(other, "now()");
+      return {};
+    }
     // Corrections store the result, and older nodes know only time_of().
     const std::string open =
         other.text() && !number_in_text(*other.text()) ? "time_of(" : "as_time(";
@@ -106,10 +129,15 @@ class TimeRewrite {
 
   // Checks a comparison in which neither operand is a time.
   Result<void> check(const Side& left, const Side& right, bool orders) {
-    if (left.type.unit == "us" && right.text() && is_interval(*right.text()) && !right.in_query) {
+    const std::vector<Side> dates =
+        right.is_length() ? subtracted_dates(left) : std::vector<Side>();
+    for (const Side& each : dates) DUNLIN_TRY(convert(each, {}));
+    if (right.is_interval() && !right.in_query && (left.type.unit == "us" || !dates.empty())) {
       wraps_.push_back({right.first, right.last, "as_duration(", ")"});
       return {};
     }
+    if (left.holds == Holds::digits && right.is_number() && !left.in_query)
+      wraps_.push_back({left.first, left.last, "CAST(", " AS NUMERIC)"});
     if (left.holds == Holds::text_field && orders && right.number()) return needs_number(left);
     if (left.holds == Holds::number_field && right.text() && !number_in_text(*right.text())) {
       return suspect(
@@ -125,16 +153,47 @@ class TimeRewrite {
         (left.holds == Holds::time_text && (other_layout || right.is_number())))
       return refusal(spelled(left) + " is not a time, so compare time itself with " +
                      spelled(right));
+    if (left.is_number() && right.is_interval() && orders)
+      return refusal("compare " + spelled(left) +
+                     " with a number in its unit, and not with an interval");
+    if (left.is_number() && right.holds >= Holds::date) {
+      return refusal("the number " + spelled(left) + " is compared with a date; write time_of(" +
+                     spelled(right) + ") for microseconds, or unixepoch() for seconds");
+    }
+    // Only the rows tell whether other columns bring a number and a date together. The check
+    // costs the index, so equal values and joins of two dates go without it.
+    if (!orders || left.in_query || left.text() != nullptr) return {};
+    if (left.holds == Holds::any && right.holds >= Holds::date && !has_column(right))
+      wraps_.push_back({left.first, left.last, "as_date(", ")"});
+    if ((left.holds == Holds::any || left.holds == Holds::text) && right.holds == Holds::number &&
+        operands_.is_column(right.first, right.last))
+      wraps_.push_back({left.first, left.last, "as_number(", ")"});
     return {};
+  }
+
+  // Returns both parts of `a - b` if they may be dates, and else nothing.
+  std::vector<Side> subtracted_dates(Side of) {
+    if (of.in_query) return {};
+    while (sql_.is(of.first, "(") && sql_.after[of.first] == of.last && !is_query(of.first))
+      of = side(of.first + 1, std::min(operands_.end(of.first + 1), of.last - 1));
+    const std::size_t at = operands_.product_end(of.first);
+    if (at >= of.last || !sql_.is(at, "-")) return {};
+    const Side left = side(of.first, at), right = side(at + 1, operands_.product_end(at + 1));
+    if (!left.may_be_date() || !right.may_be_date()) return {};
+    return {left, right};
   }
 
   // Handles operands of which SQLite compares the first with each other one.
   Result<void> compare(const std::vector<Side>& sides, bool orders) {
-    const auto time = std::ranges::find_if(sides, &Operand::is_time);
+    auto time = std::ranges::find_if(
+        sides, [](const Side& each) { return each.is_time() && !each.zone().empty(); });
+    if (time == sides.end()) time = std::ranges::find_if(sides, &Operand::is_time);
     if (sides.size() < 2 || (sides.size() == 2 && sides[1].holds == Holds::null)) return {};
     for (const Side& each : sides) {
       if (time != sides.end()) {
         DUNLIN_TRY(convert(each, *time));
+        for (std::size_t at = each.first; at == each.first || sql_.is(at - 1, "("); ++at)
+          met_zones_[at] = time->zone();
       } else if (each.first < each.last && sides[0].first < sides[0].last) {
         DUNLIN_TRY(check(sides[0], each, orders));
         DUNLIN_TRY(check(each, sides[0], orders));
@@ -221,19 +280,51 @@ class TimeRewrite {
     return compare_rows(rows, false);
   }
 
-  // Handles what an operand adds to a time or subtracts from it.
+  // An interval that is multiplied or negated has a fixed length.
+  void visit_factor(std::size_t at) {
+    const std::size_t last = operands_.term_end(at);
+    const bool negated = sql_.is(at - 1, "-") && sql_.is_any(at - 2, {"+", "-", "(", ","});
+    if ((negated || sql_.is_any(at - 1, {"*", "/"}) || sql_.is_any(last, {"*", "/"})) &&
+        (sql_.words[at].quoted || sql_.is_any(at, {"?", ":", "@", "$"})) &&
+        side(at, last).is_interval())
+      wraps_.push_back({at, last, "as_duration(", ")"});
+  }
+
+  // Turns `time - '1 day'` into `add_interval(time, 0 - 1, '1 day')`.
+  Result<void> add_interval(const Side& time, const Side& interval, const std::string& zone) {
+    if (zone == kVaryingZone)
+      return refusal("the zone for " + spelled(time) + " may differ by row; add hours() or days()");
+    wraps_.push_back({time.last, interval.first, ", 0", " 1, "});
+    // Other conversions of the same words go around this one.
+    wraps_.push_front({time.first, interval.last, "add_interval(", zone_argument(zone) + ")"});
+    return {};
+  }
+
+  // Handles the sums of an operand. Whatever has a length added to it is a time.
   Result<void> visit_sum(std::size_t first) {
     const std::size_t last = operands_.end(first);
+    // A text without a zone takes that of the time with which its sum is compared.
+    Operand met = Operand::time_in(met_zones_.contains(first) ? met_zones_[first] : "");
     for (std::size_t at = operands_.product_end(first); at < last;
          at = operands_.product_end(at + 1)) {
       const Side left = side(first, at), right = side(at + 1, operands_.product_end(at + 1));
-      if (right.is_time() && left.is_text() && sql_.is(at, "-")) DUNLIN_TRY(convert(left, right));
-      if (!left.is_time()) continue;
-      if (right.text() && is_interval(*right.text())) {
+      if (at == operands_.product_end(first) && (left.is_number() || !left.zone().empty()))
+        met.type.zone = left.zone();
+      if (left.is_interval() && !right.is_length())
+        return refusal("write the interval " + spelled(left) + " after the time");
+      if (left.is_interval()) wraps_.push_back({left.first, left.last, "as_duration(", ")"});
+      if (right.is_length() && left.takes_length()) {
+        DUNLIN_TRY(convert(left, met));
+        if (right.is_interval()) DUNLIN_TRY(add_interval(left, right, met.zone()));
+      } else if (right.is_interval()) {
         wraps_.push_back({right.first, right.last, "as_duration(", ")"});
-      } else if (right.is_text() || right.holds == Holds::seconds) {
+      } else if (right.is_time() && left.may_be_date()) {
+        DUNLIN_TRY(convert(left, right));
+      } else if (left.is_time() ? right.may_be_date() || right.holds == Holds::seconds
+                                : left.is_length() && right.may_be_date()) {
         DUNLIN_TRY(convert(right, left));
       }
+      if (!left.is_time()) continue;
       const double micros = right.number() ? std::round(*right.number()) : 0;
       const auto is_multiple = [micros](double of) { return std::fmod(micros, of) == 0; };
       // Readings may well be a fraction of a second apart, so beside a column only hours stand out.
@@ -249,17 +340,43 @@ class TimeRewrite {
     return {};
   }
 
+  // SQLite answers NULL for a part of a format that its version lacks.
+  Result<void> visit_format(const Side& format) {
+    const std::string text = format.text() ? *format.text() : "";
+    const std::string known = std::string("%dfFHjJmMsSTwWY") +
+                              (sqlite3_libversion_number() >= 3'046'000 ? "eGgIklpPRuUV" : "");
+    std::string plain;
+    bool changed = false;
+    for (std::size_t at = 0; at < text.size(); ++at) {
+      const std::string part = text[at] == '%' ? text.substr(at++, 2) : text.substr(at, 1);
+      if (part.size() == 2 && known.find(part[1]) == known.npos)
+        return refusal("strftime() lacks " + part +
+                       "; it has %Y %m %d %H %M %S %f %F %T %j %w %W %s %J");
+      changed = changed || part == "%F" || part == "%T";
+      plain += part == "%F" ? "%Y-%m-%d" : part == "%T" ? "%H:%M:%S" : part == "'" ? "''" : part;
+    }
+    if (changed) replace(format, "'" + plain + "'");
+    return {};
+  }
+
   // Gives a date function of SQLite the text of a time, as the clocks of its zone show it.
   Result<void> visit_date_function(std::size_t at) {
     const Operands::DateCall call = operands_.date_call(at);
     if (call.arguments.empty()) return {};
+    out_.has_times = true;
+    if (sql_.is(at, "strftime")) DUNLIN_TRY(visit_format(item(at + 2)));
+    if (call.late_zone)
+      return refusal(
+          "write the zone directly after the time, as in date(time, 'Europe/Berlin', '-1 day')");
+    if (call.names_zone && call.converts)
+      return refusal("a date function takes a zone, or 'localtime' or 'utc', but not both");
     const Side time = item(call.arguments[0]);
-    if (!time.is_time()) return {};
-    if (time.holds == Holds::time_or_text) DUNLIN_TRY(convert(time, time));
+    if (!time.is_time() && !call.names_zone) return {};
+    if (time.holds != Holds::time) DUNLIN_TRY(convert(time, time));
     if (call.arguments.size() > 1) {
       const Side next = item(call.arguments[1]);
       if (next.text() && (lower(*next.text()) == "unixepoch" || lower(*next.text()) == "auto"))
-        wraps_.push_back({next.first, next.last, "ifnull('+0 days', ", ")"});
+        replace(next, "'+0 days'");
     }
     if (call.counts && !call.zone.empty() && call.arguments.size() > 1)
       return refusal("seconds and Julian days have no zone; give them a result of date_trunc()");
@@ -301,17 +418,21 @@ class TimeRewrite {
   }
 
   RewrittenSql finish() {
-    std::map<std::size_t, std::string> inserted;  // by the offset in the text
+    struct Insertion {
+      std::string closes, opens;
+    };
+    std::map<std::size_t, Insertion> inserted;  // by the offset in the text
     std::ranges::stable_sort(wraps_, {}, [](const Wrap& each) { return each.last - each.first; });
     for (const Wrap& each : wraps_) {
-      inserted[sql_.words[each.first].begin].insert(0, " " + each.open);
-      inserted[sql_.words[each.last - 1].end] += each.close;
+      inserted[sql_.words[each.first].begin].opens.insert(0, " " + each.open);
+      inserted[sql_.words[each.last - 1].end].closes += each.close;
     }
     // Returns "" for a part of the text that stays the same.
     const auto changed = [&](std::size_t begin, std::size_t end) {
       std::string text;
       for (auto each = inserted.lower_bound(begin); each != inserted.upper_bound(end); ++each) {
-        text += sql_.sql.substr(begin, each->first - begin) + each->second;
+        text +=
+            sql_.sql.substr(begin, each->first - begin) + each->second.closes + each->second.opens;
         begin = each->first;
       }
       return text.empty() ? "" : text + sql_.sql.substr(begin, end - begin);
@@ -329,7 +450,8 @@ class TimeRewrite {
   const SqlOutline& sql_;
   Operands& operands_;
   ReadSet* const read_set_;
-  std::vector<Wrap> wraps_;
+  std::deque<Wrap> wraps_;
+  std::map<std::size_t, std::string> met_zones_;  // by the first word of a compared operand
   RewrittenSql out_;
 };
 
@@ -340,13 +462,23 @@ Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands
   return TimeRewrite(outline, operands, read_set).run();
 }
 
+Result<RewrittenSql> rewrite_times_of_write(const std::string& sql,
+                                            std::span<const SqlValue> parameters, sqlite3* db,
+                                            const FindView& find_view) {
+  const SqlOutline outline = outline_with_views(sql, find_view);
+  Operands operands(outline, parameters, shared_column_finder(db));
+  ReadSet unheard;
+  const bool deletes = outline.target && outline.is(*outline.target - 2, "delete");
+  return rewrite_times(outline, operands, deletes ? nullptr : &unheard);
+}
+
 std::string without_interval_keywords(std::string sql) {
   if (lower(sql).find("interval") == std::string::npos) return sql;
   const std::vector<storage::Word> words = storage::words_of(sql);
   for (std::size_t at = words.size(); at-- > 2;) {
     const storage::Word &before = words[at - 2], &keyword = words[at - 1];
     const bool in_operand = (before.text.size() == 1 &&
-                             std::string_view("+-(<=>").find(before.text) != std::string::npos) ||
+                             std::string_view("+-*/(<=>").find(before.text) != std::string::npos) ||
                             (before.text == "," && before.depth > 0);
     if (in_operand && storage::is(words, at - 1, "interval") && is_interval(words[at].text))
       sql.erase(keyword.begin, words[at].begin - keyword.begin);

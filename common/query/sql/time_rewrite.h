@@ -1,5 +1,7 @@
 #pragma once
 
+#include <sqlite3.h>
+
 #include "common/query/sql/operands.h"
 #include "common/series/warnings/read_set.h"
 
@@ -12,7 +14,7 @@ namespace dunlin::query {
 struct RewrittenSql {
   std::string statement;                     // empty if it needs no conversion
   std::map<std::string, std::string> views;  // the texts of the views that need one, by name
-  bool has_times = false;                    // if not, other parameters give the same result
+  bool has_times = false;                    // if not, only spells_time() parameters matter
 };
 
 // Converts the texts that a statement or an expression compares with times, and the times that it
@@ -23,6 +25,12 @@ struct RewrittenSql {
 // warning in `read_set`, and an error only if that is null.
 Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands,
                                    ReadSet* read_set);
+
+// Does the same for one statement of a write to shared tables, which SQLite can parse. `db` has
+// these tables. A write has no warnings, so a DELETE with a likely mistake is an error.
+Result<RewrittenSql> rewrite_times_of_write(const std::string& sql,
+                                            std::span<const SqlValue> parameters, sqlite3* db,
+                                            const FindView& find_view);
 
 // Removes PostgreSQL's keyword from `INTERVAL '1 day'`, which SQLite cannot parse.
 std::string without_interval_keywords(std::string sql);
