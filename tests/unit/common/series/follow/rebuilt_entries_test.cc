@@ -198,14 +198,14 @@ TEST_F(TruncatedLog, AnArchiveRefinesRollupsIfItHasAllTheirReadings) {
   EXPECT_EQ(total("count", "all"), "120");
   lines_max_ = 20;
   EXPECT_EQ(total("sum", "7m"), "3540");
-  EXPECT_EQ(total("stddev", "1m"), "26");  // of an expired hour, and of half a one
+  EXPECT_EQ(total("stddev", "1m"), "26!");  // of an expired hour, and of half a one
   // The archive has each minute, and the rollups only each hour.
   EXPECT_EQ(total("min", "1m"), "3540");
   archived_ = {61, 120};  // the sink was added later, so the rollups answer
-  EXPECT_EQ(total("count", "7m"), "120");
-  EXPECT_EQ(total("min", "1m"), "1335");
+  EXPECT_EQ(total("count", "7m"), "120!");
+  EXPECT_EQ(total("min", "1m"), "1335!");
   failure_ = "it is down";
-  EXPECT_EQ(total("count", "7m"), "120");
+  EXPECT_EQ(total("count", "7m"), "120!");
 }
 
 TEST_F(TruncatedLog, AnOlderArchiveAddsOnlyWhatTheGatewayLacks) {
