@@ -105,6 +105,7 @@ class Device:
         self.wire()
         self.client = None
         self.drops = None  # the link loses the next message with this text in its topic
+        self.hears_time = True  # otherwise the link loses each TimeReply
         self.published = collections.Counter()  # messages by each word of their topic
         self.boot()
 
@@ -224,6 +225,8 @@ class Device:
         topic, size = message.topic.encode(), len(message.payload)
         if size > RECEIVE_BYTES:
             raise RuntimeError(f"{self.name} got a message of {size} bytes")
+        if not self.hears_time and b"\x08\x50" + bytes.fromhex(self.id) in message.payload[:48]:
+            return
         self.call("receive", topic, c_size_t(len(topic)), message.payload, c_size_t(size))
 
     def work(self, wait_seconds=0):

@@ -107,7 +107,7 @@ def tagged_readings_show_by_every_route():
     has_problems()
 
 
-def only_a_boot_without_any_contact_has_no_times():
+def a_boot_without_any_contact_gets_estimated_times():
     shed = Thermometer("shed")
     shed.measure(2, seconds=60)
     shed.boot()
@@ -119,9 +119,11 @@ def only_a_boot_without_any_contact_has_no_times():
     shed.boot()
     shed.visit()
     shed.check()
-    shows(shed.select("round((now() - time) / 3600e6, 1)"), [[None], [None], [3], [2], [1], [0]])
+    # The first two readings come from a boot that never knew the time.
+    shows(shed.select("round((now() - time) / 3600e6)"), [[3], [3], [3], [2], [1], [0]])
+    expect("approximate" in str(server.ask("/v1/sql", {"sql": shed.select("time")})), "the estimates have no warning")
     preview = server.dunlin("retention", "set", "air", "--raw", "5400s", "--dry-run")
-    same("old readings", preview.splitlines()[1].split()[-2], "2")
+    same("old readings", preview.splitlines()[1].split()[-3], "4")
     has_problems()
 
 
@@ -239,11 +241,11 @@ def two_overflows_count_exactly():
         overflow(tiny)
         check_losses(tiny)
     has_problems("lost")
-    becomes("no time", lambda: [each["name"] for each in server.problems("times_uncertain")], ["shed"])
 
 
 def a_deletion_spares_later_readings_without_a_time():
     lamp = Device(server, "lamp", {"light": [("n", INTEGER)]}, sleeps=True)
+    lamp.hears_time = False
     lamp.append("light", 0)
     lamp.deliver()
     for boots in 2, 70:  # more boots than the index of a segment lists
@@ -255,6 +257,7 @@ def a_deletion_spares_later_readings_without_a_time():
         lamp.boot()
         lamp.deliver()
         shows("SELECT time FROM light ORDER BY time", [[None]] * boots)
+    becomes("no time", lambda: [each["name"] for each in server.problems("times_uncertain")], ["lamp"])
     server.dunlin("sql", "DELETE FROM light WHERE time IS NULL")
     shows("SELECT n FROM light", [])
     lamp.disconnect()
@@ -265,6 +268,7 @@ def a_reading_without_a_time_never_outranks_later_ones():
     wanted = []
     for later in "anchored", "dated", "undated":
         tank = Device(server, later, {"tank": [("side", TAG), ("level", INTEGER)]}, sleeps=True)
+        tank.hears_time = later != "undated"
         tank.append("tank", "once", 99)
         for levels in [(20, 99)] * 600 + [None, (99, 20)]:  # several rounds, newest first
             if levels:
@@ -402,7 +406,7 @@ with Rig() as rig:
         config.write('[storage]\nmax_bytes = "6MiB"\n')  # shortens the tail of each log
     server.start()
     pond = Thermometer("pond", sleeps=False)
-    for step in [tagged_readings_show_by_every_route, only_a_boot_without_any_contact_has_no_times,
+    for step in [tagged_readings_show_by_every_route, a_boot_without_any_contact_gets_estimated_times,
                  a_rule_of_the_gateway_fires_and_a_correction_ends_it,
                  rules_and_corrections_suit_a_device_that_always_measures_before_it_knows_the_time,
                  a_clock_that_has_drifted_in_sleep_is_no_problem,

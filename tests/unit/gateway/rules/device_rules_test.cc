@@ -334,8 +334,8 @@ TEST_F(GatewayRules, SilencesAreThoseOfAPlainModel) {
 
 TEST_F(GatewayRules, TheCorrectionOfAStaleClockIsNoTimeThatHasPassed) {
   evaluator_.follow({condition_ = "air.t > 1 for 10m"}, {at(0).mono, at(0).utc, ClockSource::none});
-  arrives(0, 0, 5);
-  EXPECT_NE(state(0), "firing");
+  arrives(1, 1, 5);
+  EXPECT_NE(state(1), "firing");
   const auto state_at = [this](int minute) {
     const Moment now{at(minute).mono, at(480 + minute).utc, ClockSource::ntp,
                      std::chrono::hours(8)};
@@ -346,8 +346,8 @@ TEST_F(GatewayRules, TheCorrectionOfAStaleClockIsNoTimeThatHasPassed) {
     evaluator_.decide({.now = now, .up = true, .listening = true});
     return rules::state_name(evaluator_.alert_states(condition_).at("").state);
   };
-  EXPECT_NE(state_at(1), "firing");
-  EXPECT_EQ(state_at(11), "firing");
+  EXPECT_NE(state_at(2), "firing");
+  EXPECT_EQ(state_at(12), "firing");
 }
 
 TEST_F(GatewayRules, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
