@@ -78,7 +78,7 @@ function forecast() {
 function quota() {
   const room = status.storage;
   return room != null && h("p", {}, `Each token and device may send ${bytes(room.quota_bytes_per_day)} ` +
-    `a day, in ${number(room.quota_series)} series. [quota] in the gateway's configuration changes that.`);
+    `a day, in ${number(room.quota_series)} series. [quota] in the configuration changes that.`);
 }
 
 // Tells when the nightly backup last ran, or how to turn it on.
