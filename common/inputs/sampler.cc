@@ -517,8 +517,8 @@ void Sampler::Runner::recovered() {
 void Sampler::Runner::note(const std::string& error, Errc code) {
   const std::string what = redacted(error);
   const std::lock_guard lock(mutex_);
-  const bool is_of_data =
-      code == Errc::malformed || code == Errc::too_large || code == Errc::invalid_argument;
+  const bool is_of_data = code == Errc::malformed || code == Errc::truncated ||
+                          code == Errc::too_large || code == Errc::invalid_argument;
   if (is_of_data) bad_data_.add(steady_now().time_since_epoch());
   // A lost connection leaves nothing to tell once it is back.
   if ((first_error_.empty() && code != Errc::not_connected) ||
