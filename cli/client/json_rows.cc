@@ -84,7 +84,7 @@ Result<bool> JsonRows::take_next(std::string_view& text) {
     DUNLIN_TRY(sink_.add(cells_));
     return true;
   }
-  // The types may stand between the columns and the rows. No text in them has a bare quote.
+  // The column types may precede the "rows" key. JSON escapes quotes, so no string matches kRows.
   const std::size_t rows = text.find(kRows);
   if (rows == text.npos) return text.size() < kTypesBytesMax ? Result<bool>(false) : no_table();
   if (rows > 0) sink_.describe(types_in(text.substr(1, rows - 1), cells_.size()));

@@ -41,8 +41,8 @@ void NodeClock::tell(const SystemClock& system, const GatewayTime& told) {
   const UtcMicros theirs = told.utc + (system.mono - told.mono).count();
   const Duration lead(now.utc - theirs);
   if (now.source == ClockSource::ntp) return;
-  // Only a stale clock at the boot explains a jump, so one fast gateway cannot move a running
-  // fleet.
+  // An unconfirmed gateway cannot change a confirmed clock, nor step a synchronised one by more
+  // than kDriftMax. Otherwise one gateway with a fast clock would move the whole fleet.
   if (!told.confirmed &&
       (now.confirmed() || (now.synchronised() && std::chrono::abs(lead) > kDriftMax)))
     return;

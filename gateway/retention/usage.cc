@@ -25,7 +25,8 @@ class RollupTrial {
     snapshot_.expired = [] { return false; };
   }
 
-  // Tries one of 16 chunks of a series. After two seconds, it tries only further streams.
+  // Estimates the size of a chunk's rollups, as a fraction of the chunk's size. Samples every 16th
+  // chunk of a series. After two seconds, it samples only the first chunk of each new stream.
   double share_of(const storage::SeriesInfo& series, const ChunkInfo& chunk) {
     constexpr int kStep = 16;
     if (std::exchange(series_, series.id) != series.id) chunks_ = 0;

@@ -20,9 +20,9 @@ inline TimeSpan whole_hours(TimeSpan times) {
           is_open_end(times.last) ? times.last : start_of_hour(times.last) + kHourMicros - 1};
 }
 
-// Returns the instant at which an expired time counts. Its whole hour belongs to the range and the
-// bucket that hold this instant. It lies just after the start of the hour, so that `time > 10:00`
-// includes that hour, and `time <= 10:00` does not.
+// Returns the timestamp that assigns an hourly rollup to a query's range and bucket. The timestamp
+// lies just after the start of the hour, so that `time > 10:00` includes that hour, and
+// `time <= 10:00` does not.
 constexpr UtcMicros counts_at(UtcMicros expired) {
   return start_of_hour(expired) + 1;
 }

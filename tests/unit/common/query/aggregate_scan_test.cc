@@ -302,7 +302,7 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
     EXPECT_THAT(got, testing::IsEmpty());
   }
 
-  // However buckets and ranges cut the hours, their parts must add up to the whole.
+  // Checks that the aggregates of buckets and of adjacent ranges add up to the total.
   void ask_parts() {
     const UtcMicros end = start_of_hour(clock_) + kDayMicros,
                     middle = kBegin + below(clock_ - kBegin);
