@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,9 +13,13 @@ namespace dunlin::fleet {
 // How one [[input]] of a node is doing (docs/internals/management.md, "Inputs").
 struct InputState {
   std::string id, type;
-  std::string state = "ok";  // "ok", "failing" or "ended"
+  std::string state = "ok";  // "waiting", "ok", "sleeping", "failing" or "ended"
   std::string error = {};    // the latest error since the input started; empty if it had none
   Duration error_age{};      // how long ago that error happened
+  // Reports leave out the next three members, which change with each reading.
+  std::uint64_t readings = 0;     // stored since the input started
+  std::string last_reading = {};  // such as "meter  power=1500 W"; empty if there was none
+  Duration reading_age{};         // how long ago the input stored that reading
   bool operator==(const InputState&) const = default;
 };
 using InputStates = std::vector<InputState>;

@@ -92,6 +92,12 @@ class InputSink {
   // position of the error, such as "data.csv:17".
   virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
 
+  // Shows the person who tests the input what the source has sent. Call it before the readings and
+  // errors that `raw` causes. `source` is a topic, a sender or a register, and may be empty.
+  virtual void received(std::string_view /*source*/, std::string_view /*raw*/) {}
+  // Gives that person a hint, such as the topics that the broker has. It is no error.
+  virtual void hint(const std::string& /*sentence*/) {}
+
   // Says that stored readings may have wrong times. The status shows `why` for a day.
   virtual void doubt_times(const std::string& /*why*/) {}
 

@@ -140,6 +140,25 @@ bool Table::is_default(std::string_view key) const {
   return member != nullptr && member->is_default;
 }
 
+bool Table::is_remote(std::string_view key) const {
+  const Tree* const member = tree_ == nullptr ? nullptr : tree_->find(key);
+  return member != nullptr && member->remote;
+}
+
+bool Table::is_foreign() const {
+  return state_->foreign;
+}
+
+std::vector<std::string> Table::errors_of(const std::function<void()>& read) {
+  std::vector<std::string> errors = std::exchange(state_->errors, {});
+  read();
+  errors.swap(state_->errors);
+  if (tree_ == nullptr) return errors;
+  find_unknown(*tree_, path_, in_array_, errors);
+  tree_->opened = false;
+  return errors;
+}
+
 std::string Table::contents() const {
   return tree_ == nullptr ? "" : secrets_of(*tree_) + contents_of(*tree_);
 }

@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -67,6 +68,12 @@ class Table {
   void add_defaults(std::string_view toml, const std::string& origin);
   // Returns whether only add_defaults() has set this key.
   bool is_default(std::string_view key) const;
+  // Returns whether a setting from another machine has given this key its value.
+  bool is_remote(std::string_view key) const;
+  // Returns whether the table belongs to another machine (Document::from_outline()).
+  bool is_foreign() const;
+  // Returns the parsed form (tree.h), or null for an absent table.
+  Tree* tree() const { return tree_; }
 
   // Returns all keys and values as one text, to tell whether two tables say the same. The text may
   // contain secrets.
@@ -80,6 +87,9 @@ class Table {
   // Records `error` as a configuration error. Its text must begin with where(key) for the faulty
   // key. Does nothing if that key already has an error.
   void add_error(const Error& error);
+  // Calls `read`, which reads this table. Returns the errors that it records and the table's
+  // unknown keys. Document::errors() then has none of these.
+  std::vector<std::string> errors_of(const std::function<void()>& read);
   // Returns the position of a key: "agent.toml:12: [[input]] stream". For an override this is the
   // name of its environment variable, for an absent key the position of its table.
   std::string where(std::string_view key) const;
