@@ -30,7 +30,7 @@ std::string diagnosis_of(Device& device) {
   if (!report.problems.empty()) text += "\n# problems\n";
   for (const Problem& problem : report.problems)
     text += problem.cause + "\n  " + problem.advice + "\n";
-  text += "\n# latest warnings\n" + telemetry::recent_warnings();
+  text += "\n# recent log\n" + telemetry::recent_lines();
   for (const char* const file :
        {"/proc/version", "/proc/uptime", "/proc/loadavg", "/proc/meminfo", "/proc/self/status",
         "/proc/net/dev", "/proc/net/route", "/proc/net/wireless"}) {

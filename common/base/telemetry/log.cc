@@ -35,14 +35,23 @@ std::vector<ConfigureModule> modules;  // guarded by `configuring`
 // The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
 std::mutex writing;
 // Guarded by `writing`. It is a plain array, because threads may still log while the program exits.
-std::array<char, 4096> warnings;
-std::size_t warnings_size = 0;
+// Each line begins with a further byte: 'w' for a warning or an error, else 'i'.
+std::array<char, 4096> recent;
+std::size_t recent_size = 0;
 
-void keep_warning(std::string_view line) {
-  if (line.size() > warnings.size()) return;
-  std::string_view kept(warnings.data(), warnings_size);
-  while (kept.size() + line.size() > warnings.size()) kept.remove_prefix(kept.find('\n') + 1);
-  warnings_size = (std::string(kept) += line).copy(warnings.data(), warnings.size());
+void keep_line(Level level, std::string_view line) {
+  std::string kept(recent.data(), recent_size);
+  kept += level >= Level::warn ? 'w' : 'i';
+  kept += fitted_utf8(line.substr(0, line.size() - 1), recent.size() / 4) + '\n';
+  const auto size_at = [&](std::size_t at) { return kept.find('\n', at) + 1 - at; };
+  while (kept.size() > recent.size()) {
+    std::size_t warning_bytes = 0, at = 0;
+    for (; at < kept.size(); at += size_at(at)) warning_bytes += kept[at] == 'w' ? size_at(at) : 0;
+    const char kind = warning_bytes > kept.size() / 2 ? 'w' : 'i';
+    for (at = 0; kept[at] != kind;) at += size_at(at);
+    kept.erase(at, size_at(at));
+  }
+  recent_size = kept.copy(recent.data(), recent.size());
 }
 
 // Returns the length of the well-formed UTF-8 character at the start of `text`, or 0.
@@ -199,9 +208,13 @@ void set_output(int fd) {
   output = fd;
 }
 
-std::string recent_warnings() {
+std::string recent_lines() {
   const std::lock_guard lock(writing);
-  return {warnings.data(), warnings_size};
+  std::string lines;
+  for (std::size_t at = 1; at < recent_size; ++at) {
+    if (recent[at - 1] != '\n') lines += recent[at];
+  }
+  return lines;
 }
 
 std::string format_line(Format format, std::int64_t time_us, Level level, std::string_view event,
@@ -222,7 +235,7 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
   line += '\n';
   static std::uint64_t lost = 0;  // lines dropped since the last successful write
   const std::lock_guard lock(writing);
-  if (line_level >= Level::warn) keep_warning(line);
+  if (line_level >= Level::info) keep_line(line_level, line);
   if (lost > 0) {
     const std::string gap =
         format_line(current_format, utc_now(), Level::warn, "log_lines_lost", {{"lines", lost}});

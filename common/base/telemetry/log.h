@@ -70,8 +70,9 @@ void set_level(Level level);
 void set_format(Format format);
 // Writes lines to `fd` instead of standard error. The caller keeps the ownership of `fd`.
 void set_output(int fd);
-// Returns the newest lines of the levels `warn` and `error`, at most 4 KiB.
-std::string recent_warnings();
+// Returns the newest lines from the level `info` up, at most 4 KiB, with the oldest first. Warnings
+// and errors can always keep half of that room, and so can the other lines.
+std::string recent_lines();
 
 namespace detail {
 extern std::atomic<Level> level;
