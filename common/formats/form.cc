@@ -69,6 +69,20 @@ Result<std::string> json_of_form(std::string_view form, const std::string& time_
   return "{" + members + "}";
 }
 
+std::string without_form_secrets(std::string_view text) {
+  std::string out;
+  while (!text.empty()) {
+    const std::string_view pair = text.substr(0, text.find('&'));
+    const std::string_view name = pair.substr(0, pair.find('='));
+    const std::string_view last_word = name.substr(name.find_last_of(" \t\r\n?") + 1);
+    const bool hides = name.size() < pair.size() && names_secret(lower(form_decoded(last_word)));
+    out += hides ? std::string(name) + "=***" : std::string(pair);
+    if (pair.size() < text.size()) out += '&';
+    text.remove_prefix(std::min(text.size(), pair.size() + 1));
+  }
+  return out;
+}
+
 Result<void> check_not_form(std::string_view text) {
   const std::size_t equals = text.find('=');
   if (equals == text.npos || !is_form_name(text.substr(0, equals)) ||

@@ -13,6 +13,9 @@ namespace dunlin::formats {
 // The value "now" of the member `time_key` becomes null. Errors: `malformed`.
 Result<std::string> json_of_form(std::string_view form, const std::string& time_key);
 
+// Puts *** in place of the values that json_of_form() leaves out. Takes any text.
+std::string without_form_secrets(std::string_view text);
+
 // Returns `malformed` for a form of several members, so that other formats do not store it as text.
 Result<void> check_not_form(std::string_view text);
 

@@ -77,13 +77,10 @@ Result<void> probe_chip(const WiredChip& wired, const std::string& folder) {
 // `taken` has the folders of the chips before this one.
 Result<void> attach_chip(const WiredChip& wired, const Wiring& own, std::set<std::string>& taken) {
   DUNLIN_ASSIGN(const std::string folder, wired.folder());
-  if (wired.bus && std::ranges::count(own.chips, wired.bus, &WiredChip::bus) == 0) {
-    WiredChip by_default = wired;
-    by_default.bus.reset();
-    if (const Result<int> usual = by_default.find_bus(); !usual.ok() || *usual != *wired.bus)
-      return {Errc::untrusted,
-              "only a file on the device may name I2C bus " + std::to_string(*wired.bus)};
-  }
+  if (wired.bus && std::ranges::count(own.chips, wired.bus, &WiredChip::bus) == 0 &&
+      std::ranges::count(sensor_buses(wired.sys), *wired.bus, &SensorBus::number) == 0)
+    return {Errc::untrusted,
+            "only a file on the device may name I2C bus " + std::to_string(*wired.bus)};
   if (!taken.insert(folder).second)
     return {Errc::config, "another [[input]] has the same address or chip select"};
   if (wired.measure().ok()) return {};

@@ -19,7 +19,7 @@ inline constexpr char kTreeSwitch[] = "dunlin:";
 // problem, else 0.
 //
 // `remote` are the settings from a desk, which the agent's user can forge. They can only put known
-// chips at these chips' own addresses, on the default I2C bus or one that the files name.
+// chips at these chips' own addresses, on one of sensor_buses() or a bus that the files name.
 int attach(const daemon::AttachOptions& options, const std::map<std::string, std::string>& remote,
            const daemon::Program::Print& print);
 

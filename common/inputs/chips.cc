@@ -229,27 +229,34 @@ std::optional<WiredChip> WiredChip::from(const std::string& type, config::Table&
 }
 
 // Never guesses another bus, because these addresses also belong to a board's power controllers.
-Result<int> WiredChip::find_bus() const {
+std::vector<SensorBus> sensor_buses(const std::string& sys) {
   const std::string devices = sys + "/bus/i2c/devices/";
   const bool is_pi = is_raspberry_pi(sys);
-  std::vector<int> adapters;
+  std::vector<SensorBus> buses;
   for (const std::string& entry : names_in(devices)) {
     const std::optional<int> number = number_in(entry, "i2c-");
-    if (!number || (bus && bus != number)) continue;
+    if (!number) continue;
     const std::string node = device_at(devices + entry + "/of_node");
-    if (bus || (is_pi && (node == "i2c@7e804000" || node == "i2c@74000"))) return *number;
     const std::string name = read_label(devices + entry + "/name");
-    if (name.starts_with("CP2112") || name.starts_with("MCP2221") ||
-        name.starts_with("i2c-tiny-usb"))
-      adapters.push_back(*number);
+    if (is_pi && (node == "i2c@7e804000" || node == "i2c@74000")) {
+      buses.insert(buses.begin(), {*number, ""});
+    } else if (name.starts_with("CP2112") || name.starts_with("MCP2221") ||
+               name.starts_with("i2c-tiny-usb")) {
+      buses.push_back({*number, name});
+    }
   }
-  if (adapters.size() == 1) return adapters[0];
-  if (is_pi && adapters.empty() && bus.value_or(1) == 1)
+  return buses;
+}
+
+Result<int> WiredChip::find_bus() const {
+  if (bus && !device_at(sys + "/bus/i2c/devices/i2c-" + std::to_string(*bus)).empty()) return *bus;
+  const std::vector<SensorBus> buses = bus ? std::vector<SensorBus>() : sensor_buses(sys);
+  if (buses.size() == 1 || (!buses.empty() && buses[0].adapter.empty())) return buses[0].number;
+  if (is_raspberry_pi(sys) && buses.empty() && bus.value_or(1) == 1)
     return Error{Errc::not_found, "I2C is off; " + how_to_enable(sys, "`dtparam=i2c_arm=on`")};
   if (bus) return Error{Errc::not_found, "there is no I2C bus " + std::to_string(*bus)};
   return Error{Errc::not_found,
-               "found no I2C bus for sensors; plug in one USB adapter, or set `bus` in a file on "
-               "the device"};
+               "found no I2C bus for sensors; plug in one USB adapter, or set `bus`"};
 }
 
 Result<std::string> WiredChip::folder() const {

@@ -43,6 +43,13 @@ struct WiredChip {
   double shunt_ohms = 0, range_volts = 0;
 };
 
+// An I2C bus that is meant for sensors. Others lead to a board's own chips, such as its regulators.
+struct SensorBus {
+  int number = 0;
+  std::string adapter;  // the name of a USB adapter; empty for the header of a Raspberry Pi
+};
+std::vector<SensorBus> sensor_buses(const std::string& sys);
+
 std::vector<std::string> chip_types();
 // Returns the type that the kernel has for the device in a folder of sysfs, or "".
 std::string chip_type_at(const std::string& folder);

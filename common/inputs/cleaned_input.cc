@@ -75,6 +75,12 @@ class CleaningSink final : public InputSink {
     sink_.report(where, error, times);
   }
   void discarded(const Discard& discard) override { sink_.discarded(discard); }
+  void received(std::string_view source, std::string_view raw) override {
+    sink_.received(source, raw);
+  }
+  bool shows_messages() const override { return sink_.shows_messages(); }
+  void hint(const std::string& sentence) override { sink_.hint(sentence); }
+  void may_be_quiet(Duration time) override { sink_.may_be_quiet(time); }
   void forget_news() override { deadband_.forget(); }
   void doubt_copies(bool doubts) override { sink_.doubt_copies(doubts); }
   void doubt_times(const std::string& why) override { sink_.doubt_times(why); }

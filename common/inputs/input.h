@@ -70,7 +70,7 @@ class InputSink {
   // empty if the readings do not go to a running agent.
   struct Home {
     std::string node, folder;
-    // Set by the command `test`. The driver must leave no trace, and take nothing from the agent.
+    // Set by a test (trial.h). The driver must leave no trace, and take nothing from the agent.
     bool trial = false;
   };
   virtual Result<Home> home() { return Home(); }
@@ -95,8 +95,13 @@ class InputSink {
   // Shows the person who tests the input what the source has sent. Call it before the readings and
   // errors that `raw` causes. `source` is a topic, a sender or a register, and may be empty.
   virtual void received(std::string_view /*source*/, std::string_view /*raw*/) {}
+  // Returns whether somebody sees the messages. Then hand over the readings of each one at once.
+  virtual bool shows_messages() const { return false; }
   // Gives that person a hint, such as the topics that the broker has. It is no error.
   virtual void hint(const std::string& /*sentence*/) {}
+
+  // Says that the settings are known to be right, but that the first reading may take this long.
+  virtual void may_be_quiet(Duration) {}
 
   // Says that stored readings may have wrong times. The status shows `why` for a day.
   virtual void doubt_times(const std::string& /*why*/) {}
@@ -147,6 +152,7 @@ struct ConfiguredInput {
   std::string id;  // the input's name in settings and commands; defaults to its preset or type
   std::unique_ptr<Input> input;
   std::string contents = {};  // all keys and values; equal for inputs that do the same
+  Duration sleep_max = {};    // for so long, the source may be unreachable or silent
 };
 // Reads every [[input]]. Records errors in the config::Document of `root`.
 std::vector<ConfiguredInput> read_inputs(config::Table& root);

@@ -76,6 +76,7 @@ Intake::Intake(const InputFormat& format, std::string place, SelfDefiningStreams
 
 Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& line) {
   const auto where = [&] { return number == 0 ? place_ : place_ + ":" + std::to_string(number); };
+  if (line.ok() && !shown_ && !without_blanks(*line).empty()) sink_.received(place_, *line);
   const Stamp stamp = arrival_ ? *arrival_ : sink_.now();
   const Result<std::span<Reading>> readings =
       line.ok() ? parser_->parse(*line, {stream_, stamp.time_us}) : line.error();
@@ -100,7 +101,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
     const std::string stream = readings->size() > 1 ? ", stream " + excerpt(reading.stream) : "";
     sink_.report(where() + stream, *reading.complaint);
   }
-  return {};
+  return sink_.shows_messages() ? streams_.flush(sink_) : Result<void>();
 }
 
 LineSplitter::OnLine Intake::taker(Result<void>& state) {

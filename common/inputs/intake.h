@@ -60,6 +60,9 @@ class Intake {
   // Returns the last error of the parser, which the sink has got already.
   const Result<void>& parsed() const { return parsed_; }
 
+  // Says that the caller has passed the message to InputSink::received() itself.
+  void set_shown() { shown_ = true; }
+
   // Skips the first line, which may be incomplete.
   void begin_in_the_middle() { skip_ = true; }
 
@@ -91,7 +94,7 @@ class Intake {
   IsNew is_new_;
   std::optional<bool> new_;  // the answer of `is_new_`
   Result<void> parsed_;
-  bool skip_ = false;
+  bool skip_ = false, shown_ = false;
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };
 

@@ -1,9 +1,11 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/base/time.h"
+#include "dunlin/result.h"
 
 namespace dunlin::inputs {
 
@@ -25,5 +27,11 @@ struct Machine {
 // Describes this machine, and leaves out what it cannot find. Opens no device. Each list has at
 // most 32 items. `root` goes before /dev, /etc, /proc and /sys. Any thread may call it.
 Machine describe_machine(const std::string& root = "");
+
+// Returns whether a path has the form of a serial port's name. It does not look at this machine.
+bool is_serial_port_name(std::string_view path);
+// Succeeds if `path` is any name of a port in Machine::serial_ports, which never has the console.
+// Otherwise returns `not_found`, with a text that lists these ports.
+Result<void> check_port_offered(const std::string& path, const std::string& root = "");
 
 }  // namespace dunlin::inputs

@@ -132,8 +132,9 @@ std::vector<ConfiguredInput> read_inputs(config::Table& root) {
     if (type == OneWire::kType && std::ranges::count(all, type, &ConfiguredInput::type) > 0)
       table.add_error("type",
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
+    const Duration sleep_max = table.duration("sleep_max", Duration());
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires);
-    if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents)});
+    if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents), sleep_max});
     if (!input.ok()) table.add_error(input.error());
   }
   return all;

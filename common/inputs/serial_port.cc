@@ -8,6 +8,7 @@
 #include <cerrno>
 
 #include "common/base/files.h"
+#include "common/inputs/machine.h"
 
 namespace dunlin::inputs {
 
@@ -57,7 +58,12 @@ void set(const SerialPort& port, termios& settings) {
 
 SerialPort SerialPort::from(config::Table& table) {
   SerialPort port;
-  if (!table.required_text("port").empty()) port.path = table.path("port");
+  const std::string name = table.required_text("port");
+  port.remote = table.is_remote("port");
+  if (!name.empty()) port.path = port.remote ? name : table.path("port");
+  if (port.remote && !name.empty() && !is_serial_port_name(name))
+    table.add_error("port",
+                    "should be a serial port, such as /dev/serial/by-id/... or /dev/ttyUSB0");
   port.baud = static_cast<int>(table.integer("baud", 9600, 300, 921600));
   if (speed_of(port.baud) == nullptr) {
     table.add_error("baud",
@@ -79,6 +85,7 @@ SerialPort SerialPort::from(config::Table& table) {
 }
 
 Result<FileDescriptor> SerialPort::claim() const {
+  if (remote) DUNLIN_TRY(check_port_offered(path));
   FileDescriptor line(::open(path.c_str(), O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC));
   if (line.get() < 0) return Error{Errc::io, path + ": " + last_os_error()};
   if (::flock(line.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)

@@ -6,6 +6,8 @@
 
 #include <cstring>
 
+#include <cerrno>
+
 #include "common/base/files.h"
 #include "common/formats/number.h"
 #include "common/inputs/format_names.h"
@@ -53,7 +55,8 @@ Result<FileDescriptor> request_with(const GpioLine& line, const gpio_v2_line_con
   strncpy(request.consumer, "dunlin", sizeof request.consumer - 1);
   request.config = config;
   if (ioctl(chip.get(), GPIO_V2_GET_LINE_IOCTL, &request) != 0) {
-    return Error{Errc::io, line.chip + " line " + line.line + ": " + last_os_error()};
+    const Errc code = errno == EBUSY ? Errc::exists : Errc::io;
+    return Error{code, line.chip + " line " + line.line + ": " + last_os_error()};
   }
   return FileDescriptor(request.fd);
 }

@@ -21,6 +21,7 @@
 #include "common/inputs/intake.h"
 #include "common/inputs/mqtt/announcements.h"
 #include "common/inputs/mqtt/last_payloads.h"
+#include "common/inputs/mqtt/topic_survey.h"
 #include "common/inputs/name_pattern.h"
 #include "common/inputs/recent_messages.h"
 #include "common/inputs/schedule.h"
@@ -43,6 +44,11 @@ constexpr std::chrono::minutes kHarmlessOutage{1};
 // A broker may deliver a reading before the retained announcement that gives its unit.
 constexpr std::chrono::seconds kAnnouncementWait{3};
 constexpr std::size_t kHeldMessagesMax = 1000, kHeldBytesMax = 1 << 20;
+// A sensor on a battery may report only once a day. Zigbee2MQTT waits as long before it gives up.
+constexpr std::chrono::hours kKnownSensorQuiet{25};
+// A test asks for all topics only if no retained message has fitted within this time.
+constexpr std::chrono::seconds kSurveyAfter{1};
+constexpr std::size_t kAnnouncedShownMax = 5;
 
 struct Message {
   std::string topic, payload;
@@ -186,17 +192,14 @@ class MqttInput final : public Input {
     DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
     TransportOptions link = options_.transport;
     std::optional<ClientClaim> claim;
-    for (int twin = 0; !claim || !claim->held(); ++twin) {
+    for (int twin = 0; !home.trial && (!claim || !claim->held()); ++twin) {
       if (twin > 0 && !options_.transport.client_id.empty())
         return {Errc::exists, "another input has the client_id " + link.client_id};
       if (options_.transport.client_id.empty()) link.client_id = default_client_id(home.node, twin);
       claim.emplace(link.url, link.client_id);
     }
-    if (home.trial) {
-      // The broker would disconnect a running agent that has the same id.
-      link.client_id = default_client_id(std::to_string(std::random_device{}()), 0);
-      link.session_expiry = {};
-    }
+    if (home.trial) link = trial_link();
+    trial_ = home.trial;
     DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(link));
     const bool remembers = options_.retained && !home.folder.empty();
     const std::string file =
@@ -208,14 +211,16 @@ class MqttInput final : public Input {
       if (std::ranges::none_of(options_.topics, has_it)) subscriptions.push_back({filter, 0});
     }
     for (const TopicPattern& topic : options_.topics) {
-      std::string filter = topic.filter();
+      const std::string& filter = topic.filter();
       const auto is_wider = [&](const TopicPattern& each) {
         return each.filter() != filter && covers(each, filter);
       };
       if (std::ranges::any_of(options_.topics, is_wider)) continue;
-      // A member of a shared subscription would take messages away from the agent.
-      if (home.trial && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
-      subscriptions.push_back({std::move(filter), 1});
+      subscriptions.push_back({filter, 1});
+    }
+    // A member of a shared subscription would take messages away from the agent.
+    for (auto& [filter, qos] : subscriptions) {
+      if (trial_ && filter.starts_with("$share/")) filter.erase(0, filter.find('/', 7) + 1);
     }
     started_ = sink.now();
     if (!home.folder.empty() && !home.trial)
@@ -225,12 +230,15 @@ class MqttInput final : public Input {
     in_flight_ = restore_recent() ? 0 : kInFlightMax;
     save_recent(false, sink);
     flushed_ = false;
-    Mailbox mailbox(sink, outage, [this](std::string_view topic, bool retained) {
-      return options_.announcements.arrive_on(topic) ||
-             ((options_.retained || !retained) && !is_ignored(topic));
+    Mailbox mailbox(sink, outage, [&](std::string_view topic, bool retained) {
+      if (options_.announcements.arrive_on(topic)) return true;
+      if (is_ignored(topic)) return false;
+      if (!retained || options_.retained || trial_) return true;
+      sink.may_be_quiet(kKnownSensorQuiet);
+      return false;
     });
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
-    Result<void> state = drain(mailbox, sink, stop);
+    Result<void> state = trial_ ? try_out(mailbox, sink, stop) : drain(mailbox, sink, stop);
     transport->stop(true);
     // The broker does not send again what it has delivered, so store the rest of the queue, too.
     if (state.ok()) state = store(mailbox.take(stop), true, sink);
@@ -312,7 +320,11 @@ class MqttInput final : public Input {
 
   void learn(const Message& message, InputSink& sink) {
     const auto wanted = [&](const std::string& topic) {
-      if (pattern_of(topic) != nullptr) return true;
+      const bool fits = pattern_of(topic) != nullptr;
+      std::set<std::string>& shown = fits ? announced_ : announced_elsewhere_;
+      if (trial_ && !is_ignored(topic) && shown.size() < kAnnouncedShownMax) shown.insert(topic);
+      if (fits && !is_ignored(topic)) sink.may_be_quiet(kKnownSensorQuiet);
+      if (fits) return true;
       if (options_.topics_of_preset && !is_ignored(topic) && !std::exchange(told_unheard_, true)) {
         sink.report("topic " + excerpt(topic),
                     {Errc::config,
@@ -383,6 +395,58 @@ class MqttInput final : public Input {
     return {};
   }
 
+  // The broker would disconnect a running input that has the same client id.
+  TransportOptions trial_link() const {
+    TransportOptions link = options_.transport;
+    link.client_id = default_client_id(std::to_string(std::random_device{}()), 0);
+    link.session_expiry = {};
+    return link;
+  }
+
+  // Takes the place of drain() in a test. Ends at the first failure of the connection. Many sensors
+  // send too seldom for a test, so it looks for other signs that the topics are right or wrong.
+  Result<void> try_out(Mailbox& mailbox, InputSink& sink, const std::stop_token& stop) {
+    using std::chrono::steady_clock;
+    std::optional<steady_clock::time_point> connected_at;
+    std::optional<TopicSurvey> survey;
+    bool fits = false, retained = false;
+    while (!stop.stop_requested()) {
+      Mailbox::Content content =
+          mailbox.take(stop, steady_clock::now() + std::chrono::milliseconds(250));
+      if (content.problem) return *content.problem;
+      if (content.connected) connected_at = steady_clock::now();
+      for (const Message& message : content.messages) {
+        if (options_.announcements.arrive_on(message.topic)) continue;
+        fits = true;
+        retained = retained || message.retained;
+      }
+      DUNLIN_TRY(store(std::move(content), false, sink));
+      if (!survey && !fits && announced_.empty() && connected_at &&
+          steady_clock::now() > *connected_at + kSurveyAfter)
+        survey.emplace(trial_link());
+    }
+    if (retained && !options_.retained)
+      sink.hint("The broker had kept these messages. Once saved, the input stores only new ones.");
+    if (fits) return {};
+    if (!connected_at) return {Errc::timeout, options_.transport.url + " does not answer"};
+    if (!announced_.empty()) {
+      sink.hint("The topics are right. No sensor sent during the test, but these are announced: " +
+                listed(announced_));
+      return {};
+    }
+    sink.hint("The broker accepted the connection, but no sensor sent on the input's topics.");
+    if (!announced_elsewhere_.empty())
+      sink.hint("Sensors are announced on other topics, such as: " + listed(announced_elsewhere_));
+    if (survey) sink.hint(survey->sentence());
+    return {};
+  }
+
+  static std::string listed(const std::set<std::string>& topics) {
+    std::string list;
+    for (const std::string& topic : topics) list += (list.empty() ? "" : ", ") + topic;
+    return list;
+  }
+
   Result<void> store(Mailbox::Content content, bool stopping, InputSink& sink) {
     if (content.lost > 0) {
       sink.report(options_.transport.url,
@@ -423,6 +487,7 @@ class MqttInput final : public Input {
 
   Result<void> take(const Message& message, const TopicPattern& pattern, InputSink& sink) {
     if (message.payload.empty()) return {};  // an empty payload clears a retained message
+    sink.received(message.topic, message.payload);
     if (message.payload.size() > kPayloadBytesMax) {
       return {Errc::too_large, "the payload is longer than 64 KiB"};
     }
@@ -449,6 +514,7 @@ class MqttInput final : public Input {
     }
     Intake intake({FieldMap::applied(options_.map, options_.format, envelope), stream},
                   "topic " + excerpt(message.topic), streams_, sink);
+    intake.set_shown();
     const std::uint64_t stamped = streams_.stamped();
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
       using enum RecentMessages::Kind;
@@ -485,6 +551,9 @@ class MqttInput final : public Input {
   Repeated repeated_ = Repeated::no;
   bool flushed_ = false;
   bool told_unheard_ = false;  // an announced topic outside of `topics` was reported
+  bool trial_ = false;
+  // In a test, some of the announced topics that `topics` matches, and some of the others.
+  std::set<std::string> announced_, announced_elsewhere_;
 };
 
 std::vector<TopicPattern> topics_key(config::Table& table) {

@@ -102,7 +102,8 @@ class UdpInput final : public Input {
       setsockopt(socket.get(), SOL_SOCKET, SO_RXQ_OVFL, &on, sizeof on);
     }
     if (bind(socket.get(), &options_.listen.any, options_.listen.size()) != 0) {
-      return Error{Errc::io, options_.url + ": " + last_os_error()};
+      const Errc code = errno == EADDRINUSE ? Errc::exists : Errc::io;
+      return Error{code, options_.url + ": " + last_os_error()};
     }
     return socket;
   }
