@@ -153,8 +153,10 @@ endfunction()
 
 # dunlin_units(COMPONENT UNIT...) fills in the systemd units UNIT.in, and installs them.
 function(dunlin_units component)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/packaging/sandbox.conf)
-  file(READ ${PROJECT_SOURCE_DIR}/packaging/sandbox.conf sandbox)
+  foreach(part sandbox sensors)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/packaging/${part}.conf)
+    file(READ ${PROJECT_SOURCE_DIR}/packaging/${part}.conf ${part})
+  endforeach()
   foreach(unit ${ARGN})
     configure_file(${unit}.in ${unit} @ONLY)
     install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${unit} DESTINATION lib/systemd/system COMPONENT ${component})

@@ -1,6 +1,6 @@
 dunlin_units(cli dunlin-attach@.path dunlin-attach@.service)
 dunlin_units(cli dunlin-broker.service dunlin-authority.service)
-install(FILES allow-gpio.conf allow-serial.conf DESTINATION ${DUNLIN_DATADIR} COMPONENT cli)
+install(FILES allow-gpio.conf DESTINATION ${DUNLIN_DATADIR} COMPONENT cli)
 
 # The program writes its own manual pages and completions. A cross build runs it in the emulator.
 set(run_dunlin ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:dunlin>)

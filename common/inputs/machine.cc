@@ -1,16 +1,12 @@
 #include "common/inputs/machine.h"
 
-#include <arpa/inet.h>
-#include <ifaddrs.h>
-#include <net/if.h>
 #include <sys/utsname.h>
 
 #include <algorithm>
-#include <bit>
 #include <filesystem>
 #include <set>
 
-#include "common/base/files.h"
+#include "common/base/interfaces.h"
 #include "common/base/text.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/reading_text.h"
@@ -79,30 +75,11 @@ std::vector<Connector> serial_ports_of(const std::string& root) {
 
 std::vector<std::string> network_addresses() {
   std::vector<std::string> all;
-  ifaddrs* list = nullptr;
-  if (::getifaddrs(&list) != 0) return all;
-  for (const int family : {AF_INET, AF_INET6}) {
-    const auto bytes_in = [&](const sockaddr* address) {
-      const void* const v4 = &reinterpret_cast<const sockaddr_in*>(address)->sin_addr;
-      const void* const v6 = &reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr;
-      return family == AF_INET ? std::span(static_cast<const unsigned char*>(v4), 4)
-                               : std::span(static_cast<const unsigned char*>(v6), 16);
-    };
-    for (const ifaddrs* each = list; each != nullptr; each = each->ifa_next) {
-      if (each->ifa_addr == nullptr || each->ifa_netmask == nullptr ||
-          each->ifa_addr->sa_family != family || (each->ifa_flags & IFF_LOOPBACK) != 0 ||
-          (each->ifa_flags & IFF_UP) == 0 || all.size() >= kMachineItemsMax)
-        continue;
-      char text[INET6_ADDRSTRLEN] = "";
-      (void)::inet_ntop(family, bytes_in(each->ifa_addr).data(), text, sizeof text);
-      if (std::string_view(text).starts_with("fe80:")) continue;  // every interface has one
-      int prefix = 0;
-      for (const unsigned char byte : bytes_in(each->ifa_netmask)) prefix += std::popcount(byte);
-      all.push_back(shown_text(each->ifa_name, kLabelBytesMax) + " " + text + "/" +
-                    std::to_string(prefix));
-    }
+  for (const InterfaceAddress& each : interface_addresses()) {
+    if (each.is_loopback || each.is_link_local || all.size() >= kMachineItemsMax) continue;
+    all.push_back(shown_text(each.interface, kLabelBytesMax) + " " + each.address + "/" +
+                  std::to_string(each.prefix_bits));
   }
-  ::freeifaddrs(list);
   return all;
 }
 

@@ -1,8 +1,6 @@
 #include "common/node/transport/mqtt/proxy.h"
 
 #include <arpa/inet.h>
-#include <ifaddrs.h>
-#include <net/if.h>
 #include <netdb.h>
 #include <openssl/evp.h>
 #include <sys/socket.h>
@@ -15,6 +13,7 @@
 
 #include "common/base/child_program.h"
 #include "common/base/files.h"
+#include "common/base/interfaces.h"
 #include "common/base/owned.h"
 #include "common/base/text.h"
 #include "dunlin/bytes.h"
@@ -187,16 +186,8 @@ std::vector<std::string> hosts_of_this_machine() {
   char text[256] = "";
   ::gethostname(text, sizeof text - 1);
   std::vector<std::string> hosts{text};
-  ifaddrs* first = nullptr;
-  if (::getifaddrs(&first) != 0) return {text, "127.0.0.1", "::1"};
-  const Owned<ifaddrs, ::freeifaddrs> interfaces(first);
-  for (const ifaddrs* each = first; each != nullptr; each = each->ifa_next) {
-    if (each->ifa_addr == nullptr || (each->ifa_flags & IFF_UP) == 0) continue;
-    const socklen_t size =
-        each->ifa_addr->sa_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
-    if (::getnameinfo(each->ifa_addr, size, text, sizeof text, nullptr, 0, NI_NUMERICHOST) == 0)
-      hosts.emplace_back(text);
-  }
+  for (const InterfaceAddress& each : interface_addresses())
+    hosts.push_back(each.address + (each.is_link_local ? "%" + each.interface : ""));
   return hosts;
 }
 

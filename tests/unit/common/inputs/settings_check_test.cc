@@ -78,7 +78,7 @@ TEST(SettingsCheck, TellsRightFromWrongHoweverLittleItKnows) {
              {"input.exec.register.a.field=a", "register: unknown key"},
              {"input.board.type=termal", "\"thermal\"?"},
              {"input.modbus.register.power.scale=2", "clean.FIELD.scale"},
-             {"input.modbus.port=/dev/sda", "names a file"},
+             {"input.modbus.port=/dev/sda", "should be a serial port"},
              {"input.modbus.register.power.address=70000", "0 to 65535"}})
       EXPECT_THAT(refusal_by(device, wrong), testing::HasSubstr(hint)) << wrong;
   }
