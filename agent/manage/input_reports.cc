@@ -17,6 +17,7 @@ constexpr Duration kInputsSettle = std::chrono::seconds(1);
 // A device may send this many reports at once, and then one in each interval.
 constexpr int kInputReportsBurst = 10;
 constexpr Duration kInputReportsInterval = std::chrono::minutes(30);
+constexpr Duration kFirstReadingGrace = std::chrono::seconds(5);
 constexpr Duration kNewErrorAfter = std::chrono::hours(1);
 // Retention deletes old reports, so the device repeats its latest one.
 constexpr Duration kInputsRepeatAfter = std::chrono::hours(24);
@@ -26,13 +27,16 @@ constexpr Duration kInputsRepeatAfter = std::chrono::hours(24);
 bool InputReportPolicy::take(const fleet::InputStates& known, bool announced,
                              const fleet::InputStates& present, Instant now) {
   using fleet::InputState;
-  const auto same_state = [&](const InputState& a, const InputState& b) {
-    // An input that has read its file to the end is not worth a first report.
-    const bool same = a.state == b.state || (announced && b.state == "ended");
-    return same && a.id == b.id && a.type == b.type && a.error.empty() == b.error.empty();
-  };
   if (!reported_at_) reported_at_ = now;
   const Duration passed = now - *reported_at_;
+  const auto same_state = [&](const InputState& a, const InputState& b) {
+    // An input that has read its file to the end is not worth a first report.
+    // Neither is one that gets its first reading a moment after the start.
+    const bool same = a.state == b.state || (announced && b.state == "ended") ||
+                      (announced && b.state == "waiting" && passed < kFirstReadingGrace);
+    return same && a.id == b.id && a.type == b.type && a.error.empty() == b.error.empty() &&
+           (announced || a.awaited_stream == b.awaited_stream);
+  };
   const auto has_new_error = [&](const InputState& input) {
     return !input.error.empty() && input.error_age < passed;
   };
@@ -75,7 +79,9 @@ void InputReports::check() {
   const std::string text = fleet::inputs_text(device_.sampler().states());
   fleet::InputStates present = fleet::inputs_from(text);
   const fleet::InputStates& known = reported_ ? *reported_ : device_.announced_inputs();
-  if (!policy_.take(known, !reported_, present, steady_now())) return;
+  // A report that says no more than the Hello needs no repetition.
+  const bool announced = known == device_.announced_inputs();
+  if (!policy_.take(known, announced, present, steady_now())) return;
   device_.report({"inputs", "", "changed", "", 0, text});
   reported_ = std::move(present);
   const Result<void> stored =

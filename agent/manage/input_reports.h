@@ -9,7 +9,7 @@ namespace dunlin::agent {
 class InputReportPolicy {
  public:
   // Returns whether to report `present` now, given what the gateways know. If so, it counts the
-  // report as sent. `announced` says that they know it only from the Hello.
+  // report as sent. `announced` says that they know only what the Hello says.
   bool take(const fleet::InputStates& known, bool announced, const fleet::InputStates& present,
             Instant now);
 

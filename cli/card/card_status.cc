@@ -139,7 +139,9 @@ CardStatus card_status(const Facts& facts) {
   if (!facts.clock_set && !connected) say("The clock is not set. That does not prevent joining.");
   std::string problems, failing;
   for (const fleet::InputState& input : fleet::inputs_from(facts.inputs)) {
-    if (input.state == "failing") failing += "Sensor " + input.id + ": " + input.error + "\n";
+    if (input.state != "failing" && input.state != "waiting") continue;
+    failing += "Sensor " + input.id + ": " +
+               (input.error.empty() ? "waiting for the first reading" : input.error) + "\n";
   }
   // `attach` prints "TYPE: ERROR" for a sensor that the agent may report, too.
   for (const std::string& line : split_lines(facts.problems)) {

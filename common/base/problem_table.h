@@ -73,8 +73,8 @@ inline constexpr ProblemKind kRows[] = {
     {"version_mismatch", warning,
      "Run the same version of Dunlin on both nodes. The guide \"Operate\" describes upgrades."},
     {"input_failing", warning,
-     "Check that its source or broker works, and compare the source with the settings of the "
-     "input."},
+     "Press Test on the tab Sensors of the device in the console. It shows what the source sends, "
+     "or the error."},
     {"bad_configuration", warning,
      "Correct the node's configuration, and reload it. `dunlin doctor` checks it."},
     {"reported", warning, "Run `dunlin doctor` on the node.",
@@ -148,7 +148,9 @@ inline constexpr ProblemKind kRows[] = {
     // Data.
     {"lines_refused", warning,
      "Check what the client sends. The other lines of its requests are stored."},
-    {"readings_refused", warning, "Compare what the source sends with the settings of its input."},
+    {"readings_refused", warning,
+     "Press Test on the tab Sensors of the device in the console, and compare the messages with "
+     "the settings."},
     {"too_many_series", warning,
      "If that tag does not name a sensor, store it as a field, or leave it out."},
     {"readings_repeated", warning, "Find the copies, and delete them by their epoch."},
@@ -172,7 +174,7 @@ inline constexpr ProblemKind kRows[] = {
     {"times_uncertain", notice,
      "Let the sensors send their time in UTC, and set `time` in the [[input]]."},
     {"sensor_silent", notice,
-     "If that is unusual, check the sensor and the settings of its input."},
+     "If that is unusual, check the sensor, and press Test on the tab Sensors of the device."},
     {"no_effect", notice, "Compare the names with those of `dunlin stream list`."},
     {"tables_merged", notice,
      "Check the rows that this concerns, and the tables conflicts and orphans."},

@@ -41,7 +41,10 @@ std::string inputs_text(const InputStates& inputs) {
     const auto is_control = [](unsigned char c) { return c < ' '; };
     std::ranges::replace_if(error, is_control, ' ');
     text += input.id + "\t" + input.type + "\t" + input.state + "\t" +
-            std::to_string(input.error_age / std::chrono::seconds(1)) + "\t" + error + "\n";
+            std::to_string(input.error_age / std::chrono::seconds(1)) + "\t" + error;
+    if (!input.awaited_stream.empty() && std::ranges::none_of(input.awaited_stream, is_control))
+      text += "\t" + input.awaited_stream;
+    text += "\n";
   }
   return text;
 }
@@ -58,6 +61,7 @@ InputStates inputs_from(std::string_view text) {
     if (!seconds) continue;
     input.error_age = std::chrono::seconds(*seconds);
     input.error = take_until(line, '\t');
+    input.awaited_stream = take_until(line, '\t');
     inputs.push_back(std::move(input));
   }
   return inputs;

@@ -17,9 +17,10 @@ struct InputState {
   std::string error = {};    // the latest error since the input started; empty if it had none
   Duration error_age{};      // how long ago that error happened
   // Reports leave out the next three members, which change with each reading.
-  std::uint64_t readings = 0;     // stored since the input started
-  std::string last_reading = {};  // such as "meter  power=1500 W"; empty if there was none
-  Duration reading_age{};         // how long ago the input stored that reading
+  std::uint64_t readings = 0;       // stored since the input started
+  std::string last_reading = {};    // such as "meter  power=1500 W"; empty if there was none
+  Duration reading_age{};           // how long ago the input stored that reading
+  std::string awaited_stream = {};  // the input's stream, as long as it has never had a reading
   bool operator==(const InputState&) const = default;
 };
 using InputStates = std::vector<InputState>;

@@ -35,7 +35,7 @@ dunlin_library(inputs COLD
   SOURCES
     cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
     recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
-    machine.cc reading_text.cc
+    delivered_inputs.cc machine.cc reading_text.cc
     field_map.cc name_pattern.cc presets.cc unit_conversion.cc
     attach.cc backlogs.cc chips.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads

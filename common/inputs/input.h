@@ -101,6 +101,7 @@ class InputSink {
   virtual void hint(const std::string& /*sentence*/) {}
 
   // Says that the settings are known to be right, but that the first reading may take this long.
+  // Duration::max() means that this machine may have no such sensor at all.
   virtual void may_be_quiet(Duration) {}
 
   // Says that stored readings may have wrong times. The status shows `why` for a day.
@@ -153,6 +154,7 @@ struct ConfiguredInput {
   std::unique_ptr<Input> input;
   std::string contents = {};  // all keys and values; equal for inputs that do the same
   Duration sleep_max = {};    // for so long, the source may be unreachable or silent
+  std::string stream = {};    // where its readings go, unless they name their streams themselves
 };
 // Reads every [[input]]. Records errors in the config::Document of `root`.
 std::vector<ConfiguredInput> read_inputs(config::Table& root);

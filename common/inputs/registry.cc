@@ -3,6 +3,7 @@
 #include <map>
 #include <mutex>
 
+#include "common/base/config/tree.h"
 #include "common/base/text.h"
 #include "common/formats/field_spec.h"
 #include "common/inputs/chips.h"
@@ -134,7 +135,10 @@ std::vector<ConfiguredInput> read_inputs(config::Table& root) {
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
     const Duration sleep_max = table.duration("sleep_max", Duration());
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires);
-    if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents), sleep_max});
+    const config::Tree* const stream = table.tree()->find("stream");
+    if (input.ok())
+      all.push_back({type, id, *std::move(input), std::move(contents), sleep_max,
+                     stream == nullptr ? type : stream->text});
     if (!input.ok()) table.add_error(input.error());
   }
   return all;

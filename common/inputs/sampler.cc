@@ -19,7 +19,9 @@
 #include "common/core/log/points.h"
 #include "common/core/log/tags.h"
 #include "common/inputs/backlogs.h"
+#include "common/inputs/delivered_inputs.h"
 #include "common/inputs/mixed_fields.h"
+#include "common/inputs/reading_text.h"
 #include "common/inputs/silent_series.h"
 #include "common/inputs/streams.h"
 #include "common/node/node.h"
@@ -28,12 +30,20 @@ namespace dunlin::inputs {
 
 namespace {
 
-using Clock = std::chrono::steady_clock;
+using Clock = std::chrono::steady_clock;  // for waiting; all states follow steady_now()
 
 // An input rate-limits its warnings separately for each source, such as a file. This is the most
 // sources that it keeps apart.
 constexpr std::size_t kPlacesMax = 64;
-constexpr Backoff kRestart{std::chrono::seconds(1), std::chrono::seconds(300)};
+// A repaired sensor must be read within 30 s, and an attempt takes some time, too.
+constexpr Backoff kRestart{std::chrono::seconds(1), std::chrono::seconds(15)};
+// A program that has done its work and has ended starts again with these pauses.
+constexpr Backoff kRerun{std::chrono::seconds(1), std::chrono::minutes(5)};
+// An input that keeps failing repeats a warning only this often.
+constexpr auto kLastingWarnEvery = std::chrono::minutes(30);
+// An input that may sleep counts as asleep after this silence. The status notices one of an hour.
+constexpr auto kAsleepAfter = std::chrono::minutes(30);
+constexpr std::size_t kLastReadingBytesMax = 300;
 // Before an input resumes a file, it waits this long for its earlier readings to reach the disk.
 constexpr auto kStoredWithin = std::chrono::seconds(5);
 // An input that ran this long before it failed restarts with the shortest delay again.
@@ -46,7 +56,19 @@ constexpr std::size_t kStreamsGranted = 16;
 // only after this many readings.
 constexpr std::uint64_t kReadingsBeforeUnmatched = 100;
 // An input that only listens gets no error from a wrong topic or port. Tasmota sends every 5 min.
-constexpr auto kFirstReadingWithin = std::chrono::minutes(10);
+constexpr Duration kFirstReadingWithin = std::chrono::minutes(10);
+
+// Returns whether the source has sent something that the input could not use.
+bool is_of_data(Errc code) {
+  return code == Errc::malformed || code == Errc::truncated || code == Errc::too_large ||
+         code == Errc::invalid_argument;
+}
+
+std::string rough_duration(Duration time) {
+  if (time < std::chrono::minutes(2)) return count_of(time / std::chrono::seconds(1), "second");
+  if (time < std::chrono::hours(2)) return count_of(time / std::chrono::minutes(1), "minute");
+  return count_of(time / std::chrono::hours(1), "hour");
+}
 
 // Rounds a count down, because each change of a problem costs a message to the gateways.
 std::string rough_count(std::uint64_t count) {
@@ -55,8 +77,8 @@ std::string rough_count(std::uint64_t count) {
   return power == 1 ? std::to_string(count) : "at least " + std::to_string(power);
 }
 
-std::int64_t seconds_since(Clock::time_point since) {
-  return std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - since).count();
+std::int64_t seconds_since(Instant since) {
+  return (steady_now() - since) / std::chrono::seconds(1);
 }
 
 // Returns the first word of "FILE:LINE", "SOCKET client N:LINE" or "HOST:PORT datagram N:LINE",
@@ -141,19 +163,30 @@ struct Sampler::Books {
   SilentSeries series;
   MixedFields mixed;
   Backlogs backlogs;
+  DeliveredInputs delivered;
+  std::mutex applying;  // makes apply() one step
 };
 
 // An input with its thread. The thread keeps the Runner alive.
 class Sampler::Runner final : public InputSink {
  public:
-  Runner(std::string type, std::string id, std::string settings, std::unique_ptr<Input> input,
-         DatabaseGate& gate, std::shared_ptr<Books> books)
-      : type_(std::move(type)),
-        id_(id.empty() ? type_ : std::move(id)),
+  Runner(ConfiguredInput input, std::string settings, DatabaseGate& gate,
+         std::shared_ptr<Books> books)
+      : type_(std::move(input.type)),
+        id_(input.id.empty() ? type_ : std::move(input.id)),
         settings_(std::move(settings)),
-        input_(std::move(input)),
+        contents_(std::move(input.contents)),
+        stream_(std::move(input.stream)),
+        sleep_max_(input.sleep_max),
+        input_(std::move(input.input)),
         gate_(gate),
-        books_(std::move(books)) {}
+        books_(std::move(books)),
+        first_within_(std::max(kFirstReadingWithin, sleep_max_)) {
+    if (auto streams = books_->delivered.find(contents_)) {
+      delivered_ = true;
+      streams_ = *std::move(streams);
+    }
+  }
 
   static void start(const std::shared_ptr<Runner>& self) {
     self->thread_ = std::thread([self] { self->run(); });
@@ -174,7 +207,9 @@ class Sampler::Runner final : public InputSink {
   std::optional<Problem> problem();
   fleet::InputState state();
   void add_cleaning_problems(std::vector<Problem>& problems);
-  std::optional<Clock::time_point> stored_at();
+  std::optional<Instant> stored_at();
+  // Returns the input's streams while it sleeps, and none otherwise.
+  DeliveredInputs::Streams sleeping_streams();
 
   Stamp now() override;
   Result<void> append(const StreamSchema& schema, Rows rows, bool provisional) override;
@@ -186,15 +221,21 @@ class Sampler::Runner final : public InputSink {
   void doubt_times(const std::string& why) override;
   void doubt_copies(bool doubts) override { doubts_copies_ = doubts; }
   void recovered() override;
+  void may_be_quiet(Duration time) override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
   void waiting(std::optional<std::chrono::microseconds> timeout) override;
 
  private:
   void run();
   // Calls `append` on this thread to write to the database, unless the agent has stopped.
-  // `readings` is the number of readings to report as refused if `append` fails.
-  Result<void> store(const StreamSchema& schema, std::size_t readings,
-                     const DatabaseGate::Use& append);
+  Result<void> store(const StreamSchema& schema, const Rows& rows, const DatabaseGate::Use& append);
+  // Shows readings to the rules and to the other observers.
+  void observe(const StreamSchema& schema, const Rows& rows, bool provisional) const {
+    // Like imported series, those of an input that may sleep never count as silent.
+    books_->on_readings(schema, rows, provisional, /*imported=*/sleep_max_ > Duration());
+  }
+  // Notes that run() has returned this error.
+  void note_failure(const Error& error, Duration pause);
   Result<void> note_backlog(Database& database, node::Node& node, const StreamSchema& schema,
                             const Rows& rows, bool provisional);
   std::string title() const {
@@ -206,24 +247,48 @@ class Sampler::Runner final : public InputSink {
   }
   // Notes an error for problem().
   void note(const std::string& error, Errc code);
-  bool hangs() const { return timeout_ && !storing_ && Clock::now() - since_ > *timeout_; }
-  bool fails() const {
-    const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
-                             (!stored_at_ || Clock::now() > *stored_at_ + kRanWell);
-    return failed_ || hangs() || only_errors;
-  }
-  void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
-  // Limits warnings to one a minute for each source (such as a file) and kind of error. Returns
-  // nullopt to suppress this warning, else the number of warnings suppressed before it.
-  std::optional<std::uint64_t> may_warn(std::string_view place, const Error& error);
 
-  const std::string type_, id_, settings_;
+  // The functions up to note_delivery() need the mutex.
+  bool hangs() const { return timeout_ && !storing_ && steady_now() - since_ > *timeout_; }
+  // A new attempt counts as failing until it has worked, so that the state does not flap.
+  bool retries() const { return retried_at_ && !ended_ && steady_now() < *retried_at_ + kRanWell; }
+  bool has_trouble() const {
+    const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
+                             (!stored_at_ || steady_now() > *stored_at_ + kRanWell);
+    return failed_ || hangs() || retries() || only_errors;
+  }
+  Duration quiet_for() const { return steady_now() - stored_at_.value_or(started_at_); }
+  // Returns whether the owner allows the source to be away now.
+  bool may_sleep() const { return quiet_for() < sleep_max_; }
+  // A source that sleeps cannot send bad data or refuse a login.
+  bool is_excused(Errc code) const {
+    return may_sleep() && !is_of_data(code) && code != Errc::config && code != Errc::untrusted &&
+           code != Errc::exists && code != Errc::storage_full;
+  }
+  bool fails() const { return has_trouble() && !is_excused(hangs() ? Errc::timeout : last_code_); }
+  bool sleeps() const {
+    return may_sleep() && !fails() && !ended_ && (has_trouble() || quiet_for() > kAsleepAfter);
+  }
+  // Returns why a reading is overdue, or "".
+  std::string overdue() const;
+  void note_delivery(const std::string& stream);
+
+  void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
+  // Limits warnings to one a minute for each source (such as a file) and kind of error, and to
+  // fewer while a failure lasts. Returns nullopt to suppress this warning, else the number of
+  // warnings suppressed before it.
+  std::optional<std::uint64_t> may_warn(std::string_view place, const Error& error,
+                                        bool lasts = false);
+
+  const std::string type_, id_, settings_, contents_, stream_;
+  const Duration sleep_max_;
   const std::unique_ptr<Input> input_;
   // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
   DatabaseGate& gate_;
   const std::shared_ptr<Books> books_;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
-  const Clock::time_point started_at_ = Clock::now();
+  RateLimit lasting_warnings_{kLastingWarnEvery, kPlacesMax};
+  const Instant started_at_ = steady_now();
   std::stop_source stop_;
   std::thread thread_;
   std::atomic<bool> caught_up_ = false, doubts_copies_ = false;
@@ -234,26 +299,33 @@ class Sampler::Runner final : public InputSink {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::optional<std::chrono::microseconds> timeout_;  // set while the input waits for its sensor
-  Clock::time_point since_;                           // when the input began to wait for its sensor
+  Instant since_;                                     // when the input began to wait for its sensor
   bool told_ = false;                                 // the hang was logged
   bool failed_ = false;                               // the input failed and waits for its restart
-  std::optional<Clock::time_point> stored_at_;        // when the latest reading was stored
+  std::optional<Instant> stored_at_;                  // when the latest reading was stored
   // The first error of all, and the first since the latest stored reading. Later errors do not
   // replace them, because each change of a problem costs a message to the gateways.
   std::string first_error_, present_error_;
   std::string last_error_;
+  Errc last_code_ = Errc::io;
+  bool delivered_ = false;  // these settings have given a reading, perhaps in an earlier run
+  Duration first_within_;   // when the first reading is due, from the start
+  DeliveredInputs::Streams streams_;  // the first ones, if the input may sleep
+  std::uint64_t readings_ = 0;
+  StreamSchema last_schema_;
+  Rows last_reading_{0};
   Recurrence bad_data_;  // of what the input could not parse or store
-  Clock::time_point last_error_at_;
+  Instant last_error_at_;
   // When the input started again after a failure. Empty once it has stored a reading.
-  std::optional<Clock::time_point> retried_at_;
+  std::optional<Instant> retried_at_;
   std::uint64_t errors_in_a_row_ = 0;
   std::uint64_t out_of_range_ = 0;
   std::string first_out_of_range_;
   Recurrence only_out_of_range_;  // since the latest stored reading
   std::string doubt_;             // why readings may have wrong times
-  Clock::time_point doubted_at_;
+  Instant doubted_at_;
   std::uint64_t skipped_ = 0;  // readings that counted as copies, but may be new
-  Clock::time_point skipped_at_;
+  Instant skipped_at_;
   bool crowded_ = false;  // a new stream was refused
   bool storing_ = false;
   bool ended_ = false;
@@ -283,14 +355,14 @@ Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool provisional) {
   Result<void> dropped;
   const auto write = [&](Database& database, node::Node& node) -> Result<void> {
-    books_->on_readings(schema, rows, provisional, false);
+    observe(schema, rows, provisional);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, provisional));
     return append_what_fits(schema, rows, dropped, [&](const StreamSchema& fitting, Rows kept) {
       return provisional ? node.append(fitting, std::move(kept), true, stop_.get_token())
                          : database.append(fitting, std::move(kept), stop_.get_token());
     });
   };
-  DUNLIN_TRY(store(schema, rows.size(), write));
+  DUNLIN_TRY(store(schema, rows, write));
   return dropped;
 }
 
@@ -299,7 +371,7 @@ Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) 
   std::size_t copies = 0;
   Result<void> dropped;
   const auto write = [&](Database& database, node::Node& node) -> Result<void> {
-    books_->on_readings(schema, rows, false, false);
+    observe(schema, rows, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, false));
     const auto append_kept = [&](const StreamSchema& fitting, Rows kept) -> Result<void> {
       const std::size_t offered = kept.size();
@@ -314,14 +386,18 @@ Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) 
     left_out = stored.error();  // the input must go on, because a retry would change nothing
     return {};
   };
-  DUNLIN_TRY(store(schema, rows.size(), write));
+  DUNLIN_TRY(store(schema, rows, write));
+  if (copies > 0) {
+    const std::lock_guard lock(mutex_);
+    readings_ -= copies;
+  }
   if (copies > 0 && doubts_copies_) {
     telemetry::warn("readings_refused", {{"stream", schema.name},
                                          {"error", "they equal stored ones, and count as copies"},
                                          {"readings", copies}});
     const std::lock_guard lock(mutex_);
     skipped_ += copies;
-    skipped_at_ = Clock::now();
+    skipped_at_ = steady_now();
   }
   if (left_out) {
     const std::string count = left_out->payload.substr(left_out->payload.rfind(':') + 1);
@@ -330,7 +406,7 @@ Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) 
   return dropped;
 }
 
-Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t readings,
+Result<void> Sampler::Runner::store(const StreamSchema& schema, const Rows& rows,
                                     const DatabaseGate::Use& append) {
   {
     const std::lock_guard lock(mutex_);
@@ -350,11 +426,11 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
   if (!result.ok() && result.error().code == Errc::closed && !stop_.stop_requested())
     result = {Errc::io, "the database closed while these readings waited for the disk"};
   if (!result.ok() && result.error().code != Errc::closed) {
-    refused(schema, result.error(), readings);
+    refused(schema, result.error(), rows.size());
   }
   const std::lock_guard lock(mutex_);
   storing_ = false;
-  since_ = Clock::now();
+  since_ = steady_now();
   if (result.ok()) {
     stored_at_ = since_;
     only_out_of_range_ = {};
@@ -362,8 +438,22 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
     errors_in_a_row_ = 0;
     present_error_.clear();
   }
+  if (result.ok() && !rows.empty()) {
+    note_delivery(schema.name);
+    readings_ += rows.size();
+    if (last_schema_ != schema) last_schema_ = schema;
+    last_reading_ = Rows(rows.fields());
+    last_reading_.add_row(rows, rows.size() - 1);
+  }
   changed_.notify_all();
   return result;
+}
+
+void Sampler::Runner::note_delivery(const std::string& stream) {
+  const bool is_new = sleep_max_ > Duration() && !stream.empty() &&
+                      streams_.size() < kStreamsGranted && streams_.insert(stream).second;
+  const bool is_first = !std::exchange(delivered_, true);
+  if ((is_first || is_new) && !contents_.empty()) books_->delivered.note(contents_, streams_);
 }
 
 // Returns the saved read position of a source, such as a file. Flushes the database first, so that
@@ -376,6 +466,9 @@ Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
     return {};
   };
   DUNLIN_TRY(gate_.use(stop_.get_token(), read));
+  // The file has given readings under earlier settings, and may not grow for a long time.
+  const std::lock_guard lock(mutex_);
+  if (reads_file() && reached.offset > 0) note_delivery("");
   return reached;
 }
 
@@ -434,15 +527,20 @@ void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
                                        {"repeated", *repeated}});
 }
 
-std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, const Error& error) {
+std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, const Error& error,
+                                                       bool lasts) {
   const std::string key = std::string(to_string(error.code)) + " " + std::string(place);
-  return warnings_.pass(key, node::Node::now().mono);
+  return (lasts ? lasting_warnings_ : warnings_).pass(key, steady_now());
 }
 
 void Sampler::Runner::report(const std::string& where, const Error& error, std::uint64_t times) {
-  refused_ += times;
   const bool crowded = error.reason == kTooManyStreams;
+  std::unique_lock state(mutex_);
+  const bool excused = is_excused(error.code), lasts = has_trouble() && !is_of_data(error.code);
+  state.unlock();
   if (!crowded) note(where == type_ ? error.context : where + ": " + error.context, error.code);
+  if (excused) return;
+  refused_ += times;
   {
     const std::lock_guard lock(books_->mutex);
     books_->counts.errors[type_] += times;
@@ -454,9 +552,10 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
       node.count_refused(times);
       return Result<void>();
     };
-    if (!cut_off_ && error.code != Errc::not_connected) (void)gate_.try_use(count);
+    // Each change of that count costs a message to the gateways.
+    if (!cut_off_ && !lasts && error.code != Errc::not_connected) (void)gate_.try_use(count);
   }
-  if (const auto repeated = may_warn(source_of(where), error)) {
+  if (const auto repeated = may_warn(source_of(where), error, lasts)) {
     telemetry::warn("input_malformed", {{"input", id_},
                                         {"where", redacted(where)},
                                         {"error", redacted(error.message())},
@@ -476,13 +575,13 @@ void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) 
   if (told_) telemetry::info("input_answers", {{"input", id_}, {"seconds", seconds_since(since_)}});
   told_ = false;
   timeout_ = timeout;
-  since_ = Clock::now();
+  since_ = steady_now();
 }
 
 void Sampler::Runner::check_for_hang() {
   {
     const std::lock_guard lock(mutex_);
-    if (told_ || !hangs()) return;
+    if (told_ || !hangs() || !fails()) return;
     told_ = true;
     telemetry::warn("input_hangs", {{"input", id_}, {"seconds", seconds_since(since_)}});
   }
@@ -497,7 +596,26 @@ bool Sampler::Runner::runs() {
 
 bool Sampler::Runner::down() {
   const std::lock_guard lock(mutex_);
-  return failed_ || hangs();
+  return ((failed_ || hangs() || retries()) && fails()) || !overdue().empty();
+}
+
+void Sampler::Runner::may_be_quiet(Duration time) {
+  const std::lock_guard lock(mutex_);
+  first_within_ = std::max(first_within_, time);
+}
+
+DeliveredInputs::Streams Sampler::Runner::sleeping_streams() {
+  const std::lock_guard lock(mutex_);
+  return sleeps() ? streams_ : DeliveredInputs::Streams();
+}
+
+std::string Sampler::Runner::overdue() const {
+  if (ended_) return "";
+  if (!delivered_ && quiet_for() > first_within_)
+    return "no first reading has come within " + rough_duration(first_within_);
+  if (delivered_ && sleep_max_ > Duration() && !may_sleep())
+    return "no reading has come for " + rough_duration(sleep_max_) + ", which is its `sleep_max`";
+  return "";
 }
 
 void Sampler::Runner::doubt_times(const std::string& why) {
@@ -505,28 +623,28 @@ void Sampler::Runner::doubt_times(const std::string& why) {
     telemetry::warn("times_uncertain", {{"input", id_}, {"error", why}});
   const std::lock_guard lock(mutex_);
   doubt_ = why;
-  doubted_at_ = Clock::now();
+  doubted_at_ = steady_now();
 }
 
 void Sampler::Runner::recovered() {
   const std::lock_guard lock(mutex_);
   errors_in_a_row_ = 0;
+  retried_at_.reset();
   present_error_.clear();
 }
 
 void Sampler::Runner::note(const std::string& error, Errc code) {
   const std::string what = redacted(error);
   const std::lock_guard lock(mutex_);
-  const bool is_of_data = code == Errc::malformed || code == Errc::truncated ||
-                          code == Errc::too_large || code == Errc::invalid_argument;
-  if (is_of_data) bad_data_.add(steady_now().time_since_epoch());
+  if (is_of_data(code)) bad_data_.add(steady_now().time_since_epoch());
   // A lost connection leaves nothing to tell once it is back.
-  if ((first_error_.empty() && code != Errc::not_connected) ||
-      (is_of_data && bad_data_.count() == 1))
+  if ((first_error_.empty() && code != Errc::not_connected && !is_excused(code)) ||
+      (is_of_data(code) && bad_data_.count() == 1))
     first_error_ = what;
   last_error_ = what;
-  last_error_at_ = Clock::now();
-  if (errors_in_a_row_++ == 0) present_error_ = what;
+  last_code_ = code;
+  last_error_at_ = steady_now();
+  if (errors_in_a_row_++ == 0 && !retries()) present_error_ = what;
 }
 
 std::optional<Problem> Sampler::Runner::problem() {
@@ -538,9 +656,10 @@ std::optional<Problem> Sampler::Runner::problem() {
         input +
             " fails: " + (present_error_.empty() ? "its source does not answer" : present_error_));
   }
-  if ((type_ == "mqtt" || type_ == "http") && !stored_at_ && present_error_.empty() &&
-      Clock::now() > started_at_ + kFirstReadingWithin) {
-    return make_notice("sensor_silent", input + " has had no reading since it started.");
+  if (const std::string why = overdue(); !why.empty()) {
+    return make_problem("input_failing",
+                        input + " fails: " + why +
+                            (present_error_.empty() ? "." : ". Its error: " + present_error_));
   }
   if (first_error_.empty()) return std::nullopt;
   return notice_unless(
@@ -552,15 +671,36 @@ std::optional<Problem> Sampler::Runner::problem() {
 
 fleet::InputState Sampler::Runner::state() {
   const std::lock_guard lock(mutex_);
-  const Clock::time_point present = Clock::now();
-  const auto age = [&](Clock::time_point time) {
-    return std::chrono::duration_cast<Duration>(present - time);
-  };
-  if (hangs()) return {id_, type_, "failing", "the sensor does not answer", age(since_)};
-  // A new attempt counts as failing until it has worked, so that the state does not flap.
-  const bool retries = retried_at_ && present < *retried_at_ + kRanWell;
-  const char* const word = fails() ? "failing" : ended_ ? "ended" : retries ? "failing" : "ok";
-  return {id_, type_, word, last_error_, last_error_.empty() ? Duration() : age(last_error_at_)};
+  const Instant present = steady_now();
+  const std::string late = overdue();
+  fleet::InputState state{id_, type_};
+  if (fails() || (delivered_ && !late.empty())) {
+    state.state = "failing";
+  } else if (ended_) {
+    state.state = "ended";
+  } else if (!delivered_) {
+    state.state = "waiting";
+  } else if (sleeps()) {
+    state.state = "sleeping";
+  }
+  if (hangs()) {
+    state.error = "the sensor does not answer";
+    state.error_age = present - since_;
+  } else if (!late.empty() && present_error_.empty()) {
+    state.error = late;
+    state.error_age = quiet_for() - (delivered_ ? sleep_max_ : first_within_);
+  } else if (!last_error_.empty()) {
+    state.error = last_error_;
+    state.error_age = present - last_error_at_;
+  }
+  state.readings = readings_;
+  if (!last_reading_.empty()) {
+    state.last_reading =
+        shown_text(reading_text(last_schema_, last_reading_, 0), kLastReadingBytesMax);
+    state.reading_age = quiet_for();
+  }
+  if (!delivered_ && first_within_ != Duration::max()) state.awaited_stream = stream_;
+  return state;
 }
 
 void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
@@ -571,11 +711,11 @@ void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
                          ", but no reading has had such a tag or field."));
   }
   const std::lock_guard lock(mutex_);
-  if (!doubt_.empty() && Clock::now() < doubted_at_ + std::chrono::days(1)) {
+  if (!doubt_.empty() && steady_now() < doubted_at_ + std::chrono::days(1)) {
     problems.push_back(
         make_notice("times_uncertain", title() + " may have stored wrong times: " + doubt_ + "."));
   }
-  if (skipped_ > 0 && Clock::now() < skipped_at_ + std::chrono::days(1)) {
+  if (skipped_ > 0 && steady_now() < skipped_at_ + std::chrono::days(1)) {
     problems.push_back(make_notice(
         "readings_refused",
         title() + " took " + count_of(skipped_, "reading") +
@@ -600,16 +740,32 @@ void Sampler::Runner::add_cleaning_problems(std::vector<Problem>& problems) {
                                    make_problem("readings_refused", cause)));
 }
 
-std::optional<Clock::time_point> Sampler::Runner::stored_at() {
+std::optional<Instant> Sampler::Runner::stored_at() {
   const std::lock_guard lock(mutex_);
   return stored_at_;
 }
 
+void Sampler::Runner::note_failure(const Error& error, Duration pause) {
+  std::unique_lock lock(mutex_);
+  const bool excused = is_excused(error.code), lasts = retries();
+  lock.unlock();
+  if (const auto repeated = excused ? std::nullopt : may_warn("run", error, lasts)) {
+    telemetry::warn("input_failed", {{"input", id_},
+                                     {"error", redacted(error.message())},
+                                     {"again_in_seconds", pause / std::chrono::seconds(1)},
+                                     {"repeated", *repeated}});
+  }
+  report(type_, error, 1);
+  lock.lock();
+  failed_ = true;
+  present_error_ = redacted(error.context);
+}
+
 void Sampler::Runner::run() {
   const std::stop_token stop = stop_.get_token();
-  Duration pause = kRestart.first;
+  Duration pause{};
   while (!stop.stop_requested()) {
-    const Clock::time_point began = Clock::now();
+    const Instant began = steady_now();
     const Result<void> result = input_->run(*this, stop);
     if (stop.stop_requested()) break;
     if (result.ok()) {
@@ -617,26 +773,16 @@ void Sampler::Runner::run() {
       telemetry::info("input_ended", {{"input", id_}});
       break;
     }
-    if (Clock::now() - began >= kRanWell) pause = kRestart.first;
-    if (result.error().reason == kEndedCleanly) {
-      wait_for(stop, std::exchange(pause, kRestart.after(pause)));
-      continue;
-    }
-    telemetry::warn("input_failed", {{"input", id_},
-                                     {"error", redacted(result.error().message())},
-                                     {"again_in_seconds", pause / std::chrono::seconds(1)}});
-    report(type_, result.error(), 1);
-    const auto set_failed = [&](bool failed) {
-      const std::lock_guard lock(mutex_);
-      failed_ = failed;
-      if (!failed) retried_at_ = Clock::now();
-      present_error_ = redacted(result.error().context);
-    };
-    set_failed(true);
+    const bool clean = result.error().reason == kEndedCleanly;
+    if (steady_now() - began >= kRanWell) pause = {};
+    pause = (clean && stored_at() >= began ? kRerun : kRestart).after(pause);
+    if (!clean) note_failure(result.error(), pause);
     if (!wait_for(stop, pause)) break;
-    set_failed(false);
-    recovered();
-    pause = kRestart.after(pause);
+    if (clean) continue;
+    const std::lock_guard lock(mutex_);
+    failed_ = false;
+    retried_at_ = steady_now();
+    errors_in_a_row_ = 0;
   }
   // Log the total of refused values, because the rate limit may have hidden their warnings.
   if (refused_ > 0) telemetry::warn("input_refused", {{"input", id_}, {"values", refused_.load()}});
@@ -687,6 +833,8 @@ const Sampler::OnPosted& Sampler::on_readings() const {
 
 void Sampler::apply(std::vector<ConfiguredInput>& wanted, const std::string& data_dir,
                     bool revive) {
+  const std::lock_guard lock(books_->applying);
+  recall(wanted, data_dir);
   std::multiset<std::string> missing;
   for (const ConfiguredInput& each : wanted) missing.insert(settings_of(each, data_dir));
   const auto unwanted = [&](Runner& runner) {
@@ -699,13 +847,38 @@ void Sampler::apply(std::vector<ConfiguredInput>& wanted, const std::string& dat
   }
 }
 
+void Sampler::recall(const std::vector<ConfiguredInput>& wanted, const std::string& data_dir) {
+  if (books_->delivered.open(data_dir)) return;
+  // Version 0.3.0 kept no such file. If it has stored readings, a quiet input may have given them.
+  bool has_readings = false;
+  (void)gate_.try_use([&](Database&, node::Node& node) -> Result<void> {
+    const node::NodeReport report = node.report();
+    for (const replication::NodeStatus& each : report.nodes) {
+      for (const auto& [stream, silence] : each.inputs.silent)
+        has_readings = has_readings || (each.node == report.self && !stream.starts_with('@'));
+    }
+    return {};
+  });
+  for (const ConfiguredInput& each : wanted) {
+    if (has_readings) books_->delivered.note(each.contents, {});
+  }
+  books_->delivered.save();
+}
+
 void Sampler::start(ConfiguredInput& input, const std::string& data_dir) {
-  start(input.type, std::move(input.input), input.id, settings_of(input, data_dir));
+  recall({}, data_dir);
+  launch(
+      {input.type, input.id, std::move(input.input), input.contents, input.sleep_max, input.stream},
+      settings_of(input, data_dir));
 }
 
 void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const std::string& id,
                     const std::string& settings) {
-  const auto runner = std::make_shared<Runner>(type, id, settings, std::move(input), gate_, books_);
+  launch({type, id, std::move(input)}, settings);
+}
+
+void Sampler::launch(ConfiguredInput input, const std::string& settings) {
+  const auto runner = std::make_shared<Runner>(std::move(input), settings, gate_, books_);
   const std::lock_guard lock(mutex_);
   runners_.push_back(runner);
   Runner::start(runner);
@@ -718,6 +891,8 @@ void Sampler::supervise() {
   }
   std::vector<Problem> problems = books_->series.check(node::Node::now().mono);
   bool reads_files = false, behind = false;
+  DeliveredInputs::Streams asleep;
+  books_->delivered.save();
   {
     const std::lock_guard lock(mutex_);
     for (const auto& runner : runners_) {
@@ -727,6 +902,7 @@ void Sampler::supervise() {
       if (std::optional<Problem> problem = runner->problem())
         problems.push_back(*std::move(problem));
       runner->add_cleaning_problems(problems);
+      asleep.merge(runner->sleeping_streams());
     }
   }
   if (std::optional<Problem> problem = books_->mixed.problem())
@@ -740,6 +916,7 @@ void Sampler::supervise() {
     }
     node.problems().set("inputs", std::move(problems));
     node.set_failing(std::move(failing));
+    for (const std::string& stream : asleep) node.excuse_silence(stream);
     return {};
   });
 }
@@ -761,15 +938,16 @@ void Sampler::stop_where(const std::function<bool(Runner&)>& chosen,
   for (const auto& runner : stopped) runner->request_stop();
   const Clock::time_point deadline = Clock::now() + timeout;
   for (const auto& runner : stopped) runner->finish(deadline);
+  books_->delivered.save();
 }
 
 std::map<std::string, std::chrono::microseconds> Sampler::working() const {
   std::map<std::string, std::chrono::microseconds> ages;
   const std::lock_guard lock(mutex_);
   for (const auto& runner : runners_) {
-    const std::optional<Clock::time_point> stored = runner->stored_at();
+    const std::optional<Instant> stored = runner->stored_at();
     if (!stored || runner->down()) continue;
-    const auto age = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - *stored);
+    const auto age = steady_now() - *stored;
     auto& youngest = ages.try_emplace(runner->id(), age).first->second;
     youngest = std::min(youngest, age);
   }
@@ -809,8 +987,17 @@ void Sampler::add_metrics(telemetry::MetricsPage& page) const {
                "Values outside of `min` and `max`, by input.")
       .add_all("input", all.out_of_range);
   page.gauge("dunlin_inputs_down",
-             "Inputs that hang, or wait to be started again after a failure, by input.")
+             "Inputs that hang, fail, or are overdue with a reading, by input.")
       .add_all("input", all.down);
+  std::map<std::string, std::uint64_t> waiting, sleeping;
+  for (const fleet::InputState& input : states()) {
+    waiting[input.type] += input.state == "waiting" ? 1U : 0U;
+    sleeping[input.type] += input.state == "sleeping" ? 1U : 0U;
+  }
+  page.gauge("dunlin_inputs_waiting", "Inputs that have never had a reading, by input.")
+      .add_all("input", waiting);
+  page.gauge("dunlin_inputs_sleeping", "Inputs whose source is away within sleep_max, by input.")
+      .add_all("input", sleeping);
 }
 
 }  // namespace dunlin::inputs

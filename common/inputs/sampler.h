@@ -17,15 +17,15 @@ namespace dunlin::inputs {
 // Failure counts of the inputs, by their type.
 struct InputCounts {
   std::map<std::string, std::uint64_t> errors;  // malformed lines and files
-  std::map<std::string, std::uint64_t> down;    // inputs that hang or wait after a failure
+  std::map<std::string, std::uint64_t> down;    // inputs that hang, fail or are overdue
   // What the cleaning steps have left out: whole readings, and two kinds of values.
   std::map<std::string, std::uint64_t> filtered = {}, no_value = {}, out_of_range = {};
 };
 
-// Runs each input on its own thread and stores its readings in the database. Logs a failed input
-// and restarts it after 1 s, with a delay that doubles up to 5 minutes. Also logs an input that
-// waits too long for its sensor. Other inputs are not affected. Flushes the first reading of each
-// input at once; later ones are flushed as configured.
+// Runs each input on its own thread and stores its readings in the database. Restarts a failed
+// input after 1 s, with a delay that doubles up to 15 s. Other inputs are not affected. Flushes the
+// first reading of each input at once. docs/internals/management.md, "Inputs", defines the states.
+// Any thread may start, apply and stop inputs.
 class Sampler {
  public:
   static constexpr std::chrono::seconds kStopTimeout{2};
@@ -77,6 +77,9 @@ class Sampler {
   struct Books;
   class Runner;
 
+  void launch(ConfiguredInput input, const std::string& settings);
+  // Loads the inputs that have delivered into this data directory.
+  void recall(const std::vector<ConfiguredInput>& wanted, const std::string& data_dir);
   void stop_where(const std::function<bool(Runner&)>& chosen, std::chrono::milliseconds timeout);
 
   DatabaseGate& gate_;

@@ -22,7 +22,7 @@ class SensorInput final : public Input {
     const std::chrono::microseconds slow =
         options_.expected
             ? std::min<std::chrono::microseconds>(options_.interval, std::chrono::seconds(10))
-            : std::max<std::chrono::microseconds>(options_.interval, std::chrono::minutes(1));
+            : std::max<std::chrono::microseconds>(options_.interval, std::chrono::seconds(15));
     while (!stop.stop_requested()) {
       bool any = true;
       const Result<void> done = run_every(options_.interval, stop, [&]() -> Result<void> {
@@ -33,10 +33,9 @@ class SensorInput final : public Input {
         return {};
       });
       if (any) return done;
-      if (!options_.expected && !options_.optional) {
-        sink.report(options_.place,
-                    {Errc::not_found, "found no sensor; searching again every minute"});
-      }
+      if (options_.optional) sink.may_be_quiet(Duration::max());
+      if (!options_.expected && !options_.optional)
+        sink.report(options_.place, {Errc::not_found, "found no sensor"});
       wait_for(stop, slow);
     }
     return {};

@@ -91,8 +91,8 @@ SensorTag sensor_tag_key(config::Table& table, SensorTag meaning);
 // Reads the table `names` of an [[input]].
 SensorNames names_key(config::Table& table);
 
-// Creates an input that scans for sensors at every sampling interval. If it finds none, it logs
-// that once and rescans every minute.
+// Creates an input that scans for sensors at every sampling interval. If it finds none, it reports
+// that, and pauses for at least 15 s between scans.
 std::unique_ptr<Input> make_sensor_input(SensorOptions options, std::function<void(Sensors&)> look);
 
 }  // namespace dunlin::inputs

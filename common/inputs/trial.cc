@@ -109,7 +109,8 @@ class Trial final : public InputSink {
         without_secrets((where == input_.type ? "" : where + ": ") + error.context);
     const std::lock_guard lock(mutex_);
     if (fed_ || (has_raw_ && !full_ && !stopped_)) {
-      add_to_message(result_.messages.back().errors, text);
+      std::vector<std::string>& errors = result_.messages.back().errors;
+      if (std::ranges::count(errors, text) == 0) add_to_message(errors, text);
     } else {
       add_note(result_.errors, text);
     }
@@ -122,9 +123,9 @@ class Trial final : public InputSink {
     add_note(result_.hints, without_secrets_unless_topic(sentence));
   }
 
-  void may_be_quiet(Duration) override {
+  void may_be_quiet(Duration time) override {
     const std::lock_guard lock(mutex_);
-    heard_ = true;
+    heard_ = heard_ || time != Duration::max();
   }
 
  private:

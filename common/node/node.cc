@@ -255,6 +255,10 @@ void Node::count_refused(std::uint64_t readings) {
   wake_.notify_one();
 }
 
+void Node::excuse_silence(std::string stream) {
+  post([this, stream = std::move(stream)](const Moment&) { replica_.excuse_silence(stream); });
+}
+
 void Node::set_failing(std::vector<std::string> types) {
   {
     const std::lock_guard lock(mutex_);

@@ -72,6 +72,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool admits(const std::string& stream, bool may_be_new);
   // Sets the types of the failing inputs in the node's status. Never blocks.
   void set_failing(std::vector<std::string> types);
+  // See Replica::excuse_silence(). Never blocks.
+  void excuse_silence(std::string stream);
   // Blocks until all previously appended readings are durable.
   Result<void> flush(std::chrono::milliseconds timeout);
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.

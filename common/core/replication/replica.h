@@ -92,6 +92,8 @@ class Replica {
   const Stats& stats() const { return context_.stats; }
   // Adds readings that a sensor input rejected to this node's count of refused readings.
   void count_refused(std::uint64_t readings) { context_.inputs.refused(readings); }
+  // Stops reporting the silence of a stream, until its next reading.
+  void excuse_silence(const std::string& stream) { context_.inputs.forget(stream); }
   // Sets which sensor inputs are failing now, by type name and at most 32. Reports them to
   // gateways.
   void set_failing(const Moment& now, std::vector<std::string> types) {

@@ -60,6 +60,8 @@ class InputStats {
   // Records the time of a stream's latest reading. Also call it at startup for each known stream,
   // so that streams that never deliver are reported as silent.
   void took(const std::string& stream, Instant now) { last_[stream] = now; }
+  // Leaves a stream out of the reports until its next reading.
+  void forget(const std::string& stream) { last_.erase(stream); }
   void refused(std::uint64_t readings) { refused_ += readings; }
   void failing(std::vector<std::string> types) { failing_ = std::move(types); }
   void problems(std::vector<Vector::Problem> problems) {

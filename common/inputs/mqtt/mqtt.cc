@@ -10,6 +10,7 @@
 #include <set>
 #include <sstream>
 
+#include "common/base/backoff.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
@@ -49,6 +50,7 @@ constexpr std::chrono::hours kKnownSensorQuiet{25};
 // A test asks for all topics only if no retained message has fitted within this time.
 constexpr std::chrono::seconds kSurveyAfter{1};
 constexpr std::size_t kAnnouncedShownMax = 5;
+constexpr Backoff kAfterRefusal{std::chrono::seconds(1), std::chrono::seconds(20)};
 
 struct Message {
   std::string topic, payload;
@@ -238,7 +240,8 @@ class MqttInput final : public Input {
       return false;
     });
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
-    Result<void> state = trial_ ? try_out(mailbox, sink, stop) : drain(mailbox, sink, stop);
+    Result<void> state =
+        trial_ ? try_out(mailbox, sink, stop) : drain(*transport, mailbox, sink, stop);
     transport->stop(true);
     // The broker does not send again what it has delivered, so store the rest of the queue, too.
     if (state.ok()) state = store(mailbox.take(stop), true, sink);
@@ -378,9 +381,11 @@ class MqttInput final : public Input {
     return "dunlin" + to_hex(digest).substr(0, 17);
   }
 
-  Result<void> drain(Mailbox& mailbox, InputSink& sink, const std::stop_token& stop) {
+  Result<void> drain(Transport& transport, Mailbox& mailbox, InputSink& sink,
+                     const std::stop_token& stop) {
     // Set while the input is not connected to its broker, so that the agent reports it as failing.
     std::optional<SensorWait> unconnected;
+    Duration refusal_pause{};
     while (!stop.stop_requested()) {
       Mailbox::Content content =
           held_.empty() ? mailbox.take(stop) : mailbox.take(stop, held_.front().held_until);
@@ -390,7 +395,14 @@ class MqttInput final : public Input {
         unconnected.reset();
         sink.recovered();
       }
+      const bool refused =
+          content.problem && !content.connected && content.problem->code == Errc::untrusted;
       DUNLIN_TRY(store(std::move(content), false, sink));
+      if (!refused) continue;
+      // By itself, the transport would wait for up to five minutes after a refusal.
+      transport.set_mode(Transport::Mode::closed);
+      refusal_pause = kAfterRefusal.after(refusal_pause);
+      if (wait_for(stop, refusal_pause)) transport.set_mode(Transport::Mode::open);
     }
     return {};
   }

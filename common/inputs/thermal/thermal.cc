@@ -1,5 +1,5 @@
 // type = "thermal": reads the kernel's temperature sensors. If the machine has none, the input
-// rescans every minute. docs/reference/configuration.md describes the
+// keeps searching. docs/reference/configuration.md describes the
 // keys.
 #include <algorithm>
 #include <set>

@@ -31,6 +31,11 @@ TEST(InputReportPolicyTest, ReportsOnlyChangesAndLimitsTheirRate) {
   };
   EXPECT_EQ(input_reports_in_a_day(works), 0);
   EXPECT_EQ(input_reports_in_a_day(ends), 0);
+  const auto waits_for = [](int ticks) {
+    return [=](int tick) { return InputState{"a", "csv", tick < ticks ? "waiting" : "ok"}; };
+  };
+  EXPECT_EQ(input_reports_in_a_day(waits_for(1)), 0);
+  EXPECT_EQ(input_reports_in_a_day(waits_for(30)), 2);
   EXPECT_EQ(input_reports_in_a_day(fails), 1);
   EXPECT_EQ(input_reports_in_a_day(errs), 24);
   EXPECT_EQ(input_reports_in_a_day(flaps), 10 + 47);

@@ -17,6 +17,13 @@ TEST(InputStatesTest, SurviveTheirTextAndTheirCapability) {
   EXPECT_FALSE(inputs_capability(InputStates(30, {"host", "host"})));
 }
 
+TEST(InputStatesTest, NameTheAwaitedStreamInAFurtherColumn) {
+  const InputStates inputs{{.id = "a", .type = "mqtt", .state = "waiting", .awaited_stream = "air"},
+                           {"host", "host"}};
+  EXPECT_EQ(inputs_text(inputs), "a\tmqtt\twaiting\t0\t\tair\nhost\thost\tok\t0\t\n");
+  EXPECT_EQ(inputs_from(inputs_text(inputs)), inputs);
+}
+
 TEST(InputStatesTest, KeepSecretsAndLineBreaksOutOfErrors) {
   const auto shown = [](const std::string& error) {
     return inputs_from(inputs_text({{"a", "mqtt", "failing", error}})).at(0).error;

@@ -10,6 +10,8 @@
 #include <thread>
 #include <vector>
 
+#include "tests/support/log_file.h"
+
 namespace dunlin {
 namespace {
 
@@ -209,6 +211,20 @@ TEST(Log, AnOutputThatIsGoneIsNoError) {
   telemetry::error("nobody_reads_this");
   EXPECT_EQ(errno, 7);
   telemetry::set_output(STDERR_FILENO);
+}
+
+TEST(RecentLines, KeepWarningsAndOtherLinesFromCrowdingEachOtherOut) {
+  const test::LogFile log;
+  for (int i = 0; i < 200; ++i) telemetry::warn("old_warning");
+  telemetry::warn("last_warning", {{"text", std::string(2000, 'x')}});
+  for (int i = 0; i < 200; ++i) telemetry::info("news", {{"number", i}});
+  for (int i = 0; i < 5; ++i) telemetry::warn("new_warning");
+  const std::string lines = telemetry::recent_lines();
+  EXPECT_LE(lines.size(), 4096U);
+  EXPECT_TRUE(lines.starts_with("time=")) << lines;
+  EXPECT_LT(lines.find("last_warning"), lines.find("number=199\n"));
+  EXPECT_LT(lines.find("number=199\n"), lines.find("new_warning"));
+  EXPECT_TRUE(lines.ends_with("new_warning\n"));
 }
 
 }  // namespace

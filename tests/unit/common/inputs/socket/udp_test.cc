@@ -111,7 +111,7 @@ TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
 TEST_F(LineUdpTest, APortInUseIsAnError) {
   const FileDescriptor other(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   ASSERT_EQ(::bind(other.get(), port_.any(), sizeof(sockaddr_in)), 0);
-  EXPECT_EQ(test::InputRun(sink_, input()).wait().error().code, Errc::io);
+  EXPECT_EQ(test::InputRun(sink_, input()).wait().error().code, Errc::exists);
 }
 
 TEST_F(LineUdpTest, StopsWhileDatagramsKeepComing) {

@@ -1,0 +1,38 @@
+#pragma once
+
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace dunlin::inputs {
+
+// Remembers which inputs have ever stored a reading, so that a quiet one is healthy after a
+// restart. The file `inputs_delivered` has a line for each of the latest 256: a hash of the
+// settings, and then the streams of an input that may sleep, separated by tabs. Thread-safe.
+class DeliveredInputs {
+ public:
+  using Streams = std::set<std::string>;
+
+  // Reads the file of this data directory, unless it has done so already. Returns false if it has
+  // just found no file.
+  bool open(const std::string& data_dir);
+  // Returns the streams of the input with these settings, or nothing if it has never delivered.
+  std::optional<Streams> find(const std::string& settings);
+  void note(const std::string& settings, const Streams& streams);
+  // Writes the file if it has changed. Logs a failure, and does not repeat that write.
+  void save();
+
+ private:
+  struct Entry {
+    std::string hash;
+    Streams streams;
+  };
+  std::mutex mutex_;
+  std::string path_;
+  std::vector<Entry> entries_;  // the one that has run last is at the end
+  bool changed_ = false;
+};
+
+}  // namespace dunlin::inputs
