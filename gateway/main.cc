@@ -86,9 +86,9 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   if (is_new) (void)tables->dry_run("DELETE FROM kv WHERE 0");
   Context context({node, config, database.path(), tables.get(), &database, &node.control_channel(),
                    &node.disk(), &node});
+  context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
-  context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
   context.appender =
       feature::make_appender(database, node, config.database, sampler.on_readings(), stop);
   DUNLIN_ASSIGN(api::HttpApi* const http, api::HttpApi::start(context));

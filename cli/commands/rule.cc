@@ -44,7 +44,8 @@ void check_names(const NodeArguments& args, const rules::Condition& condition) {
   for (std::size_t i = 0; i < condition.subjects.size(); ++i) {
     const std::string& subject = condition.subjects[i];
     if (!found.contains(i))
-      print_note("The rule waits, because no device has sent " + subject + " yet",
+      print_note((condition.is_missing() ? "No" : "The rule waits, because no") +
+                     (" device has sent " + subject + " yet"),
                  config::did_you_mean(subject, known));
   }
   for (const rules::Condition::Comparison& each : condition.comparisons) {

@@ -80,12 +80,13 @@ std::string some_of(std::vector<std::string> names) {
 }  // namespace
 
 Alerts::Alerts(Database& database, node::NodeView& node, SharedTables& tables,
-               Controller& controller, const daemon::NodeConfig& config, const Channels& channels)
+               Controller& controller, const daemon::NodeConfig& config, const Channels& channels,
+               RuleManager::OwnInputs own_inputs)
     : problems_(node.problems()),
       tables_(tables),
       options_(config.database),
       self_(database.node_id()),
-      manager_(database, node, controller, config.database),
+      manager_(database, node, controller, config.database, std::move(own_inputs)),
       wording_(database.path(), !node.broker().configured) {
   connected_at_ = steady_now();
   set_channels(channels);

@@ -15,7 +15,8 @@ class Alerts {
  public:
   // All arguments but `channels` must outlive this object.
   Alerts(Database& database, node::NodeView& node, SharedTables& tables, Controller& controller,
-         const daemon::NodeConfig& config, const Channels& channels);
+         const daemon::NodeConfig& config, const Channels& channels,
+         RuleManager::OwnInputs own_inputs);
 
   // Takes the node's events, to learn of changed tables. Any thread may call it.
   void on_event(const Event& event);

@@ -113,6 +113,20 @@ void DeviceRules::expect(std::string_view stream, const Moment& now) {
   }
 }
 
+void DeviceRules::presume(const std::string& condition, bool should_deliver, const Moment& now) {
+  Hosted& hosted = hosted_.at(condition);
+  if (should_deliver) {
+    hosted.engine.expect("", now.utc);
+    hosted.presumed_at = now.mono;
+  }
+  // The report of an input's first reading may arrive before that reading.
+  if (!hosted.presumed_at || now.mono < *hosted.presumed_at + kSlack) return;
+  hosted.presumed_at.reset();
+  const auto& series = hosted.engine.series();
+  const rules::Series& whole = series.at("");
+  if (series.size() == 1 && !whole.tested_at && whole.queue.empty()) restart(condition, now);
+}
+
 void DeviceRules::request_stored(const std::string& node, const std::set<std::string>& streams,
                                  std::map<std::string, rules::CatchUp>& requests) {
   for (auto& [text, hosted] : hosted_) {

@@ -44,6 +44,7 @@ class DeviceRules {
     UtcMicros listened_until = 0;
     std::optional<Instant> grace_from = {};  // the end of the last outage
     Duration grace{};
+    std::optional<Instant> presumed_at = {};  // when presume() last expected readings
   };
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. Starts
@@ -52,8 +53,11 @@ class DeviceRules {
   std::map<std::string, Hosted>& hosted() { return hosted_; }  // by condition
   // Replaces the engine of a condition, so that it needs the stored readings again.
   void restart(const std::string& condition, const Moment& now);
-  // Notes that the device has this stream. A `missing` condition fires only for such a stream.
+  // Notes that the device has this stream, so that a `missing` condition can fire for it.
   void expect(std::string_view stream, const Moment& now);
+  // Sets whether a `missing` condition fires although the device has never had its stream. The
+  // condition starts anew a minute after that has ended, unless a reading has come.
+  void presume(const std::string& condition, bool should_deliver, const Moment& now);
   // Sets the device's clock minus the gateway's.
   void set_skew(Duration skew);
   // Sets the tables of a condition with limits. If they differ from the last ones, the next

@@ -21,7 +21,7 @@ Feature rules_feature(config::Table& root) {
                                !membership || membership->certificate.member()->may_manage());
             Alerts& alerts = context.keep(std::make_unique<Alerts>(
                 context.database(), context.node(), *context.tables(), *context.find<Controller>(),
-                context.config(), store.channels()));
+                context.config(), store.channels(), context.inputs));
             context.on_event(std::bind_front(&Alerts::on_event, &alerts));
             context.route("GET", "/v1/rules", Permission::read,
                           [&alerts](const http::Request&) { return respond(alerts.list()); });

@@ -4,6 +4,7 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/input_states.h"
 #include "common/fleet/micro_devices.h"
 #include "common/query/sql/samples_table.h"
 #include "gateway/manage/corrected_rules.h"
@@ -72,6 +73,21 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   return out;
 }
 
+// Returns whether a `missing` rule expects readings even from a device that has never had any. A
+// rule for many devices must not fire for those that have no such sensor. `inputs` is the text
+// of the device's report.
+bool should_deliver(const ManagedRule& rule, std::string_view inputs) {
+  const rules::Condition& condition = *rule.condition;
+  if (!condition.is_missing()) return false;
+  if (rule.row.scope.starts_with("device:")) return true;
+  if (condition.has_selector() || (condition.any_stream && !condition.subject_of("any", "")))
+    return false;
+  return rule.row.scope.starts_with("label:") ||
+         std::ranges::any_of(fleet::inputs_from(inputs), [&](const fleet::InputState& input) {
+           return !input.awaited_stream.empty() && condition.concerns(input.awaited_stream);
+         });
+}
+
 // Returns false if the stored readings show that a series has no episode.
 bool may_fire(rules::Engine& engine, const std::string& key) {
   const auto found = engine.series().find(key);
@@ -108,11 +124,12 @@ rules::SavedStates::node_type extract_engine(rules::SavedStates& states, const s
 }  // namespace
 
 RuleManager::RuleManager(Database& database, node::NodeView& node, Controller& controller,
-                         const DatabaseOptions& options)
+                         const DatabaseOptions& options, OwnInputs own_inputs)
     : database_(database),
       node_(node),
       controller_(controller),
       options_(options),
+      own_inputs_(std::move(own_inputs)),
       unclaimed_(rules::read_state_file(options.data_dir)),
       saved_count_(unclaimed_.ok() ? unclaimed_->size() : 0),
       started_at_(steady_now()),
@@ -136,8 +153,13 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   std::erase_if(evaluators_, [&](const auto& each) {
     return !view.devices.contains(each.first) && !view.gateways.contains(each.first);
   });
+  const NodeId self = NodeId::from_string(database_.node_id()).value();
+  const std::string own = own_inputs_ && !rules_.empty() ? own_inputs_() : "";
   const auto add = [&](const NodeId& node, const fleet::Device& device) {
-    std::set<std::string> conditions;
+    std::set<std::string> conditions, presumed;
+    const fleet::Device::Heard* const report = device.heard("inputs");
+    const std::string_view reported = report == nullptr ? std::string_view() : report->report.data;
+    const std::string_view inputs = node == self ? own : reported;
     for (auto& [name, rule] : rules_) {
       std::optional<AlertInstance> found =
           rule.condition.ok() ? instance_of(rule, device) : std::nullopt;
@@ -149,10 +171,15 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
       }
       if (!found) continue;
       if (found->evaluator == "gateway") conditions.insert(rule.condition_text());
+      if (should_deliver(rule, inputs)) presumed.insert(rule.condition_text());
       rule.instances.emplace(node, *std::move(found));
     }
     if (conditions.empty()) evaluators_.erase(node);
     if (!conditions.empty()) evaluators_[node].follow(conditions, now);
+    for (const std::string& condition : conditions) {
+      if (now.plausible())
+        evaluators_.at(node).presume(condition, presumed.contains(condition), now);
+    }
     // A rule has missed nothing in an outage before it was added.
     for (const auto& [name, rule] : rules_) {
       if (!conditions.contains(rule.condition_text())) continue;

@@ -39,9 +39,10 @@ struct ManagedRule {
 // runs the rule, and evaluates the readings itself otherwise. Not thread-safe.
 class RuleManager {
  public:
+  using OwnInputs = std::function<std::string()>;  // see feature::Context::inputs
   // All arguments must outlive this object.
   RuleManager(Database& database, node::NodeView& node, Controller& controller,
-              const DatabaseOptions& options);
+              const DatabaseOptions& options, OwnInputs own_inputs);
 
   // Makes the next update() read the limits of this table again; "" stands for all tables.
   void note_changed_table(const std::string& table);
@@ -102,6 +103,7 @@ class RuleManager {
   node::NodeView& node_;
   Controller& controller_;
   const DatabaseOptions& options_;
+  const OwnInputs own_inputs_;
   std::map<std::string, ManagedRule> rules_;
   std::uint64_t view_version_ = 0;
   node::NodeReport nodes_;

@@ -382,6 +382,21 @@ TEST(Rules, AClockThatIsAheadCutsNoDurationShort) {
   EXPECT_TRUE(has_reported(agent, "firing"));
 }
 
+TEST(Rules, MissingFiresForADeviceThatShouldDeliverAndNeverHas) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  fleet.add_agent("wired", {.more = "[[input]]\ntype = 'serial'\nport = '/no/port'\n"
+                                    "stream = 'meter'\n"});
+  fleet.add_agent("named");
+  fleet.add_agent("other");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.sees({"device", "list"}, "named,agent,default,up"));
+  ASSERT_TRUE(desk.does({"rule", "add", "all", "meter missing for 1s"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "one", "pump missing for 1s", "--device", "named"}));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,wired,"));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,named,"));
+}
+
 TEST(Rules, ADeviceMissesOnlyStreamsThatItHadAndTakesTheLastValueOfAnInstant) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);

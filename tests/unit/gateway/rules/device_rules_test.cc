@@ -360,5 +360,22 @@ TEST_F(GatewayRules, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps
   EXPECT_EQ(rules::state_name(evaluator_.alert_states(condition_).at("").state), "waiting");
 }
 
+TEST_F(GatewayRules, AStreamThatShouldComeIsMissingUntilThatExpectationEnds) {
+  follow("air missing for 10m");
+  EXPECT_EQ(state(0), "waiting");
+  evaluator_.presume(condition_, true, at(20));
+  EXPECT_EQ(state(29), "waiting");
+  EXPECT_EQ(state(31), "firing");
+  evaluator_.presume(condition_, false, at(32));
+  EXPECT_EQ(state(60), "waiting");
+
+  evaluator_.presume(condition_, true, at(60));
+  EXPECT_EQ(state(71), "firing");
+  arrives(72, 72, 1);
+  EXPECT_EQ(state(72), "ok");
+  evaluator_.presume(condition_, false, at(73));
+  EXPECT_EQ(state(83), "firing");
+}
+
 }  // namespace
 }  // namespace dunlin::gateway
