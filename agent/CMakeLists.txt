@@ -9,7 +9,7 @@ dunlin_library(agent COLD
     agent.cc agent_config.cc modules.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
     manage/input_reports.cc manage/link_orders.cc rules/outputs.cc rules/rules.cc
-    manage/schema_reports.cc manage/updates.cc
+    manage/questions.cc manage/schema_reports.cc manage/updates.cc
   DEPS dunlin::appender dunlin::feature dunlin::inputs dunlin::fleet dunlin::rule_engine dunlin::daemon dunlin::update
   PRIVATE_DEPS ${CMAKE_DL_LIBS})
 dunlin_program(dunlin-agent

@@ -8,6 +8,7 @@
 
 #include "agent/manage/commands.h"
 #include "agent/manage/input_reports.h"
+#include "agent/manage/questions.h"
 #include "agent/manage/reconciler.h"
 #include "agent/manage/schema_reports.h"
 #include "agent/manage/settings.h"
@@ -38,12 +39,14 @@ void keep_heap_small() {
 }
 
 // The operator's agent takes settings, too, but knows nothing about the devices.
-Result<api::SettingsCheck::Warnings> check_for_any_device(const std::vector<std::string>&,
-                                                          const fleet::PlanWriter::Changes& changes,
-                                                          api::SettingsCheck::Consent consent) {
+Result<api::SettingsCheck::Warnings> save_for_any_device(const fleet::PlanWriter& plan,
+                                                         const std::vector<std::string>& scopes,
+                                                         const fleet::PlanWriter::Changes& changes,
+                                                         api::SettingsCheck::Consent consent) {
   if (const auto error = inputs::error_of_settings({}, changes); error && !consent.force)
     return {Errc::invalid_argument, *error};
   if (!consent.confirm) DUNLIN_TRY(inputs::check_reachable({}, changes));
+  DUNLIN_TRY(plan.set(scopes, changes));
   return api::SettingsCheck::Warnings();
 }
 
@@ -52,7 +55,7 @@ void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler&
   context.appender = feature::make_appender(context.database(), node, context.config().database,
                                             sampler.on_readings(), stop);
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
-  context.keep(std::make_unique<api::SettingsCheck>()).run = check_for_any_device;
+  context.keep(std::make_unique<api::SettingsCheck>()).save = save_for_any_device;
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
 }
 
@@ -138,8 +141,9 @@ int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token
   Updates updates(device);
   InputReports input_reports(device);
   SchemaReports schema_reports(device);
-  Reconciler reconciler(device,
-                        {&settings, &rules, &commands, &updates, &input_reports, &schema_reports});
+  Questions questions(device);
+  Reconciler reconciler(device, {&settings, &rules, &commands, &updates, &input_reports,
+                                 &schema_reports, &questions});
   while (true) {
     Result<void> served = device.open();
     if (served.ok()) served = serve(device, reconciler, input_reports, schema_reports, stop);

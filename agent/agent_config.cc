@@ -35,10 +35,10 @@ void read_outputs(config::Table& root, AgentConfig& out) {
 
 }  // namespace
 
-AgentConfig read_agent_config(config::Table& root) {
+AgentConfig read_agent_config(config::Table& root, const std::string& data_dir) {
   AgentConfig out;
   out.outline = root.outline();
-  out.inputs = inputs::read_inputs(root);
+  out.inputs = inputs::read_inputs(root, data_dir);
   read_programs(root, out);
   read_outputs(root, out);
   config::Table manage = root.table("manage");
@@ -60,8 +60,9 @@ Result<AgentConfig> load_agent_config(const std::string& file, const fleet::Sett
   }
   DUNLIN_ASSIGN(auto document,
                 config::Document::load({file, config::process_environment(), settings}));
-  AgentConfig out = read_agent_config(document.root());
-  out.node = daemon::read_node_config(document.root(), Role::agent);
+  daemon::NodeConfig node = daemon::read_node_config(document.root(), Role::agent);
+  AgentConfig out = read_agent_config(document.root(), node.database.data_dir);
+  out.node = std::move(node);
   out.node.file = file;
   std::string errors;
   for (const std::string& error : document.errors()) errors += (errors.empty() ? "" : "; ") + error;

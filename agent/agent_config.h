@@ -36,7 +36,7 @@ struct AgentConfig {
 
 // Reads the sections that only agents have, and leaves `node` empty. Records errors in the
 // config::Document of `root`.
-AgentConfig read_agent_config(config::Table& root);
+AgentConfig read_agent_config(config::Table& root, const std::string& data_dir = "");
 
 // Reads the configuration file with `settings` on top, and checks all as `dunlin-agent check` does.
 // Returns `config` or `invalid_argument` with the errors.

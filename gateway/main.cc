@@ -16,6 +16,7 @@
 #include "common/web/api/http_api.h"
 #include "gateway/feature.h"
 #include "gateway/list.h"
+#include "gateway/manage/own_inputs.h"
 
 namespace dunlin::gateway {
 
@@ -28,6 +29,7 @@ namespace {
 struct GatewayConfig {
   std::vector<Feature> features;
   std::vector<inputs::ConfiguredInput> inputs;
+  std::string outline;
 };
 
 // Tells a new user how to begin.
@@ -86,6 +88,8 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   if (is_new) (void)tables->dry_run("DELETE FROM kv WHERE 0");
   Context context({node, config, database.path(), tables.get(), &database, &node.control_channel(),
                    &node.disk(), &node});
+  OwnInputs& own_inputs =
+      context.keep(std::make_unique<OwnInputs>(sampler, context.problems(), config, own.outline));
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
@@ -96,7 +100,7 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   for (const Feature& feature : own.features) {
     if (feature.serve) feature.serve(context);
   }
-  sampler.apply(own.inputs, data_dir, /*revive=*/true);
+  own_inputs.start(std::move(own.inputs));
   if (is_new && config.database.broker_url.empty() && http->port() != 0)
     greet(config, http->port(), http->setup_code());
   const auto answer_commands = [&](FileDescriptor listener) {
@@ -128,8 +132,8 @@ Result<void> run(daemon::NodeConfig config, GatewayConfig& own, inputs::RunningI
 
 daemon::Program::Run configure(inputs::RunningInputs& running, config::Table& root) {
 #define DUNLIN_READ(name) name##_feature(root),
-  const auto own = std::make_shared<GatewayConfig>(
-      GatewayConfig{{DUNLIN_FOR_EACH_FEATURE(DUNLIN_READ)}, inputs::read_inputs(root)});
+  const auto own = std::make_shared<GatewayConfig>(GatewayConfig{
+      {DUNLIN_FOR_EACH_FEATURE(DUNLIN_READ)}, inputs::read_inputs(root), root.outline()});
   return [own, &running](const daemon::NodeConfig& config, const std::stop_token& stop) {
     const Result<void> ran = run(config, *own, running, stop);
     return ran.ok() ? 0 : daemon::fail_to_start(ran.error());
@@ -138,8 +142,16 @@ daemon::Program::Run configure(inputs::RunningInputs& running, config::Table& ro
 
 Result<bool> test_inputs(const daemon::NodeConfig& node, const daemon::TestOptions& options,
                          const daemon::Program::Print& print) {
-  DUNLIN_ASSIGN(config::Document document, daemon::load_document(node.file));
-  return inputs::try_inputs(inputs::read_inputs(document.root()), options, print);
+  const std::string& data_dir = node.database.data_dir;
+  DUNLIN_ASSIGN(auto all,
+                OwnInputs::load(node.file, data_dir, OwnInputs::stored_settings(data_dir)));
+  return inputs::try_inputs(std::move(all), options, print);
+}
+
+int attach_sensors(const daemon::AttachOptions& options, const daemon::Program::Print& print) {
+  const Result<std::string> data_dir = daemon::data_dir_of(options.config);
+  return inputs::attach(
+      options, data_dir.ok() ? OwnInputs::stored_settings(*data_dir) : fleet::Settings(), print);
 }
 
 }  // namespace
@@ -153,11 +165,8 @@ int main(int argc, char** argv) {
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
   inputs::open_http_port = http::open_sensor_port;
   inputs::RunningInputs running;
-  const auto attach = [](const auto& options, const auto& print) {
-    return inputs::attach(options, {}, print);
-  };
   const daemon::Program program{"dunlin-gateway", Role::gateway,
                                 std::bind_front(gateway::configure, std::ref(running)),
-                                gateway::test_inputs, attach};
+                                gateway::test_inputs, gateway::attach_sensors};
   return daemon::run_program(program, argc, argv);
 }

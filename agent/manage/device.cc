@@ -54,7 +54,7 @@ Result<void> Device::open() {
                               .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest,
                               .urgent = true});
     options.stream_tracks[fleet::kReports] = fleet::kReports;
-    options.capabilities = {fleet::kManagedCapability};
+    options.capabilities = {fleet::kManagedCapability, fleet::kQuestionsCapability};
     if (!config_.device_class.empty())
       options.capabilities.push_back(fleet::kClassCapability + config_.device_class);
     announced_inputs_.clear();
@@ -67,6 +67,7 @@ Result<void> Device::open() {
   }
   if (options.tables) options.capabilities.emplace_back(fleet::kTablesCapability);
   DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
+  if (id_.empty()) id_ = database_->node_id();
   session_ = {};
   gate_.open(*database_, node());
   for (const auto& [filter, callback] : subscriptions_)
@@ -112,6 +113,12 @@ Result<void> Device::restart_input(const std::string& id) {
     if (each.id == id) sampler_.start(each, config_.node.database.data_dir);
   }
   if (std::exchange(config_.outline, fresh.outline) != fresh.outline) report_configuration();
+  return {};
+}
+
+Result<void> Device::start_missing_inputs() {
+  DUNLIN_ASSIGN(AgentConfig fresh, load_agent_config(config_.node.file, settings_));
+  sampler_.apply(fresh.inputs, config_.node.database.data_dir, false);
   return {};
 }
 

@@ -5,6 +5,7 @@
 
 #include "agent/agent_config.h"
 #include "common/base/file_descriptor.h"
+#include "common/fleet/question.h"
 #include "common/fleet/report.h"
 #include "common/inputs/sampler.h"
 #include "common/node/node.h"
@@ -21,6 +22,8 @@ class Handler {
   // Receives the desired state. The agent calls it with the stored state at the start, and then
   // with each new one.
   virtual void desire(const fleet::DesiredMessage& desired) = 0;
+  // Receives a question that a gateway with the right to manage the device has signed.
+  virtual void answer(const fleet::Question&) {}
   // Does what is due, and returns the pause until the next call. Device::wake() ends the pause.
   virtual Duration work() = 0;
   // Reports the present state again, because retention deletes old reports. Called once a day, at
@@ -35,6 +38,9 @@ class Device {
   Device(AgentConfig config, inputs::RunningInputs& inputs);
 
   const AgentConfig& config() const { return config_; }
+  const fleet::Settings& settings() const { return settings_; }  // those of config()
+  // Returns the node's id, which open() sets once. After that, any thread may call it.
+  const std::string& id() const { return id_; }
   inputs::Sampler& sampler() { return sampler_; }
   // Returns the inputs that the Hello lists, sorted by id; none if they do not fit into it.
   const fleet::InputStates& announced_inputs() const { return announced_inputs_; }
@@ -62,6 +68,8 @@ class Device {
   void configure(AgentConfig next, const fleet::Settings& settings);
   // Stops an input and starts it anew. Returns `not_found` for an unknown id.
   Result<void> restart_input(const std::string& id);
+  // Starts the configured inputs that Sampler::stop_input() has stopped.
+  Result<void> start_missing_inputs();
   // Returns whether the agent is about to close and open the database, or to restart.
   bool reopening() const { return session_.stop_requested(); }
   // Returns a stop source that is triggered when the database must close.
@@ -102,6 +110,7 @@ class Device {
   AgentConfig config_;
   fleet::Settings settings_;
   const std::string topic_root_;
+  std::string id_;
   std::unique_ptr<Database> database_;
   inputs::DatabaseGate& gate_;
   inputs::Sampler& sampler_;

@@ -29,11 +29,17 @@ Duration Reconciler::work() {
   }
   std::unique_lock lock(mutex_);
   const std::deque<Bytes> arrived = std::exchange(arrived_, {});
+  const std::deque<Bytes> questions = std::exchange(questions_, {});
   lock.unlock();
   for (const Bytes& bytes : arrived) {
     const Result<void> taken = receive(bytes);
     if (!taken.ok() && refusals_.pass(std::string(to_string(taken.error().code)), steady_now()))
       report_received(taken.error().context);
+  }
+  for (const Bytes& bytes : questions) {
+    const Result<void> passed = pass_question(bytes);
+    if (!passed.ok() && refusals_.pass("question", steady_now()))
+      telemetry::warn("question_refused", {{"error", passed.error().message()}});
   }
   Duration pause = device_.store_reports() ? Handler::kIdle : kTryAgain;
   if (desired_) {
@@ -92,11 +98,22 @@ Result<void> Reconciler::begin() {
   const auto take = [this](std::string_view, ByteView payload) {
     if (payload.empty() || payload.size() > fleet::kDesiredBytesMax) return;
     const std::lock_guard lock(mutex_);
-    if (arrived_.size() == kArrivedMax) arrived_.pop_front();
-    arrived_.emplace_back(payload.begin(), payload.end());
+    std::deque<Bytes>& queue = fleet::is_question(payload) ? questions_ : arrived_;
+    if (queue.size() == kArrivedMax) queue.pop_front();
+    queue.emplace_back(payload.begin(), payload.end());
     device_.wake();
   };
   device_.subscribe(fleet::kDesiredTopic + node.to_string(), take);
+  return {};
+}
+
+Result<void> Reconciler::pass_question(ByteView bytes) {
+  DUNLIN_ASSIGN(const auto key, security::NodeKey::load_or_create(
+                                    security::key_file(device_.config().node.database.data_dir)));
+  DUNLIN_ASSIGN(const fleet::Question question, fleet::open_question(bytes, *self_, *key));
+  if (self_->authority && device_.node().revoked(question.signer))
+    return {Errc::revoked, "the signer of the question was revoked"};
+  for (Handler* const handler : handlers_) handler->answer(question);
   return {};
 }
 

@@ -9,7 +9,7 @@
 namespace dunlin::agent {
 
 // Receives the device's desired state, verifies it, stores it in the file `desired`, and passes it
-// to each Handler. Runs on the main thread, and starts no other thread.
+// to each Handler. Verifies and passes on questions, too. Runs on the main thread.
 //
 // If the signer of the stored state is revoked, the handlers lose its commands and its update. They
 // keep its settings and rules until a gateway replaces the state, because the signer may have been
@@ -29,6 +29,7 @@ class Reconciler {
  private:
   Result<void> begin();
   Result<void> receive(ByteView bytes);
+  Result<void> pass_question(ByteView bytes);
   bool signer_newly_revoked();
   void disown_state();
   void report_received(const std::string& refusal = {});
@@ -43,7 +44,7 @@ class Reconciler {
   RateLimit refusals_{std::chrono::hours(1)};
 
   std::mutex mutex_;
-  std::deque<Bytes> arrived_;  // guarded by mutex_
+  std::deque<Bytes> arrived_, questions_;  // guarded by mutex_
 };
 
 }  // namespace dunlin::agent

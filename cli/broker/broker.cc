@@ -17,7 +17,7 @@
 
 #include "common/base/host_port.h"
 #include "common/daemon/broker_access.h"
-#include "common/fleet/desired_state.h"
+#include "common/fleet/question.h"
 #include "common/fleet/update/transfer.h"
 #include "common/node/history_topic.h"
 #include "common/node/topics.h"
@@ -47,8 +47,12 @@ std::string management_rights(const std::string& fleet, const std::string& cell,
   const auto desired = [&](const std::string& device) {
     return node::topic_root(fleet, cell) + fleet::kDesiredTopic + device + "\n";
   };
-  if (member.is_agent()) return "topic read " + desired(certificate.node().to_string());
-  return member.may_manage() ? "topic write " + desired("+") : "";
+  const auto answer = [&](const std::string& device) {
+    return node::topic_root(fleet, cell) + fleet::kAnswerTopic + device + "\n";
+  };
+  const std::string self = certificate.node().to_string();
+  if (member.is_agent()) return "topic read " + desired(self) + "topic write " + answer(self);
+  return member.may_manage() ? "topic write " + desired("+") + "topic read " + answer("+") : "";
 }
 
 // Returns the lines that let a member download releases in one cell, or serve them.

@@ -24,6 +24,7 @@ constexpr std::pair<const char*, const char*> kNouns[] = {
     {"sink", "Check the sinks, which copy readings to other systems"},
     {"fleet", "Show lag and gaps, and manage the fleet's authority"},
     {"device", "Manage the devices and other members of the fleet"},
+    {"input", "Add, test and remove the inputs that read sensors"},
     {"label", "Group devices for settings, rules, commands and rollouts"},
     {"setting", "Change and compare the settings of devices"},
     {"command", "Run a command on devices, and see the results"},
@@ -97,7 +98,7 @@ std::unique_ptr<CLI::App> make_parser(Command& chosen) {
                          add_fleet_commands,      add_device_commands,     add_enrol_commands,
                          add_user_commands,       add_token_commands,      add_image_commands,
                          add_backup_commands,     add_quarantine_commands, add_context_commands,
-                         add_shell_commands})
+                         add_input_commands,      add_shell_commands})
     add(*app, chosen);
   return app;
 }

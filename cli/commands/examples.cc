@@ -56,6 +56,12 @@ dunlin kv put config/interval 10s --wait gateways=1
 dunlin kv get config/interval
 dunlin kv delete config/interval
 dunlin kv list config/
+dunlin input list pond
+dunlin input show pond > inputs.toml
+dunlin input test pond meter.toml
+dunlin input set pond meter.toml
+dunlin input set --label meters meter.toml
+dunlin input remove pond meter
 dunlin setting set greenhouse-7 input.host.interval=10s
 dunlin setting set --cell north track.samples.flush_interval=1min log.level=
 dunlin setting set pump input.meter.register.power.address=14

@@ -398,7 +398,6 @@ std::string default_gateway_data_dir() {
 }
 
 Result<config::Document> load_document(const std::string& path) {
-  if (path.empty()) return config::Document::parse("", "defaults", config::process_environment());
   return config::Document::load({path, config::process_environment()});
 }
 

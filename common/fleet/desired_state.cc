@@ -113,11 +113,13 @@ Bytes statement_of(ByteView body) {
   return statement;
 }
 
-// Returns the signer's id if the signer may manage the recipient and has signed `body`.
-Result<NodeId> check_signer(ByteView der, ByteView body, const Signature& signature,
-                            const Recipient& recipient) {
-  if (der.empty()) return {Errc::untrusted, "the desired state has no certificate"};
-  DUNLIN_ASSIGN(const auto certificate, security::Certificate::from_der(der));
+}  // namespace
+
+Result<NodeId> check_signer(ByteView certificate_der, ByteView statement,
+                            const Signature& signature, const Recipient& recipient) {
+  if (!recipient.authority) return NodeId();
+  if (certificate_der.empty()) return {Errc::untrusted, "the desired state has no certificate"};
+  DUNLIN_ASSIGN(const auto certificate, security::Certificate::from_der(certificate_der));
   DUNLIN_TRY(security::verify(certificate, *recipient.authority, std::nullopt));
   const std::optional<security::Member>& member = certificate.member();
   if (!member || !member->may_manage())
@@ -125,12 +127,10 @@ Result<NodeId> check_signer(ByteView der, ByteView body, const Signature& signat
   const std::vector<std::string> cells = security::cells_of(member->cell);
   if (member->role == "gateway" && std::ranges::find(cells, recipient.cell) == cells.end())
     return {Errc::untrusted, "the gateway " + member->name + " does not serve this device's cell"};
-  DUNLIN_TRY(security::make_mbedtls_verifier()->verify(certificate.public_key(), statement_of(body),
-                                                       signature));
+  DUNLIN_TRY(
+      security::make_mbedtls_verifier()->verify(certificate.public_key(), statement, signature));
   return certificate.node();
 }
-
-}  // namespace
 
 std::string digest_of(const DesiredState& state) {
   Bytes bytes;
@@ -172,9 +172,8 @@ Result<DesiredMessage> open_message(ByteView bytes, const Recipient& recipient) 
   DUNLIN_ASSIGN(DesiredMessage message, read_body(body));
   if (message.device != recipient.device)
     return {Errc::untrusted, "the desired state is for another device"};
-  if (recipient.authority) {
-    DUNLIN_ASSIGN(message.signer, check_signer(certificate, body, signature, recipient));
-  }
+  DUNLIN_ASSIGN(message.signer,
+                check_signer(certificate, statement_of(body), signature, recipient));
   return message;
 }
 

@@ -92,6 +92,11 @@ struct Recipient {
 // `too_large`, `unsupported`, `untrusted`, `bad_signature`.
 Result<DesiredMessage> open_message(ByteView bytes, const Recipient& recipient);
 
+// Returns the signer's id if it may manage the recipient and has signed `statement`. Checks nothing
+// in a fleet without certificates, and returns zero.
+Result<NodeId> check_signer(ByteView certificate_der, ByteView statement,
+                            const Signature& signature, const Recipient& recipient);
+
 // Returns `invalid_argument` with the reason if only a device's own configuration may set `key`.
 Result<void> check_setting_key(std::string_view key);
 // Formats settings as lines of KEY=VALUE, and reads such lines.

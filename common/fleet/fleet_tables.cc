@@ -5,6 +5,7 @@
 
 #include "common/base/config/nearest.h"
 #include "common/base/data_files.h"
+#include "common/fleet/input_settings.h"
 #include "common/rules/condition.h"
 #include "common/storage/sqlite.h"
 
@@ -248,15 +249,25 @@ Result<SqlResult> list_outputs(SharedTables& tables, const std::string& id) {
 
 Result<void> PlanWriter::set(const std::vector<std::string>& scopes,
                              const Changes& settings) const {
+  std::map<std::string, Changes> by_scope;
+  for (const std::string& scope : scopes) by_scope[scope] = settings;
+  return set(by_scope);
+}
+
+Result<void> PlanWriter::set(const std::map<std::string, Changes>& by_scope) const {
   nlohmann::json values = nlohmann::json::object();
-  for (const auto& [key, value] : settings)
-    values[key] = value ? nlohmann::json(*value) : nlohmann::json();
+  for (const auto& [scope, settings] : by_scope) {
+    for (const auto& [key, value] : settings) {
+      if (value) DUNLIN_TRY(check_no_password(key, *value));
+      values[scope][key] = value ? nlohmann::json(*value) : nlohmann::json();
+    }
+  }
   DUNLIN_TRY(tables.write_as(user,
                              "REPLACE INTO fleet_settings(scope, key, value, time)"
-                             " SELECT scope.value, setting.key, setting.value, " +
+                             " SELECT scope.key, setting.key, setting.value, " +
                                  std::string(kNextSettingTime) +
-                                 " FROM json_each(?2) scope, json_each(?3) setting",
-                             {now, nlohmann::json(scopes).dump(), values.dump()}));
+                                 " FROM json_each(?2) scope, json_each(scope.value) setting",
+                             {now, values.dump()}));
   return {};
 }
 

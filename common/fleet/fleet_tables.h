@@ -55,6 +55,8 @@ struct PlanWriter {
   // Sets each key in each scope. A key without a value is removed.
   using Changes = std::map<std::string, std::optional<std::string>>;
   Result<void> set(const std::vector<std::string>& scopes, const Changes& settings) const;
+  // Does the same with other settings for each scope. Both refuse readable passwords.
+  Result<void> set(const std::map<std::string, Changes>& by_scope) const;
   // Attaches and removes labels. Ignores their times.
   Result<void> put_labels(const std::vector<Label>& labels) const;
   // Replaces a row of `present`, or deletes it if `row` is empty. After a rename, this may take

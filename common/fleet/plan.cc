@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "common/base/config/definition.h"
+#include "common/fleet/input_settings.h"
+
 namespace dunlin::fleet {
 
 namespace {
@@ -92,6 +95,30 @@ void for_settings_of(const Plan& plan, const Device& device, Visit visit) {
     if (newest.second == nullptr || setting.time >= newest.second->time) newest = {scope, &setting};
   });
   for (const auto& [key, newest] : own) visit(newest.first, *newest.second);
+}
+
+// Returns the scope and the value of each of a device's settings, by key.
+auto deciding_settings(const Plan& plan, const Device& device) {
+  std::map<std::string, std::pair<std::string, const std::string*>> deciding;
+  for_settings_of(plan, device, [&](const std::string& scope, const Plan::Setting& setting) {
+    if (!setting.value) return;
+    const std::optional<std::string> input = config::defined_input(setting.key);
+    // An outdated agent would refuse all settings because of one of these.
+    if (device.outdated && (input || input_of_password(setting.key))) return;
+    if (input) {  // a definition replaces what wider scopes say about its input
+      std::erase_if(deciding, [&](const auto& each) {
+        return each.second.first != scope && is_key_of_input(each.first, *input);
+      });
+    }
+    deciding[setting.key] = {scope, &*setting.value};
+  });
+  std::erase_if(deciding, [&](const auto& each) {
+    const std::vector<std::string> path = config::split_key(each.first);
+    if (path.size() < 3 || path[0] != "input") return false;
+    const auto definition = deciding.find("input." + path[1]);
+    return definition != deciding.end() && *definition->second.second == config::kRemoved;
+  });
+  return deciding;
 }
 
 }  // namespace
@@ -194,19 +221,27 @@ const Plan::Rollout* Plan::rollout_for(const Device& device) const {
 }
 
 std::map<std::string, std::string> Plan::scopes_of_settings(const Device& device) const {
-  std::map<std::string, std::string> deciding;
-  for_settings_of(*this, device, [&](const std::string& scope, const Setting& setting) {
-    if (setting.value) deciding[setting.key] = scope;
-  });
-  return deciding;
+  std::map<std::string, std::string> scopes;
+  for (const auto& [key, setting] : deciding_settings(*this, device)) scopes[key] = setting.first;
+  return scopes;
+}
+
+Settings Plan::inputs_of(const std::string& scope) const {
+  Settings all;
+  for (auto [row, end] = settings.equal_range(scope); row != end; ++row) {
+    const Setting& setting = row->second;
+    if (setting.value && setting.key.starts_with("input.")) all[setting.key] = *setting.value;
+  }
+  return all;
 }
 
 DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
   DesiredState state;
   if (const Device::Heard* const kept = device.replaced ? device.heard("settings") : nullptr)
     return {settings_from(kept->report.data), kept->report.number};
+  for (const auto& [key, setting] : deciding_settings(*this, device))
+    state.settings[key] = *setting.second;
   for_settings_of(*this, device, [&](const std::string&, const Setting& setting) {
-    if (setting.value) state.settings[setting.key] = *setting.value;
     state.settings_time = std::max(state.settings_time, setting.time);
   });
   // The time must not fall when a device loses a label, or the gateway would wait for newer rows.

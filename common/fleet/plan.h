@@ -33,6 +33,7 @@ struct Device {
   // The next three members are empty unless the gateway has heard the agent since its own start.
   std::string cell = {}, device_class = {}, version = {};
   bool managed = false;    // the agent accepts a desired state
+  bool outdated = false;   // it is managed, but lacks kQuestionsCapability
   bool up = false;         // the agent is connected to this gateway's broker
   bool sleeps = false;     // the agent disconnects between its sends, and keeps its schedule
   Duration silence_max{};  // how long it may be silent by its schedule
@@ -64,6 +65,7 @@ struct Device {
   std::size_t alert_bytes = 0;
   bool alerts_refused = false;  // the last new series has found no room
 
+  bool has_budget = false;  // it pays for its link by the byte
   Labels labels = {};
   std::string inputs = {};  // the inputs_capability() of its Hello; empty if unknown
 
@@ -148,6 +150,9 @@ struct Plan {
   // commands that have expired, and commands whose result the device has reported. A replaced
   // board keeps the settings that it has reported, and gets nothing else.
   DesiredState desired_for(const Device& device, UtcMicros now) const;
+  // Returns the settings of inputs that were saved for exactly this scope. A gateway takes those of
+  // "device:ID", and no others.
+  Settings inputs_of(const std::string& scope) const;
 };
 
 }  // namespace dunlin::fleet

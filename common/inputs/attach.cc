@@ -8,6 +8,8 @@
 
 #include "common/base/child_program.h"
 #include "common/base/files.h"
+#include "common/fleet/desired_state.h"
+#include "common/fleet/update/files.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/sysfs.h"
 
@@ -137,6 +139,11 @@ Result<bool> switch_nodes(const std::string& path, const std::set<std::string>& 
 
 }  // namespace
 
+std::map<std::string, std::string> settings_in_file(const std::string& path) {
+  const Result<Bytes> bytes = update::read_part(path, {.size_max = 1 << 20});
+  return bytes.ok() ? fleet::settings_from(as_text(*bytes)) : fleet::Settings();
+}
+
 int attach(const daemon::AttachOptions& options, const std::map<std::string, std::string>& remote,
            const daemon::Program::Print& print) {
   constexpr int kProblems = 1, kReboot = 10;
@@ -161,7 +168,10 @@ int attach(const daemon::AttachOptions& options, const std::map<std::string, std
   }
   if (changed) return kReboot;
 
-  const Result<Wiring> all = read_wiring(options.config, remote);
+  const Result<std::string> data_dir = daemon::data_dir_of(options.config);
+  const fleet::Settings tested =
+      data_dir.ok() ? settings_in_file(*data_dir + "/" + kTestedFile) : fleet::Settings();
+  const Result<Wiring> all = read_wiring(options.config, tested.empty() ? remote : tested);
   if (!works("configuration", all)) return code;
   std::set<std::string> taken;
   for (const WiredChip& each : all->chips) works(each.type, attach_chip(each, *own, taken));

@@ -148,8 +148,10 @@ struct ConfiguredInput {
   std::unique_ptr<Input> input;
   std::string contents = {};  // all keys and values; equal for inputs that do the same
 };
-// Reads every [[input]]. Records errors in the config::Document of `root`.
-std::vector<ConfiguredInput> read_inputs(config::Table& root);
+// Reads every [[input]]. Records errors in the config::Document of `root`. A wrong definition or
+// password from the settings is no such error: it gives an input that fails, so the others run.
+// `data_dir` has the node's key, which decrypts these passwords.
+std::vector<ConfiguredInput> read_inputs(config::Table& root, const std::string& data_dir = "");
 
 // Waits for `duration`. Returns false if `stop` is requested before.
 bool wait_for(std::stop_token stop, std::chrono::microseconds duration);

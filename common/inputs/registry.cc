@@ -3,13 +3,16 @@
 #include <map>
 #include <mutex>
 
+#include "common/base/config/tree.h"
 #include "common/base/text.h"
 #include "common/formats/field_spec.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/cleaned_input.h"
 #include "common/inputs/input.h"
 #include "common/inputs/list.h"
+#include "common/inputs/logins.h"
 #include "common/inputs/presets.h"
+#include "common/inputs/settings_check.h"
 #include "common/node/topics.h"
 
 namespace dunlin::inputs {
@@ -93,7 +96,84 @@ Result<std::unique_ptr<Input>> make_wired_input(config::Table& table, UsedWires&
   return cleaned_input(std::move(input), std::move(steps), std::move(tags));
 }
 
+// Refuses what a definition may only keep as the device's own files have it.
+void check_remote_keys(config::Table& table) {
+  for (const auto& [key, value] : table.tree()->members) {
+    if (!value.remote) continue;
+    if (key == "command") {
+      table.add_error(key, "names a program, so only the device's own configuration may set it");
+    } else if (key != "password" && value.text.find(config::kHidden) != std::string::npos) {
+      table.add_error(key, "has a hidden part, which this device cannot fill in; enter all of it");
+    }
+  }
+}
+
+// Stands for an input whose settings are wrong.
+class WrongInput final : public Input {
+ public:
+  explicit WrongInput(std::string error) : error_(std::move(error)) {}
+  Result<void> run(InputSink&, std::stop_token) override { return {Errc::config, error_}; }
+
+ private:
+  const std::string error_;
+};
+
+class InputReader {
+ public:
+  explicit InputReader(std::string data_dir) : data_dir_(std::move(data_dir)) {}
+  std::vector<ConfiguredInput> take() { return std::move(all_); }
+
+  void read(config::Table& table) {
+    if (table.has("preset") && --presets_left_ < 0)
+      return table.add_error("preset", "at most 32 inputs may have one");
+    check_remote_keys(table);
+    open_login(table, data_dir_);
+    std::string contents = table.contents();
+    const std::string preset = apply_preset(table);
+    if (table.has("preset") && !table.has("type")) {
+      for (const std::string& key : table.keys()) (void)table.has(key);  // one error is enough
+      return;
+    }
+    const std::string type = table.required_text("type");
+    const std::string id = table.text("id", preset.empty() ? type : preset);
+    if (table.has("id") && !is_input_name(id))
+      table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
+    // The kernel does not tell which pin a thermometer is on, so two inputs would read the same
+    // ones.
+    if (type == OneWire::kType && std::ranges::count(all_, type, &ConfiguredInput::type) > 0)
+      table.add_error("type",
+                      "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
+    Result<std::unique_ptr<Input>> input = make_wired_input(table, wires_);
+    if (input.ok()) all_.push_back({type, id, *std::move(input), std::move(contents)});
+    if (!input.ok()) table.add_error(input.error());
+  }
+
+  // Turns the errors of the table into an input that fails.
+  void read_isolated(config::Table& table) {
+    const std::string name = config::name_of_table("input", *table.tree());
+    const std::size_t before = all_.size();
+    const std::vector<std::string> errors = table.errors_of([&] { read(table); });
+    if (errors.empty()) return;
+    const std::string id = is_input_name(name) ? name : "input";
+    const std::string type = all_.size() > before ? all_.back().type : "input";
+    const KeyError first = key_error(errors.front());
+    const std::string error = config::without_secrets(first.text(), table.contents());
+    all_.resize(before);
+    all_.push_back({type, id, std::make_unique<WrongInput>(error), id + error});
+  }
+
+ private:
+  const std::string data_dir_;
+  std::vector<ConfiguredInput> all_;
+  UsedWires wires_;
+  int presets_left_ = 32;  // each takes memory, and a gateway reads what devices report
+};
+
 }  // namespace
+
+bool is_input_name(std::string_view name) {
+  return node::is_topic_level(name) && name.find('.') == name.npos;
+}
 
 std::vector<std::string> input_types() {
   std::vector<std::string> types = chip_types();
@@ -108,35 +188,16 @@ Result<std::unique_ptr<Input>> make_input(config::Table& table) {
   return make_wired_input(table, wires);
 }
 
-std::vector<ConfiguredInput> read_inputs(config::Table& root) {
-  std::vector<ConfiguredInput> all;
-  UsedWires wires;
-  int presets_left = 32;  // each takes memory, and a gateway reads what devices report
+std::vector<ConfiguredInput> read_inputs(config::Table& root, const std::string& data_dir) {
+  InputReader reader(data_dir);
   for (config::Table& table : root.tables("input")) {
-    if (table.has("preset") && --presets_left < 0) {
-      table.add_error("preset", "at most 32 inputs may have one");
-      continue;
+    if (!table.is_foreign() && (table.tree()->remote || table.is_remote("password"))) {
+      reader.read_isolated(table);
+    } else {
+      reader.read(table);
     }
-    std::string contents = table.contents();
-    const std::string preset = apply_preset(table);
-    if (table.has("preset") && !table.has("type")) {
-      for (const std::string& key : table.keys()) (void)table.has(key);  // one error is enough
-      continue;
-    }
-    const std::string type = table.required_text("type");
-    const std::string id = table.text("id", preset.empty() ? type : preset);
-    if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
-      table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
-    // The kernel does not tell which pin a thermometer is on, so two inputs would read the same
-    // ones.
-    if (type == OneWire::kType && std::ranges::count(all, type, &ConfiguredInput::type) > 0)
-      table.add_error("type",
-                      "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
-    Result<std::unique_ptr<Input>> input = make_wired_input(table, wires);
-    if (input.ok()) all.push_back({type, id, *std::move(input), std::move(contents)});
-    if (!input.ok()) table.add_error(input.error());
   }
-  return all;
+  return reader.take();
 }
 
 bool wait_for(std::stop_token stop, std::chrono::microseconds duration) {

@@ -5,6 +5,7 @@
 #include "common/base/config/nearest.h"
 #include "common/base/config/tree.h"
 #include "common/daemon/node_config.h"
+#include "common/fleet/input_settings.h"
 #include "common/fleet/input_states.h"
 #include "common/formats/parser.h"
 #include "common/inputs/input.h"
@@ -22,18 +23,6 @@ std::vector<std::string> parser_errors(const std::string& outline,
   (void)read_inputs(document->root());
   (void)daemon::read_node_config(document->root(), Role::agent);
   return document->errors();
-}
-
-// Returns the errors that only `after` causes.
-std::optional<std::string> added_errors(const KnownDevice& device, const fleet::Settings& after) {
-  std::vector<std::string> errors = parser_errors(device.outline, after);
-  if (errors.empty()) return std::nullopt;
-  for (const std::string& old : parser_errors(device.outline, device.settings))
-    std::erase(errors, old);
-  if (errors.empty()) return std::nullopt;
-  std::string all;
-  for (const std::string& error : errors) all += (all.empty() ? "" : "; ") + error;
-  return all;
 }
 
 // Returns the configurations that together make the parser ask for every key of these inputs.
@@ -113,14 +102,6 @@ std::string error_everywhere(const std::string& key, const KnownDevice& device,
   return best;
 }
 
-fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::Changes& changes) {
-  for (const auto& [key, value] : changes) {
-    if (value) settings[key] = *value;
-    if (!value) settings.erase(key);
-  }
-  return settings;
-}
-
 // Returns for how long a device is unreachable between two sends. With a budget it sends no
 // keep-alives, so a NAT cuts it off. `disconnects` is the guess for a device without an outline.
 Duration unreachable_time(const KnownDevice& device, const fleet::Settings& settings,
@@ -135,6 +116,64 @@ Duration unreachable_time(const KnownDevice& device, const fleet::Settings& sett
 }
 
 }  // namespace
+
+KeyError key_error(const std::string& error) {
+  // An error reads "PLACE: [SECTION] KEY: MESSAGE", and a definition's place is "setting PATH".
+  const std::size_t section = error.find(": ["), key = error.find("] ", section);
+  const std::size_t message = error.find(": ", key);
+  if (message == error.npos) return {"", error};
+  std::vector<std::string> path;
+  if (error.starts_with("setting input.")) {
+    path = config::split_key(error.substr(0, section));
+    path.erase(path.begin(), path.begin() + 2);
+  }
+  const std::string name = error.substr(key + 2, message - key - 2);
+  if (path.empty() || path.back() != name) path.push_back(name);
+  return {config::join_key(path), error.substr(message + 2)};
+}
+
+fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::Changes& changes) {
+  for (const auto& [key, value] : changes) {
+    if (const auto name = config::defined_input(key); name && value) {
+      std::erase_if(settings, [&](const auto& each) {
+        return fleet::is_key_of_input(each.first, *name) && !fleet::input_of_password(each.first);
+      });
+    }
+    if (value) settings[key] = *value;
+    if (!value) settings.erase(key);
+  }
+  return settings;
+}
+
+std::vector<std::string> added_errors(const KnownDevice& device,
+                                      const fleet::PlanWriter::Changes& changes) {
+  std::vector<std::string> errors =
+      parser_errors(device.outline, with_changes(device.settings, changes));
+  if (errors.empty()) return errors;
+  // A definition that is wrong already must not excuse its successor.
+  fleet::PlanWriter::Changes removals;
+  for (const auto& [key, value] : changes) {
+    if (config::defined_input(key)) removals[key] = std::nullopt;
+  }
+  for (const std::string& old :
+       parser_errors(device.outline, with_changes(device.settings, removals)))
+    std::erase(errors, old);
+  return errors;
+}
+
+std::vector<std::pair<std::string, config::Tree>> definitions_of(const KnownDevice& device) {
+  std::vector<std::pair<std::string, config::Tree>> all;
+  auto document = config::Document::from_outline(device.outline, device.settings);
+  if (!document.ok()) return all;
+  (void)read_inputs(document->root());
+  for (const config::Table& table : document->root().tables("input")) {
+    config::Tree definition = config::definition_of(*table.tree());
+    if (config::Tree* const password = definition.find("password"))
+      password->text = config::kHidden;
+    all.emplace_back(config::name_of_table("input", *table.tree()), std::move(definition));
+  }
+  return all;
+}
 
 Result<void> check_reachable(const KnownDevice& device, const fleet::PlanWriter::Changes& changes) {
   if (!changes.contains("link.send_interval") && !changes.contains("link.disconnect") &&
@@ -157,7 +196,15 @@ std::optional<std::string> error_of_settings(const KnownDevice& device,
   const fleet::Settings after = with_changes(device.settings, changes);
   for (const auto& [key, value] : changes) {
     if (!value) continue;
-    if (!device.outline.empty()) return added_errors(device, after);
+    const std::vector<std::string> path = config::split_key(key);
+    const bool is_defined = path.size() > 1 && after.contains(path[0] + "." + path[1]);
+    if (!device.outline.empty() || (is_defined && path[0] == "input")) {
+      std::string all;
+      for (const std::string& error : added_errors(device, changes))
+        all += (all.empty() ? "" : "; ") + error;
+      return all.empty() ? std::nullopt : std::optional(all);
+    }
+    if (fleet::input_of_password(key)) continue;
     const std::string error = error_everywhere(key, device, after);
     if (!error.empty()) return "setting " + key + ": " + error;
   }

@@ -3,9 +3,22 @@
 #include <optional>
 #include <string>
 
+#include "common/base/config/definition.h"
 #include "common/fleet/fleet_tables.h"
 
 namespace dunlin::inputs {
+
+// Returns whether an [[input]] may have this `id`.
+bool is_input_name(std::string_view name);
+
+// An error in the definition of an input.
+struct KeyError {
+  std::string key;  // such as "url" or "register.0.address"; empty if it concerns no key
+  std::string message;
+  std::string text() const { return key.empty() ? message : key + ": " + message; }
+};
+// Takes apart an error of config::Document::errors().
+KeyError key_error(const std::string& error);
 
 // What another machine knows of a device's configuration.
 struct KnownDevice {
@@ -21,6 +34,16 @@ struct KnownDevice {
 // pass, so that a wrong setting can be taken back. Opens none of the files that the outline names.
 std::optional<std::string> error_of_settings(const KnownDevice& device,
                                              const fleet::PlanWriter::Changes& changes);
+
+// Returns the errors of the parser that only `changes` cause.
+std::vector<std::string> added_errors(const KnownDevice& device,
+                                      const fleet::PlanWriter::Changes& changes);
+// Returns the settings after these changes. A definition keeps only the password of its input.
+fleet::Settings with_changes(fleet::Settings settings, const fleet::PlanWriter::Changes& changes);
+
+// Returns the name and the definition of each input that a device runs, in the order of its files.
+// They have no secrets of these files, and *** in place of a password.
+std::vector<std::pair<std::string, config::Tree>> definitions_of(const KnownDevice& device);
 
 inline constexpr Duration kUnreachableMax = std::chrono::days(1);
 inline constexpr char kNeedsConfirmation[] = "needs_confirmation";

@@ -5,8 +5,8 @@
 
 namespace dunlin::gateway {
 
-// Serves the devices' configurations at /v1/configuration, and checks new settings against them
-// (docs/internals/management.md, "Configurations"). The controller must outlive the routes.
-void attach_configurations(Context& context, Controller& controller);
+// Serves the devices' configurations at /v1/configuration (docs/internals/management.md,
+// "Configurations"). The controller must outlive the route.
+void add_configuration_endpoint(Context& context, Controller& controller);
 
 }  // namespace dunlin::gateway

@@ -8,6 +8,7 @@
 #include "common/fleet/input_states.h"
 #include "common/fleet/micro_devices.h"
 #include "common/fleet/problems.h"
+#include "common/fleet/question.h"
 #include "common/node/topics.h"
 #include "gateway/manage/corrected_rules.h"
 
@@ -42,6 +43,7 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
   device.sleeps = status.state == replication::PeerState::asleep ||
                   (device.up && status.link && status.link->sleeps);
   device.silence_max = status.silence_max;
+  device.has_budget = status.link && status.link->budget_bytes > 0 && !status.link->free;
   if (status.speaks == nullptr) return;
   device.managed = false;
   device.device_class.clear();
@@ -53,6 +55,8 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
     if (fleet::inputs_announced(capability)) device.inputs = capability;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
+  device.outdated = device.managed && std::ranges::count(status.speaks->capabilities,
+                                                         fleet::kQuestionsCapability) == 0;
   if (is_micro(status)) device.version = fleet::kMicroVersion;
   device.class_uncertified = status.certified_class == "";
   if (status.certified_class && !device.class_uncertified)
@@ -143,7 +147,8 @@ Controller::Controller(node::NodeView& node, node::ControlChannel& channel, Shar
 Result<std::unique_ptr<Controller>> Controller::start(node::NodeView& node,
                                                       node::ControlChannel& channel,
                                                       SharedTables& tables,
-                                                      const daemon::NodeConfig& config) {
+                                                      const daemon::NodeConfig& config,
+                                                      OnOwnInputs on_own_inputs) {
   std::unique_ptr<Controller> self(new Controller(node, channel, tables, config));
   const std::string& data_dir = config.database.data_dir;
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
@@ -151,6 +156,7 @@ Result<std::unique_ptr<Controller>> Controller::start(node::NodeView& node,
   DUNLIN_ASSIGN(self->signer_, security::make_openssl_signer(*key));
   if (membership) self->certificate_ = membership->certificate.der();
   self->view_.manages = !membership || membership->certificate.member()->may_manage();
+  self->on_own_inputs_ = std::move(on_own_inputs);
   self->thread_ = std::jthread(std::bind_front(&Controller::run, self.get()));
   return self;
 }
@@ -217,7 +223,9 @@ void Controller::run(const std::stop_token& stop) {
           "controller",
           make_problem("storage_failed", "Dunlin cannot manage devices: " + done.error().context));
     }
+    const std::optional<fleet::Settings> own_inputs = std::exchange(own_inputs_, {});
     view.unlock();
+    if (own_inputs) on_own_inputs_(*own_inputs);
     // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,
     // and most of the CPU time must remain for storing readings.
     const Duration took = node::Node::now().mono - now.mono;
@@ -248,6 +256,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
       return replacements.ok() ? corrections.error() : replacements.error();
     }
     view_.plan = *std::move(read);
+    own_inputs_ = view_.plan.inputs_of("device:" + signer_->node().to_string());
     view_.corrections = *corrections;
     mark_renamed_rules(*view_.corrections, view_.plan);
     had_plan_ = had_plan_ || !view_.plan.empty();

@@ -53,11 +53,15 @@ class TableWait {
 // state. The controller has one thread.
 class Controller {
  public:
+  // Gets the settings of the gateway's own inputs, on the controller's thread.
+  using OnOwnInputs = std::function<void(const fleet::Settings&)>;
+
   // `node`, `channel` and `tables` must outlive the controller.
   static Result<std::unique_ptr<Controller>> start(node::NodeView& node,
                                                    node::ControlChannel& channel,
                                                    SharedTables& tables,
-                                                   const daemon::NodeConfig& config);
+                                                   const daemon::NodeConfig& config,
+                                                   OnOwnInputs on_own_inputs);
 
   // Takes the node's events, to learn of changed tables and of peers. Any thread may call it.
   void on_event(const Event& event);
@@ -97,9 +101,11 @@ class Controller {
   const DatabaseOptions options_;
   std::unique_ptr<Signer> signer_;
   Bytes certificate_;
+  OnOwnInputs on_own_inputs_;
 
   std::mutex view_mutex_;  // guards the members up to `mutex_`
   FleetView view_;
+  std::optional<fleet::Settings> own_inputs_;  // for `on_own_inputs_`, after a change of the plan
   series::CorrectionWatch corrections_;
   LostChanges lost_changes_{options_.data_dir};
   TableWait table_wait_{false};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
 
 namespace dunlin::gateway {
@@ -11,23 +12,13 @@ namespace {
 using fleet::Device;
 using Answer = Result<SqlResult>;
 
-// Explains why a device has not confirmed its desired state.
-std::string why_waiting(const FleetView& view, const Device& device) {
-  const Device::Heard* const received = device.heard("received");
-  if (device.cell.empty()) return "this gateway does not hear the device; ask one of its cell";
-  if (!device.managed)
-    return "the device runs no dunlin-agent, or its configuration disables [manage]";
-  if (view.unsent.contains(device.node)) return view.unsent.at(device.node);
-  if (!device.up && device.sleeps) return "the device sleeps until its next send";
-  if (!device.up) return "the device is not connected";
-  if (received != nullptr && received->report.state == "refused") return received->report.detail;
-  if (!view.manages) return "unless another gateway may manage devices, give this one --manage";
-  return "the device has not confirmed yet; a restored gateway first waits a minute for later "
-         "changes; if it takes longer, check the device's disk and the broker's ACL";
-}
-
 SqlValue value_in(const fleet::Settings& settings, const std::string& key) {
   return settings.contains(key) ? SqlValue(settings.at(key)) : SqlValue();
+}
+
+SqlValue shown(const SqlValue& value) {
+  const auto* const text = std::get_if<std::string>(&value);
+  return text == nullptr ? value : fleet::shown_setting(*text);
 }
 
 void add_settings(const FleetView& view, const Device& device, UtcMicros now, SqlResult& out) {
@@ -57,7 +48,8 @@ void add_settings(const FleetView& view, const Device& device, UtcMicros now, Sq
       if (!device.up && key.starts_with("broker."))
         why += "; if this setting has cut it off, it returns by itself";
     }
-    out.rows.push_back({device.name, key, should, has, scope, state, why, device.node.to_string()});
+    out.rows.push_back(
+        {device.name, key, shown(should), shown(has), scope, state, why, device.node.to_string()});
   }
 }
 
@@ -72,11 +64,12 @@ Answer settings_of(const FleetView& view, const http::Request& request, const Mo
     if (device.is_in(scope) && (!device.cell.empty() || scope.starts_with("device:")))
       add_settings(view, device, now.utc, out);
   }
+  for (const auto& [node, gateway] : view.gateways) used.insert("device:" + node.to_string());
   for (const auto& [of, setting] : view.plan.settings) {
     if (!setting.value || used.contains(of) || (scope != "fleet" && scope != of)) continue;
     out.rows.push_back({{},
                         setting.key,
-                        *setting.value,
+                        fleet::shown_setting(*setting.value),
                         {},
                         of,
                         "unused",
@@ -146,6 +139,20 @@ Answer rollouts_of(const FleetView& view, const http::Request& request, const Mo
 }
 
 }  // namespace
+
+std::string why_waiting(const FleetView& view, const Device& device) {
+  const Device::Heard* const received = device.heard("received");
+  if (device.cell.empty()) return "this gateway does not hear the device; ask one of its cell";
+  if (!device.managed)
+    return "the device runs no dunlin-agent, or its configuration disables [manage]";
+  if (view.unsent.contains(device.node)) return view.unsent.at(device.node);
+  if (!device.up && device.sleeps) return "the device sleeps until its next send";
+  if (!device.up) return "the device is not connected";
+  if (received != nullptr && received->report.state == "refused") return received->report.detail;
+  if (!view.manages) return "unless another gateway may manage devices, give this one --manage";
+  return "the device has not confirmed yet; a restored gateway first waits a minute for later "
+         "changes; if it takes longer, check the device's disk and the broker's ACL";
+}
 
 SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& rollout,
                          const Moment& now) {

@@ -5,6 +5,9 @@
 
 namespace dunlin::gateway {
 
+// Explains why a device has not confirmed its desired state.
+std::string why_waiting(const FleetView& view, const fleet::Device& device);
+
 // Lists the devices of a rollout with their states, the time that each took, and the reasons.
 SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& rollout,
                          const Moment& now);

@@ -12,6 +12,7 @@
 #include "common/series/scan/segment_scan.h"
 #include "gateway/manage/configurations.h"
 #include "gateway/manage/device_endpoints.h"
+#include "gateway/manage/input_endpoints.h"
 #include "gateway/manage/releases.h"
 
 namespace dunlin::gateway {
@@ -108,12 +109,19 @@ void watch_untimed(Context& context) {
 
 Feature manage_feature(config::Table&) {
   return {.start = [](Context& context) -> Result<void> {
-    DUNLIN_ASSIGN(auto started, Controller::start(context.node(), context.control_channel(),
-                                                  *context.tables(), context.config()));
+    OwnInputs& own = *context.find<OwnInputs>();
+    DUNLIN_ASSIGN(auto started,
+                  Controller::start(context.node(), context.control_channel(), *context.tables(),
+                                    context.config(), std::bind_front(&OwnInputs::desire, &own)));
     Controller& controller = context.keep(std::move(started));
     context.on_event(std::bind_front(&Controller::on_event, &controller));
     add_device_endpoints(context, controller);
-    attach_configurations(context, controller);
+    add_configuration_endpoint(context, controller);
+    const auto& writer = context.keep(std::make_unique<SettingsWriter>(context, controller, own));
+    context.keep(std::make_unique<api::SettingsCheck>()) = {
+        std::bind_front(&SettingsWriter::save, &writer),
+        std::bind_front(&SettingsWriter::check_labels, &writer)};
+    DUNLIN_TRY(add_input_endpoints(context, controller, own, writer));
     watch_metadata(context);
     watch_untimed(context);
     DUNLIN_ASSIGN(auto releases, Releases::start(context.database().node_id(),

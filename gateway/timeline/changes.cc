@@ -3,6 +3,7 @@
 #include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/input_settings.h"
 #include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
 #include "common/series/corrections/correction.h"
@@ -105,7 +106,7 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.kind = "setting";
     out.action = removes || (!row.has("value") && row.has("time")) ? "removed" : "set";
     out.subject = row.text("key");
-    out.detail = row.text("value");
+    out.detail = fleet::shown_setting(row.text("value"));
   } else if (name == "fleet_labels") {
     out.kind = "label";
     out.action = row.deleted || row.text("attached") == "0" ? "removed" : "added";

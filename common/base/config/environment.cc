@@ -2,6 +2,7 @@
 #include <cctype>
 
 #include "common/base/child_program.h"
+#include "common/base/config/definition.h"
 #include "common/base/config/nearest.h"
 #include "common/base/config/table.h"
 #include "common/base/config/tree.h"
@@ -84,6 +85,42 @@ Result<Tree*> named_table(Tree& root, const std::string& section, const std::str
   added.file = "setting " + section + "." + name;
   added.members.push_back({name_key, override_of(added.file, name)});
   return &added;
+}
+
+// Marks all values as remote, and names each after the key of a setting that would reach it.
+void mark_as_remote(Tree& tree, const std::string& origin) {
+  tree.remote = true;
+  tree.file = origin;
+  tree.line = 0;
+  for (auto& [key, member] : tree.members) mark_as_remote(member, origin + "." + join_key({key}));
+  for (std::size_t i = 0; i < tree.items.size(); ++i)
+    mark_as_remote(tree.items[i],
+                   tree.is_array_of_tables() ? origin + "." + std::to_string(i) : origin);
+}
+
+// Applies the setting "input.NAME".
+Result<void> define_input(Tree& root, const std::string& name, const std::string& value) {
+  Tree definition;
+  if (value != kRemoved) {
+    DUNLIN_ASSIGN(definition, parse_definition(value));
+  }
+  DUNLIN_ASSIGN(Tree* const table, named_table(root, "input", name, true));
+  if (value == kRemoved) {
+    std::vector<Tree>& all = root.find("input")->items;
+    all.erase(all.begin() + (table - all.data()));
+    return {};
+  }
+  mark_as_remote(definition, "setting input." + name);
+  definition.erase("id");
+  for (auto& [key, member] : definition.members) {
+    const Tree* const own = table->find(key);
+    if (own == nullptr) continue;
+    member.replaced = own->text;
+    if (inline_toml(without_secrets(*own, key)) == inline_toml(member)) member = *own;
+  }
+  definition.members.push_back({"id", override_of(definition.file, name)});
+  *table = std::move(definition);
+  return {};
 }
 
 const std::string* lookup(const Environment& environment, std::string_view name) {
@@ -219,6 +256,11 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
       errors.push_back(origin + ": the configuration has no such key");
       continue;
     }
+    if (const std::optional<std::string> name = defined_input(key)) {
+      const Result<void> defined = define_input(root, *name, value);
+      if (!defined.ok()) errors.push_back(origin + ": " + defined.error().context);
+      continue;
+    }
     Tree* node = &root;
     if (path.size() > 2 && (path[0] == "input" || path[0] == "track" || path[0] == "stream")) {
       const auto sends_there = [&](const auto& each) {
@@ -237,7 +279,8 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
         path.erase(path.begin(), path.begin() + 2);
       }
       if (!table.ok()) {
-        errors.push_back(origin + ": " + table.error().context);
+        // A device keeps the password of an input that it has lost with a label.
+        if (!key.ends_with(".password")) errors.push_back(origin + ": " + table.error().context);
         continue;
       }
       node = *table;
@@ -248,8 +291,10 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
       errors.push_back(origin + ": the configuration has no such key");
       continue;
     }
+    std::string replaced = node->remote ? node->replaced : node->text;
     *node = override_of(origin, value);
     node->remote = true;
+    node->replaced = std::move(replaced);
   }
 }
 

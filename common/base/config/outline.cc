@@ -14,16 +14,7 @@ namespace {
 constexpr std::string_view kKindLetters = "TAsirbo";  // in the order of Tree::Kind
 constexpr char kOverrideLetter = 'e';
 constexpr std::size_t kOutlineDepthMax = 9;
-constexpr char kHidden[] = "***";
 constexpr std::size_t kShortSecretBytes = 3;  // such a text occurs in messages by chance
-
-std::string scalar_text(const Tree& tree) {
-  if (tree.kind == Tree::Kind::integer) return std::to_string(tree.integer);
-  if (tree.kind == Tree::Kind::boolean) return tree.boolean ? "true" : "false";
-  if (tree.kind != Tree::Kind::real) return tree.text;
-  char buffer[32];
-  return {buffer, std::to_chars(buffer, buffer + sizeof buffer, tree.real).ptr};
-}
 
 // Returns the value of `key`, or of one item of it, without the parts that may be secret.
 std::string public_text(const std::string& key, const Tree& tree, bool is_first) {
@@ -153,6 +144,22 @@ void list_values(Tree& tree, std::vector<std::string>& path, std::vector<Documen
 }
 
 }  // namespace
+
+std::string scalar_text(const Tree& tree) {
+  if (tree.kind == Tree::Kind::integer) return std::to_string(tree.integer);
+  if (tree.kind == Tree::Kind::boolean) return tree.boolean ? "true" : "false";
+  if (tree.kind != Tree::Kind::real) return tree.text;
+  char buffer[32];
+  return {buffer, std::to_chars(buffer, buffer + sizeof buffer, tree.real).ptr};
+}
+
+Tree without_secrets(Tree tree, const std::string& key, bool is_first) {
+  if (tree.kind == Tree::Kind::text) tree.text = public_text(key, tree, is_first);
+  for (auto& [name, member] : tree.members) member = without_secrets(std::move(member), name);
+  for (Tree& item : tree.items)
+    item = without_secrets(std::move(item), key, &item == tree.items.data());
+  return tree;
+}
 
 std::string outline_of(const Tree& root) {
   std::string file, out;

@@ -24,19 +24,6 @@ std::string_view name_of(Tree::Kind kind) {
   return kKindNames[static_cast<std::size_t>(kind)];
 }
 
-std::vector<std::string> split_commas(std::string_view text) {
-  std::vector<std::string> out;
-  while (!text.empty()) {
-    const std::size_t cut = std::min(text.find(','), text.size());
-    std::string_view part = text.substr(0, cut);
-    while (part.starts_with(' ')) part.remove_prefix(1);
-    while (part.ends_with(' ')) part.remove_suffix(1);
-    if (!part.empty()) out.emplace_back(part);
-    text.remove_prefix(std::min(cut + 1, text.size()));
-  }
-  return out;
-}
-
 std::string shown(double value) {
   char buffer[32];
   const auto [end, error] = std::to_chars(buffer, buffer + sizeof buffer, value);
@@ -108,9 +95,15 @@ void find_unknown(const Tree& table, const std::string& path, bool in_array,
   }
 }
 
+const Tree* read_as(Tree::Kind kind, Tree* value) {
+  if (value != nullptr) value->read_as = kind;
+  return value;
+}
+
 void mark_as_default(Tree& tree) {
   tree.is_default = true;
   for (Tree::Member& member : tree.members) mark_as_default(member.value);
+  for (Tree& item : tree.items) item.is_default = true;
 }
 
 void merge_defaults(Tree& onto, Tree& defaults) {
@@ -127,6 +120,19 @@ void merge_defaults(Tree& onto, Tree& defaults) {
 }
 
 }  // namespace
+
+std::vector<std::string> split_commas(std::string_view text) {
+  std::vector<std::string> out;
+  while (!text.empty()) {
+    const std::size_t cut = std::min(text.find(','), text.size());
+    std::string_view part = text.substr(0, cut);
+    while (part.starts_with(' ')) part.remove_prefix(1);
+    while (part.ends_with(' ')) part.remove_suffix(1);
+    if (!part.empty()) out.emplace_back(part);
+    text.remove_prefix(std::min(cut + 1, text.size()));
+  }
+  return out;
+}
 
 void Table::add_defaults(std::string_view toml, const std::string& origin) {
   Result<Tree> defaults = parse_toml(toml, origin);
@@ -234,7 +240,7 @@ std::string Table::required_text(std::string_view key) {
 
 std::int64_t Table::integer(std::string_view key, std::int64_t fallback, std::int64_t min,
                             std::int64_t max) {
-  const Tree* value = ask(key);
+  const Tree* value = read_as(Tree::Kind::integer, ask(key));
   if (value == nullptr) return fallback;
   std::optional<std::int64_t> number;
   if (value->kind == Tree::Kind::integer) number = value->integer;
@@ -253,7 +259,7 @@ std::int64_t Table::integer(std::string_view key, std::int64_t fallback, std::in
 }
 
 double Table::real(std::string_view key, double fallback, double min, double max) {
-  const Tree* value = ask(key);
+  const Tree* value = read_as(Tree::Kind::real, ask(key));
   if (value == nullptr) return fallback;
   std::optional<double> number;
   if (value->kind == Tree::Kind::integer) number = static_cast<double>(value->integer);
@@ -270,7 +276,7 @@ double Table::real(std::string_view key, double fallback, double min, double max
 }
 
 bool Table::boolean(std::string_view key, bool fallback) {
-  const Tree* value = ask(key);
+  const Tree* value = read_as(Tree::Kind::boolean, ask(key));
   if (value == nullptr) return fallback;
   if (value->kind == Tree::Kind::boolean) return value->boolean;
   if (value->from_environment) {
@@ -326,7 +332,7 @@ std::string Table::choice(std::string_view key, std::string fallback,
 }
 
 std::vector<std::string> Table::texts(std::string_view key) {
-  const Tree* value = ask(key);
+  const Tree* value = read_as(Tree::Kind::array, ask(key));
   if (value == nullptr) return {};
   if (value->from_environment) return split_commas(value->text);
   std::vector<std::string> out;
@@ -351,7 +357,7 @@ std::vector<std::string> Table::text_or_texts(std::string_view key) {
 }
 
 std::vector<std::string> Table::scalars(std::string_view key) {
-  const Tree* value = ask(key);
+  const Tree* value = read_as(Tree::Kind::array, ask(key));
   if (value == nullptr) return {};
   if (value->from_environment) return split_commas(value->text);
   std::vector<std::string> out;
@@ -435,8 +441,9 @@ Document::Document(Tree tree, const Environment& environment)
 }
 
 Result<Document> Document::load(const Source& source) {
-  DUNLIN_ASSIGN(Tree tree, parse_file(source.path));
-  for (const std::string& path : drop_ins(source.path)) {
+  const bool has_file = !source.path.empty();
+  DUNLIN_ASSIGN(Tree tree, has_file ? parse_file(source.path) : parse_toml("", "defaults"));
+  for (const std::string& path : has_file ? drop_ins(source.path) : std::vector<std::string>()) {
     DUNLIN_ASSIGN(Tree later, parse_file(path));
     merge(tree, std::move(later));
   }

@@ -122,7 +122,7 @@ class Table {
 class Document {
  public:
   struct Source {
-    std::string path;
+    std::string path;  // may be empty for a program without a file
     Environment environment;
     // Values from another machine, by keys such as "input.host.interval". They override files and
     // environment, and may not name a path. See apply_settings() in tree.h.

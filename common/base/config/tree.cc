@@ -55,6 +55,10 @@ Tree* Tree::find(std::string_view key) {
   return nullptr;
 }
 
+void Tree::erase(std::string_view key) {
+  std::erase_if(members, [&](const Member& member) { return member.key == key; });
+}
+
 bool Tree::is_array_of_tables() const {
   return kind == Kind::array && !items.empty() &&
          std::all_of(items.begin(), items.end(),

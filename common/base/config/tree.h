@@ -26,6 +26,7 @@ struct Tree {
   bool boolean = false;
   // The value is the text of an environment variable. It is converted when the program reads it.
   bool from_environment = false;
+  Kind read_as = Kind::text;       // what the program has asked that text to be
   bool remote = false;             // the value comes from Document::Source::settings
   bool is_default = false;         // the value comes from Table::add_defaults()
   bool optional = false;           // never report this key as unknown
@@ -34,8 +35,10 @@ struct Tree {
   std::vector<Tree> items;         // an array's items
   std::vector<std::string> known;  // keys that the program asked for
   std::vector<std::string> variables;  // the value of each ${VAR} in the text; may be secret
+  std::string replaced;                // of a remote value: the text that the files have there
 
   Tree* find(std::string_view key);
+  void erase(std::string_view key);
   bool is_array_of_tables() const;
   std::string place() const { return line == 0 ? file : file + ":" + std::to_string(line); }
 };
@@ -44,6 +47,14 @@ struct Tree::Member {
   std::string key;
   Tree value;
 };
+
+// Stands for a value that may be secret.
+inline constexpr char kHidden[] = "***";
+
+// Returns a text, a number or a boolean as text.
+std::string scalar_text(const Tree& tree);
+// Splits the text of a variable or setting into the items of a list.
+std::vector<std::string> split_commas(std::string_view text);
 
 // State that a document shares with its tables. The tables may outlive the document.
 struct State {
@@ -71,6 +82,9 @@ void apply_overrides(Tree& root, const Environment& environment, std::vector<std
 // Adds such a table if none matches. To catch typos, a new [[input]] needs a setting for its
 // `type` or `preset`, and a new [[track]] other than "samples" needs a setting that sends a stream
 // there.
+//
+// The setting "input.NAME" replaces, adds or removes a whole table (definition.h). Where it repeats
+// what the outline shows of the table that it replaces, the value of the files stays.
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
                     std::vector<std::string>& errors);
 
@@ -82,6 +96,9 @@ std::string name_of_table(const std::string& section, Tree& table);
 
 // Writes an outline (docs/internals/management.md, "Configurations").
 std::string outline_of(const Tree& root);
+
+// Returns the value of `key` as an outline shows it.
+Tree without_secrets(Tree tree, const std::string& key, bool is_first = true);
 
 // Lists the possible secrets below `tree`, each as "SIZE:TEXT". Table::contents() begins with this.
 std::string secrets_of(const Tree& tree, const std::string& key = "", bool is_first = true);

@@ -625,6 +625,9 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   if (table.boolean("persistent_session", true)) options.transport.session_expiry = kSessionExpiry;
   options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
   daemon::read_broker_access(table, options.transport);
+  options.transport.password = table.text("password");
+  if (!options.transport.password.empty() && options.transport.username.empty())
+    table.add_error("password", "has no effect without `username`");
   options.transport.seed = std::random_device{}();
   auto stream = StreamTemplate::from(options.stream_text);
   if (stream.ok()) {

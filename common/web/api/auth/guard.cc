@@ -246,6 +246,7 @@ void Guard::identify(http::Request& request) {
   const feature::Permission needed = permission_of(request);
   const bool trusted = rights.write && !rights.role.empty();
   request.client = rights.client;
+  request.operates = rights.write;
   request.authenticated = rights.account || rights.token;
   // A reader's certificate may be revoked, so it does not help a token here.
   request.may_read =
@@ -359,6 +360,7 @@ void Guard::serve(http::Server& server, const std::vector<feature::Route>& route
       handler = [this, inner = handler, needed = route.permission](http::Request request) {
         const Rights rights = rights_of(request);
         request.user = rights.user;
+        request.administers = rights.admin;
         const std::optional<http::Response> refused = check(request, rights, needed);
         return refused ? *refused : inner(request);
       };

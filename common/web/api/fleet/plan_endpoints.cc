@@ -7,6 +7,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/fleet/fleet_tables.h"
+#include "common/fleet/input_settings.h"
 #include "common/fleet/link_commands.h"
 #include "common/fleet/micro_devices.h"
 #include "common/rules/condition.h"
@@ -84,14 +85,16 @@ Result<json> post_settings(const feature::Context& context, const PlanWriter& pl
     if (!value.is_string() || (key + value.get<std::string>()).find('\n') != std::string::npos)
       return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
     changes[key] = value.get<std::string>();
+    if (!request.administers) DUNLIN_TRY(fleet::check_for_operator(key, *changes[key], ""));
   }
   if (std::ranges::any_of(changes, [](const auto& each) { return each.second.has_value(); }))
     DUNLIN_TRY(check_supported(context, scopes, "settings"));
   SettingsCheck::Warnings warnings;
   if (const SettingsCheck* const check = context.find<SettingsCheck>()) {
-    DUNLIN_ASSIGN(warnings, check->run(scopes, changes, consent));
+    DUNLIN_ASSIGN(warnings, check->save(plan, scopes, changes, consent));
+  } else {
+    DUNLIN_TRY(plan.set(scopes, changes));
   }
-  DUNLIN_TRY(plan.set(scopes, changes));
   return warnings.empty() ? json::object() : json{{"warnings", warnings}};
 }
 

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <optional>
+
+#include "common/base/config/tree.h"
+
+// A definition is one whole [[input]] table. The setting "input.NAME" has it as an inline table of
+// TOML (docs/internals/management.md, "Definitions").
+namespace dunlin::config {
+
+// This value of the setting removes the input.
+inline constexpr char kRemoved[] = "false";
+
+// Returns NAME if `key` is "input.NAME".
+std::optional<std::string> defined_input(std::string_view key);
+
+// The next two functions take hostile text. Errors: `config`.
+//
+// Reads the value of a setting.
+Result<Tree> parse_definition(std::string_view line);
+// Reads what a person has written: any number of [[input]] tables, or the keys of one without its
+// header line. `file` names the text in errors.
+Result<std::vector<Tree>> parse_definitions(std::string_view toml, const std::string& file);
+
+// Writes a definition as one line.
+std::string inline_toml(const Tree& definition);
+// Writes a definition as it would stand in a file.
+std::string file_toml(const Tree& definition);
+
+// Returns the definition of an [[input]] that a program has read. It lacks `id` and the defaults of
+// a preset. Values from variables and single settings get the types that the program has asked for.
+Tree definition_of(const Tree& table);
+
+// Returns the scheme, host and port of a URL, such as "mqtt://broker:1883".
+std::string address_of(std::string_view url);
+// Returns whether a URL has a login, or a parameter that is named like a password or token.
+bool has_login(std::string_view url);
+
+}  // namespace dunlin::config
