@@ -24,7 +24,7 @@ std::map<std::string, std::string> settings_in_file(const std::string& path);
 // problem, else 0.
 //
 // `remote` are the settings from a desk, which the agent's user can forge. They can only put known
-// chips at these chips' own addresses, on the default I2C bus or one that the files name.
+// chips at these chips' own addresses, on one of sensor_buses() or a bus that the files name.
 int attach(const daemon::AttachOptions& options, const std::map<std::string, std::string>& remote,
            const daemon::Program::Print& print);
 
