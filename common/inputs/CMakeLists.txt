@@ -35,10 +35,10 @@ dunlin_library(inputs COLD
   SOURCES
     cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
     recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
-    field_map.cc name_pattern.cc presets.cc unit_conversion.cc
+    field_map.cc name_pattern.cc presets.cc unit_conversion.cc waiter.cc
     attach.cc backlogs.cc chips.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
-  PRIVATE_DEPS dunlin_modbus nlohmann_json::nlohmann_json)
+  PRIVATE_DEPS nlohmann_json::nlohmann_json)
 # The HTTP API uses this part without the drivers.
 dunlin_library(input_streams
   SOURCES repeated_hour.cc streams.cc

@@ -35,6 +35,11 @@ def modbus_tcp(rig):
 
 
 @test
+def modbus_rtu_over_tcp(rig):
+    reads_meters(rig, "url = 'rtuovertcp://127.0.0.1:502'", "--rtu")
+
+
+@test
 def modbus_serial(rig):
     rig.start("cable", "socat", "pty,rawer,link=near", "pty,rawer,link=far,ignoreeof")
     rig.eventually(lambda: expect((rig.folder / "far").exists(), "no serial line"))

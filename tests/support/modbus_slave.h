@@ -53,6 +53,11 @@ class ModbusSlaves {
     silent_[slave] = false;
     reply(slave, last_.at(slave));
   }
+  void ignore_register(int address) { ignored_ = address; }  // gives no answer, not even a refusal
+  void ignore_next_request() { ignore_next_ = true; }
+  // Holds the next answer back until the slave has got two further requests, which it ignores.
+  void answer_next_very_late() { late_after_ = 3; }
+  int connections() const { return connections_; }
   void hang_up() { hang_up_ = true; }  // closes the connection at the next request
   void hang_up_on(int slave) {         // closes the connection at each request to this slave
     const std::lock_guard lock(mutex_);
@@ -104,6 +109,13 @@ class ModbusSlaves {
     const std::lock_guard lock(mutex_);
     ++requests_[slave];
     if (slave == hang_up_on_) return false;
+    const std::uint8_t* const range = request + modbus_get_header_length(bus_.get()) + 1;
+    if (ignore_next_.exchange(false) || (ignored_ >= range[1] && ignored_ < range[1] + range[3]))
+      return true;
+    if (late_after_ > 0) {
+      if (late_after_ == 3) last_[slave].assign(request, request + length);
+      return --late_after_ > 0 || reply(slave, last_[slave]);
+    }
     last_[slave].assign(request, request + length);
     return slaves_.count(slave) == 0 || silent_[slave] || reply(slave, last_[slave]);
   }
@@ -113,6 +125,7 @@ class ModbusSlaves {
       if (!readable(listener_.get())) continue;
       int socket = listener_.get();
       if (modbus_tcp_accept(bus_.get(), &socket) < 0) continue;
+      ++connections_;
       while (!stopping_) {
         if (!readable(modbus_get_socket(bus_.get()))) continue;
         std::uint8_t request[MODBUS_TCP_MAX_ADU_LENGTH];
@@ -156,7 +169,8 @@ class ModbusSlaves {
   std::map<int, std::size_t> requests_;
   std::map<int, std::vector<std::uint8_t>> last_;  // the last request to each slave
   int hang_up_on_ = -1;
-  std::atomic<bool> stopping_ = false, hang_up_ = false;
+  std::atomic<bool> stopping_ = false, hang_up_ = false, ignore_next_ = false;
+  std::atomic<int> ignored_ = -1, late_after_ = 0, connections_ = 0;
   std::thread thread_;
 };
 

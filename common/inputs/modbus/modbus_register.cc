@@ -21,10 +21,6 @@ using Type = ModbusRegister::Type;
 constexpr int kBitsMax = 2000;
 constexpr int kRegistersMax = 125;
 
-bool is_bits(ModbusTable table) {
-  return table == ModbusTable::coil || table == ModbusTable::discrete;
-}
-
 ModbusTable table_of(const std::string& name) {
   if (name == "coil") return ModbusTable::coil;
   if (name == "discrete") return ModbusTable::discrete;
@@ -52,9 +48,9 @@ bool can_be(FieldType natural, FieldType wanted) {
 }  // namespace
 
 int ModbusRegister::slave_key(config::Table& table, int fallback, bool tcp) {
-  const int slave = static_cast<int>(table.integer("slave", fallback, 1, 255));
-  if (slave <= 247 || (slave == 255 && tcp)) return slave;
-  table.add_error("slave", "should be within 1 to 247, or 255 for a device on TCP");
+  const int slave = static_cast<int>(table.integer("slave", fallback, 0, 255));
+  if (slave == 0 || slave == 255 ? tcp : slave <= 247) return slave;
+  table.add_error("slave", "should be within 1 to 247, or 0 or 255 for Modbus TCP");
   return fallback;
 }
 

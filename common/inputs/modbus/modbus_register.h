@@ -12,6 +12,9 @@ namespace dunlin::inputs {
 // The four address spaces of a Modbus device. `coil` and `discrete` hold single bits, and the other
 // two hold 16-bit registers.
 enum class ModbusTable { coil, discrete, input, holding };
+inline bool is_bits(ModbusTable table) {
+  return table == ModbusTable::coil || table == ModbusTable::discrete;
+}
 
 // One value of a slave, as configured by an [[input.register]].
 struct ModbusRegister {
@@ -26,7 +29,7 @@ struct ModbusRegister {
 
   // Reads the settings from a TOML table. Reports invalid ones through table.add_error().
   static ModbusRegister from(config::Table& table, int slave_default, bool tcp);
-  // Reads the setting `slave`: an address from 1 to 247, or 255 over TCP.
+  // Reads the setting `slave`: an address from 1 to 247, or in Modbus TCP also 0 or 255.
   static int slave_key(config::Table& table, int fallback, bool tcp);
 
   std::size_t words() const;  // number of registers; 1 for a bit

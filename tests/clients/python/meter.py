@@ -1,6 +1,7 @@
-"""Serves eight meters with pymodbus. usage: meter.py [SERIAL_PORT]"""
+"""Serves eight meters with pymodbus. usage: meter.py [SERIAL_PORT | --rtu]"""
 import sys
 
+from pymodbus import FramerType
 from pymodbus.server import StartSerialServer, StartTcpServer
 from pymodbus.simulator import DataType, SimData, SimDevice
 
@@ -17,7 +18,9 @@ def meter(slave):
 
 
 meters = [meter(slave) for slave in range(1, 9)]
-if sys.argv[1:]:
+if sys.argv[1:] == ["--rtu"]:
+    StartTcpServer(meters, framer=FramerType.RTU)
+elif sys.argv[1:]:
     StartSerialServer(meters, port=sys.argv[1])
 else:
     StartTcpServer(meters)

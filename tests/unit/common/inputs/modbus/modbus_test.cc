@@ -124,13 +124,71 @@ TEST_F(ModbusInputTest, ALateAnswerIsNotMatchedToAnotherRequest) {
   EXPECT_TRUE(run.stop().ok());
 }
 
+TEST_F(ModbusInputTest, AnAnswerThatComesDuringTheNextRequestGivesNoWrongValue) {
+  const auto slaves = test::ModbusSlaves::on_a_line({1});
+  slaves->answer_next_very_late();
+  test::InputRun run(sink_, input("port = '" + slaves->path() + "'\n", reg("a", 0) + reg("b", 50)));
+  ASSERT_TRUE(reads("a=1000 b=1050")) << said();
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(), testing::Each(testing::EndsWith(" b=1050")));
+}
+
+TEST_F(ModbusInputTest, AnIgnoredRequestIsRepeatedOnTheSameConnection) {
+  test::ModbusSlaves slaves({0});
+  slaves.ignore_next_request();
+  test::InputRun run(sink_, input("url = '" + slaves.url() + "'\nslave = 0\n", reg("a", 0)));
+  ASSERT_TRUE(reads("a=1000")) << said();
+  slaves.ignore_next_request();
+  const std::size_t rows = sink_.rows();
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= rows + 3; })) << said();
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+  EXPECT_EQ(slaves.connections(), 1);
+}
+
+TEST_F(ModbusInputTest, TheDelayComesBeforeTheFirstRequest) {
+  test::ModbusSlaves slaves({1});
+  test::InputRun run(sink_, input("url = '" + slaves.url() + "'\ndelay = '10s'\n", reg("a", 0)));
+  ASSERT_TRUE(test::eventually([&] { return slaves.connections() == 1; }));
+  test::ModbusSlaves others({1});
+  test::InputRun undelayed(sink_, tcp(others, reg("a", 0)));
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 5; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_EQ(slaves.requests(1), 0u);
+}
+
+TEST_F(ModbusInputTest, AnIgnoredRegisterHidesNoOther) {
+  test::ModbusSlaves slaves({1});
+  slaves.ignore_register(11);
+  test::InputRun run(sink_, tcp(slaves, reg("a", 0) + reg("b", 10) + reg("x", 11) + reg("c", 20)));
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() > 0; })) << said();
+  EXPECT_THAT(sink_.lines().front(), testing::EndsWith(" a=1000 b=1010 c=1020"));
+  EXPECT_THAT(sink_.reports().at(0).where, testing::EndsWith("holding 11, field x"));
+  EXPECT_EQ(slaves.connections(), 1);
+}
+
+TEST_F(ModbusInputTest, ShowsTheRawRegistersOfEachRequest) {
+  struct : test::FakeSink {
+    void received(std::string_view source, std::string_view raw) override {
+      if (rows() == 0) shown.push_back(std::string(source) + ": " + std::string(raw));
+    }
+    std::vector<std::string> shown;
+  } sink;
+  test::ModbusSlaves slaves({1});
+  test::InputRun run(sink, tcp(slaves, reg("a", 0, "type = 'u32'\n") + reg("b", 200)));
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() > 0; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink.shown,
+              ElementsAre("slave 1, holding 0-1: 0x03e8 0x03e9 (1000 1001)",
+                          "slave 1, holding 200: Modbus exception 2 (illegal data address)"));
+}
+
 TEST_F(ModbusInputTest, RefusedRegistersAreMissing) {
   test::ModbusSlaves slaves({1});
   test::InputRun run(sink_, tcp(slaves, reg("a", 200) + reg("b", 1)));
   ASSERT_TRUE(reads("b=1001"));
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 5; }));
   EXPECT_TRUE(run.stop().ok());
-  EXPECT_THAT(sink_.reports()[0].error.context, HasSubstr("Illegal data address"));
+  EXPECT_THAT(sink_.reports()[0].error.context, HasSubstr("exception 2 (illegal data address)"));
 }
 
 TEST_F(ModbusInputTest, ARefusedRegisterCostsItsNeighboursNothing) {
@@ -139,7 +197,7 @@ TEST_F(ModbusInputTest, ARefusedRegisterCostsItsNeighboursNothing) {
   ASSERT_TRUE(reads("a=1098 b=1099")) << said();
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 10; }));
   EXPECT_TRUE(run.stop().ok());
-  EXPECT_THAT(sink_.reports()[0].where, HasSubstr(" slave 1 none at 100"));
+  EXPECT_THAT(sink_.reports()[0].where, HasSubstr(" slave 1, holding 100, field none"));
   // The first reading takes four Modbus requests, because the driver must find the refused
   // register. Each later reading takes two.
   EXPECT_LE(slaves.requests(1), 2 * (sink_.rows() + 2));
@@ -201,6 +259,7 @@ TEST(ModbusInput, KeysAreChecked) {
   EXPECT_THAT(errors("url = \"tcp://x\"\nport = \"/dev/ttyS0\"\n"),
               ElementsAre(HasSubstr("not both")));
   EXPECT_THAT(errors("port = \"/dev/ttyS0\"\nslave = 255\n"), ElementsAre(HasSubstr("1 to 247")));
+  EXPECT_THAT(errors("url = 'rtuovertcp://x'\nslave = 0\n"), ElementsAre(HasSubstr("1 to 247")));
   EXPECT_THAT(errors("url = \"tcp://x\"\n" + reg("a", 1)),
               ElementsAre(HasSubstr("another register already has this field")));
   EXPECT_THAT(test::make_input("type = \"modbus\"\nurl = \"tcp://x\"\n").errors,
