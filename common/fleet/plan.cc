@@ -135,9 +135,9 @@ const Report* Device::configuration() const {
   const Heard* const whole = heard("configuration");
   const Heard* const digest = heard("configuration", "digest");
   if (whole == nullptr) return nullptr;
-  const bool outdated = digest != nullptr && digest->logged > whole->logged &&
+  const bool is_stale = digest != nullptr && digest->logged > whole->logged &&
                         digest->report.number != whole->report.number;
-  return outdated ? nullptr : &whole->report;
+  return is_stale ? nullptr : &whole->report;
 }
 
 const Device::Heard* Device::heard(const std::string& kind, const std::string& subject) const {

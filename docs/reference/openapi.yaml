@@ -997,6 +997,86 @@ paths:
       summary: Lists the inputs of one node, each with its state and its latest error.
       parameters: [{$ref: "#/components/parameters/node"}]
       responses: *rows
+    post:
+      operationId: saveInput
+      tags: [management, gateway]
+      summary: Adds a whole input to a scope, or replaces the one with this name.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [scope]
+              properties: &definition
+                scope: {type: string}
+                name: {type: string}
+                input: {type: object, description: "One [[input]], with the keys of the configuration."}
+                toml: {type: string, description: The same as text.}
+            example: {scope: "label:pumps", name: board, input: {type: thermal}}
+      responses: *object
+  /v1/inputs/check:
+    post:
+      operationId: checkInput
+      tags: [management, gateway]
+      summary: Lists the `errors` of an input, and converts it to `input` and `toml`. Saves nothing.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, properties: *definition}
+            example: {toml: "type = 'thermal'"}
+      responses: *object
+  /v1/inputs/definitions:
+    get:
+      operationId: listInputDefinitions
+      tags: [management, gateway]
+      summary: Lists the inputs that a device should run, or those of a wider scope.
+      parameters: [{name: scope, in: query, schema: {type: string}, example: "label:pumps"}]
+      responses: *object
+  /v1/inputs/remove:
+    post:
+      operationId: removeInput
+      tags: [management, gateway]
+      summary: Removes an input from a scope. Its readings stay.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [scope, name]
+              properties: {scope: {type: string}, name: {type: string}}
+            example: {scope: "label:pumps", name: board}
+      responses: *object
+  /v1/inputs/test:
+    post:
+      operationId: testInput
+      tags: [management, gateway]
+      summary: Runs an input on a node for some seconds, and stores nothing. Needs an administrator.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                node: {type: string, description: By default the gateway itself.}
+                name: {type: string}
+                input: {type: object}
+                toml: {type: string}
+                seconds: {type: number, default: 10, maximum: 60}
+            example: {input: {type: host}}
+      responses: *object
+  /v1/system:
+    get:
+      operationId: describeSystem
+      tags: [status, gateway]
+      summary: Asks a node for its addresses, ports, inputs and recent log.
+      parameters:
+        - $ref: "#/components/parameters/node"
+        - {name: log, in: query, schema: {type: boolean, default: true}}
+      responses: *object
   /v1/outputs:
     get:
       operationId: listOutputs

@@ -52,7 +52,7 @@ Result<json> system_json(const std::string& answer, UtcMicros now) {
   for (json& input : out["inputs"]) {
     const auto date = [&](const char* text, const std::string& stem) {
       const auto age =
-          std::min<std::uint64_t>(input[stem + "_age_us"], static_cast<std::uint64_t>(now));
+          std::min(input[stem + "_age_us"].get<std::uint64_t>(), static_cast<std::uint64_t>(now));
       input.erase(stem + "_age_us");
       if (input[text] == "") input[text] = nullptr;
       input[stem + "_us"] =

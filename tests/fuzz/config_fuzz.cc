@@ -29,6 +29,8 @@ void ask_everything(config::Table& root) {
 // Does what a gateway does with a device's report. Returns whether the outline is well-formed.
 bool check_outline(const std::string& outline) {
   (void)inputs::error_of_settings({outline}, {{"input.modbus.register.a.field", "b"}});
+  for (const auto& [name, definition] : inputs::definitions_of({outline}))
+    (void)config::file_toml(definition);
   const auto document = config::Document::from_outline(outline, {});
   if (document.ok()) (void)document->values();
   return document.ok();
@@ -38,6 +40,10 @@ bool check_outline(const std::string& outline) {
 
 void take(ByteView input) {
   check_outline(std::string(as_text(input)));
+  if (const auto tables = config::parse_definitions(as_text(input), "fuzz.toml"); tables.ok()) {
+    for (const config::Tree& table : *tables)
+      (void)inputs::error_of_settings({}, {{"input.a", config::inline_toml(table)}});
+  }
   const config::Environment environment = {{"DUNLIN_NODE__NAME", "a"}, {"NAME", "value"}};
   auto document = config::Document::parse(as_text(input), "fuzz.toml", environment);
   if (!document.ok()) {

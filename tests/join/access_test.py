@@ -54,6 +54,23 @@ def ending(client):
             expect(not all(stream.readline() for _ in range(50)), "the stream goes on")
 
 
+def only_an_administrator_gives_an_input_its_address(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    ada, eve, vic = (add(gate, *each) for each in [("ada", "administrator"), ("eve", "operator"), ("vic", "viewer")])
+    scope = "device:" + ada.ask("/v1/status")["self"]
+    meter = {"type": "modbus", "url": "tcp://127.0.0.1:1", "register": [{"field": "a", "address": 1}]}
+
+    def saving(**changes):
+        return "/v1/inputs", {"scope": scope, "name": "meter", "input": meter | changes}
+    same("a new URL", [each.status_of(*saving()) for each in (vic, eve, ada)], [403, 403, 200])
+    same("another interval", eve.status_of(*saving(interval="1min")), 200)
+    same("another URL", eve.status_of(*saving(url="tcp://127.0.0.1:2")), 403)
+    for key, value in ("input.meter.url", "tcp://a"), ("input.meter", "{type = 'serial', port = '/dev/ttyS0'}"):
+        same(key, eve.status_of("/v1/settings", {"scopes": [scope], "settings": {key: value}}), 403)
+    same("a test", [each.status_of("/v1/inputs/test", {"name": "meter"}) for each in (vic, eve, ada)], [403, 403, 200])
+    same("the log", ["log" in each.ask("/v1/system") for each in (vic, eve)], [False, True])
+
+
 def the_first_account_closes_loopback(rig):
     gate = Node(rig, "gateway", "gate").start()
     local = Client(gate.port, {"User-Agent": "Telegraf"})
@@ -255,14 +272,16 @@ def an_operator_hides_no_change(rig):
         rig.eventually(lambda: same(kind, [f"{each['requested_by']} {each['action']}" for each in
                                            reversed(gate.records(f"/v1/timeline?kind={kind}"))], story))
     insert = "INSERT INTO fleet_settings(scope, key, value, time) VALUES('cell:a', 'log.level', 'warn', 5)"
+    same("an operator's SQL", eve.status_of("/v1/sql", {"sql": insert}), 403)
+    bob = add(gate, "bob", "administrator")
     for sql in insert, "DELETE FROM fleet_settings", insert, "UPDATE fleet_settings SET time = 4e15":
-        eve.ask("/v1/sql", {"sql": sql})
+        bob.ask("/v1/sql", {"sql": sql})
     ada.ask("/v1/settings", {"scopes": ["cell:a"], "settings": {"log.level": "info"}})
-    settings = ["eve set", "eve removed", "eve set", "eve set", "ada set"]
+    settings = ["bob set", "bob removed", "bob set", "bob set", "ada set"]
     tells("setting", settings)
     logged = [line for line in (rig.folder / "gate.log").read_text().splitlines()
               if "event=change_recorded kind=setting" in line]
-    same("authors in the log", [line.split("by=")[1] for line in logged], 4 * ["eve"] + ["ada"])
+    same("authors in the log", [line.split("by=")[1] for line in logged], 4 * ["bob"] + ["ada"])
 
     replace = "/v1/replacements/" + "a" * 32, {"new_node": "b" * 32, "name": "pond"}, "PUT"
     undo = "/v1/sql", {"sql": "DELETE FROM [Fleet_Replacements]"}
@@ -280,7 +299,7 @@ def an_operator_hides_no_change(rig):
     gate.start()
     rig.eventually(ada.ask, "/v1/sql", {"sql": "DELETE FROM fleet_settings"})
     tells("setting", settings + ["ada removed"])
-    same("accounts", len(gate.records("/v1/timeline?kind=user")), 2)
+    same("accounts", len(gate.records("/v1/timeline?kind=user")), 3)
     eve.ask("/v1/rules/late", {"condition": f"f.t > 1{' ' * 496}for 20h", "scope": "fleet"}, "PUT")
     rig.eventually(lambda: expect(gate.records("/v1/timeline?kind=rule&text=20h"), "the end is cut"))
 
@@ -289,7 +308,7 @@ for test in (the_first_account_closes_loopback, rights_end_with_the_account,
              https_with_a_generated_and_an_own_certificate, proxies_with_their_defaults,
              join_tokens_end_with_their_maker, only_the_first_start_makes_a_join_token,
              passwords_resist_guessers_and_open_screens, a_wall_screen_stays_signed_in,
-             an_operator_hides_no_change):
+             an_operator_hides_no_change, only_an_administrator_gives_an_input_its_address):
     if test.__name__ in (sys.argv[1:] or [test.__name__]):
         print(test.__name__)
         with Rig() as made:
