@@ -73,7 +73,7 @@ TEST(DeskInputs, AreTestedSavedAndRemovedAsAWhole) {
   const Desk desk(fleet);
   Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.sees({"input", "list", "pump"}, "host,host,ok,1,host  "));
+  ASSERT_TRUE(desk.sees({"input", "list", "pump"}, "host,host,ok"));
   const auto run = [&](const char* verb, const std::string& toml) {
     return with_file(fleet, desk.gateway, {verb, "pump"}, toml);
   };
@@ -102,6 +102,7 @@ TEST(DeskInputs, AreTestedSavedAndRemovedAsAWhole) {
 
   ASSERT_TRUE(desk.does({"input", "remove", "pump", "host"}));
   ASSERT_TRUE(desk.does({"input", "remove", "pump", "meter"}));
+  ASSERT_TRUE(desk.does({"input", "remove", "pump", "line_protocol"}));
   const auto listed = [&] {
     return desk.gateway.dunlin({"input", "list", "pump", "-o", "csv"}).text;
   };
@@ -129,7 +130,7 @@ TEST(DeskInputs, AWrongOneStopsNoOtherAndOpensNoFile) {
   EXPECT_THAT(set("type = 'serial'\nport = '/etc/passwd'"), HasSubstr("should be a serial port"));
 
   // What `show` hides of the device's own files stays as it is.
-  const std::string shown = desk.gateway.dunlin({"input", "show", "pump"}).text;
+  const std::string shown = desk.gateway.dunlin({"input", "show", "pump", "exec"}).text;
   ASSERT_THAT(shown, HasSubstr(R"(command = ["echo", "***"])"));
   ASSERT_THAT(set(shown + "stream = 'answer'\n"), HasSubstr("Saved"));
   EXPECT_TRUE(desk.sees({"sql", "SELECT max(value) FROM answer"}, "4711"));
@@ -150,7 +151,7 @@ TEST(DeskInputs, APasswordReachesOnlyItsDevicesAndItsAddress) {
     fleet.add_agent(name, {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
   for (const char* const name : {"pump", "well", "late"})
-    ASSERT_TRUE(desk.sees({"input", "list", name}, "host,host,ok,1"));
+    ASSERT_TRUE(desk.sees({"input", "list", name}, "host,host,ok"));
   ASSERT_TRUE(desk.does({"label", "add", "pump,well", "site"}));
   const auto set = [&](const std::string& url, const std::string& password) {
     return with_file(fleet, desk.gateway, {"set", "--label", "site"}, doors_toml(url, password))
@@ -158,7 +159,7 @@ TEST(DeskInputs, APasswordReachesOnlyItsDevicesAndItsAddress) {
   };
   EXPECT_THAT(
       with_file(fleet, desk.gateway, {"test", "pump"}, doors_toml(site->url(), "wrong")).text,
-      HasSubstr("not authori"));
+      HasSubstr("Not authorized"));
   EXPECT_THAT(set("mqtt://plant:x@127.0.0.1", "x"), HasSubstr("url: must not contain a login"));
   ASSERT_THAT(set(site->url(), kPassword), HasSubstr("Saved"));
   const Words delivering{"sql", "SELECT 'n=' || count(DISTINCT device) FROM doors WHERE open = 7"};

@@ -53,6 +53,8 @@ constexpr std::pair<std::string_view, std::string_view> kRouteParameters[] = {
     {"GET /v1/fields", "node"},
     {"GET /v1/holders", "epoch, track, entry"},
     {"GET /v1/inputs", "node"},
+    {"GET /v1/inputs/definitions", "scope"},
+    {"GET /v1/system", "node, log"},
     {"GET /v1/kv/*", "after"},
     {"GET /v1/nodes", "node"},
     {"GET /v1/outputs", "id"},
