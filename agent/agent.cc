@@ -179,7 +179,8 @@ Result<fleet::Settings> stored_settings(const std::string& file) {
   DUNLIN_ASSIGN(config::Document document, daemon::load_document(file));
   if (!document.root().table("manage").boolean("enabled", true)) return fleet::Settings();
   DUNLIN_ASSIGN(const std::string data_dir, daemon::data_dir_of(file));
-  return RemoteSettings::in_force(data_dir);
+  const fleet::Settings tested = inputs::settings_in_file(data_dir + inputs::kTestedFile);
+  return tested.empty() ? RemoteSettings::in_force(data_dir) : tested;
 }
 
 // The agent ignores and reports settings that it cannot read.

@@ -150,8 +150,9 @@ Result<bool> test_inputs(const daemon::NodeConfig& node, const daemon::TestOptio
 
 int attach_sensors(const daemon::AttachOptions& options, const daemon::Program::Print& print) {
   const Result<std::string> data_dir = daemon::data_dir_of(options.config);
-  return inputs::attach(
-      options, data_dir.ok() ? OwnInputs::stored_settings(*data_dir) : fleet::Settings(), print);
+  if (!data_dir.ok()) return inputs::attach(options, {}, print);
+  const fleet::Settings tested = inputs::settings_in_file(*data_dir + inputs::kTestedFile);
+  return inputs::attach(options, tested.empty() ? OwnInputs::stored_settings(*data_dir) : tested, print);
 }
 
 }  // namespace

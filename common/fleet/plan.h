@@ -33,7 +33,6 @@ struct Device {
   // The next three members are empty unless the gateway has heard the agent since its own start.
   std::string cell = {}, device_class = {}, version = {};
   bool managed = false;    // the agent accepts a desired state
-  bool outdated = false;   // it is managed, but lacks kQuestionsCapability
   bool up = false;         // the agent is connected to this gateway's broker
   bool sleeps = false;     // the agent disconnects between its sends, and keeps its schedule
   Duration silence_max{};  // how long it may be silent by its schedule
@@ -65,9 +64,10 @@ struct Device {
   std::size_t alert_bytes = 0;
   bool alerts_refused = false;  // the last new series has found no room
 
-  bool has_budget = false;  // it pays for its link by the byte
   Labels labels = {};
   std::string inputs = {};  // the inputs_capability() of its Hello; empty if unknown
+  bool outdated = false;    // it is managed, but lacks kQuestionsCapability
+  bool has_budget = false;  // it pays for its link by the byte
 
   // Returns the report of the device's present configuration, or null.
   const Report* configuration() const;

@@ -40,7 +40,7 @@ Result<ConfiguredInput> load_tested(const Tester::Test& test) {
 
 // A chip answers only after attach() has bound its driver, which the chip's first failure asks for.
 Result<TrialResult> try_chip(const Tester::Test& test, const std::stop_token& stop) {
-  const std::string path = test.data_dir + "/" + kTestedFile;
+  const std::string path = test.data_dir + kTestedFile;
   DUNLIN_TRY(security::write_private_file(path, fleet::settings_text(test.settings)));
   const Instant deadline = steady_now() + test.wait;
   Result<TrialResult> result = TrialResult();

@@ -165,10 +165,7 @@ int attach(const daemon::AttachOptions& options, const std::map<std::string, std
   }
   if (changed) return kReboot;
 
-  const Result<std::string> data_dir = daemon::data_dir_of(options.config);
-  const fleet::Settings tested =
-      data_dir.ok() ? settings_in_file(*data_dir + "/" + kTestedFile) : fleet::Settings();
-  const Result<Wiring> all = read_wiring(options.config, tested.empty() ? remote : tested);
+  const Result<Wiring> all = read_wiring(options.config, remote);
   if (!works("configuration", all)) return code;
   std::set<std::string> taken;
   for (const WiredChip& each : all->chips) works(each.type, attach_chip(each, *own, taken));

@@ -1,5 +1,6 @@
 #include "gateway/manage/input_endpoints.h"
 
+#include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
@@ -148,9 +149,9 @@ fleet::Device brief(const fleet::Device& device) {
           .cell = device.cell,
           .version = device.version,
           .managed = device.managed,
-          .outdated = device.outdated,
           .up = device.up,
           .sleeps = device.sleeps,
+          .outdated = device.outdated,
           .has_budget = device.has_budget};
 }
 
@@ -262,6 +263,7 @@ Result<http::Response> InputEndpoints::test(const http::Request& request) {
   }
   DUNLIN_ASSIGN(const fleet::Settings all, writer_.preview(node, posted.changes()));
   const fleet::Settings settings = inputs::with_input({}, posted.name, all);
+  telemetry::info("input_tested", {{"node", id}, {"input", posted.name}, {"by", request.user}});
   auto [response, reply] = deferred_response();
   const auto done = [reply = reply](const Result<std::string>& answer) {
     reply(answer.ok() ? test_json(*answer) : answer.error());

@@ -65,6 +65,12 @@ Changes rows_of_scope(Changes changes, const fleet::Settings& saved) {
   return changes;
 }
 
+// A device reports all its settings at once. The margin is for passwords.
+bool is_too_large(const fleet::Settings& before, const Changes& changes) {
+  const std::size_t after = fleet::settings_text(inputs::with_changes(before, changes)).size();
+  return after > fleet::kDataBytesMax - 2048 && after > fleet::settings_text(before).size();
+}
+
 Changes changes_between(const fleet::Settings& before, const fleet::Settings& after) {
   Changes changes(after.begin(), after.end());
   for (const auto& [key, value] : before) {
@@ -177,6 +183,8 @@ std::optional<Error> SettingsWriter::refusal_by(const Group& group, const Change
   std::optional<std::string> text;
   if (!own.ok()) {
     text = own.error().context;
+  } else if (is_too_large(group.known.settings, *own)) {
+    text = "its settings would take more than 30 KiB; put large inputs into its own files";
   } else if (!consent.force && (text = inputs::error_of_settings(group.known, *own))) {
     for (const std::string& each : inputs::added_errors(group.known, *own))
       errors.push_back(inputs::key_error(each));

@@ -36,6 +36,20 @@ TEST(PlanTest, TheNarrowestScopeWins) {
   EXPECT_EQ(plan.desired_for(pump, 0), (DesiredState{{{"k", "cell:north"}}, 7}));
 }
 
+TEST(PlanTest, ADefinitionReplacesWhatWiderScopesSayAboutItsInput) {
+  Plan plan;
+  Device pump = device_in_north();
+  plan.settings = {{"fleet", {"input.a.interval", "1s", 1}}, {"fleet", {"input.ab.type", "host", 1}},
+                   {"cell:north", {"input.a.stream", "s", 1}}, {"cell:north", {"input.a", "{}", 1}},
+                   {"device:pump", {"input.a.password", "p", 1}}};
+  const auto settings = [&] { return settings_text(plan.desired_for(pump, 0).settings); };
+  EXPECT_EQ(settings(), "input.a={}\ninput.a.password=p\ninput.a.stream=s\ninput.ab.type=host\n");
+  plan.settings.insert({"device:pump", {"input.a", "false", 2}});
+  EXPECT_EQ(settings(), "input.a=false\ninput.ab.type=host\n");
+  pump.outdated = true;
+  EXPECT_THAT(settings(), testing::Not(testing::ContainsRegex("input.a=|password")));
+}
+
 TEST(PlanTest, TheNameAndTheIdsOfADeviceAreOneScope) {
   Plan plan;
   Device pump = device_in_north();

@@ -35,6 +35,31 @@ std::string refusal_by(const KnownDevice& device, const std::string& lines) {
   return error_of_settings(device, {settings.begin(), settings.end()}).value_or("");
 }
 
+TEST(SettingsCheck, TheDevicesOwnPasswordDoesNotFollowTheAddress) {
+  for (const std::string login : {"password = 'hunter2'", "password_file = '/a'"}) {
+    const std::string own = "type = 'mqtt', topics = ['a'], username = 'u', " + login;
+    const KnownDevice device{
+        config::Document::parse("input = [{url = 'mqtts://a', " + own + "}]", "a", {})->root().outline()};
+    EXPECT_EQ(refusal_by(device, "input.mqtt.url=mqtts://a\n"), "");
+    for (const std::string url : {"mqtt://a", "mqtts://b", "mqtts://a:1"}) {
+      config::Tree definition = definitions_of(device).at(0).second;
+      definition.find("url")->text = url;
+      for (const std::string& setting :
+           {"input.mqtt.url=" + url, "input.mqtt=" + config::inline_toml(definition)})
+        EXPECT_THAT(refusal_by(device, setting + "\n"), testing::HasSubstr("another address")) << setting;
+    }
+  }
+}
+
+TEST(SettingsCheck, ADefinitionShowsSingleSettingsWithTheirTypesAndNoPreset) {
+  const KnownDevice device{.settings = fleet::settings_from(
+      "input.z.preset=zigbee2mqtt\ninput.z.url=mqtt://a\ninput.z.topics=a,b\ninput.z.retained=1\n"
+      "input.z.protocol=4\ninput.z.scale=0.5\n")};
+  EXPECT_EQ(config::inline_toml(definitions_of(device).at(0).second),
+            R"({preset = "zigbee2mqtt", protocol = 4, retained = true, scale = 0.5, )"
+            R"(topics = ["a", "b"], url = "mqtt://a"})");
+}
+
 TEST(SettingsCheck, APresetAddsAndNamesAnInput) {
   KnownDevice device;
   const std::string added = "input.plugs.preset=shelly\ninput.plugs.url=mqtt://a\n";
