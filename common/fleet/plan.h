@@ -66,6 +66,8 @@ struct Device {
 
   Labels labels = {};
   std::string inputs = {};  // the inputs_capability() of its Hello; empty if unknown
+  bool outdated = false;    // it is managed, but lacks kQuestionsCapability
+  bool has_budget = false;  // it pays for its link by the byte
 
   // Returns the report of the device's present configuration, or null.
   const Report* configuration() const;
@@ -148,6 +150,9 @@ struct Plan {
   // commands that have expired, and commands whose result the device has reported. A replaced
   // board keeps the settings that it has reported, and gets nothing else.
   DesiredState desired_for(const Device& device, UtcMicros now) const;
+  // Returns the settings of inputs that were saved for exactly this scope. A gateway takes those of
+  // "device:ID", and no others.
+  Settings inputs_of(const std::string& scope) const;
 };
 
 }  // namespace dunlin::fleet

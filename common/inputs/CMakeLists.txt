@@ -35,11 +35,11 @@ dunlin_library(inputs COLD
   SOURCES
     cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
     recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
-    delivered_inputs.cc machine.cc reading_text.cc
-    field_map.cc name_pattern.cc presets.cc unit_conversion.cc
-    attach.cc backlogs.cc chips.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
+    field_map.cc name_pattern.cc presets.cc unit_conversion.cc waiter.cc
+    answers.cc attach.cc backlogs.cc chips.cc delivered_inputs.cc logins.cc machine.cc reading_text.cc settings_check.cc
+    steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
-  PRIVATE_DEPS dunlin_modbus nlohmann_json::nlohmann_json)
+  PRIVATE_DEPS dunlin::update nlohmann_json::nlohmann_json)
 # The HTTP API uses this part without the drivers.
 dunlin_library(input_streams
   SOURCES repeated_hour.cc streams.cc

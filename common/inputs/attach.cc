@@ -8,6 +8,8 @@
 
 #include "common/base/child_program.h"
 #include "common/base/files.h"
+#include "common/fleet/desired_state.h"
+#include "common/fleet/update/files.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/sysfs.h"
 
@@ -133,6 +135,11 @@ Result<bool> switch_nodes(const std::string& path, const std::set<std::string>& 
 }
 
 }  // namespace
+
+std::map<std::string, std::string> settings_in_file(const std::string& path) {
+  const Result<Bytes> bytes = update::read_part(path, {.size_max = 1 << 20});
+  return bytes.ok() ? fleet::settings_from(as_text(*bytes)) : fleet::Settings();
+}
 
 int attach(const daemon::AttachOptions& options, const std::map<std::string, std::string>& remote,
            const daemon::Program::Print& print) {
