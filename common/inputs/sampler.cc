@@ -265,7 +265,9 @@ class Sampler::Runner final : public InputSink {
     return may_sleep() && !is_of_data(code) && code != Errc::config && code != Errc::untrusted &&
            code != Errc::exists && code != Errc::storage_full;
   }
-  bool fails() const { return has_trouble() && !is_excused(hangs() ? Errc::timeout : last_code_); }
+  bool fails() const {
+    return has_trouble() && !is_excused(present_error_.empty() ? Errc::timeout : last_code_);
+  }
   bool sleeps() const {
     return may_sleep() && !fails() && !ended_ && (has_trouble() || quiet_for() > kAsleepAfter);
   }
@@ -683,7 +685,7 @@ fleet::InputState Sampler::Runner::state() {
   } else if (sleeps()) {
     state.state = "sleeping";
   }
-  if (hangs()) {
+  if (hangs() && present_error_.empty()) {
     state.error = "the sensor does not answer";
     state.error_age = present - since_;
   } else if (!late.empty() && present_error_.empty()) {

@@ -148,7 +148,8 @@ Result<std::unique_ptr<Controller>> Controller::start(node::NodeView& node,
                                                       node::ControlChannel& channel,
                                                       SharedTables& tables,
                                                       const daemon::NodeConfig& config,
-                                                      OnOwnInputs on_own_inputs) {
+                                                      OnOwnInputs on_own_inputs,
+                                                      std::function<bool()> has_own_inputs) {
   std::unique_ptr<Controller> self(new Controller(node, channel, tables, config));
   const std::string& data_dir = config.database.data_dir;
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
@@ -157,6 +158,7 @@ Result<std::unique_ptr<Controller>> Controller::start(node::NodeView& node,
   if (membership) self->certificate_ = membership->certificate.der();
   self->view_.manages = !membership || membership->certificate.member()->may_manage();
   self->on_own_inputs_ = std::move(on_own_inputs);
+  self->has_own_inputs_ = std::move(has_own_inputs);
   self->thread_ = std::jthread(std::bind_front(&Controller::run, self.get()));
   return self;
 }
@@ -289,7 +291,9 @@ void Controller::read_nodes(const Moment& now) {
   tables_behind_ = table_wait_.lasts(report);
   view_.gateways.clear();
   for (const replication::NodeStatus& status : report.nodes) {
-    if (status.role == Role::gateway && status.is_device() && !status.revoked)
+    // A `missing` rule must see this gateway even before the first reading of its inputs.
+    const bool measures = status.is_device() || (status.node == report.self && has_own_inputs_());
+    if (status.role == Role::gateway && measures && !status.revoked)
       describe(status, view_.gateways[status.node]);
     if (status.role == Role::agent && !status.authority && !status.revoked) {
       fleet::Device& device = view_.devices[status.node];

@@ -22,8 +22,8 @@ struct FleetView {
   series::Replacements replacements;
   std::shared_ptr<const series::Corrections> corrections =
       std::make_shared<const series::Corrections>();
-  std::map<NodeId, fleet::Device> devices;   // all agents that are not revoked
-  std::map<NodeId, fleet::Device> gateways;  // those with readings of their own, for rules
+  std::map<NodeId, fleet::Device> devices;             // all agents that are not revoked
+  std::map<NodeId, fleet::Device> gateways;            // those with readings or inputs, for rules
   std::map<std::string, fleet::RolloutStep> rollouts;  // by id
   std::map<NodeId, std::string> unsent;                // why a desired state cannot be published
 
@@ -61,7 +61,8 @@ class Controller {
                                                    node::ControlChannel& channel,
                                                    SharedTables& tables,
                                                    const daemon::NodeConfig& config,
-                                                   OnOwnInputs on_own_inputs);
+                                                   OnOwnInputs on_own_inputs,
+                                                   std::function<bool()> has_own_inputs);
 
   // Takes the node's events, to learn of changed tables and of peers. Any thread may call it.
   void on_event(const Event& event);
@@ -102,6 +103,7 @@ class Controller {
   std::unique_ptr<Signer> signer_;
   Bytes certificate_;
   OnOwnInputs on_own_inputs_;
+  std::function<bool()> has_own_inputs_;
 
   std::mutex view_mutex_;  // guards the members up to `mutex_`
   FleetView view_;

@@ -112,7 +112,8 @@ Feature manage_feature(config::Table&) {
     OwnInputs& own = *context.find<OwnInputs>();
     DUNLIN_ASSIGN(auto started,
                   Controller::start(context.node(), context.control_channel(), *context.tables(),
-                                    context.config(), std::bind_front(&OwnInputs::desire, &own)));
+                                    context.config(), std::bind_front(&OwnInputs::desire, &own),
+                                    [inputs = context.inputs] { return !inputs().empty(); }));
     Controller& controller = context.keep(std::move(started));
     context.on_event(std::bind_front(&Controller::on_event, &controller));
     add_device_endpoints(context, controller);

@@ -280,5 +280,18 @@ TEST(OneProcess, AFleetWithCertificatesCertifiesItsKey) {
   expect_one_fleet(home, second, agent);
 }
 
+TEST(OneProcess, MissesTheStreamOfAnInputThatHasNeverDelivered) {
+  const test::TempDir folder;
+  Member gateway(folder, lone_gateway(folder,
+                                      "[[input]]\ntype = 'serial'\nport = '/no/port'\n"
+                                      "stream = 'meter'\n"));
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_EQ(gateway.dunlin({"rule", "add", "gone", "meter missing for 1s"}).code, 0);
+  EXPECT_TRUE(eventually([&] {
+    return gateway.dunlin({"rule", "list", "-o", "csv"}).text.find("firing,1,home") !=
+           std::string::npos;
+  })) << gateway.dunlin({"rule", "list"}).text;
+}
+
 }  // namespace
 }  // namespace dunlin

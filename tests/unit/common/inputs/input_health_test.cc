@@ -140,6 +140,15 @@ TEST_F(InputHealth, AnInverterMaySleepForANightButNoLonger) {
   EXPECT_EQ(state().state, "failing") << "sleep does not excuse bad data";
 }
 
+TEST_F(InputHealth, ARefusedLoginIsShownAndIsNoSleep) {
+  restart("inverter", 16h);
+  sink_.load()->report("mqtt", {Errc::untrusted, "not authorized"});
+  sink_.load()->waiting(5s);
+  clock_.advance(6s);
+  EXPECT_EQ(state().state, "failing");
+  EXPECT_EQ(state().error, "not authorized");
+}
+
 TEST_F(InputHealth, ARetryKeepsTheProblemUntilAReadingComes) {
   broken_ = true;
   restart("meter");
