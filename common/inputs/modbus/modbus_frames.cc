@@ -70,6 +70,10 @@ Bytes ModbusFrames::request(const ModbusRequest& request, Time now) {
   return frame;
 }
 
+bool ModbusFrames::misses_since(Time time) const {
+  return std::ranges::any_of(open_, [&](const Open& open) { return open.sent < time; });
+}
+
 void ModbusFrames::forget_before(Time time) {
   std::erase_if(open_, [&](const Open& open) { return open.sent < time; });
 }
@@ -116,6 +120,10 @@ void ModbusFrames::take_rtu(Heard& heard) {
         return fits(open) && (open.address != latest.address || open.count != latest.count);
       });
       if (!heard.ambiguous) heard.answer = latest.decode(pdu);
+      // After a lost request, the list stays one too long. That entry must age, or it never ends.
+      for (auto later = first + 1; later != open_.end(); ++later) {
+        if (of_slave(*later)) std::swap(first->sent, later->sent);
+      }
     }
     open_.erase(std::remove_if(open_.begin(), first + 1, of_slave), first + 1);
     rest = rest.subspan(size);

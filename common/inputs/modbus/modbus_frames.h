@@ -43,16 +43,16 @@ class ModbusFrames {
   // Drops an incomplete frame. Call it for a new connection.
   void restart() { bytes_.clear(); }
 
-  // Returns whether a request may still get an answer.
-  bool expects_answers() const { return !open_.empty(); }
-  // Gives up on the requests that were sent before `time`.
+  // Returns whether an answer has been missing since before `time`.
+  bool misses_since(Time time) const;
+  // Gives up on these answers.
   void forget_before(Time time);
 
  private:
   struct Open {
     std::uint8_t slave, function;
     int address, count;
-    Time sent;
+    Time sent;  // of this request, or of an earlier one whose answer may be the missing one
 
     std::size_t data_bytes() const;
     // `pdu` begins with the function, and has at least two bytes.

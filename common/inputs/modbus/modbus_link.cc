@@ -17,8 +17,9 @@ namespace {
 
 constexpr Duration kDeafAfterConnect = std::chrono::seconds(2);
 constexpr Backoff kLearnedPause{std::chrono::milliseconds(250), std::chrono::seconds(1)};
-// A lost frame looks like a pause that was too short, so the pause halves after this many answers.
-constexpr int kAnswersPerPause = 100;
+// A lost frame looks like a pause that was too short. So the pause grows only after two ignored
+// requests within a few answers, and halves after many answers without one.
+constexpr int kFewAnswers = 2, kManyAnswers = 50;
 // We expect no answer later than this after its time-out.
 constexpr Duration kLatenessMax = std::chrono::seconds(15);
 // A converter may have lost a connection that has been silent for this long.
@@ -69,8 +70,6 @@ Result<ModbusLink::Outcome> ModbusLink::ask(const Options& options, const Modbus
       if (heard.answer) return Outcome(*std::move(heard.answer));
       continue;
     }
-    missed_ = Clock::now();
-    frames_.forget_before(sent_ - kLatenessMax);
     if (fd_.get() < 0) {  // many devices close idle connections
       if (std::exchange(reconnected, true)) break;
       continue;
@@ -91,10 +90,11 @@ Result<ModbusLink::Outcome> ModbusLink::ask(const Options& options, const Modbus
 Result<void> ModbusLink::prepare(const Call& call, Clock::time_point not_before) {
   const Options& options = call.options;
   if (settings_ != options.serial) fd_.reset();
-  if (frames_.expects_answers() && Clock::now() > missed_ + kLatenessMax) {
+  const Clock::time_point long_ago = Clock::now() - options.timeout - kLatenessMax;
+  if (frames_.misses_since(long_ago)) {
     // An answer to a repeated request may still be on its way.
     listen_until(call, std::max(sent_, heard_) + options.timeout);
-    frames_.forget_before(Clock::time_point::max());
+    frames_.forget_before(long_ago);
   }
   listen_until(call, Clock::now());
   if (fd_.get() < 0) DUNLIN_TRY(open(call));
@@ -161,8 +161,9 @@ ModbusFrames::Heard ModbusLink::exchange(const Call& call, const ModbusRequest& 
 }
 
 void ModbusLink::learn_pause(bool was_too_short) {
-  if (!was_too_short && ++answers_ < kAnswersPerPause) return;
-  pause_ = was_too_short ? kLearnedPause.after(pause_) : pause_ / 2;
+  if (!was_too_short && ++answers_ < kManyAnswers) return;
+  if (!was_too_short) pause_ /= 2;
+  if (was_too_short && answers_ <= kFewAnswers) pause_ = kLearnedPause.after(pause_);
   answers_ = 0;
 }
 

@@ -56,9 +56,9 @@ class ModbusLink {
   ModbusFrames frames_;
   FileDescriptor fd_;
   SerialPort settings_;  // of `fd_`, on a serial port
-  Clock::time_point opened_, sent_, heard_, missed_;
+  Clock::time_point opened_, sent_, heard_;
   Duration pause_{};     // the pause that the device seems to need after an answer
-  int answers_ = 0;      // since `pause_` has changed
+  int answers_ = 0;      // since an ignored request, or since `pause_` has halved
   Bytes since_request_;  // the first bytes after the latest request
 };
 

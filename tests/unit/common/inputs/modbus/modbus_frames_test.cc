@@ -42,6 +42,20 @@ TEST(ModbusFrames, TcpSkipsTheAnswerToAnEarlierTransaction) {
   EXPECT_TRUE(frames.receive(as_bytes("HTTP/1.1 400")).broken);
 }
 
+TEST(ModbusFrames, RtuForgetsALostRequestWhileThePollsGoOn) {
+  const auto at = [](int seconds) { return ModbusFrames::Time(std::chrono::seconds(seconds)); };
+  const Bytes answer = *from_hex("110306ae415652434049ad");
+  ModbusFrames frames(true);
+  frames.request(holding(0, 3, 17), at(0));
+  for (int second = 1; second < 20; ++second) {
+    frames.request(holding(second, 3, 17), at(second));
+    EXPECT_TRUE(frames.receive(answer).ambiguous);
+  }
+  frames.forget_before(at(1));
+  frames.request(holding(20, 3, 17), at(20));
+  EXPECT_TRUE(frames.receive(answer).answer);
+}
+
 // Each register holds its address. The slave loses some requests, and answers others at any time.
 TEST(ModbusFrames, RtuNeverTakesALateAnswerForOtherRegisters) {
   std::mt19937 random(82);
