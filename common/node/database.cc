@@ -329,6 +329,26 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   if (node.replica.interest.any()) node.disk.retain_bytes = bound / 2;
 }
 
+// Completes the options from a folder that `dunlin join` has written. The fleet accepts only the
+// names of the certificate, but the caller may choose another way to the broker.
+void adopt_membership(DatabaseOptions& options) {
+  const auto loaded = security::load_membership(options.data_dir);
+  if (!loaded.ok() || !*loaded) return;  // join_fleet() reports the error
+  const std::optional<security::Membership>& membership = *loaded;
+  const security::Member& member = *membership->certificate.member();
+  options.name = member.name;
+  options.fleet = member.fleet;
+  options.cells = security::cells_of(member.cell);
+  if (options.role != Role::gateway) options.cells.resize(1);
+  if (options.broker_url.empty()) options.broker_url = membership->addresses.broker;
+  if (!options.broker_url.starts_with("mqtts://")) return;
+  TransportOptions& transport = options.transport;
+  if (transport.ca_file.empty()) transport.ca_file = security::authority_file(options.data_dir);
+  if (!transport.cert_file.empty()) return;
+  transport.cert_file = security::certificate_file(options.data_dir);
+  transport.key_file = security::key_file(options.data_dir);
+}
+
 // Loads the certificates from the data directory, if the node's fleet uses certificates.
 Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
                         const security::Board& board, Verifier& verifier,
@@ -420,6 +440,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   options.on_progress();
   DUNLIN_TRY(storage::check_data_format(options.data_dir));
   DUNLIN_TRY(make_data_dir(options.data_dir));
+  adopt_membership(options);
   const bool gateway = options.role == Role::gateway;
   auto impl = std::make_unique<Impl>();
   security::Board board;

@@ -57,7 +57,7 @@ struct DatabaseOptions {
   bool tables = false;  // for agents: also keep the changes of the replicated tables
   Role role = Role::agent;
   std::string data_dir{};    // folder for node.key (0600), log.db and lock; created if absent
-  std::string broker_url{};  // "" = no replication
+  std::string broker_url{};  // "" = the broker of a joined folder, or else no replication
   // Settings for the broker connection. open() sets the fields `url`, `client_id`, `seed` and
   // `keep_alive` itself.
   TransportOptions transport{};
@@ -104,6 +104,9 @@ class Database {
   // Opens or creates the database. Renames a damaged database and salvages every segment that still
   // verifies (see LogStore). Errors: io, exists (another process has the database open),
   // unsupported (a newer version wrote it), invalid_argument.
+  //
+  // A folder that `dunlin join` has written needs only `data_dir`. Its certificate sets `name`,
+  // `fleet` and `cells`. An empty `broker_url` and empty files of `transport` come from the folder.
   static Result<std::unique_ptr<Database>> open(DatabaseOptions options);
   ~Database();
 
