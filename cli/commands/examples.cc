@@ -25,6 +25,7 @@ dunlin reading export air --from 2026-11-01 --to 2026-12-01 --device pond --form
 dunlin reading export air --from 2026-11-22 --to 2026-11-23 --wait-complete=2h > air.csv
 dunlin reading export air --format line --compression gzip > air.lp.gz
 dunlin reading import readings.csv --stream air --timezone Europe/Berlin
+dunlin reading import logs/*.csv --stream roof
 dunlin reading import influx-export.lp.gz
 dunlin reading import bucket.csv --database home
 dunlin table import sensors sensors.csv

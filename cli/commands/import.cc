@@ -572,6 +572,7 @@ void print_report(const std::string& file, const LineReport& report, bool dry_ru
 
 // The options beside those of CSV.
 struct LineArguments {
+  std::vector<std::string> files;
   std::string precision, default_policy;
   bool again = false, force = false;
 };
@@ -619,8 +620,9 @@ std::string fingerprint_of(const NodeArguments& args, const ImportOptions& optio
          std::string(start.substr(0, InputFile::kRecordBytesMax));
 }
 
+// Sets `fingerprint` if it is empty, so that the files of one command are one import.
 Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
-                        const LineArguments& given) {
+                        const LineArguments& given, std::string& fingerprint) {
   if (args.file == "-" && ::isatty(STDIN_FILENO) != 0)
     return {Errc::invalid_argument, "send the data through a pipe, or name a file"};
   if (!options.database.empty() && !formats::check_field_name(options.database).ok())
@@ -638,7 +640,11 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
     return {Errc::invalid_argument, args.file +
                                         " names its streams, tags and times itself; leave out the "
                                         "options for CSV"};
-  ImportTarget target(fingerprint_of(args, options, given, start), given.force);
+  if (fingerprint.empty()) {
+    fingerprint = fingerprint_of(args, options, given, start);
+    for (std::size_t i = 1; i < given.files.size(); ++i) fingerprint += given.files[i];
+  }
+  ImportTarget target(fingerprint, given.force);
   const Result<void> done = format == FileFormat::csv
                                 ? import_csv(args, *file, options, target)
                                 : import_line_file(args, *file, format, options, given, target);
@@ -654,6 +660,32 @@ Result<int> import_file(const NodeArguments& args, const ImportOptions& options,
   return {Errc::storage_full, done.error().context +
                                   ". Import again when there is room, or when gateways have the "
                                   "agent's readings: it continues there"};
+}
+
+// Goes on after a file that is invalid, but not after a failure of the node.
+Result<int> import_files(NodeArguments args, ImportOptions options, const LineArguments& given) {
+  std::string fingerprint;
+  std::size_t failed = 0;
+  std::optional<bool> agreed;
+  options.on_answer = [&](bool yes) { agreed = yes; };
+  options.further_files = given.files.size();
+  for (const std::string& file : given.files) {
+    args.file = file;
+    --options.further_files;
+    const Result<int> done = import_file(args, options, given, fingerprint);
+    if (given.files.size() == 1 || agreed == false) return done;
+    options.yes = options.yes || agreed == true;
+    if (done.ok()) continue;
+    constexpr Errc kOfOneFile[] = {Errc::malformed, Errc::truncated, Errc::invalid_argument,
+                                   Errc::not_found, Errc::config,    Errc::io};
+    if (std::ranges::count(kOfOneFile, done.error().code) == 0) return done;
+    std::fflush(stdout);
+    std::fprintf(stderr, "%s\n", query::printable(file + ": " + done.error().context).c_str());
+    ++failed;
+  }
+  if (failed == 0) return kOk;
+  return {Errc::malformed, std::to_string(failed) + " of " + count_of(given.files.size(), "file") +
+                               " could not be imported completely"};
 }
 
 constexpr std::pair<const char*, const char*> kReadingOptions[] = {
@@ -674,14 +706,15 @@ void add_import_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ImportOptions>();
   const auto lines = std::make_shared<LineArguments>();
   const auto run = [options, lines](const NodeArguments& args) {
-    return import_file(args, *options, *lines);
+    return import_files(args, *options, *lines);
   };
   NodeCommand command(noun(app, "reading"), chosen, "import",
-                      "Import readings from a file. It reads CSV, line "
+                      "Import readings from files. It reads CSV, line "
                       "protocol, and the exports of InfluxDB and of Dunlin, also with gzip or "
                       "zstd. The same import again resumes, and doubles nothing",
                       run, Needs::nothing);
-  command.with("file", &NodeArguments::file, "File to import, or - for standard input");
+  command.app->add_option("file", lines->files, "Files to import, or - for standard input")
+      ->required();
   for (const auto& [name, help] : kReadingOptions) {
     std::string key = name + 2;
     std::ranges::replace(key, '-', '_');

@@ -226,11 +226,12 @@ bool has_tabs(const std::string& path) {
 }
 
 // Asks the user to confirm the import.
-Result<bool> agrees() {
+Result<bool> agrees(std::size_t further_files) {
   if (::isatty(STDIN_FILENO) == 0)
     return Error{Errc::invalid_argument,
                  "nothing was stored: cannot ask for confirmation without a terminal; use --yes"};
-  std::printf("Store these readings? [y/N] ");
+  const std::string more = ", and those of " + count_of(further_files, "further file");
+  std::printf("Store these readings%s? [y/N] ", further_files > 0 ? more.c_str() : "");
   std::fflush(stdout);
   char answer[8] = "";
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
@@ -299,7 +300,9 @@ Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   if (!wanted.columns.empty()) std::puts("The import takes only the columns that --column names.");
   if (wanted.dry_run || understood.readings == 0) return nothing;
   if (!wanted.yes) {
-    DUNLIN_ASSIGN(const bool agreed, agrees());
+    const Result<bool> answer = agrees(wanted.further_files);
+    if (wanted.on_answer) wanted.on_answer(answer.ok() && *answer);
+    DUNLIN_ASSIGN(const bool agreed, answer);
     if (!agreed) return nothing;
   }
   std::vector<std::int64_t> times;

@@ -18,6 +18,8 @@ struct ImportOptions {
   std::vector<std::string> tags = {};            // COLUMN, or KEY=VALUE for a fixed tag
   std::string database = {};                     // if not empty, the readings become its points
   std::string name = {};                         // of the file for the user; default: `file`
+  std::size_t further_files = 0;                 // the confirmation covers them, too
+  std::function<void(bool yes)> on_answer = {};  // learns the answer to the confirmation
   // Runs before each batch is stored, and with the fraction 1 before the counts are printed.
   std::function<void(double fraction, std::uint64_t readings)> on_progress = {};
   // Returns how many readings the node has left out without knowing whether it has them.

@@ -26,8 +26,8 @@ constexpr std::string_view kTimes[] = {"timestamp", "datetime",    "date time", 
 // Returns the index of the first column whose name contains a word such as "time" or "date".
 // Returns columns.size() if there is none.
 std::size_t column_like_time(const std::vector<std::string>& columns) {
-  constexpr std::string_view kWords[] = {"time",  "date",         "zeit",
-                                         "datum", "last_changed", "created_at"};
+  constexpr std::string_view kWords[] = {"time",         "date",       "zeit", "datum",
+                                         "last_changed", "created_at", "yyyy"};
   for (std::size_t i = 0; i < columns.size(); ++i) {
     const std::string name = lower(columns[i]);
     if (std::any_of(std::begin(kWords), std::end(kWords),
@@ -69,11 +69,14 @@ std::size_t count_fitting(const std::string& format, const std::vector<std::stri
                     [&](const std::string& time) { return reader.parse(time).ok(); }));
 }
 
-// Returns the time format that parses most of `times`.
-Result<std::string> format_of(const std::vector<std::string>& times) {
+// Returns the time format that parses most of `times`. Some loggers name the column after its
+// format, such as "dd/MM/yyyy HH:mm", which settles whether the day or the month comes first.
+Result<std::string> format_of(const std::vector<std::string>& times, const std::string& column) {
   std::vector<std::string> best;
   std::size_t most = times.size() / 2;
   for (std::string& format : formats()) {
+    if (format.starts_with("%m") && lower(column).starts_with("dd")) continue;
+    if (format.starts_with("%d") && lower(column).starts_with("mm")) continue;
     const std::size_t count = count_fitting(format, times);
     if (count > most) best.clear();
     if (count >= std::max<std::size_t>(most, 1)) best.push_back(std::move(format));
@@ -150,7 +153,8 @@ Result<TimeColumn> find_column(const std::string& path, const std::string& forma
                  "cannot find the column with the time in " + path + "; name it with --time"};
   }
   if (times.empty()) return Error{Errc::truncated, path + " has no row with a time"};
-  DUNLIN_ASSIGN(out.format, format.empty() ? format_of(times) : Result<std::string>(format));
+  DUNLIN_ASSIGN(out.format,
+                format.empty() ? format_of(times, out.time) : Result<std::string>(format));
   DUNLIN_ASSIGN(const formats::TimeFormat utc, formats::TimeFormat::from(out.format));
   DUNLIN_ASSIGN(const formats::TimeFormat local,
                 formats::TimeFormat::from(out.format, TimeZone::from("+01:00").value()));

@@ -8,6 +8,23 @@ using testing::ContainsRegex;
 using testing::HasSubstr;
 using testing::Not;
 
+TEST(ImportCommand, TakesManyFilesAndGoesOnAfterABadOne) {
+  DUNLIN_START_MOSQUITTO(broker);
+  const test::TempDir folder;
+  test::Member home(folder, {.name = "home", .gateway = true, .broker_url = broker->url()});
+  DUNLIN_ASSERT_OK(home.start());
+  const std::string head = "sep=;\ndd/MM/yyyy HH:mm:ss;PacTot\n";
+  folder.write("1.csv", head + "01/04/2026 09:00:00;800,5\n");
+  folder.write("2.csv", "no times\n");
+  folder.write("3.csv", head + "03/04/2026 09:00:00;900,5\n");
+  const std::string import = "dunlin reading import ?.csv --stream roof --config home.toml";
+  EXPECT_THAT(run_shell(folder, import), HasSubstr("use --yes"));
+  EXPECT_THAT(run_shell(folder, import + " --yes"),
+              testing::AllOf(HasSubstr("2.csv: "), HasSubstr("1 of 3 files")));
+  EXPECT_EQ(home.sql_integer("SELECT count(*) FROM roof WHERE time_text(time) LIKE '2026-04-0%'"),
+            2);
+}
+
 TEST(ImportCommand, ReadsEverythingThatExportWrites) {
   DUNLIN_START_MOSQUITTO(broker);
   const test::TempDir folder;
