@@ -1,12 +1,15 @@
 #include "common/inputs/file/file.h"
 
 #include <fcntl.h>
+#include <glob.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
+#include <map>
+#include <tuple>
 
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
@@ -102,11 +105,14 @@ std::string unused_time_column(const Reading& row) {
   return "";
 }
 
-// One run of the input.
+// One run of the input, or its visit to one file of a pattern.
 class Replay {
  public:
-  Replay(const FileOptions& options, InputSink& sink, std::stop_token stop)
+  // With `leaves`, it reads only one file, and follows it until that function returns true.
+  Replay(const FileOptions& options, InputSink& sink, std::stop_token stop,
+         std::function<bool()> leaves = {})
       : options_(options),
+        leaves_(std::move(leaves)),
         sink_(sink),
         stop_(std::move(stop)),
         start_(sink.now()),
@@ -115,8 +121,11 @@ class Replay {
                  : options.follow    ? SelfDefiningStreams::Times::live
                                      : SelfDefiningStreams::Times::recorded),
         parser_(options.format.data.make_parser()),
-        rotated_(options.follow),
-        lost_track_(options.follow) {}
+        rotated_(options.follow && !leaves_),
+        lost_track_(rotated_) {}
+
+  // Returns whether run() has left out a last row without a line end.
+  bool ended_within_a_row() const { return begins_cut_; }
 
   Result<void> run() {
     while (!stop_.stop_requested()) {
@@ -130,7 +139,7 @@ class Replay {
         report_loss("the last row had no line end when the file was replaced, so it is left out");
       DUNLIN_ASSIGN(const bool known, read_file(options_.file, Pass::resume));
       if (!known) DUNLIN_TRY(read_file(options_.file, Pass::afresh));
-      if (options_.follow) continue;
+      if (options_.follow && !leaves_) continue;
       if (!options_.repeat) break;
       if (rows_ == before && !stop_.stop_requested()) {
         return {Errc::malformed, options_.file + ": no row could be read"};
@@ -199,7 +208,7 @@ class Replay {
         continue;
       }
       if (skip_to_) lines.release(on_line);  // an earlier run may have read past a stray quote
-      if (!follows || skip_to_) break;
+      if (!follows || skip_to_ || (leaves_ && leaves_())) break;
       lines.release_overdue(steady_now(), kFileQuoteTimeout, on_line);
       DUNLIN_TRY(streams_.flush(sink_));
       streams_.set_repeated(false);
@@ -452,6 +461,7 @@ class Replay {
   }
 
   const FileOptions& options_;
+  const std::function<bool()> leaves_;
   InputSink& sink_;
   const std::stop_token stop_;
   const Stamp start_;
@@ -487,11 +497,104 @@ class Replay {
   Clock::time_point begin_{};
 };
 
+bool is_file_pattern(const std::string& path) {
+  return path.find_first_of("*?") != path.npos && ::access(path.c_str(), F_OK) != 0;
+}
+
+// One run of an input whose `file` is a pattern. It reads the files that have changed, the oldest
+// first, and follows the last one until another one changes. The log knows the position in each.
+class PatternReplay {
+ public:
+  PatternReplay(const FileOptions& options, InputSink& sink, std::stop_token stop)
+      : options_(options), sink_(sink), stop_(std::move(stop)) {}
+
+  Result<void> run() {
+    do {
+      const std::vector<Match> files = changed_files();
+      if (files.empty() && read_.empty()) {
+        if (!options_.follow) return {Errc::not_found, options_.file + ": no file matches"};
+        if (!std::exchange(hinted_, true)) sink_.hint("No file matches " + options_.file + ".");
+      }
+      for (const Match& file : files) {
+        if (!stop_.stop_requested()) DUNLIN_TRY(visit(file, &file == &files.back()));
+      }
+      sink_.waiting(std::nullopt);  // ends the backlog
+    } while (options_.follow && wait_for(stop_, scan_pause()));
+    return {};
+  }
+
+ private:
+  // The times of the last write and the last change, in nanoseconds, and the size.
+  using Version = std::tuple<std::int64_t, std::int64_t, std::int64_t>;
+  using Match = std::pair<Version, std::string>;
+
+  // A folder with the files of many years takes a while to scan.
+  Duration scan_pause() const {
+    return std::max<Duration>(kFilePollEvery, std::ssize(read_) * std::chrono::milliseconds(10));
+  }
+
+  std::vector<Match> changed_files() {
+    const auto nanos = [](const timespec& time) {
+      return std::int64_t{time.tv_sec} * 1'000'000'000 + time.tv_nsec;
+    };
+    glob_t found{};
+    ::glob(options_.file.c_str(), GLOB_NOSORT, nullptr, &found);
+    std::vector<Match> changed;
+    std::map<std::string, Version> present;
+    for (const char* const path : std::span(found.gl_pathv, found.gl_pathc)) {
+      struct stat file {};
+      if (::stat(path, &file) != 0 || !S_ISREG(file.st_mode)) continue;
+      const Version version{nanos(file.st_mtim), nanos(file.st_ctim), file.st_size};
+      if ((present[path] = read_[path]) != version) changed.emplace_back(version, path);
+    }
+    ::globfree(&found);
+    read_ = std::move(present);
+    std::ranges::sort(changed);
+    return changed;
+  }
+
+  // A file that cannot be read must not keep the input from the others.
+  Result<void> visit(const Match& match, bool is_newest) {
+    FileOptions one = options_;
+    one.file = match.second;
+    Clock::time_point scanned = Clock::now();
+    Replay replay(one, sink_, stop_, [&] {
+      if (!is_newest) return true;
+      if (Clock::now() < scanned + scan_pause()) return false;
+      scanned = Clock::now();
+      return std::ranges::any_of(changed_files(),
+                                 [&](const Match& other) { return other.second != one.file; });
+    });
+    const bool readable = ::access(one.file.c_str(), R_OK) == 0;
+    const Result<void> done = readable ? replay.run() : os_error(one.file);
+    if (!done.ok()) {
+      const Errc code = done.error().code;
+      if (readable && code != Errc::config && code != Errc::malformed && code != Errc::truncated)
+        return done;
+      sink_.report(options_.file, done.error());
+    }
+    if (replay.ended_within_a_row() && !stop_.stop_requested()) {
+      if (was_just_written(one.file)) return {};  // the rest may come, so visit it again
+      sink_.report(one.file, {Errc::malformed, "the last row has no line end, so it is left out"});
+    }
+    read_[one.file] = match.first;
+    return {};
+  }
+
+  const FileOptions& options_;
+  InputSink& sink_;
+  const std::stop_token stop_;
+  std::map<std::string, Version> read_;  // of each file, from before the input has read it
+  bool hinted_ = false;
+};
+
 class FileInput final : public Input {
  public:
   explicit FileInput(FileOptions options) : options_(std::move(options)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
+    if (is_file_pattern(options_.file))
+      return unless_closed(PatternReplay(options_, sink, std::move(stop)).run());
     return unless_closed(Replay(options_, sink, std::move(stop)).run());
   }
 
@@ -518,6 +621,8 @@ Result<std::unique_ptr<Input>> make_file_input(config::Table& table, const std::
   if (options.follow && options.is_played()) {
     table.add_error("follow", "cannot be combined with repeat or shift_to_now");
   }
+  if (options.is_played() && is_file_pattern(options.file))
+    table.add_error("file", "a pattern cannot be combined with repeat or shift_to_now");
   for (const std::string& setting : options.format.data.time_settings)
     options.meaning = mixed(options.meaning, setting);
   options.interval = interval_key(table, std::chrono::seconds(1));

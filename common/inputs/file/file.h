@@ -6,7 +6,7 @@ namespace dunlin::inputs {
 
 // type = "file": reads a file, with constant memory. After a restart it continues after the last
 // line in the log, even if the file was renamed. If the file was rewritten, it stores the readings
-// whose time and values are not in the log yet.
+// whose time and values are not in the log yet. A name with * or ? is a pattern for many files.
 //
 // A malformed line is reported as "file:line" and skipped. A malformed value is reported and
 // becomes missing. run() returns an error when the file or a column of CSV is missing.

@@ -55,6 +55,42 @@ TEST_F(CsvInputTest, MapsColumnsToTypedFields) {
             (Field{"temperature", FieldType::decimal, "Cel", 2}));
 }
 
+TEST_F(CsvInputTest, APatternStoresEachRowOfEachFileOnce) {
+  const auto write = [&](int day, const std::string& text) {
+    std::ofstream(dir_.file("day" + std::to_string(day) + ".csv"), std::ios::app) << text;
+  };
+  const auto row = [](int n) {
+    return std::to_string(1'799'999'000 + n) + "," + std::to_string(n) + "\n";
+  };
+  const auto input = [&](const std::string& keys) {
+    return test::make_input("type = 'csv'\ntime = 't'\nfile = '" + dir_.file("day*.csv") + "'\n" +
+                            keys)
+        .input;
+  };
+  const auto has = [&](std::size_t rows) {
+    return test::eventually([&] { return sink_.rows() >= rows; });
+  };
+  EXPECT_THAT(input("")->run(sink_, {}).error().context, HasSubstr("no file matches"));
+  write(1, "t,n\n" + row(1));
+  {
+    test::InputRun run(sink_, input("follow = true"));
+    ASSERT_TRUE(has(1));
+    write(1, row(2) + "1799999003,3");  // the last row is not complete
+    write(2, "t,n\n" + row(4));
+    ASSERT_TRUE(has(3));
+    write(1, "3\n");
+    ASSERT_TRUE(has(4));
+  }
+  EXPECT_THAT(sink_.reports(), IsEmpty());
+  write(2, row(5));
+  write(3, "other,columns\n1,2\n");
+  write(4, "t,n\n" + row(6));
+  ASSERT_TRUE(input("")->run(sink_, {}).ok());
+  EXPECT_THAT(lines(), testing::UnorderedElementsAre("n=1", "n=2", "n=33", "n=4", "n=5", "n=6"));
+  ASSERT_THAT(sink_.reports(), SizeIs(1));
+  EXPECT_THAT(sink_.reports()[0].error.context, HasSubstr("day3.csv"));
+}
+
 TEST_F(CsvInputTest, InfersTheTypeOfEachValue) {
   ASSERT_TRUE(
       replay(
