@@ -1,9 +1,9 @@
 dunlin_library(formats COLD
   SOURCES
     csv_layout.cc csv_reader.cc field_spec.cc form.cc json_lines.cc json_reader.cc line_protocol.cc lines.cc
-    number.cc parser.cc senml.cc text.cc time_format.cc
+    number.cc p1_telegram.cc parser.cc regex_format.cc senml.cc text.cc time_format.cc
   DEPS dunlin::config
-  PRIVATE_DEPS nlohmann_json::nlohmann_json)
+  PRIVATE_DEPS dunlin_re2 nlohmann_json::nlohmann_json)
 dunlin_hot_sources(line_protocol.cc number.cc text.cc)
 
 dunlin_library(gunzip

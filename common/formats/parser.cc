@@ -8,6 +8,7 @@
 #include "common/formats/json_lines.h"
 #include "common/formats/json_reader.h"
 #include "common/formats/line_protocol.h"
+#include "common/formats/regex_format.h"
 #include "common/formats/senml.h"
 #include "common/formats/text.h"
 
@@ -225,11 +226,17 @@ DataFormat form_format(config::Table& table, Source) {
           .time_settings = {time, table.text("time_format"), table.text("timezone")}};
 }
 
+DataFormat regex_format(config::Table& table, Source) {
+  return {.make_parser = regex_parsers(table),
+          .time_settings = {table.text("time"), table.text("time_format"), table.text("timezone")}};
+}
+
 // The list of all formats. Every input that receives bytes accepts each of them.
 const std::map<std::string, DataFormat (*)(config::Table&, Source)> kFormats = {
     {"csv", csv_format},       {"form", form_format},
     {"json", json_format},     {"line_protocol", line_protocol_format},
-    {"number", number_format}, {"senml", senml_format},
+    {"number", number_format}, {"regex", regex_format},
+    {"senml", senml_format},
 };
 
 }  // namespace

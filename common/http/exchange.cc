@@ -7,6 +7,7 @@
 
 #include "common/base/local_user.h"
 #include "common/base/wall_clock.h"
+#include "common/http/poller_mark.h"
 
 namespace dunlin::http {
 
@@ -262,6 +263,8 @@ void Exchange::handle(const Router& router) {
 void Exchange::admit(const Router& router) {
   Request& request = reader_.request();
   const bool last = !whole_ || !reader_.keeps_alive();
+  if (request.headers.contains(kPollerHeader))
+    return answer(plain_problem(403, kPollerRefusal), true);
   if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
     return answer(*std::move(refused), last || !certificate_.empty());
   admitted_ = true;

@@ -6,6 +6,7 @@ dunlin_drivers(INPUT drivers
   gpio
   host
   http
+  http_poller
   hwmon
   iio
   line_protocol
@@ -38,7 +39,7 @@ dunlin_library(inputs COLD
     field_map.cc name_pattern.cc presets.cc unit_conversion.cc waiter.cc
     attach.cc backlogs.cc chips.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
-  PRIVATE_DEPS nlohmann_json::nlohmann_json)
+  PRIVATE_DEPS OpenSSL::SSL nlohmann_json::nlohmann_json)
 # The HTTP API uses this part without the drivers.
 dunlin_library(input_streams
   SOURCES repeated_hour.cc streams.cc

@@ -51,9 +51,11 @@ std::string format_key(config::Table& table) {
 }
 
 InputFormat InputFormat::from(config::Table& table, const std::string& name,
-                              const std::string& stream_default, DataFormat::Source source) {
-  const DataFormat data = FieldMap::applied(std::make_shared<const FieldMap>(FieldMap::from(table)),
-                                            DataFormat::from(table, name, source), {});
+                              const std::string& stream_default, DataFormat::Source source,
+                              const std::string& sensor) {
+  const DataFormat data =
+      FieldMap::applied(std::make_shared<const FieldMap>(FieldMap::from(table)),
+                        DataFormat::from(table, name, source), {.sensor = sensor});
   return {data, data.names_streams ? stream_default : stream_key(table, stream_default)};
 }
 

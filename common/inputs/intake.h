@@ -19,9 +19,11 @@ struct InputFormat {
   std::string stream;
 
   // Reads the settings of the format `name`, and the key `stream` unless the format names streams.
+  // A map gives the readings the tag `sensor` with this value, unless it is empty.
   static InputFormat from(config::Table& table, const std::string& name,
                           const std::string& stream_default,
-                          DataFormat::Source source = DataFormat::Source::lines);
+                          DataFormat::Source source = DataFormat::Source::lines,
+                          const std::string& sensor = "");
 };
 // Implements Input::take_sample() for a source without topics.
 Result<void> parse_sample(const InputFormat& format, const Input::Sample& sample, InputSink& sink,

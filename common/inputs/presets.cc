@@ -21,12 +21,25 @@ std::string apply_preset(config::Table& table) {
   }
   std::string preset = table.choice("preset", "", names);
   if (preset.empty()) return preset;
-  for (const std::string_view name : {std::string_view(preset), kSharedPresetFile}) {
+  const auto add = [&](std::string_view name) {
     for (const PresetFile& file : kPresetFiles) {
       if (file.name == name) table.add_defaults(file.toml, "preset " + std::string(name));
     }
+  };
+  add(preset);
+  // A preset FAMILY_VARIANT includes FAMILY, of which its type may not know all keys.
+  if (const std::size_t end = preset.find('_'); end != preset.npos) {
+    add(preset.substr(0, end));
+    for (const std::string& key : table.keys()) {
+      if (table.is_default(key)) (void)table.has(key);
+    }
   }
+  add(kSharedPresetFile);
   return preset;
+}
+
+std::string preset_sensor(config::Table& table, const std::string& address) {
+  return table.has("preset") ? table.text("id", address) : "";
 }
 
 }  // namespace dunlin::inputs

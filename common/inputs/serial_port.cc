@@ -46,6 +46,7 @@ void set(const SerialPort& port, termios& settings) {
   settings.c_cflag &= ~static_cast<tcflag_t>(CSIZE | PARENB | PARODD | CSTOPB | CRTSCTS);
   settings.c_cflag |= size_flag(port.data_bits) | CREAD | CLOCAL;
   if (port.parity != 'N') settings.c_cflag |= PARENB;
+  if (port.parity != 'N') settings.c_iflag = INPCK;  // a wrong parity gives a zero byte
   if (port.parity == 'O') settings.c_cflag |= PARODD;
   if (port.stop_bits == 2) settings.c_cflag |= CSTOPB;
   const speed_t code = speed_of(port.baud)->code;

@@ -133,9 +133,9 @@ void write_seeds() {
   write_columns();
   write_operations();
   write_fleet();
-  for (const char* target :
-       {"csv", "definition", "engine_answer", "etcd", "http", "import", "influxql", "json",
-        "line_protocol", "posted", "preset", "rule", "sensor", "steps", "time", "topic", "write"}) {
+  for (const char* target : {"csv", "definition", "device_answer", "engine_answer", "etcd", "http",
+                             "import", "influxql", "json", "line_protocol", "posted", "preset",
+                             "rule", "sensor", "steps", "time", "topic", "write"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("card", source / "firmware-profiles/base/dunlin.txt");

@@ -12,6 +12,14 @@
 
 namespace dunlin::inputs {
 
+namespace {
+
+std::string group_in(const std::string& lines) {
+  return lines.substr(0, lines.find('\n'));
+}
+
+}  // namespace
+
 // Finds the announcements in a message: its outermost objects. It builds no document, which would
 // take ten times the memory of a list of devices.
 class Announcements::Scanner final : public nlohmann::json_sax<nlohmann::json> {
@@ -94,10 +102,13 @@ Announcements Announcements::from(config::Table& input, std::vector<std::string>
     keys.add_error("topics", "should be a list of topic filters");
   out.field_member_ = keys.text("field");
   out.describes_ = keys.required_text("describes");
-  const auto pattern = fill_placeholders(out.describes_, [&](const std::string& name) {
+  const auto note = [&](const std::string& name) {
     out.naming_members_.push_back(name);
     return "*";
-  });
+  };
+  const auto pattern = fill_placeholders(out.describes_, note);
+  out.group_ = keys.text("group");
+  if (!fill_placeholders(out.group_, note)) keys.add_error("group", "a { has no closing }");
   if (!pattern) keys.add_error("describes", "a { has no closing }");
   out.described_pattern_ = pattern.value_or("");
   return out;
@@ -113,20 +124,34 @@ Result<void> Announcements::learn(const std::vector<std::string_view>& levels,
                                   std::string_view json,
                                   const std::function<bool(const std::string&)>& wanted) {
   Result<void> state;
-  Scanner scanner(*this, [&](Scanner::Members& members, const std::string& lines) {
-    const auto topic = fill_placeholders(describes_, [&](const std::string& name) {
+  Scanner scanner(*this, [&](Scanner::Members& members, const std::string& fields) {
+    const auto value_of = [&](const std::string& name) {
       const auto level = number_from<std::size_t>(name);
       return level && *level < levels.size() ? std::string(levels[*level]) : members[name];
-    });
+    };
+    const auto topic = fill_placeholders(describes_, value_of);
     if (!topic || !wanted(*topic)) return;
-    const std::size_t overhead = 128 + topic->size();
-    if (const auto old = topics_.extract(*topic)) bytes_ -= overhead + old.mapped().size();
-    if (bytes_ + overhead + lines.size() > kBytesMax) {
+    // The blank lets a member be absent.
+    std::string group = fill_placeholders(group_, [&](const std::string& name) {
+                          return value_of(name) + " ";
+                        }).value_or("");
+    std::erase(group, '\n');
+    const std::string lines = group + fields;
+    const auto cost = [&](const std::string& text) {
+      return 128 + topic->size() + text.size() + (group_.empty() ? 0 : 80 + group_in(text).size());
+    };
+    if (const auto old = topics_.extract(*topic)) {
+      bytes_ -= cost(old.mapped());
+      const auto size = group_sizes_.find(group_in(old.mapped()));
+      if (--size->second == 0) group_sizes_.erase(size);
+    }
+    if (bytes_ + cost(lines) > kBytesMax) {
       state =
           Error{Errc::too_large, "the announcements exceed 2 MiB, so some values lack their units"};
       return;
     }
-    bytes_ += overhead + lines.size();
+    bytes_ += cost(lines);
+    ++group_sizes_[group];
     topics_.emplace(*topic, lines);
   });
   if (!json.empty() && !nlohmann::json::sax_parse(json.begin(), json.end(), &scanner))
@@ -150,6 +175,9 @@ std::vector<std::string> Announcements::about(const std::string& topic,
   std::vector<std::string> values;
   for (at += head.size(); values.size() < members_.size(); at += values.back().size() + 1)
     values.push_back(lines.substr(at, lines.find('\t', at) - at));
+  for (std::size_t i = 0; i < members_.size(); ++i) {
+    if (members_[i] == "group_size") values[i] = std::to_string(group_sizes_.at(group_in(lines)));
+  }
   return values;
 }
 

@@ -32,16 +32,19 @@ class Announcements {
   // Returns whether an announcement could describe this topic, but none has done so.
   bool awaited_for(const std::string& topic) const;
   // Returns a value for each member, with "" for absent ones. Returns none for an unknown field.
+  // The member `group_size` counts the topics whose announcements give the same `group`.
   std::vector<std::string> about(const std::string& topic, std::string_view field) const;
 
  private:
   class Scanner;
 
   std::vector<std::string> filters_, members_;
-  std::string describes_, field_member_;
+  std::string describes_, field_member_, group_;
   std::string described_pattern_;            // `describes_` with stars for its placeholders
-  std::vector<std::string> naming_members_;  // the placeholders of `describes_`
-  // For each topic, "\nFIELD\tVALUE\tVALUE\t" for each field. Thousands must fit into an agent.
+  std::vector<std::string> naming_members_;  // the placeholders of `describes_` and `group_`
+  std::map<std::string, std::size_t> group_sizes_;
+  // For each topic, its group, and "\nFIELD\tVALUE\tVALUE\t" for each field. Thousands must fit
+  // into an agent.
   std::map<std::string, std::string> topics_;
   std::size_t bytes_ = 0;
 };

@@ -29,6 +29,7 @@ const std::map<std::string, Sample> kSamples = {
     {"json", {"stream = 'air'\nignore = ['x']\n", "{\"x\": 1,\n\"t\": 7}\n"}},
     {"line_protocol", {"precision = 's'\n", "air t=7i 1700000000\n"}},
     {"number", {"stream = 'air'\nfield = 't:int64'\n", "7\n"}},
+    {"regex", {"stream = 'air'\npattern = 'T: (?P<t>.+) C'\n", "ready\nT: 7 C\n"}},
     {"senml", {"", "[{\"bn\":\"air:\",\n\"n\":\"t\",\"v\":7}]\n"}}};
 
 // A broker that sends one message to each subscriber.
