@@ -185,12 +185,10 @@ scenario('one machine gets its first sensors', async (fleet, browser) => {
     --connect-to ::${HOST}: --noproxy '*' -H 'X-Forwarded-For: 192.0.2.1'`);
   await shows(page, '.arrival b', ['2 new sensors report']);
 
-  for (const source of ['Telegraf', 'Home Assistant', 'Zigbee2MQTT']) {
+  for (const source of ['Telegraf', 'Home Assistant']) {
     await click(page, source);
-    const text = await page.locator('main').textContent();
-    assert.doesNotMatch(text.replace(/gateway\.d|dunlin-gateway/g, ''), /cell|gateway|broker/i);
+    assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
   }
-  run(fleet, `${(await blocks(page, 1))[0]}
-    printf '[node]\\ndata_dir = "other"' > etc/gateway.toml
-    dunlin-gateway check --config etc/gateway.toml`);
+  await page.getByRole('link', { name: 'Add a sensor' }).click();
+  await shows(page, '.input-kinds b', /Zigbee2MQTT/);
 }, { alone: true });

@@ -1,7 +1,6 @@
 // Tests the table of devices, and the page of one device.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
-import net from 'node:net';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { cellsOf, crowd, introduce } from './crowd.mjs';
 import { eventually } from './fleet.mjs';
@@ -87,8 +86,8 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
       [[program]]\nname = "greet"\ncommand = ["echo", "<b>hello"]` }),
     fleet.agent('mast')]);
   const page = await browser.open(`${gateway.url}#/device?id=${pond.id}&tab=inputs`);
-  await shows(page, column('Input'), ['meter', 'line_protocol']);
-  await shows(page, column('State'), ['Failing', 'OK']);
+  await shows(page, `${column('Input')} b`, ['meter', 'line_protocol']);
+  await shows(page, column('State'), ['Failing', 'Waiting']);
   await shows(page, column('Last error'), /meter\.csv.*\nNone$/);
   await shows(page, '.device-facts', /Version\d+\.\d+\.\d+.*Link usage[\d.]+ k?B this month/);
   fs.writeFileSync(`${fleet.folder}/meter.csv`, 'time,level\n');
@@ -147,46 +146,27 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
   await shows(page, '[aria-label=Results] :is(a, .badge)', ['mast', 'Failed', 'pond', 'Done']);
 });
 
-scenario('an operator labels a device and changes its registers', async (fleet, browser) => {
-  // A Modbus server whose register n has the value 1000 + n.
-  const meter = net.createServer((socket) => socket.unref().on('error', () => {}).on('data', (ask) => {
-    const count = ask.readUInt16BE(10);
-    const answer = Buffer.concat([ask.subarray(0, 8), Buffer.of(2 * count)], 9 + 2 * count);
-    answer.writeUInt16BE(3 + 2 * count, 4);
-    for (let n = 0; n < count; ++n) answer.writeUInt16BE(1000 + ask.readUInt16BE(8) + n, 9 + 2 * n);
-    socket.write(answer);
-  })).listen(0, '127.0.0.1').unref();
-  const gateway = await fleet.gateway();
-  const pump = await fleet.agent('pump', { toml: `[[input]]\ntype = "modbus"\ninterval = "200ms"
-    url = "tcp://127.0.0.1:${meter.address().port}"\nregister = [{field = "power", address = 1}]` });
+scenario('an operator labels a device and changes a key of its file', async (fleet, browser) => {
+  const gateway = await fleet.gateway(), pump = await fleet.agent('pump');
   const page = await browser.signedIn(gateway,
     { role: 'operator', name: 'ada', path: `#/device?id=${pump.id}&tab=configuration` });
   const enter = (label, text) => page.getByLabel(label, { exact: true }).fill(text);
+  await shows(page, '.device-tabs [aria-current]', ['Settings']);
   await click(page, 'Labels');
   await enter('New labels', 'meters');
   await click(page, 'Save the labels');
   await shows(page, '.device-label', ['meters']);
 
-  await click(page, 'Change the register power');
-  await enter('Address', '70000');
-  await click(page, 'Save the register');
-  await shows(page, 'dialog .error', /0 to 65535/);
-  await enter('Address', '7');
-  await enter('Scale', '0.5');
-  await page.locator('dialog select').last().selectOption('label:meters');
-  await click(page, 'Save the register');
-  await click(page, 'Add a register');
-  await enter('Field', 'volts:decimal(1):V');
-  await enter('Address', '3');
-  await click(page, 'Save the register');
-  await shows(page, column('Address'), ['7', '3']);
+  await click(page, 'Change track.samples.flush_interval');
+  await enter('Value', '50ms');
+  await page.locator('dialog select').selectOption('label:meters');
+  await click(page, 'Set on 1 device');
+  await shows(page, '[aria-label=Configuration] tr', /flush_interval50msLabel meters/);
   await isAccessible(page);
-  await eventually(async () =>
-    (await gateway.sql('SELECT * FROM modbus')).some((row) => row.includes(503.5) && row.includes(100.3)));
 
   await page.goto(`${gateway.url}#/events`);
   await shows(page, '.timeline-text', /ada gave the label meters to pump/);
-  await shows(page, '.timeline-text', /ada set \S+power.address to 7 for the label meters/);
+  await shows(page, '.timeline-text', /ada set \S+flush_interval to 50ms for the label meters/);
   await shows(page, '.timeline-text', /added the user ada/);
 });
 
@@ -208,13 +188,12 @@ scenario('a reader follows a device that is cut off, and gets no buttons', async
   const own = await browser.open(`${pond.url}#/device?id=${pond.id}`);
   await shows(own, '.sensor-main b', ['2.5']);
   await shows(own, '.problems', /broker is unreachable/);
-  await tab(own, 'Inputs');
   await shows(own, column('State'), ['OK']);
-  await shows(own, '.device-tabs a, main button', ['Sensors', 'Inputs']);
+  await shows(own, '.device-tabs a, main button', ['Sensors']);
   await pond.link.restore();
   await shows(page, '.sensor-main b', ['2.5']);
 
-  for (const [{ id }, name, text] of [[pond, 'inputs', /line_protocol/],
+  for (const [{ id }, name, text] of [[pond, 'sensors', /line_protocol/],
     [pond, 'settings', /No setting/], [pond, 'commands', /No commands/],
     [well, 'inputs', /not listed its inputs/], [well, 'commands', /ignores settings/]]) {
     await page.goto(`${gateway.url}#/device?id=${id}&tab=${name}`);
@@ -236,9 +215,8 @@ scenario('one machine shows its own inputs, without the words of a fleet', async
   assert.doesNotMatch(await page.locator('main').textContent(), /cell|gateway|broker/i);
   await page.locator(NAMES).click();
   await shows(page, '.sensor-main b', ['1.5']);
-  await tab(page, 'Inputs');
   await shows(page, column('Last error'), /meter\.csv.*just now/);
-  await shows(page, '.device-tabs a, main button', ['Sensors', 'Inputs']);
+  await shows(page, '.device-tabs a', ['Sensors']);
   const texts = await page.locator('.device-title, .device-facts, table').allTextContents();
   assert.doesNotMatch(texts.join(), /cell|gateway|broker/i);
   await isAccessible(page);

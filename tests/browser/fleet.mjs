@@ -30,8 +30,9 @@ class Member {
   }
 
   async start() {
-    this.process = this.fleet.launch(this.name, `${BIN}/dunlin-${this.role}`,
-      ['run', '--config', `${this.name}.toml`]);
+    const [program, ...args] =
+      [...this.within ?? [], `${BIN}/dunlin-${this.role}`, 'run', '--config', `${this.name}.toml`];
+    this.process = this.fleet.launch(this.name, program, args);
     await eventually(() => this.process.exitCode !== null || this.events('started').length > 0);
     if (this.process.exitCode !== null) throw new Error(this.fleet.read(`${this.name}.log`));
     this.id = this.events('started')[0].node;
@@ -112,10 +113,12 @@ export class Fleet {
   dunlin = (...args) => this.run(`${BIN}/dunlin`, ...args);
 
   // With `cuttable`, the member reaches the broker through `member.link`. With `locked`, local
-  // clients need credentials once a user exists, as they do by default.
+  // clients need credentials once a user exists, as they do by default. `within` is a command that
+  // runs the member's program.
   async #add(role, name, nodeKeys, options) {
     const { toml = '', level = 'info', cuttable, anonymous = true, manages, locked } = options;
     const member = new Member(this, role, name, await freePort());
+    member.within = options.within;
     if (cuttable) {
       member.link = await startLink(this.port);
       this.#endings.push(() => member.link.cut());

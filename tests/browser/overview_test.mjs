@@ -184,7 +184,7 @@ scenario('each problem links to its cause, and equal ones share a line', async (
   await shows(page, '.problems b', ['pond', '120 devices are offline']);
   await shows(page, '.overview-head [href="#/devices?state=offline"]', ['Offline 120']);
   await page.locator('.problems li', { hasText: 'missing.csv' }).click();
-  await eventually(() => page.url().endsWith(`#/device?id=${pond.id}&tab=inputs`));
+  await eventually(() => page.url().endsWith(`#/device?id=${pond.id}&tab=sensors`));
 
   await page.goBack();
   const [node] = await introduce(gateway, [{ name: 'twin', cloned: true }]);

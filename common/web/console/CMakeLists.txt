@@ -4,7 +4,7 @@ find_path(DUNLIN_DYGRAPHS src/dygraph.js PATHS /usr/share/javascript/dygraphs RE
 
 set(out ${CMAKE_BINARY_DIR}/generated/common/web/console)
 file(MAKE_DIRECTORY ${out})
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.ts *.css)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.ts *.css *.json)
 add_custom_command(OUTPUT ${out}/console.js ${out}/console.css
   COMMAND ${DUNLIN_ESBUILD} ${CMAKE_CURRENT_SOURCE_DIR}/main.ts --bundle --minify --target=es2021
     --alias:dygraphs=${DUNLIN_DYGRAPHS}/src/dygraph.js --log-level=warning --outfile=${out}/console.js

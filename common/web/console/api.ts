@@ -19,7 +19,8 @@ interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean }
 // An error response of the node.
 export class Refusal extends Error {
   constructor(readonly status: number, readonly code: string, detail: string,
-    readonly reason = "", readonly writers?: string[]) {
+    readonly reason = "", readonly writers?: string[],
+    readonly errors?: { key: string; message: string }[]) {
     super(detail);
   }
 }
@@ -82,7 +83,7 @@ export async function request<Answer>(
     }
     if (answer.code !== "busy" || attempt === 3) {
       throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`,
-        answer.reason, answer.writers);
+        answer.reason, answer.writers, answer.errors);
     }
     await new Promise(resume => setTimeout(resume, 1000));
   }

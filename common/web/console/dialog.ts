@@ -2,6 +2,9 @@
 import { Refusal, send, session } from "./api";
 import { Child, button, fill, h, muted, prose, update } from "./dom";
 
+// Turns the entries of a form into JSON without any secret, and back.
+export interface Draft { save: () => unknown; restore: (saved: any) => void }
+
 export interface Question {
   title: string;
   body: Child;
@@ -11,7 +14,8 @@ export interface Question {
   secret?: boolean;  // keeps no draft
   subject?: unknown;  // what the form changes, unless its title and initial values tell that
   aside?: Child;  // a further button, such as Delete
-  // Makes the change. If it throws, the dialog stays open and shows the error.
+  draft?: Draft;  // for a form whose controls come and go
+  // Makes the change. If it throws, the dialog stays open and shows the error's message, if any.
   submit: () => Promise<unknown>;
 }
 
@@ -19,28 +23,36 @@ type Control = HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement;
 const isSwitch = (control: Control): control is HTMLInputElement =>
   control.type === "checkbox" || control.type === "radio";
 
+// Saves the value of each control but those for passwords.
+function draftOfControls(form: HTMLFormElement): Draft {
+  const controls = () =>
+    [...form.querySelectorAll<Control>("input:not([type=password]), select, textarea")];
+  const save = () => controls().map(each => (isSwitch(each) ? each.checked : each.value));
+  // A restored choice may add controls, so look them up again for each value.
+  const restore = (values: (string | boolean)[]) => values.forEach((value, index) => {
+    const control = controls()[index];
+    if (!control || save()[index] === value) return;
+    if (isSwitch(control)) control.checked = Boolean(value);
+    else control.value = String(value);
+    for (const type of ["input", "change"]) control.dispatchEvent(new Event(type, { bubbles: true }));
+  });
+  return { save, restore };
+}
+
 // Keeps what the user has entered in the browser's storage, so that it survives a reload and the
 // end of a session. A draft applies only to the same form with the same initial values, and never
 // holds a password. Returns a function that discards the draft.
-function keepDraft(form: HTMLFormElement, identity: unknown, onRestore: () => void) {
-  const controls = () =>
-    [...form.querySelectorAll<Control>("input:not([type=password]), select, textarea")];
-  const values = () => controls().map(each => (isSwitch(each) ? each.checked : each.value));
-  const key = JSON.stringify([identity, values()]);
+function keepDraft(
+  form: HTMLFormElement, { save, restore }: Draft, identity: unknown, onRestore: () => void,
+) {
+  const key = JSON.stringify([identity, save()]);
   const draft = JSON.parse(localStorage.getItem("draft") ?? "{}");
-  if (draft.key === key) {
-    // A restored choice may add controls, so look them up again for each value.
-    (draft.values as (string | boolean)[]).forEach((value, index) => {
-      const control = controls()[index];
-      if (!control || values()[index] === value) return;
-      if (isSwitch(control)) control.checked = Boolean(value);
-      else control.value = String(value);
-      for (const type of ["input", "change"]) control.dispatchEvent(new Event(type, { bubbles: true }));
-    });
+  if (draft.key === key && draft.values) {
+    restore(draft.values);
     onRestore();
   }
   form.addEventListener("input",
-    () => localStorage.setItem("draft", JSON.stringify({ key, values: values() })));
+    () => localStorage.setItem("draft", JSON.stringify({ key, values: save() })));
   return () => localStorage.getItem("draft")?.includes(JSON.stringify(key)) &&
     localStorage.removeItem("draft");
 }
@@ -58,7 +70,7 @@ export function suspendDialogs() {
 
 // Opens a modal form.
 export function ask(question: Question) {
-  const { title, body, action, danger, wide, secret, subject, aside, submit } = question;
+  const { title, body, action, danger, wide, secret, subject, aside, draft, submit } = question;
   const message = h("div", { role: "alert" });
   const confirm = h("button", { class: danger ? "primary danger" : "primary" }, action);
   let busy = false;
@@ -72,8 +84,9 @@ export function ask(question: Question) {
       await submit();
       dialog.close();
     } catch (error) {
-      update(message, h("p", { class: "error" }, prose((error as Error).message)));
-      message.scrollIntoView({ block: "center" });
+      const text = (error as Error).message;
+      update(message, text && h("p", { class: "error" }, prose(text)));
+      if (text) message.scrollIntoView({ block: "center" });
     }
     confirm.removeAttribute("aria-busy");
     busy = false;
@@ -85,7 +98,8 @@ export function ask(question: Question) {
   const dialog: HTMLDialogElement =
     h("dialog", { class: wide ? "card wide" : "card", "aria-label": title }, form);
   document.body.append(dialog);
-  const discard = !secret && keepDraft(form, [location.pathname, session.name, title, subject],
+  const discard = !secret && keepDraft(form, draft ?? draftOfControls(form),
+    [location.pathname, session.name, title, subject],
     () => update(message, muted("This form shows an edit that you did not save.")));
   dialog.onclose = () => {
     if (discard) discard();

@@ -9,7 +9,7 @@ const SEVERITIES = { critical: "Urgent", warning: "Warning", notice: "Note" };
 // Returns the address and the name of the place that shows the cause of a problem.
 function placeOf({ code, node }: Problem): [href: string, name: string] {
   const device = `#/device?id=${node}`;
-  if (code === "input_failing") return [`${device}&tab=inputs`, "Inputs"];
+  if (code === "input_failing") return [`${device}&tab=sensors`, "Sensors"];
   if (code === "quarantine") return ["#/events", "Events"];
   if (code === "cloned" || code === "forked") return [`#/events?node=${node}`, "Events"];
   if (!isGateway()) return [device, "Device"];

@@ -4,6 +4,7 @@ import { Child, button, fill, h, muted, placeholder, toggle, update } from "./do
 import { Alert, firingSeries } from "./firing";
 import { members, status } from "./fleet";
 import { HOUR, SECOND, count, number } from "./format";
+import { MACHINE_STREAMS } from "./input_kinds";
 import { Page } from "./page";
 import { SensorCard } from "./sensor_card";
 import {
@@ -24,8 +25,10 @@ interface Options {
 }
 interface Group { title: string; rank: number; total: number; sensors: Sensor[] }
 
-const urgency = (sensor: Sensor) =>
-  (sensor.alerts.length ? 2 : sensor.silent ? 1 : isImported(sensor) ? -1 : 0);
+const isMachine = (sensor: Sensor) => MACHINE_STREAMS.includes(sensor.stream);
+const urgency = (sensor: Sensor) => (sensor.alerts.length ? 2 : isMachine(sensor) ? -1
+  : sensor.silent ? 1 : isImported(sensor) ? -2 : 0);
+const RANK_TITLES = new Map([[1, "Needs attention"], [-1, "The machine itself"], [-2, "Imported history"]]);
 const FILTERS = new Map<string, [label: string, test: (sensor: Sensor) => boolean]>([
   ["", ["All", () => true]],
   ["firing", ["Alarming", sensor => sensor.alerts.length > 0]],
@@ -74,7 +77,7 @@ class Board {
     this.history = page.task(() =>
       loadTrends(this.shown, this.trends, page.signal, () => this.showCards()), SECOND);
     const rhythms = page.task(async () => {
-      if (!await learnRhythms(this.sensors ?? [], page.signal)) return;
+      if (!await learnRhythms(this.relevant(), page.signal)) return;
       this.hasRhythms = true;
       this.show();
       rhythms.soon();
@@ -151,6 +154,12 @@ class Board {
     }
   }
 
+  // A machine's own figures show on its page. They show among all sensors only while they alarm.
+  private relevant() {
+    return (this.sensors ?? [])
+      .filter(sensor => this.options.node || sensor.alerts.length || !isMachine(sensor));
+  }
+
   private showTools(sensors: Sensor[]) {
     const amounts =
       new Map([...FILTERS].map(([name, [, test]]) => [name, sensors.filter(test).length]));
@@ -180,8 +189,8 @@ class Board {
   }
 
   // Returns the groups of the present page, and the number of matches on all pages. Silent and
-  // alarming sensors form the first group, unless the user has filtered for them. Imported history
-  // forms the last one.
+  // alarming sensors form the first group, unless the user has filtered for them. The machine's own
+  // figures and imported history form the last ones.
   private arrange(sensors: Sensor[]): [Group[], number] {
     const terms = this.search.value.toLowerCase().split(/\s+/).filter(Boolean);
     const matches = ({ words, values, tags }: Sensor) => {
@@ -202,8 +211,8 @@ class Board {
     const groups: Group[] = [];
     found.forEach(({ sensor, rank, title }, index) => {
       let group = groups[groups.length - 1];
-      if (group?.title !== title || group.rank !== Math.sign(rank)) {
-        group = { title, rank: Math.sign(rank), total: 0, sensors: [] };
+      if (group?.title !== title || group.rank !== Math.min(rank, 1)) {
+        group = { title, rank: Math.min(rank, 1), total: 0, sensors: [] };
         groups.push(group);
       }
       group.total++;
@@ -229,12 +238,11 @@ class Board {
     this.grid.style.setProperty("--columns", String(this.columns));
     const focused = document.activeElement as HTMLElement;
     fill(this.grid, groups.map(({ title, rank, total, sensors }) => {
-      const text = rank > 0 ? "Needs attention" : rank < 0 ? "Imported history"
-        : title || (grouped ? "Others" : "Sensors");
+      const text = RANK_TITLES.get(rank) ?? (title || (grouped ? "Others" : "Sensors"));
       const group = h("div", { class: "sensor-group" },
         h("h2", {}, h("span", {}, text), " ", total > this.columns && muted(number(total))),
         sensors.map(sensor => this.cards.get(sensor.id)!.element));
-      // Imported history takes a whole row, or it would fill a gap further up.
+      // The last groups take a whole row, or they would fill a gap further up.
       const columns = rank < 0 ? this.columns : Math.min(sensors.length, this.columns);
       group.style.setProperty("--columns", String(columns));
       group.classList.toggle("tall", sensors.length > this.columns);
@@ -252,9 +260,9 @@ class Board {
   }
 
   private show() {
-    const { sensors } = this;
-    if (!sensors || this.page.signal.aborted) return;
-    this.judge(sensors);
+    if (!this.sensors || this.page.signal.aborted) return;
+    this.judge(this.sensors);
+    const sensors = this.relevant();
     this.showTools(sensors);
     const [groups, found] = this.arrange(sensors), waiting = unjudged(sensors).length;
     this.showGroups(groups);
@@ -262,7 +270,7 @@ class Board {
     update(this.note,
       !sensors.length ? this.options.empty?.() ?? placeholder("No readings yet")
         : !found && placeholder("No sensor matches", "Change the search or the filter."),
-      sensors.truncated && h("p", { class: "error" },
+      this.sensors.truncated && h("p", { class: "error" },
         `There are more sensors than these ${number(sensors.length)}. Explore and SQL find them.`),
       this.alerts.truncated &&
         h("p", { class: "error" }, "More sensors alarm than are marked here."),

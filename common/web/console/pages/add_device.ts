@@ -4,15 +4,15 @@ import { copyable, field, select } from "../dialog";
 import {
   Child, button, fill, h, heading, muted, placeholder, prose, toggle, update,
 } from "../dom";
-import { isAlone, isGateway, members, nameOf } from "../fleet";
+import { isAlone, isGateway, members, nameOf, status } from "../fleet";
 import { withLocalTimes } from "../format";
 import { Page } from "../page";
 import { addToken, forAdministrators } from "./access";
 import "./add_device.css";
 import { awaitDevice, awaitSensor } from "./arrival";
 import { cardForm } from "./card_file";
-import { Joining, isLoopback, restart, saveFile, writers } from "./joining";
-import { mayAddDevices } from "./membership";
+import { Joining, isLoopback, writers } from "./joining";
+import { addSensorLink, mayAddDevices } from "./membership";
 
 const step = (title: string, ...body: Child[]) =>
   h("li", { class: "card" }, h("h2", {}, title), h("div", { class: "add-body" }, body));
@@ -97,22 +97,7 @@ function replaceDevice(page: Page, node: string) {
     () => send("POST", "v1/members/replace", { node }));
 }
 
-const PRESETS = new Map(["Zigbee2MQTT", "Tasmota", "Shelly", "ESPHome", "Ecowitt"]
-  .map(label => [label.toLowerCase(), label]));
-const SOURCES = [["curl", "A script"], ["telegraf", "Telegraf"],
-  ["home-assistant", "Home Assistant"], ...PRESETS];
-
-function presetSteps(preset: string) {
-  const [address, advice] = preset === "ecowitt"
-    ? ['listen = "0.0.0.0:8088"', "Then let the station's customized upload go to this port."]
-    : ['url = "mqtt://127.0.0.1:1883"', `Change \`url\` if ${PRESETS.get(preset)} publishes elsewhere.`];
-  return [
-    say(`Run this on this machine. ${advice}`),
-    copyable(saveFile(`gateway.d/${preset}.toml`, ["[[input]]", `preset = "${preset}"`, address]) +
-      `\n${restart("dunlin-gateway")}`),
-    muted("A sensor appears with its next message."),
-  ];
-}
+const SOURCES = [["curl", "A script"], ["telegraf", "Telegraf"], ["home-assistant", "Home Assistant"]];
 
 // `secret` is the access token that the user has made with `makeToken`, if any.
 function writerSteps(joining: Joining, source: string, remote: boolean, makeToken: () => void,
@@ -166,14 +151,16 @@ function addToMachine(page: Page, joining: Joining) {
     fill(choices,
       group("Source", SOURCES.map(([name, label]) =>
         toggle(label, name === source, () => choose(name, remote)))),
-      !PRESETS.has(source) && group("Place", [muted("It runs"),
+      group("Place", [muted("It runs"),
         toggle("on this machine", !remote, () => choose(source, false)),
         toggle("on another machine, or in a container", remote, () => choose(source, true))]));
-    update(body, PRESETS.has(source) ? presetSteps(source)
-      : writerSteps(joining, source, remote, makeToken, secrets.get(source)));
+    update(body, writerSteps(joining, source, remote, makeToken, secrets.get(source)));
   }
   draw();
   return [
+    h("div", { class: "row" }, addSensorLink(status.self),
+      muted("Dunlin reads meters, chips and smart-home devices itself. Programs send their " +
+        "readings as follows.")),
     steps(step("Choose what sends the readings", choices), step("Connect it", body),
       step("See it arrive", awaitSensor(page))),
     h("details", { class: "add-more" }, h("summary", {}, "Grow into a fleet"),

@@ -3,6 +3,7 @@ import { Value, anySql } from "../api";
 import { Child, h, muted, prose, table, update } from "../dom";
 import { Problem, ago, linkTo, members, nameOf, status } from "../fleet";
 import { SECOND, count, number } from "../format";
+import { MACHINE_STREAMS } from "../input_kinds";
 import { Page } from "../page";
 import { parseTags, tagsText } from "../tags";
 
@@ -59,8 +60,8 @@ export function awaitDevice(page: Page, wanted = "") {
     // The machine's own figures come last, because they would crowd out its sensors.
     const { rows } = await anySql<Latest>(
       `SELECT ${COLUMNS} FROM latest('*', '*', 'stored') WHERE node = ? ` +
-      `ORDER BY stream IN ('host', 'thermal') LIMIT ${SHOWN_MAX + 1}`,
-      [device.id]);
+      `ORDER BY stream IN (${MACHINE_STREAMS.map(() => "?")}) LIMIT ${SHOWN_MAX + 1}`,
+      [device.id, ...MACHINE_STREAMS]);
     const problems = troubles().filter(each => each.node === device.id);
     const offline = device.condition === "offline";
     update(element,

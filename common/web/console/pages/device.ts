@@ -1,4 +1,4 @@
-// A device: its problems and facts, and tabs for its sensors, inputs, settings and commands.
+// A device: its problems and facts, and tabs for its sensors, settings and commands.
 import { request } from "../api";
 import { notify } from "../dialog";
 import { Child, badge, button, fill, h, muted, placeholder, update } from "../dom";
@@ -8,13 +8,14 @@ import { Page } from "../page";
 import { problemList } from "../problems";
 import { sensorCards } from "../sensors";
 import { commandsTab } from "./device_commands";
-import { configurationTab } from "./device_configuration";
+import { wholeConfiguration } from "./device_configuration";
 import {
   Device, diskOf, isMicro, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
 } from "./device_data";
-import { inputsTab } from "./device_inputs";
+import { inputList } from "./device_inputs";
 import { changeLabels, labelLinks } from "./device_labels";
-import { settingsTab } from "./device_settings";
+import { settingList } from "./device_settings";
+import { SystemWatch } from "./device_system";
 import "./devices.css";
 import { membershipActions } from "./membership";
 
@@ -28,7 +29,7 @@ interface Report {
 
 const PROBLEMS_AT_FIRST = 3;
 // A problem with one of these codes marks the tab that explains it.
-const TAB_OF_PROBLEM = new Map([["input_failing", "inputs"], ["settings_refused", "settings"]]);
+const TAB_OF_PROBLEM = new Map([["input_failing", "sensors"], ["settings_refused", "settings"]]);
 
 const total = (report: Report, key: keyof Log) =>
   report.logs.reduce((sum, log) => sum + Number(log[key]), 0);
@@ -57,7 +58,7 @@ function clock({ clock_synchronised: synchronised, clock_skew_seconds: skew }: R
 }
 
 // Leaves out what the node has not reported.
-function facts(device: Device, report: Report, peak: number) {
+function facts(device: Device, report: Report, peak: number, system: SystemWatch) {
   const until = report.certified_until_us, lost = total(report, "lost_readings");
   const disk = diskOf(device);
   return Object.entries<Child>({
@@ -71,12 +72,13 @@ function facts(device: Device, report: Report, peak: number) {
     "Link usage": linkText(device),
     "Clock": clock(report),
     "Certificate": until > 0 && `until ${moment(until / 1000).slice(0, 10)}`,
+    ...system.facts(),
     "Id": h("code", { title: report.node }, report.node.slice(0, 8)),
   }).map(([name, value]) => value && h("div", {}, h("dt", {}, name), h("dd", {}, value)));
 }
 
 // Returns the tabs by name. Each function gets the visit of its tab, and returns the contents.
-function tabsOf(id: string, known: () => Device) {
+function tabsOf(id: string, known: () => Device, system: SystemWatch) {
   const obeys = () => mayOrder() && takesOrders(members.get(id)!) && known().managed !== 0;
   const micro = () => isMicro(known()) && placeholder("This device is a microcontroller",
     "It does not support inputs, settings, commands, tables or updates. Its firmware decides.");
@@ -85,13 +87,12 @@ function tabsOf(id: string, known: () => Device) {
     "It runs no `dunlin-agent`, or its configuration disables `[manage]`.");
   const restarted = () => notify("The restart is on its way. The tab Commands has its result.");
   const tabs = new Map<string, (visit: Page) => Child>([
-    ["sensors", visit => sensorCards(visit, { node: id, empty: () => placeholder("No readings yet",
-      "The tab Inputs shows whether the device reads its sensors.") })],
-    ["inputs", visit => micro() || inputsTab(visit, id, obeys, restarted)],
+    ["sensors", visit => [!isMicro(known()) && inputList(visit, known(), system, restarted),
+      sensorCards(visit, { node: id, empty: () => placeholder("No readings yet") })]],
   ]);
   if (isGateway() && takesOrders(members.get(id)!)) {
-    tabs.set("settings", visit => deaf() || settingsTab(visit, id));
-    tabs.set("configuration", visit => deaf() || configurationTab(visit, id));
+    tabs.set("settings", visit => deaf() || [settingList(visit, id),
+      wholeConfiguration(visit, id, visit.params.get("tab") === "configuration")]);
     tabs.set("commands", visit => deaf() || commandsTab(visit, known(), obeys()));
   }
   return tabs;
@@ -111,12 +112,18 @@ export function device(page: Page) {
         isAlone() ? "" : "It may have been replaced, or belong to the cell of another gateway."));
   }
   const title = h("div", { class: "row device-title" }), problems = h("section");
-  const details = h("dl", { class: "card device-facts" }), content = h("div");
+  const details = h("dl", { class: "device-facts" }), content = h("div");
   const links = h("nav", { class: "device-tabs", "aria-label": "About this device" });
   let known: Device | undefined, visit: Page | undefined;
   let peak = 0, expanded = false, marked: (string | undefined)[] = [];
-  const tabs = tabsOf(id, () => known!);
-  let tab = tabs.has(page.params.get("tab") ?? "") ? page.params.get("tab")! : "sensors";
+  let report: Report | undefined;
+  const system = new SystemWatch(page, id, () => known);
+  const tabs = tabsOf(id, () => known!, system);
+  // Old links may name the tabs "inputs" and "configuration".
+  const named = page.params.get("tab")?.replace("configuration", "settings") ?? "";
+  let tab = tabs.has(named) ? named : "sensors";
+  const showFacts = () => report && update(details, facts(known!, report, peak, system));
+  system.listeners.add(showFacts);
 
   function showLinks() {
     update(links, [...tabs.keys()].map(name => h("a", {
@@ -154,17 +161,19 @@ export function device(page: Page) {
   }
 
   const state = page.task(async () => {
-    const [rows, { nodes: [report] }, { problems: listed }] = await Promise.all([loadDevices(id),
+    const [rows, { nodes }, { problems: listed }] = await Promise.all([loadDevices(id),
       request<{ nodes: Report[] }>("GET", `v1/nodes?node=${id}`),
       status.problems.length === status.problems_total ? status
         : request<Status>("GET", `v1/status?node=${id}`)]);
     if (!rows.has(id) || !members.has(id)) throw new Error("This device is no longer in service.");
     const before = known;
     known = rows.get(id)!;
+    [report] = nodes;
+    if (!before) system.ask();
     const missing = total(report, "missing_entries");
     peak = missing && Math.max(peak, missing);
     showTitle();
-    update(details, facts(known, report, peak));
+    showFacts();
     // An agent records no events, so its notices show here.
     const own = [...listed, ...isGateway() ? [] : status.notices].filter(problem => problem.node === id);
     const shown = expanded ? own : own.slice(0, PROBLEMS_AT_FIRST);
@@ -185,7 +194,7 @@ export function device(page: Page) {
       h("div", { class: "row" },
         h("a", { class: "button", href: `#/events?node=${id}` }, "Its events"),
         membershipActions(page, id))),
-    problems, details, links, content);
+    problems, h("div", { class: "card device-about" }, details, system.element), links, content);
   page.signal.addEventListener("abort", () => visit?.leave());
   // A problem can change while the node's row stays the same, so every status counts.
   page.on("nodes", state.soon);

@@ -1,5 +1,5 @@
 // What the pages about devices share: the rows of GET /v1/devices, and their texts.
-import { Rows, records, request, session } from "../api";
+import { Refusal, Rows, records, request, session } from "../api";
 import { badge } from "../dom";
 import { Member, ago, isGateway } from "../fleet";
 import { SECOND, bytes, count, duration } from "../format";
@@ -21,6 +21,21 @@ export const labelsOf = (device?: Device) => device?.labels?.split(",").filter(B
 export async function loadDevices(node?: string) {
   const rows = await request<Rows>("GET", node ? `v1/devices?node=${node}` : "v1/devices");
   return new Map(records<Device>(rows).map(device => [device.node, device]));
+}
+
+// A row of GET /v1/inputs.
+interface Input {
+  input: string; type: string; state: string; error: string | null; error_us: number | null;
+}
+
+// Returns nothing if the node has not described its inputs.
+export async function loadInputs(id: string) {
+  try {
+    return records<Input>(await request<Rows>("GET", `v1/inputs?node=${id}`));
+  } catch (error) {
+    if ((error as Refusal).code !== "not_found") throw error;
+    return undefined;
+  }
 }
 
 // Settings and commands reach only agents, and only a gateway knows their state.

@@ -1,70 +1,144 @@
-// Shows each input of a device with its state and its latest error.
-import { Refusal, Rows, records, request } from "../api";
-import { button, h, muted, placeholder, table, update } from "../dom";
-import { ago, members, status } from "../fleet";
-import { SECOND } from "../format";
+// Lists the inputs of a device, each with its state, its count, its last reading and its last error.
+import { request, session } from "../api";
+import { Child, button, h, muted, placeholder, table, update } from "../dom";
+import { ago, isGateway, localWords, members, status } from "../fleet";
+import { SECOND, number } from "../format";
+import { kindOf } from "../input_kinds";
 import { Page } from "../page";
 import { runCommand } from "./device_commands";
-import { stateBadge } from "./device_data";
+import { Device, loadInputs, mayOrder, stateBadge, takesOrders } from "./device_data";
+import { Activity, SystemWatch } from "./device_system";
+import { Defined, addInput, editInput, loadDefinitions, originOf } from "./input_dialog";
 
-// A row of GET /v1/inputs.
-interface Input {
-  input: string; type: string; state: string; error: string | null; error_us: number | null;
-}
-
-// Returns nothing if the node has not described its inputs.
-export async function loadInputs(id: string) {
-  try {
-    return records<Input>(await request<Rows>("GET", `v1/inputs?node=${id}`));
-  } catch (error) {
-    if ((error as Refusal).code !== "not_found") throw error;
-    return undefined;
-  }
-}
+type Row = Partial<Activity> & Pick<Activity, "name" | "type" | "state"> & { defined?: Defined };
 
 // Agents that disable [manage] report only the types of their failing inputs.
 async function failingTypes(id: string) {
   const { nodes } = await request<{ nodes: { failing_inputs: string[] }[] }>(
     "GET", `v1/nodes?node=${id}`);
-  return nodes[0].failing_inputs.map((type): Input =>
-    ({ input: "", type, state: "failing", error: null, error_us: null }));
+  return nodes[0].failing_inputs.map((type): Row => ({ name: "", type, state: "failing" }));
 }
 
-// `mayRestart` says whether commands reach the device. `onCommand` gets the id of a sent command.
-export function inputsTab(
-  page: Page, id: string, mayRestart: () => boolean, onCommand: (command: string) => void,
-) {
-  const list = h("section", { class: "stacked device-rows" });
-  const restart = (input: string) => button("Restart",
-    () => page.attempt("command", () => runCommand([id], onCommand, "restart-input", input)),
-    { "aria-label": `Restart ${input}` });
+const dated = (text: Child, micros?: number | null, ...after: Child[]) => h("div", { class: "wrap" },
+  text, typeof micros === "number" && h("p", { class: "muted" }, ago(micros / 1000), after));
 
-  const load = page.task(async () => {
-    const described = await loadInputs(id);
-    const inputs = described ?? await failingTypes(id);
-    inputs.sort((a, b) => Number(b.state === "failing") - Number(a.state === "failing"));
-    const acts = described && mayRestart();
+// A reading begins with its stream, as in "meter{slave=1}  power=1500 W".
+function lastReading(node: string, { name, last_reading: text, reading_us: time }: Row) {
+  if (!text) return text === null && muted("None");
+  const [stream] = text.split(/\{| {2}/);
+  return dated(h("code", { class: "device-reading" }, text), time, " · ",
+    h("a", { href: `#/explore?${new URLSearchParams({ stream, node })}`,
+      "aria-label": `Show the chart of ${name}` }, "Show the chart"));
+}
+
+// `onCommand` gets the id of a sent command.
+export function inputList(
+  page: Page, device: Device, system: SystemWatch, onCommand: (command: string) => void,
+) {
+  const id = device.node, list = h("div", { class: "stacked device-rows device-inputs" });
+  const member = () => members.get(id)!;
+  const managed = isGateway() && member().condition !== "revoked" &&
+    (member().role === "gateway" || device.managed !== 0);
+  const mayEdit = managed && mayOrder(), mayRestart = mayEdit && takesOrders(member());
+  let reported: Row[] | undefined, described = true;
+  let definitions: Awaited<ReturnType<typeof loadDefinitions>> | undefined;
+
+  // The device's own answer has the counts, and the report has the state of an offline device.
+  function rows() {
+    const { inputs = [], live } = system.answer ?? {};
+    const found = new Map((reported ?? []).map((row, index) => [row.name || index, row]));
+    for (const each of inputs) {
+      if (found.has(each.name)) {
+        found.set(each.name, live ? each : { ...each, ...found.get(each.name) });
+      }
+    }
+    for (const defined of definitions?.inputs ?? []) {
+      const row = found.get(defined.name) ?? { name: defined.name, type: "", state: "waiting" };
+      found.set(defined.name, { ...row, defined });
+    }
+    return [...found.values()]
+      .sort((a, b) => Number(b.state === "failing") - Number(a.state === "failing"));
+  }
+
+  function cells(row: Row): Child[] {
+    const { name, type, state, readings, error, error_us: time, defined } = row;
+    const kind = defined && kindOf(defined.input);
+    const about = [kind && Object.keys(kind.is).length ? kind.title : type, defined && originOf(defined)];
+    const pending = defined ? defined.pending : definitions?.complete && "it is being removed";
+    return [
+      [h("b", {}, name || "–"), h("p", { class: "muted" }, about.filter(Boolean).join(" · "))],
+      [stateBadge(defined?.pending ? "waiting" : state),
+        pending && h("p", { class: "muted" }, localWords(pending.replace(/^./, c => c.toUpperCase())))],
+      readings !== undefined && number(readings),
+      lastReading(id, row),
+      error ? dated(error, time) : muted(described ? "None" : "Not reported"),
+      ...mayEdit ? [h("div", { class: "row" },
+        defined && button("Edit", () => edit(name), { "aria-label": `Edit ${name}` }),
+        mayRestart && described && row.type && button("Restart",
+          () => page.attempt("command", () => runCommand([id], onCommand, "restart-input", name)),
+          { "aria-label": `Restart ${name}` }))] : [],
+    ];
+  }
+
+  function show() {
+    if (!reported) return;
+    const all = rows();
     update(list,
-      inputs.length > 0 && table("Inputs",
-        ["Input", "Type", "State", "Last error", ...acts ? ["Action"] : []],
-        inputs.map(({ input, type, state, error, error_us: time }) => [
-          h("b", {}, input || "–"), type, stateBadge(state),
-          h("div", { class: "wrap" }, error ?? muted(described ? "None" : "Not reported"),
-            time !== null && h("p", { class: "muted" }, ago(time / 1000))),
-          ...acts ? [restart(input)] : [],
-        ])),
-      described?.length === 0 && placeholder("No inputs",
-        "An `[[input]]` in the configuration reads a sensor. Programs can also post readings."),
-      !described && placeholder("This device has not listed its inputs",
+      all.length > 0 && table("Inputs",
+        ["Input", "State", "Readings", "Last reading", "Last error", ...mayEdit ? ["Action"] : []],
+        all.map(cells)),
+      described && !all.length && placeholder("No inputs",
+        "An input reads a sensor. Programs can also post readings."),
+      !described && !all.length && placeholder("This device has not listed its inputs",
         "Only an agent with `[manage]` enabled lists them, while it is connected here. " +
         "A failing input still shows among the device's problems."),
-      inputs.length > 0 && members.get(id)?.condition === "offline" &&
+      all.length > 0 && member()?.condition === "offline" &&
         muted("The device is offline, so this is its last known state."));
+  }
+
+  const load = page.task(async () => {
+    const [inputs, defined] = await Promise.all(
+      [loadInputs(id), managed ? loadDefinitions(`device:${id}`) : undefined]);
+    const fresh = inputs?.map(({ input, ...rest }): Row => ({ name: input, ...rest })) ??
+      await failingTypes(id);
+    const states = (some?: Row[]) => some?.map(({ name, state }) => name + state).join();
+    // A change of state is worth a question, even on a paid link.
+    if (reported && states(fresh) !== states(reported)) system.ask();
+    [reported, described, definitions] = [fresh, Boolean(inputs), defined];
+    show();
   }, SECOND);
 
+  function saved() {
+    load.now();
+    list.scrollIntoView({ block: "nearest" });
+  }
+
+  const add = () => page.attempt("edit", () => addInput([id], saved));
+  // A button may be older than the definition, so it passes only the name.
+  const edit = (name: string) => page.attempt("edit",
+    () => editInput(id, definitions!.inputs.find(each => each.name === name)!, saved));
+  const unsettled = () => member()?.condition !== "offline" && (definitions?.complete === false ||
+    rows().some(row => row.state === "waiting" || definitions && (!row.defined || row.defined.pending)));
+  system.listeners.add(show);
+  page.signal.addEventListener("abort", () => system.listeners.delete(show));
   page.on("readings", event => (id in event || "*" in event) && load.soon());
   page.on("nodes", ({ nodes }) => nodes.some(([node]) => node === id) && load.soon());
+  page.on("tables", load.soon);
+  page.every(SECOND, () => unsettled() && load.soon());
   // No event announces a change of this node's own inputs.
   page.every((id === status.self ? 2 : 10) * SECOND, load.soon);
-  return list;
+
+  const wanted = page.params.has("add");
+  if (wanted) page.params.delete("add");
+  if (wanted && mayEdit) {
+    page.remember([["id", id]]);
+    add();
+  }
+  return h("section", {},
+    h("div", { class: "row spread" }, h("h2", {}, "Inputs"),
+      mayEdit && button("Add a sensor", add, { class: "primary" })),
+    wanted && !mayEdit && h("p", { class: "caution" }, session.has_users
+      ? "Sign in as an administrator to add a sensor."
+      : ["To add a sensor, first create an administrator with ", h("code", {}, "sudo dunlin console"), "."]),
+    list);
 }

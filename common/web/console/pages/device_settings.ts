@@ -6,7 +6,6 @@ import { members } from "../fleet";
 import { SECOND, count } from "../format";
 import { Page } from "../page";
 import { Device, loadDevices, mayOrder, stateBadge } from "./device_data";
-import { loadInputs } from "./device_inputs";
 import {
   Target, delaysOf, namesOf, obstacleOf, scopeText, scopesOf, targetsFor, writeInBatches,
 } from "./device_scopes";
@@ -21,8 +20,9 @@ const EXAMPLES = new Map(Object.entries({
   "log.level": "debug", "track.samples.flush_interval": "30s", "track.samples.max_age": "30d",
   "track.samples.flush_readings": "1000", "storage.max_bytes": "256MiB",
 }));
-const POLLED_TYPES = ["host", "thermal", "hwmon", "iio", "w1", "exec", "modbus", "ads1015",
-  "ads1115", "bh1750", "bme280", "bmp280", "ds18b20", "ina219", "ina226", "sht3x", "sht4x"];
+
+// The tab Sensors shows the settings that define a whole input.
+const isInput = (key: string) => /^input\.[^.]+$/.test(key);
 
 // Returns the values of the plan by key and scope. The newest row for a device's name, id or former
 // boards stands under its id.
@@ -69,8 +69,8 @@ function effectOf(target: Target, present: Map<string, string>, removes: boolean
 }
 
 // Returns a warning about the devices that will refuse the settings, or "".
-export async function saveSettings(
-  scopes: string[], settings: Record<string, string | null>, post = confirmingPost("v1/settings"),
+async function saveSettings(
+  scopes: string[], settings: Record<string, string | null>, post: ReturnType<typeof confirmingPost>,
 ) {
   const { warnings = [] } = await post({ scopes, settings });
   return warnings.map(warning => ` But ${warning}`).join("");
@@ -90,13 +90,11 @@ async function restore(key: string, scopes: string[], before: Map<string, string
 export async function changeSetting(
   ids: string[], edited?: Pick<Setting, "key" | "wanted" | "scope">,
 ) {
-  const [known, inputs] = await Promise.all([loadDevices(), loadInputs(ids[0])]);
+  const known = await loadDevices();
   const plan = await loadPlan([...known.values()]);
   const targets = targetsFor(ids, known);
   const origin = edited?.scope ?? "";
-  const keys = new Set([...plan.keys(), ...EXAMPLES.keys(), ...(inputs ?? [])
-    .filter(({ type }) => POLLED_TYPES.includes(type))
-    .map(each => `input.${each.input}.interval`)]);
+  const keys = new Set([...plan.keys(), ...EXAMPLES.keys()].filter(each => !isInput(each)));
   const plain = { autocomplete: "off", autocapitalize: "off", spellcheck: "false", required: true };
   const key = h("input", { ...plain, list: "setting-keys", value: edited?.key });
   const value = h("input", { ...plain, value: edited?.wanted ?? "", autofocus: Boolean(edited) });
@@ -145,7 +143,7 @@ export async function changeSetting(
   const { form, confirm } = ask({
     title: "Change a setting", action: "Set", subject: ids, submit,
     body: [
-      field("Key", key, "The path in agent.toml, such as input.host.interval."),
+      field("Key", key, "The path in agent.toml, such as log.level. The tab Sensors changes inputs."),
       h("datalist", { id: "setting-keys" }, [...keys].sort().map(value => h("option", { value }))),
       field("Value", value, "Every gateway can read it, so enter no secrets."),
       field("Scope", scope),
@@ -157,7 +155,7 @@ export async function changeSetting(
   explain();
 }
 
-export function settingsTab(page: Page, id: string) {
+export function settingList(page: Page, id: string) {
   const list = h("div", { class: "stacked device-rows" });
   const change = (edited?: Setting) => page.attempt("change", () => changeSetting([id], edited));
   const shown = (value: string | null, absent: string) =>
@@ -165,9 +163,10 @@ export function settingsTab(page: Page, id: string) {
   let settings: Setting[] = [];
 
   const load = page.task(async () => {
-    settings = records<Setting>(await request<Rows>("GET", `v1/settings?scope=device:${id}`));
+    settings = records<Setting>(await request<Rows>("GET", `v1/settings?scope=device:${id}`))
+      .filter(({ key }) => !isInput(key));
     update(list, !settings.length
-      ? placeholder("No setting is changed from here", "The device runs with its own `agent.toml`.")
+      ? placeholder("No setting is changed from here", "Its own `agent.toml` applies.")
       : table("Settings", ["Key", "Wanted", "Reported", "Scope", "State",
         ...mayOrder() ? ["Action"] : []], settings.map(setting => [
         h("b", { class: "wrap" }, setting.key),

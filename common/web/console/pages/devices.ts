@@ -13,6 +13,7 @@ import {
 import { changeLabels, labelLinks } from "./device_labels";
 import { changeSetting } from "./device_settings";
 import "./devices.css";
+import { addInput } from "./input_dialog";
 import { addDeviceLink, refusedDevices } from "./membership";
 
 const PAGE_ROWS = 50;
@@ -318,6 +319,7 @@ class DeviceTable {
           { "aria-label": "Clear the selection" })),
       h("div", { class: "row" },
         button("Labels", () => page.attempt("action", () => changeLabels([...selected]))),
+        button("Add a sensor", () => page.attempt("action", () => addInput([...selected]))),
         button("Change a setting",
           () => page.attempt("action", () => changeSetting([...selected]))),
         button("Run a command", () => page.attempt("action", () => this.run()),

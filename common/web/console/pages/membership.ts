@@ -19,8 +19,13 @@ export const hasAuthority = async () =>
 // Before the first user exists, every reader may see how to add a device.
 export const mayAddDevices = () => session.may_admin || !session.has_users;
 
-export const addDeviceLink = () => isGateway() && mayAddDevices() &&
-  h("a", { class: "button primary", href: "#/add-device" }, "Add a device");
+export const addDeviceLink = (primary = true) => isGateway() && mayAddDevices() &&
+  h("a", { class: primary ? "button primary" : "button", href: "#/add-device" }, "Add a device");
+
+// Links to the dialog for a new input of the device `id`.
+export const addSensorLink = (id: string, primary = true) =>
+  isGateway() && (session.may_manage || !session.has_users) && h("a",
+    { class: primary ? "button primary" : "button", href: `#/device?id=${id}&add` }, "Add a sensor");
 
 function revoke(node: string) {
   const name = nameOf(node), all = h("input", { type: "checkbox" });

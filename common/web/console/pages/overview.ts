@@ -5,7 +5,8 @@ import { SECOND, count, number } from "../format";
 import { Page } from "../page";
 import { ProblemSummary } from "../problems";
 import { Tally, sensorCards } from "../sensors";
-import { addDeviceLink } from "./membership";
+import { takesOrders } from "./device_data";
+import { addDeviceLink, addSensorLink } from "./membership";
 import "./overview.css";
 
 const SIGNS =
@@ -51,16 +52,21 @@ function fleetLine(): Child {
 
 function welcome() {
   const waits = isAlone() || status.devices > 0 || !isGateway();
+  const agents = [...members.values()].filter(takesOrders);
+  const owner = isAlone() ? status.self : agents.length === 1 && agents[0].id;
   return h("div", { class: "card placeholder overview-welcome" },
     icon("M2 13h4l3-8 5 15 3-7h5"),
     h("strong", {}, waits ? "Waiting for the first reading" : "Waiting for the first device"),
-    muted("Each sensor gets a card here as soon as it reports. You need not configure this page."),
-    addDeviceLink());
+    muted("Each sensor gets a card here as soon as it reports.",
+      agents.length > 1 && isGateway() && [" To add one, open its device under ",
+        h("a", { href: "#/devices" }, "Devices"), "."]),
+    h("div", { class: "row" }, owner && addSensorLink(owner), addDeviceLink(!owner)));
 }
 
 export function overview(page: Page) {
   const title = h("h1", { "aria-live": "polite" }), about = h("p", { class: "muted" });
   const sign = h("i"), problems = new ProblemSummary();
+  const actions = h("div", { class: "overview-actions" });
   let tally: Tally | undefined;
 
   function show() {
@@ -71,11 +77,12 @@ export function overview(page: Page) {
     update(sign, icon(SIGNS[state === "ok" || state === "notice" ? state : "trouble"]));
     update(title, headline(tally));
     update(about, fleetLine());
+    update(actions, isAlone() && Boolean(tally?.all) && addSensorLink(status.self, false));
     problems.show();
   }
 
   show();
-  fill(page.root, h("div", { class: "overview-head" }, sign, h("div", {}, title, about)),
+  fill(page.root, h("div", { class: "overview-head" }, sign, h("div", {}, title, about), actions),
     problems.element, sensorCards(page, { empty: welcome, counted: fresh => {
       tally = fresh;
       show();
