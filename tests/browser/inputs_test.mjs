@@ -82,7 +82,7 @@ async function homeBroker(fleet, password) {
   };
 }
 
-const control = (place, label) => place.getByLabel(label, { exact: true });
+const control = (place, label) => place.locator(`label > span:text-is("${label}") + *`);
 const choose = (page, kind) => page.locator('.input-kinds button', { hasText: kind }).click();
 const register = (page, number) => page.getByRole('group', { name: `register ${number}` });
 const cell = (name, label) => `.device-inputs tr:has(b:text-is("${name}")) [data-label="${label}"]`;
@@ -228,7 +228,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await enter(page, { Name: 'mains', For: 'Label meters (2 devices)' });
   await shows(page, '.device-effect', /2 devices: mast and pond. 1 device is offline/);
   await click(page, 'Test');
-  await shows(page, '.input-verdict', /^It works: mast/);
+  await shows(page, '.input-verdict', /^It works on mast/);
   await save(page);
   await shows(page, cell('mains', 'State'), /^Waiting.*not connected/);
   await shows(page, cell('mains', 'Input'), /Label meters/);
@@ -286,6 +286,7 @@ scenario('a password reaches its device, and no draft or answer', async (fleet, 
   await enter(page, { 'MQTT broker': 'mqtt://thief.example:1883' });
   await click(page, 'Save');
   assert.match(await mistakeAt(page, control(page, 'Password')), /again/);
+  await page.getByText('More settings').click();
   await enter(page, { 'MQTT broker': broker.url, Stream: 'shed' });
   await save(page);
   await shows(page, cell('mqtt', 'Last reading'), /^shed +temperature=8.5/);

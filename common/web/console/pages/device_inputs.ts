@@ -63,7 +63,8 @@ export function inputList(
   function cells(row: Row): Child[] {
     const { name, type, state, readings, error, error_us: time, defined } = row;
     const kind = defined && kindOf(defined.input);
-    const about = [kind && Object.keys(kind.is).length ? kind.title : type, defined && originOf(defined)];
+    const about = [kind && Object.keys(kind.is).length ? kind.title : type !== name && type,
+      defined && originOf(defined)];
     const pending = defined ? defined.pending : definitions?.complete && "it is being removed";
     return [
       [h("b", {}, name || "–"), h("p", { class: "muted" }, about.filter(Boolean).join(" · "))],

@@ -78,7 +78,7 @@ export class SystemWatch {
     const { addresses = [], system, board, uptime_seconds: uptime, live } = this.answer ?? {};
     return {
       "Addresses": addresses.length > 0 && addresses.map(each => h("div", {}, each)),
-      "System": system && [board && h("div", {}, board), system],
+      "System": system && [board, system].map(each => each && h("div", {}, each)),
       "Uptime": live && duration(uptime! * SECOND),
     };
   }

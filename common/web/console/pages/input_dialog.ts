@@ -60,12 +60,13 @@ function chooser(choose: (kind: Kind) => void) {
 
 // Lists the keys that a kind takes in its TOML.
 function furtherKeys(kind: Kind) {
-  const shown = new Set([...keysOf(kind).map(key => key.name), "id", ...Object.keys(kind.is)]);
+  const shown = new Set([...keysOf(kind).map(key => key.name), "id",
+    ...Object.keys(kind.is).length ? ["type", "preset"] : []]);
   const keys = kind.more.flatMap(table => Object.entries(KEYS)
     .filter(([path, key]) => path.startsWith(`${table}.`) && key.meaning && key.range !== "path" &&
       !(key.section === "input" && shown.has(key.name))).map(([, key]) => key));
   return h("details", {}, h("summary", {}, "The keys that you can write"),
-    h("dl", { class: "input-keys" }, keys.map(key => [
+    h("dl", { class: "input-keys", tabindex: 0 }, keys.map(key => [
       h("dt", {}, h("code", {}, `${key.section}.${key.name}`.replace("input.", "")), " ",
         prose(key.range!), key.default !== undefined && `; default ${JSON.stringify(key.default)}`),
       h("dd", {}, prose(key.meaning!))])));
@@ -104,6 +105,7 @@ class InputDialog {
       aside: edited && button("Remove", () => this.remove(), { class: "danger" }),
       draft: { save: () => this.draft(), restore: (draft: Entries) => this.restore(draft) },
     });
+    this.dialog.confirm.before(this.test);
     this.body.addEventListener("input", () => this.result.classList.add("outdated"));
     this.scope.onchange = () => this.explain();
     this.name.addEventListener("input", () => this.followName());
@@ -149,7 +151,7 @@ class InputDialog {
     if (this.targets.some(each => each.value === scope)) this.scope.value = scope;
     this.toml.value = toml;
     this.more.open = toml !== "" || !kind.keys.length;
-    fill(this.more, h("summary", {}, "More settings"), this.tomlField,
+    fill(this.more, h("summary", {}, "More settings"), this.form.uncommon, this.tomlField,
       kind.closed && muted("Only the device's own files can name other programs and files."),
       furtherKeys(kind));
     fill(this.result);
@@ -163,8 +165,7 @@ class InputDialog {
       kind.about && muted(prose(kind.about)), adminNote(),
       h("div", { class: "input-form" }, !this.edited && this.nameField,
         this.targets.length > 1 && field("For", this.scope)),
-      this.form.element, this.more,
-      h("div", { class: "row" }, this.test, this.testNote), this.result, this.effect);
+      this.form.element, this.more, this.effect, this.testNote, this.result);
     clearErrors(this.body);
   }
 
@@ -180,12 +181,12 @@ class InputDialog {
   private explain() {
     const { target, tester } = this, { devices } = target, name = nameOf(tester.node);
     const offline = members.get(tester.node)?.condition === "offline";
-    this.dialog.confirm.hidden = !this.kind;
+    this.test.hidden = this.dialog.confirm.hidden = !this.kind;
     this.dialog.confirm.disabled = !this.kind || Boolean(obstacleOf(target));
     this.test.disabled = offline || !session.may_admin;
     update(this.testNote, offline ? `${name} is offline. You can save without a test.`
-      : session.may_admin ? `Runs on ${name} for some seconds, and stores nothing.`
-      : "Needs an administrator. You can save without a test.");
+      : session.may_admin ? `Test runs on ${name} for some seconds, and stores nothing.`
+      : "You can save without a test.");
     this.effect.hidden = !target.value && devices.length === 1;
     update(this.effect, obstacleOf(target) ?? [
       h("b", {}, `This changes ${count(devices.length, "device")}`), `: ${namesOf(devices)}.`,
@@ -236,7 +237,6 @@ class InputDialog {
     if (!(error instanceof Refusal) || !error.errors?.length) return false;
     for (const { key, message } of error.errors) {
       if (this.form!.mark(key.split("."), message)) continue;
-      this.more.open = true;
       markError(this.tomlField, key ? `\`${key}\`: ${message}` : message);
     }
     this.showFirstMistake();
@@ -244,6 +244,7 @@ class InputDialog {
   }
 
   private showFirstMistake() {
+    if (this.more.querySelector(".input-error")) this.more.open = true;
     this.body.querySelector<HTMLElement>("[aria-invalid]")?.focus({ preventScroll: true });
     this.body.querySelector(".input-error")?.scrollIntoView({ block: "center" });
   }

@@ -198,6 +198,7 @@ export function clearErrors(root: Element) {
 // those for which it has no control.
 export class Form {
   readonly element = h("div", { class: "input-form" });
+  readonly uncommon = h("div", { class: "input-form" });  // has the keys that follow the name
   private readonly entries;
 
   constructor(keys: Key[], private readonly initial: Definition) {
@@ -206,12 +207,14 @@ export class Form {
       const hint = help && h("span", { class: "muted" }, prose(help));
       const wide = key.offer || key.admin && !key.secret || key.defines_field ||
         ["list", "pairs", "rows"].includes(key.control);
-      const place = h("fieldset", { class: wide ? "field wide" : "field", role: "none",
-        disabled: key.admin && !session.may_admin }, control.element, hint);
+      const place = h("fieldset", { class: wide ? "field wide" : "field", role: "none" },
+        control.element, hint);
       if (hint) control.element.querySelector(":scope > legend")?.after(hint);
       return { key, control, place, untouched: control.read() };
     });
-    fill(this.element, this.entries.map(({ place }) => place));
+    for (const { key, place } of this.entries) {
+      (key.follows_name ? this.uncommon : this.element).append(place);
+    }
     this.element.addEventListener("input", () => this.showRelevant());
     this.showRelevant();
   }

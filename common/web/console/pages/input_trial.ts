@@ -1,7 +1,6 @@
 // Shows what an input has read in a test.
 import { Child, h, muted, prose } from "../dom";
 import { localWords } from "../fleet";
-import { count } from "../format";
 
 // The answer of POST /v1/inputs/test.
 export interface Trial {
@@ -15,14 +14,14 @@ export const isSilent = ({ works, messages }: Trial) => !works && !messages.leng
 
 export function trialResult(trial: Trial, device: string): Child {
   const { works, messages, errors, hints } = trial;
-  const readings = messages.reduce((sum, each) => sum + each.readings.length, 0);
+  const readings = messages.some(each => each.readings.length > 0);
   const failed = errors.length > 0 || messages.some(each => each.errors.length > 0);
-  const verdict = works ? `It works: ${device} has read ${count(readings, "reading")}.`
+  const verdict = works ? `It works on ${device}.`
     : readings ? "It works only in part."
     : failed ? "It does not work yet." : "No reading has arrived.";
   return [
     h("p", { class: `input-verdict ${works ? "ok" : "warning"}` }, h("b", {}, verdict),
-      works && " Check the values. A test stores nothing."),
+      works && " Check the values, and save."),
     errorsOf(errors),
     hints.map(hint => h("p", { class: "caution" }, prose(localWords(hint)))),
     messages.length > 0 && h("ul", { class: "card input-messages", tabindex: 0,
