@@ -36,7 +36,12 @@ scenario('the readings of two devices reach the console through an outage', asyn
   browser.trust(server.authority);
   const page = await browser.open(link);
   await signIn(page, 'eve');
-  for (const text of [/shed/, /pond/, /machine/i]) await shows(page, '.sensor', text);
+  await shows(page, 'h1', /^2 devices report/);
+  await shows(page, '.sensor h3', ['machine']);
+  await page.getByRole('link', { name: 'Devices' }).click();
+  await page.getByRole('link', { name: 'pond' }).click();
+  await shows(page, '.sensor h3', ['host']);
+  await page.getByRole('link', { name: 'Overview' }).click();
 
   const before = printed().length;
   await server.stop();
