@@ -8,6 +8,8 @@
 
 #include "common/base/child_program.h"
 #include "common/base/files.h"
+#include "common/fleet/desired_state.h"
+#include "common/fleet/update/files.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/sysfs.h"
 
@@ -77,13 +79,10 @@ Result<void> probe_chip(const WiredChip& wired, const std::string& folder) {
 // `taken` has the folders of the chips before this one.
 Result<void> attach_chip(const WiredChip& wired, const Wiring& own, std::set<std::string>& taken) {
   DUNLIN_ASSIGN(const std::string folder, wired.folder());
-  if (wired.bus && std::ranges::count(own.chips, wired.bus, &WiredChip::bus) == 0) {
-    WiredChip by_default = wired;
-    by_default.bus.reset();
-    if (const Result<int> usual = by_default.find_bus(); !usual.ok() || *usual != *wired.bus)
-      return {Errc::untrusted,
-              "only a file on the device may name I2C bus " + std::to_string(*wired.bus)};
-  }
+  if (wired.bus && std::ranges::count(own.chips, wired.bus, &WiredChip::bus) == 0 &&
+      std::ranges::count(sensor_buses(wired.sys), *wired.bus, &SensorBus::number) == 0)
+    return {Errc::untrusted,
+            "only a file on the device may name I2C bus " + std::to_string(*wired.bus)};
   if (!taken.insert(folder).second)
     return {Errc::config, "another [[input]] has the same address or chip select"};
   if (wired.measure().ok()) return {};
@@ -137,6 +136,11 @@ Result<bool> switch_nodes(const std::string& path, const std::set<std::string>& 
 
 }  // namespace
 
+std::map<std::string, std::string> settings_in_file(const std::string& path) {
+  const Result<Bytes> bytes = update::read_part(path, {.size_max = 1 << 20});
+  return bytes.ok() ? fleet::settings_from(as_text(*bytes)) : fleet::Settings();
+}
+
 int attach(const daemon::AttachOptions& options, const std::map<std::string, std::string>& remote,
            const daemon::Program::Print& print) {
   constexpr int kProblems = 1, kReboot = 10;
@@ -161,7 +165,10 @@ int attach(const daemon::AttachOptions& options, const std::map<std::string, std
   }
   if (changed) return kReboot;
 
-  const Result<Wiring> all = read_wiring(options.config, remote);
+  const Result<std::string> data_dir = daemon::data_dir_of(options.config);
+  const fleet::Settings tested =
+      data_dir.ok() ? settings_in_file(*data_dir + "/" + kTestedFile) : fleet::Settings();
+  const Result<Wiring> all = read_wiring(options.config, tested.empty() ? remote : tested);
   if (!works("configuration", all)) return code;
   std::set<std::string> taken;
   for (const WiredChip& each : all->chips) works(each.type, attach_chip(each, *own, taken));
