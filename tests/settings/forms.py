@@ -17,9 +17,13 @@ Key = namedtuple("Key", "heading section name function type default meaning")
 CONTROLS = {"integer": "integer", "real": "number", "boolean": "switch", "table": "pairs",
             "texts": "list", "text_or_texts": "list", "scalars": "list"}
 KEY_WORDS = {"label", "help", "example", "suggest", "options", "offer", "secret", "hex", "columns",
-             "row", "keys", "only_if", "unless", "follows_name", "admin", "required"}
+             "row", "keys", "only_if", "unless", "follows_name", "required"}
 KIND_WORDS = {"title", "about", "group", "name", "start", "keys", "more", "help", "example",
               "closed", "machine_streams"}
+
+
+def found(pattern, file):
+    return re.search(pattern, (INPUTS / file).read_text(), re.S)[1]
 
 
 def facts_of(key):
@@ -35,6 +39,9 @@ def facts_of(key):
         facts["default_text"] = key.default
     if key.function == "choice":  # the meaning lists the choices that the code computes
         facts["choices"] = re.findall(r"`(.*?)`", key.type) or re.findall(r"`(.*?)`", key.meaning)
+    if key.section == "input" and f'"{key.name}"' in found(r"kAdministratorKeys\[\] = (.*?);",
+                                                           "../fleet/input_settings.h"):
+        facts["admin"] = True
     if "field definition" in key.meaning:
         facts["defines_field"] = True
     return facts
@@ -42,9 +49,6 @@ def facts_of(key):
 
 def accepted():
     """Returns each ("type", NAME) and ("preset", NAME) that the programs accept."""
-    def found(pattern, file):
-        return re.search(pattern, (INPUTS / file).read_text(), re.S)[1]
-
     types = found(r"dunlin_drivers\(INPUT drivers(.*?)\)", "CMakeLists.txt").split()
     types += re.findall(r'\{(?:\.type = )?"(\w+)"', found(r"kChips\[\] = (.*?\}\});", "chips.cc"))
     types.append(found(r'kType\W*"(\w+)"', "chips.h"))

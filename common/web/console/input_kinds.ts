@@ -11,13 +11,13 @@ export interface Key {
   control: "text" | "integer" | "number" | "switch" | "list" | "pairs" | "rows";
   // These members come from the code and the reference.
   section?: string; range?: string; meaning?: string; required?: boolean; choices?: string[];
-  default?: Setting; default_text?: string; defines_field?: boolean;
+  default?: Setting; default_text?: string; defines_field?: boolean; admin?: boolean;
   // These members come from forms.toml.
   label: string; help?: string; example?: string; suggest?: (string | number)[];
   options?: Record<string, string>; offer?: string; columns?: [string, string];
   row?: string; keys?: string[];
   only_if?: Record<string, Setting[]>; unless?: Record<string, Setting[]>;
-  admin?: boolean; secret?: boolean; hex?: boolean; follows_name?: boolean;
+  secret?: boolean; hex?: boolean; follows_name?: boolean;
 }
 
 export interface Kind {

@@ -21,8 +21,8 @@ const EXAMPLES = new Map(Object.entries({
   "track.samples.flush_readings": "1000", "storage.max_bytes": "256MiB",
 }));
 
-// The tab Sensors shows the settings that define a whole input.
-const isInput = (key: string) => /^input\.[^.]+$/.test(key);
+// The tab Sensors shows the settings that define a whole input, and its password.
+const isInput = (key: string) => /^input\.[^.]+(\.password)?$/.test(key);
 
 // Returns the values of the plan by key and scope. The newest row for a device's name, id or former
 // boards stands under its id.

@@ -54,7 +54,8 @@ function scopeText({ scope, node, device }: Entry, tab: string): Child {
 // Returns what an entry says. `many` replaces the device or scope, for a run of entries.
 function sentence(entry: Entry, many?: string): Child {
   const { kind, action, subject, detail } = entry;
-  const tab = kind === "setting" ? "settings" : kind === "command" ? "commands" : "";
+  const [, input, password] = kind === "setting" && /^input\.([^.]+)(\.password)?$/.exec(subject) || [];
+  const tab = input ? "sensors" : kind === "setting" ? "settings" : kind === "command" ? "commands" : "";
   const device = many ? h("b", {}, many) : deviceLink(entry.node,
     entry.device || (["member", "revocation"].includes(kind) ? subject : ""), tab);
   const scope = (word: string) =>
@@ -67,6 +68,10 @@ function sentence(entry: Entry, many?: string): Child {
     h("a", { href: `#/rollouts?${new URLSearchParams({ id: subject })}` }, text);
   const former = h("b", {}, members.has(subject) ? nameOf(subject) : subject.slice(0, 8));
 
+  if (input && ["set", "removed"].includes(action)) {
+    return [user, action === "removed" || detail === "false" ? " removed " : " saved ",
+      password && "the password of ", "the input ", h("b", {}, input), scope("for")];
+  }
   switch (`${kind} ${action}`) {
     case "setting set": return [user, " set ", code(subject), " to ", code(detail), scope("for")];
     case "setting removed": return [user, " removed the setting ", code(subject), scope("for")];
