@@ -144,7 +144,7 @@ for (const phone of [false, true]) {
     await enter(register(page, 2), { 'Register address': '12' });
     await click(page, 'Test');
     await shows(page, '.input-verdict', /^It works/);
-    await shows(page, '.input-messages', /44 ?bb ?80 ?00.*power=1500 W/is);
+    await shows(page, '.input-messages', /0x44bb 0x8000.*power=1500 W/is);
     await look(page, 'works');
     assert.deepEqual(await values(gateway, "SELECT stream FROM latest('*') WHERE stream != 'host'"), []);
 
@@ -188,6 +188,7 @@ for (const phone of [false, true]) {
     await click(page, 'Test');
     await shows(page, '.input-verdict', /^It works/);
     await shows(page, '.input-messages', /z2m\/Kitchen.*"temperature":21.9.*temperature=21.9/);
+    assert.doesNotMatch(await page.locator('.input-messages').textContent(), /sensor=bridge/);
     await look(page, 'right-topic');
     await save(page);
     await shows(page, cell('zigbee2mqtt', 'State'), ['OK']);
@@ -197,7 +198,7 @@ for (const phone of [false, true]) {
     await page.getByRole('img', { name: /°C/ }).waitFor();
 
     await page.goBack();
-    await click(page, 'Edit zigbee2mqtt');
+    await click(page, 'Edit the input zigbee2mqtt');
     await click(page, 'Remove');
     await click(page, 'Remove the input');
     await shows(page, '.device-inputs strong', ['No inputs']);
@@ -239,7 +240,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await becomes(['mast,100.3', 'pond,100.3']);
 
   // One device leaves the label's definition, with a key that only the TOML has.
-  await click(page, 'Edit mains');
+  await click(page, 'Edit the input mains');
   await page.getByText('More settings').click();
   await enter(page, { For: 'Only pond', TOML: 'scales = 2' });
   await click(page, 'Save');
@@ -249,7 +250,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await becomes(['mast,100.3', 'pond,200.6']);
 
   await page.goto(`${gateway.url}#/device?id=${mast.id}`);
-  await click(page, 'Edit mains');
+  await click(page, 'Edit the input mains');
   await click(page, 'Remove');
   await click(page, 'Remove the input');
   await shows(page, '.device-inputs td:first-child b', ['line_protocol']);
@@ -281,7 +282,7 @@ scenario('a password reaches its device, and no draft or answer', async (fleet, 
   await shows(page, cell('mqtt', 'Last reading'), /temperature=8.5/);
 
   // An edit keeps the password, unless the broker changes.
-  await click(page, 'Edit mqtt');
+  await click(page, 'Edit the input mqtt');
   assert.equal(await control(page, 'Password').inputValue(), '***');
   await enter(page, { 'MQTT broker': 'mqtt://thief.example:1883' });
   await click(page, 'Save');
@@ -306,7 +307,7 @@ scenario("an operator changes a register of a device's own file", async (fleet, 
   await shows(page, '.input-kinds button:enabled', /BME280/);
   await click(page, 'Cancel');
 
-  await click(page, 'Edit modbus');
+  await click(page, 'Edit the input modbus');
   assert(await control(page, 'Address').isDisabled());
   assert(await page.getByRole('button', { name: 'Test' }).isDisabled());
   assert.match(await control(page, 'TOML').inputValue(), /scale = 0.5/);
@@ -320,7 +321,7 @@ scenario("an operator changes a register of a device's own file", async (fleet, 
     [{ field: 'power', address: 7, slave: 2 }]);
 
   // An input that names a file cannot be added here, but it can be changed.
-  await click(page, 'Edit line_protocol');
+  await click(page, 'Edit the input line_protocol');
   await enter(page, { TOML: `${await control(page, 'TOML').inputValue()}\nscale = 10` });
   await save(page);
   await shows(page, cell('line_protocol', 'State'), /^(Waiting|OK)$/);
@@ -333,7 +334,8 @@ scenario("an operator changes a register of a device's own file", async (fleet, 
 
 scenario('each form makes a valid input from its examples', async (fleet, browser) => {
   const home = await fleet.gateway({ name: 'home' });
-  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}&add` });
+  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}` });
+  await click(page, 'Add a sensor');
   await page.locator('.input-kinds').waitFor();
   const kinds = await page.locator('.input-kinds b').allTextContents();
   assert(kinds.length > 20);
@@ -342,9 +344,8 @@ scenario('each form makes a valid input from its examples', async (fleet, browse
   await page.route('**/v1/system*', (route) => route.fulfill({ status: 503 }));
   for (const kind of kinds.filter((each) => each !== 'Write TOML')) {
     await page.locator(`.input-kinds b:text-is("${kind}")`).click();
-    for (const input of await page.locator('.input-form :is(input, textarea):invalid').all()) {
-      await input.fill(await input.getAttribute('placeholder') || '1');
-    }
+    const empty = page.locator('.input-form :is(input, textarea):invalid').first();
+    while (await empty.count()) await empty.fill(await empty.getAttribute('placeholder') || '1');
     const asked = page.waitForRequest('**/v1/inputs/test');
     await click(page, 'Test');
     const { name, input } = (await asked).postDataJSON();

@@ -74,7 +74,7 @@ export function inputList(
       lastReading(id, row),
       error ? dated(error, time) : muted(described ? "None" : "Not reported"),
       ...mayEdit ? [h("div", { class: "row" },
-        defined && button("Edit", () => edit(name), { "aria-label": `Edit ${name}` }),
+        defined && button("Edit", () => edit(name), { "aria-label": `Edit the input ${name}` }),
         mayRestart && described && row.type && button("Restart",
           () => page.attempt("command", () => runCommand([id], onCommand, "restart-input", name)),
           { "aria-label": `Restart ${name}` }))] : [],
