@@ -2,7 +2,7 @@
 import { request, session } from "../api";
 import { Child, button, h, muted, placeholder, table, update } from "../dom";
 import { ago, isGateway, localWords, members, status } from "../fleet";
-import { SECOND, number } from "../format";
+import { MINUTE, SECOND, number } from "../format";
 import { kindOf } from "../input_kinds";
 import { Page } from "../page";
 import { runCommand } from "./device_commands";
@@ -37,10 +37,9 @@ export function inputList(
 ) {
   const id = device.node, list = h("div", { class: "stacked device-rows device-inputs" });
   const member = () => members.get(id)!;
-  const managed = isGateway() && member().condition !== "revoked" &&
-    (member().role === "gateway" || device.managed !== 0);
+  const managed = isGateway() && (id === status.self || takesOrders(member()) && device.managed !== 0);
   const mayEdit = managed && mayOrder(), mayRestart = mayEdit && takesOrders(member());
-  let reported: Row[] | undefined, described = true;
+  let reported: Row[] | undefined, described = true, changed = Date.now();
   let definitions: Awaited<ReturnType<typeof loadDefinitions>> | undefined;
 
   // The device's own answer has the counts, and the report has the state of an offline device.
@@ -66,6 +65,8 @@ export function inputList(
     const about = [kind && Object.keys(kind.is).length ? kind.title : type !== name && type,
       defined && originOf(defined)];
     const pending = defined ? defined.pending : definitions?.complete && "it is being removed";
+    // Single settings alone do not describe an input of the device's files.
+    const isWhole = defined && (defined.scope !== null || definitions!.complete);
     return [
       [h("b", {}, name || "–"), h("p", { class: "muted" }, about.filter(Boolean).join(" · "))],
       [stateBadge(defined?.pending ? "waiting" : state),
@@ -74,7 +75,7 @@ export function inputList(
       lastReading(id, row),
       error ? dated(error, time) : muted(described ? "None" : "Not reported"),
       ...mayEdit ? [h("div", { class: "row" },
-        defined && button("Edit", () => edit(name), { "aria-label": `Edit the input ${name}` }),
+        isWhole && button("Edit", () => edit(name), { "aria-label": `Edit the input ${name}` }),
         mayRestart && described && row.type && button("Restart",
           () => page.attempt("command", () => runCommand([id], onCommand, "restart-input", name)),
           { "aria-label": `Restart ${name}` }))] : [],
@@ -110,6 +111,7 @@ export function inputList(
   }, SECOND);
 
   function saved() {
+    changed = Date.now();
     load.now();
     list.scrollIntoView({ block: "nearest" });
   }
@@ -125,7 +127,7 @@ export function inputList(
   page.on("readings", event => (id in event || "*" in event) && load.soon());
   page.on("nodes", ({ nodes }) => nodes.some(([node]) => node === id) && load.soon());
   page.on("tables", load.soon);
-  page.every(SECOND, () => unsettled() && load.soon());
+  page.every(SECOND, () => Date.now() < changed + MINUTE && unsettled() && load.soon());
   // No event announces a change of this node's own inputs.
   page.every((id === status.self ? 2 : 10) * SECOND, load.soon);
 

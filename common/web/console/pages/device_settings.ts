@@ -21,7 +21,8 @@ const EXAMPLES = new Map(Object.entries({
   "track.samples.flush_readings": "1000", "storage.max_bytes": "256MiB",
 }));
 
-// The tab Sensors shows the settings that define a whole input, and its password.
+// The tab Sensors shows the settings that define a whole input, and its password. This one
+// lists them only if the device refuses them.
 const isInput = (key: string) => /^input\.[^.]+(\.password)?$/.test(key);
 
 // Returns the values of the plan by key and scope. The newest row for a device's name, id or former
@@ -164,7 +165,7 @@ export function settingList(page: Page, id: string) {
 
   const load = page.task(async () => {
     settings = records<Setting>(await request<Rows>("GET", `v1/settings?scope=device:${id}`))
-      .filter(({ key }) => !isInput(key));
+      .filter(({ key, state }) => !isInput(key) || state === "refused" || state === "reverted");
     update(list, !settings.length
       ? placeholder("No setting is changed from here", "Its own `agent.toml` applies.")
       : table("Settings", ["Key", "Wanted", "Reported", "Scope", "State",
@@ -176,7 +177,7 @@ export function settingList(page: Page, id: string) {
           : setting.scope && scopeText(setting.scope),
         h("div", { class: "wrap" }, stateBadge(setting.state),
           setting.why && h("p", { class: "muted" }, prose(setting.why))),
-        ...mayOrder() ? [button("Change", () => change(setting),
+        ...mayOrder() ? [!isInput(setting.key) && button("Change", () => change(setting),
           { "aria-label": `Change ${setting.key}` })] : [],
       ])));
   }, SECOND / 2);

@@ -325,7 +325,7 @@ class InputDialog {
   }
 }
 
-// Returns the devices `ids`, and then the wider scopes. No wider scope includes a gateway.
+// Returns the devices `ids`, and then the wider scopes. No wider scope includes this gateway.
 async function targetsOf(ids: string[]): Promise<Target[]> {
   if (members.get(ids[0])?.role !== "gateway") return targetsFor(ids, await loadDevices());
   const devices = [...(await loadDevices(ids[0])).values()];
