@@ -14,6 +14,7 @@ namespace {
 
 using nlohmann::json;
 
+constexpr char kDefinitions[] = "/v1/inputs/definitions?scope=";
 // A request on the node's socket may last 30 s.
 constexpr Duration kTestWaitMax = std::chrono::seconds(20);
 
@@ -70,7 +71,7 @@ Result<std::vector<json>> inputs_in(const std::string& path) {
 // Returns the definitions of a scope, once a connected device has reported its own.
 Result<json> definitions_in(const NodeArguments& args, const std::string& scope) {
   for (int tries = 0;; ++tries) {
-    DUNLIN_ASSIGN(json answer, call_gateway(args, "GET", "/v1/inputs/definitions?scope=" + scope));
+    DUNLIN_ASSIGN(json answer, call_gateway(args, "GET", kDefinitions + scope));
     if (answer.at("complete") == true || tries == 10 || output_ended(500)) return answer;
   }
 }
@@ -101,11 +102,16 @@ Result<int> set_inputs(const NodeArguments& args, const InputArguments& given) {
   DUNLIN_ASSIGN(const Addressed to, addressed_by(args, given, "name a TOML file"));
   DUNLIN_ASSIGN(std::vector<json> inputs, inputs_in(to.word));
   DUNLIN_TRY(check_all(args, to, inputs));
+  DUNLIN_ASSIGN(const json before, call_gateway(args, "GET", kDefinitions + to.scope));
   for (json& input : inputs) {
+    const auto has_name = [&](const json& each) { return each.at("name") == input.at("name"); };
+    const json& present = before.at("inputs");
+    const bool replaces = std::any_of(present.begin(), present.end(), has_name);
     input["scope"] = to.scope;
     DUNLIN_ASSIGN(const json answer, call_gateway(args, "POST", "/v1/inputs", input));
     print_warnings(answer);
-    print_line("Saved the input " + input.value("name", "") + ".");
+    print_line((replaces ? "Replaced the input " : "Added the input ") + input.value("name", "") +
+               ".");
   }
   note_empty_scope(args, given.scope);
   return kOk;

@@ -13,7 +13,7 @@ std::optional<std::string> input_of_password(std::string_view key);
 bool is_key_of_input(std::string_view key, const std::string& name);
 
 // Returns the value of a setting from which only the owner of `public_key` can read the password,
-// and only for the server at `address` (config::address_of()). Without a key, returns a placeholder
+// and only for the server at `address` (config::server_of()). Without a key, returns a placeholder
 // that a check accepts. Errors: `malformed`.
 Result<std::string> encrypt_password(ByteView public_key, const std::string& address,
                                      std::string password);
@@ -27,7 +27,8 @@ std::string shown_setting(const std::string& value);
 // Returns `invalid_argument` if the setting would put a readable password into a table.
 Result<void> check_no_password(const std::string& key, const std::string& value);
 // Only an administrator gives these keys to an input.
-inline constexpr const char* kAdministratorKeys[] = {"url", "port", "listen", "password"};
+inline constexpr const char* kAdministratorKeys[] = {"url",  "path",   "fingerprint",
+                                                     "port", "listen", "password"};
 // Returns `untrusted` if the setting has such a key, and another value for it than `present` has.
 Result<void> check_for_operator(const std::string& key, const std::string& value,
                                 const std::string& present);

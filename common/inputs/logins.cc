@@ -23,12 +23,12 @@ void open_login(config::Table& table, const std::string& data_dir) {
   const config::Tree* const url = tree.find("url");
   config::Tree* const password = tree.find("password");
   if (url == nullptr) return;
-  const std::string address = config::address_of(url->text);
+  const std::string address = config::server_of(tree);
   if (url->remote && config::has_login(url->text))
     table.add_error("url", "must not contain a login; use `username` and `password`");
   if (password == nullptr || !password->remote) {
     const bool has_own = password != nullptr || tree.find("password_file") != nullptr;
-    if (has_own && url->remote && address != config::address_of(url->replaced))
+    if (has_own && address != config::server_of(tree, /*of_files=*/true))
       table.add_error("password", "the device's own one is for another address; enter it again");
     return;
   }

@@ -84,7 +84,13 @@ class Trial final : public InputSink {
 
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     const std::lock_guard lock(mutex_);
-    if (result_.messages.empty()) result_.messages.emplace_back();
+    // The first reading shows even after a long telegram, and never beside a refused register.
+    const bool overflows = full_ && !showed_reading_;
+    if (overflows) bytes_ = std::min(bytes_, kMessagesBytesMax - kTextBytesMax);
+    if (result_.messages.empty() || overflows ||
+        (!fed_ && !full_ && !result_.messages.back().errors.empty()))
+      result_.messages.emplace_back();
+    const bool was_full = std::exchange(full_, full_ && !overflows);
     for (std::size_t row = 0; row < rows.size() && !full_; ++row) {
       std::string text = reading_text(schema, rows, row);
       // The time is worth showing only if the message had its own.
@@ -92,7 +98,8 @@ class Trial final : public InputSink {
         text = utc_text(rows.time(row)) + "  " + text;
       add_to_message(result_.messages.back().readings, text);
     }
-    heard_ = true;
+    full_ = was_full;
+    heard_ = showed_reading_ = true;
     end_within(has_raw_ ? kAfterReading : Duration());
     return {};
   }
@@ -130,7 +137,7 @@ class Trial final : public InputSink {
 
  private:
   // The messages get 11 KiB, and the errors and hints beside them 2.4 KiB each.
-  static constexpr std::size_t kMessagesMax = 20, kMessagesBytesMax = 11 * 1024;
+  static constexpr std::size_t kMessagesMax = 40, kMessagesBytesMax = 11 * 1024;
   static constexpr std::size_t kNotesMax = 4, kNoteBytesMax = 600;
   static constexpr std::size_t kLinesMax = 20, kTextBytesMax = 1500, kSourceBytesMax = 200;
   // A telegram has several lines, and a round of Modbus may go on after a slave's time-out.
@@ -192,6 +199,7 @@ class Trial final : public InputSink {
   bool full_ = false;     // the result lacks the latest message
   bool cut_ = false;      // the result lacks something
   bool heard_ = false, failed_ = false;
+  bool showed_reading_ = false;
   bool stopped_ = false;  // the driver has returned
   bool ended_ = false;    // and the result has its error
 };

@@ -48,9 +48,8 @@ Changes with_separate_passwords(const Changes& changes) {
 // Returns the address of an input's `url`, or "" if the gateway cannot see it.
 std::string address_of_input(const inputs::KnownDevice& device, const std::string& name) {
   for (auto& [id, definition] : inputs::definitions_of(device)) {
-    const config::Tree* const url = id == name ? definition.find("url") : nullptr;
-    if (url != nullptr && config::address_of(url->text).find(config::kHidden) == std::string::npos)
-      return config::address_of(url->text);
+    const std::string server = id == name ? config::server_of(definition) : "";
+    if (!server.empty() && server.find(config::kHidden) == server.npos) return server;
   }
   return "";
 }

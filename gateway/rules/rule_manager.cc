@@ -82,10 +82,9 @@ bool should_deliver(const ManagedRule& rule, std::string_view inputs) {
   if (rule.row.scope.starts_with("device:")) return true;
   if (condition.has_selector() || (condition.any_stream && !condition.subject_of("any", "")))
     return false;
-  return rule.row.scope.starts_with("label:") ||
-         std::ranges::any_of(fleet::inputs_from(inputs), [&](const fleet::InputState& input) {
-           return !input.awaited_stream.empty() && condition.concerns(input.awaited_stream);
-         });
+  return std::ranges::any_of(fleet::inputs_from(inputs), [&](const fleet::InputState& input) {
+    return !input.awaited_stream.empty() && condition.concerns(input.awaited_stream);
+  });
 }
 
 // Returns false if the stored readings show that a series has no episode.

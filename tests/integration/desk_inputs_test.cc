@@ -73,7 +73,7 @@ TEST(DeskInputs, AreTestedSavedAndRemovedAsAWhole) {
   const Desk desk(fleet);
   Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.sees({"input", "list", "pump"}, "host,host,ok"));
+  ASSERT_TRUE(desk.sees({"input", "list", "pump"}, "host,host,ok,1,host  "));
   const auto run = [&](const char* verb, const std::string& toml) {
     return with_file(fleet, desk.gateway, {verb, "pump"}, toml);
   };
@@ -132,12 +132,12 @@ TEST(DeskInputs, AWrongOneStopsNoOtherAndOpensNoFile) {
   // What `show` hides of the device's own files stays as it is.
   const std::string shown = desk.gateway.dunlin({"input", "show", "pump", "exec"}).text;
   ASSERT_THAT(shown, HasSubstr(R"(command = ["echo", "***"])"));
-  ASSERT_THAT(set(shown + "stream = 'answer'\n"), HasSubstr("Saved"));
+  ASSERT_THAT(set(shown + "stream = 'answer'\n"), HasSubstr("Replaced the input"));
   EXPECT_TRUE(desk.sees({"sql", "SELECT max(value) FROM answer"}, "4711"));
 
   ASSERT_TRUE(
       desk.does({"setting", "set", "--force", "pump", "input.id={type='exec',command=['id']}"}));
-  ASSERT_THAT(set(meter_toml(meter, 7)), HasSubstr("Saved"));
+  ASSERT_THAT(set(meter_toml(meter, 7)), HasSubstr("ed the input"));
   EXPECT_TRUE(desk.sees({"sql", "SELECT max(power) FROM meter"}, "1007"));
   EXPECT_TRUE(
       desk.sees({"input", "list", "pump"}, "id,exec,failing,0,,\"command: names a program"));
@@ -161,7 +161,7 @@ TEST(DeskInputs, APasswordReachesOnlyItsDevicesAndItsAddress) {
       with_file(fleet, desk.gateway, {"test", "pump"}, doors_toml(site->url(), "wrong")).text,
       HasSubstr("Not authorized"));
   EXPECT_THAT(set("mqtt://plant:x@127.0.0.1", "x"), HasSubstr("url: must not contain a login"));
-  ASSERT_THAT(set(site->url(), kPassword), HasSubstr("Saved"));
+  ASSERT_THAT(set(site->url(), kPassword), HasSubstr("ed the input"));
   const Words delivering{"sql", "SELECT 'n=' || count(DISTINCT device) FROM doors WHERE open = 7"};
   EXPECT_TRUE(desk.sees(delivering, "n=2"));
   EXPECT_EQ(desk.gateway.dunlin({"input", "test", "pump", "doors"}).code, 0);
@@ -181,7 +181,7 @@ TEST(DeskInputs, APasswordReachesOnlyItsDevicesAndItsAddress) {
   EXPECT_THAT(desk.gateway.dunlin({"label", "add", "late", "site"}).text,
               HasSubstr("with its password again"));
   EXPECT_TRUE(desk.sees({"input", "list", "late"}, "password: this device has none yet"));
-  ASSERT_THAT(set(site->url(), kPassword), HasSubstr("Saved"));
+  ASSERT_THAT(set(site->url(), kPassword), HasSubstr("ed the input"));
   EXPECT_TRUE(desk.sees(delivering, "n=3"));
   ASSERT_TRUE(desk.does({"label", "remove", "late", "site"}));
   EXPECT_TRUE(eventually([&] { return desk.gateway.dunlin({"setting", "diff"}).code == 0; }));
@@ -202,13 +202,13 @@ TEST(DeskInputs, AGatewayRunsItsOwnAlsoAfterARestart) {
   };
   ASSERT_TRUE(desk.does({"setting", "set", "--fleet", "--force", "input.x.type=host"}));
   EXPECT_THAT(run("test", doors_toml(site->url(), kPassword)), HasSubstr("doors  open=7"));
-  ASSERT_THAT(run("set", doors_toml(site->url(), kPassword)), HasSubstr("Saved"));
+  ASSERT_THAT(run("set", doors_toml(site->url(), kPassword)), HasSubstr("ed the input"));
   EXPECT_TRUE(desk.sees({"sql", "SELECT max(open) FROM doors"}, "7"));
 
   // The test of an input that holds its port interrupts it, and starts it again.
   const std::string port = std::to_string(test::free_port());
   const std::string http = "type = 'http'\nlisten = '127.0.0.1:" + port + "'\n";
-  ASSERT_THAT(run("set", http), HasSubstr("Saved"));
+  ASSERT_THAT(run("set", http), HasSubstr("ed the input"));
   const auto posts = [&] {
     return test::http_post(std::uint16_t(std::stoi(port)), "/", R"({"rain": 3})").ok();
   };

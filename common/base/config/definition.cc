@@ -160,6 +160,15 @@ std::string address_of(std::string_view url) {
   return lower(url.substr(0, url.find_first_of("/?#", scheme == url.npos ? 0 : scheme + 3)));
 }
 
+std::string server_of(Tree& input, bool of_files) {
+  const auto text = [&](const char* key) {
+    const Tree* const value = input.find(key);
+    return value == nullptr ? "" : of_files && value->remote ? value->replaced : value->text;
+  };
+  const std::string fingerprint = lower(text("fingerprint"));
+  return address_of(text("url")) + (fingerprint.empty() ? "" : "#" + fingerprint);
+}
+
 bool has_login(std::string_view url) {
   // A password may contain any character, so an '@' anywhere before the parameters counts.
   const std::size_t query = std::min(url.find('?'), url.size());

@@ -33,6 +33,9 @@ Tree definition_of(const Tree& table);
 
 // Returns the scheme, host and port of a URL, such as "mqtt://broker:1883".
 std::string address_of(std::string_view url);
+// Returns the server to which an input sends its password: the address of its `url`, and after '#'
+// any `fingerprint`. With `of_files`, returns what that was before the settings.
+std::string server_of(Tree& input, bool of_files = false);
 // Returns whether a URL has a login, or a parameter that is named like a password or token.
 bool has_login(std::string_view url);
 

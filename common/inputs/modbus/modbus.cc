@@ -78,6 +78,14 @@ std::string words_text(const ModbusRequest& request, const std::vector<std::uint
   return is_bits(request.table) ? numbers : hex + "(" + numbers + ")";
 }
 
+// Many manuals put the table into the first digit of an address, and count from 1.
+void hint_at_manual(int address, InputSink& sink) {
+  if (address <= 30'000 || address >= 50'000 || address == 40'000) return;
+  sink.hint("A manual's register " + std::to_string(address) + " is often the address " +
+            std::to_string(address % 10'000 - 1) + " in the table " +
+            (address < 40'000 ? "input." : "holding."));
+}
+
 class ModbusInput final : public Input {
  public:
   struct Options {
@@ -224,6 +232,7 @@ class ModbusInput final : public Input {
       round.sink.received(source, error.context);
       const std::string& field = options_.registers[request.registers.front()].field.name;
       if (request.registers.size() == 1) round.sink.report(where + ", field " + field, error);
+      if (answered && request.registers.size() == 1) hint_at_manual(request.address, round.sink);
       return answered ? Reply::refusal : Reply::none;
     }
     round.sink.received(source, words_text(request, answer->words));

@@ -35,6 +35,8 @@ TEST(Definition, RefusesHostileText) {
 TEST(Definition, TheAddressOfAUrlIsItsSchemeHostAndPort) {
   EXPECT_EQ(address_of("HTTP://Plug:80/a?b"), "http://plug:80");
   EXPECT_EQ(address_of("http://plug?b"), "http://plug");
+  Tree pinned = parse_definition("{url = 'https://a/b', fingerprint = 'AB'}").value();
+  EXPECT_EQ(server_of(pinned), "https://a#ab");
   EXPECT_NE(address_of("mqtt://a"), address_of("mqtts://a"));
 }
 
