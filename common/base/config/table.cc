@@ -95,8 +95,10 @@ void find_unknown(const Tree& table, const std::string& path, bool in_array,
   }
 }
 
+// A program may read a number as a list of one, too. It is still a number.
 const Tree* read_as(Tree::Kind kind, Tree* value) {
-  if (value != nullptr) value->read_as = kind;
+  if (value != nullptr && (kind != Tree::Kind::array || value->read_as == Tree::Kind::text))
+    value->read_as = kind;
   return value;
 }
 
