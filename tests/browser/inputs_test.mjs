@@ -1,6 +1,7 @@
 // Adds, tests, edits and removes inputs in the dialog "Add a sensor". The user needs no shell.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import http from 'node:http';
 import net from 'node:net';
 import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';
@@ -331,6 +332,24 @@ scenario("an operator changes a register of a device's own file", async (fleet, 
   await page.goto(`${gateway.url}#/events`);
   await shows(page, '.timeline-text', /ada saved the input modbus for pump/);
 });
+
+scenario('a phone picks one value of an inverter that has a URL', async (fleet, browser) => {
+  const port = await freePort(), home = await fleet.gateway({ name: 'home' });
+  http.createServer((_, response) => response.end('{"Site": {"P_PV": 1520.5, "Mode": "meter"}}'))
+    .listen(port, HOST).unref();
+  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}`, phone: true });
+  await click(page, 'Add a sensor');
+  await choose(page, 'Inverter or plug with a URL');
+  await enter(page, { Name: 'roof', URL: `http://${HOST}:${port}/flow`, 'May sleep for': '18h' });
+  await click(page, 'Test');
+  await shows(page, '.input-messages b', /Site.P_PV=1520.5/);
+  await click(page, 'Add a row');
+  await enter(page.getByRole('group', { name: 'Values to keep' }),
+    { Member: 'Site.P_PV', 'Field name': 'power', Unit: 'W' });
+  await look(page, 'inverter');
+  await save(page);
+  await shows(page, `${cell('roof', 'Last reading')} code`, ['roof  power=1520.5 W']);
+}, { alone: true });
 
 scenario('each form makes a valid input from its examples', async (fleet, browser) => {
   const home = await fleet.gateway({ name: 'home' });

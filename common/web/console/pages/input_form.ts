@@ -115,27 +115,29 @@ function fieldControl(key: Key, value?: Setting): Control {
 
 // Edits a table whose names the user chooses. Each offer of the device gets a row.
 function pairsControl(key: Key, value?: Setting): Control {
-  const [left, right] = key.columns ?? ["Name", "Value"];
-  const list = h("div", { class: "input-pairs" }), rows: HTMLInputElement[][] = [];
-  function add(name = "", text: Setting = "") {
-    const row = [name, text].map(each =>
-      h("input", { ...PLAIN, value: String(each), required: key.required && !rows.length }));
+  const [left, right] = key.columns ?? ["Name", "Value"], { defines_field: fields } = key;
+  const list = h("div", { class: fields ? "input-rows" : "input-pairs" }), rows: Control[][] = [];
+  function add(name?: string, text?: Setting) {
+    const part = (label: string): Key =>
+      ({ name: "", control: "text", label, required: key.required && !rows.length });
+    const row = [textControl(part(left), name), (fields ? fieldControl : textControl)(part(right), text)];
     rows.push(row);
-    list.append(labelled(left, row[0]), labelled(right, row[1]));
-    return row[0];
+    list.append(h("div", {}, row.map(each => each.element)));
+    return row[0].element.querySelector("input")!;
   }
   for (const [name, text] of Object.entries(value ?? {})) add(name, text);
-  if (!rows.length && !key.offer) add();
+  if (!rows.length && key.required) add();
   return {
     element: h("fieldset", {}, h("legend", {}, key.label), list,
       button("Add a row", () => add().focus())),
     read() {
-      const pairs = rows.map(row => row.map(input => input.value.trim()))
+      // A member without a field's name keeps its own.
+      const pairs = rows.map(([name, text]) => [name.read(), text.read() ?? (fields && name.read())])
         .filter(pair => pair.every(Boolean));
       return pairs.length ? Object.fromEntries(pairs) : undefined;
     },
     offer: offered => offered?.forEach(each =>
-      rows.some(([name]) => name.value === each.value) || add(each.value)),
+      rows.some(([name]) => name.read() === each.value) || add(each.value)),
   };
 }
 
