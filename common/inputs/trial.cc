@@ -84,12 +84,10 @@ class Trial final : public InputSink {
 
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     const std::lock_guard lock(mutex_);
-    // The first reading shows even after a long telegram, and never beside a refused register.
+    // The first reading shows even after a long telegram.
     const bool overflows = full_ && !showed_reading_;
     if (overflows) bytes_ = std::min(bytes_, kMessagesBytesMax - kTextBytesMax);
-    if (result_.messages.empty() || overflows ||
-        (!fed_ && !full_ && !result_.messages.back().errors.empty()))
-      result_.messages.emplace_back();
+    if (result_.messages.empty() || overflows) result_.messages.emplace_back();
     const bool was_full = std::exchange(full_, full_ && !overflows);
     for (std::size_t row = 0; row < rows.size() && !full_; ++row) {
       std::string text = reading_text(schema, rows, row);

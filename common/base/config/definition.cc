@@ -108,9 +108,11 @@ std::optional<std::string> defined_input(std::string_view key) {
 }
 
 Result<Tree> parse_definition(std::string_view line) {
+  const Error usage{Errc::config,
+                    "the configuration has no such key; a whole input is like {type = \"host\"}"};
+  if (!line.starts_with('{')) return usage;
   DUNLIN_ASSIGN(Tree root, parse_hostile("input = " + std::string(line), "the definition"));
-  if (root.members.size() != 1 || root.members[0].value.kind != Tree::Kind::table)
-    return {Errc::config, "write a whole input like {type = \"host\"}, or false to remove it"};
+  if (root.members.size() != 1) return usage;
   return std::move(root.members[0].value);
 }
 

@@ -95,10 +95,8 @@ void find_unknown(const Tree& table, const std::string& path, bool in_array,
   }
 }
 
-// A program may read a number as a list of one, too. It is still a number.
 const Tree* read_as(Tree::Kind kind, Tree* value) {
-  if (value != nullptr && (kind != Tree::Kind::array || value->read_as == Tree::Kind::text))
-    value->read_as = kind;
+  if (value != nullptr) value->read_as = kind;
   return value;
 }
 
@@ -359,8 +357,10 @@ std::vector<std::string> Table::text_or_texts(std::string_view key) {
 }
 
 std::vector<std::string> Table::scalars(std::string_view key) {
-  const Tree* value = read_as(Tree::Kind::array, ask(key));
+  Tree* const value = ask(key);
   if (value == nullptr) return {};
+  value->read_as =
+      value->text.find(',') == std::string::npos ? Tree::Kind::real : Tree::Kind::array;
   if (value->from_environment) return split_commas(value->text);
   std::vector<std::string> out;
   const auto take = [&](const Tree& item) {

@@ -14,6 +14,17 @@ namespace dunlin::inputs {
 
 namespace {
 
+// Returns the first level that these filters have in common, or else "+".
+std::string base_topic(const std::vector<std::string>& filters) {
+  std::string base;
+  for (const std::string& filter : filters) {
+    const std::string level = filter.substr(0, filter.find('/'));
+    if (level.find_first_of("{#$") != level.npos || (!base.empty() && level != base)) return "+";
+    base = level;
+  }
+  return base.empty() ? "+" : base;
+}
+
 std::string group_in(const std::string& lines) {
   return lines.substr(0, lines.find('\n'));
 }
@@ -98,6 +109,9 @@ Announcements Announcements::from(config::Table& input, std::vector<std::string>
   config::Table keys = input.table("announcements");
   out.members_ = std::move(members);
   out.filters_ = keys.texts("topics");
+  for (std::string& filter : out.filters_) {
+    if (filter.starts_with("{0}/")) filter.replace(0, 3, base_topic(input.texts("topics")));
+  }
   if (out.filters_.empty() || !std::ranges::all_of(out.filters_, daemon::is_subscription))
     keys.add_error("topics", "should be a list of topic filters");
   out.field_member_ = keys.text("field");

@@ -62,7 +62,7 @@ TEST_F(RemoteSettingsTest, GiveNoShellAndReachNoFile) {
     EXPECT_THAT(error_of({{key, "x"}}), HasSubstr("cannot set")) << key;
   EXPECT_THAT(error_of({{"input.host.proc", "/etc"}}), HasSubstr("names a file"));
   EXPECT_THAT(error_of({{"input.x.type", "serial"}, {"input.x.port", "/dev/watchdog"}}),
-              HasSubstr("names a file"));
+              HasSubstr("should be a serial port"));
   EXPECT_THAT(error_of({{"input.host.stream", "a\nb"}}), HasSubstr("control character"));
   const auto loaded = load_agent_config(file_, {{"broker.username", "${HOME}"}});
   EXPECT_EQ(loaded->node.database.transport.username, "${HOME}");

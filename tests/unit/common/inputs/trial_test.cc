@@ -37,6 +37,14 @@ command = ["printf", "PASSKEY=abc&t=1\\n\\377\\033\\nt=99&h=2\\n"])");
   EXPECT_FALSE(result.works);
 }
 
+TEST(TryInput, ShowsTheReadingAfterManyLinesWithoutOne) {
+  const TrialResult result = trial_of(R"toml(type = "exec"
+format = "regex"
+pattern = 't=(?P<t>\d+)'
+command = ["sh", "-c", "seq 100; echo t=7"])toml");
+  EXPECT_THAT(result.messages.back().readings, ElementsAre("exec  t=7"));
+}
+
 TEST(TryInput, CutsAFlood) {
   const TrialResult result =
       trial_of("type = 'exec'\ncommand = ['yes', '{\"t\":\"" + std::string(900, 'x') + "\"}']");

@@ -93,6 +93,14 @@ TEST_F(MqttInputTest, SensorsGiveReadingsAtOnce) {
                   "zigbee2mqtt/plain 1700000000000000 value=7.25"));
 }
 
+TEST_F(MqttInputTest, AnnouncementsFollowTheBaseTopic) {
+  test::InputRun run(sink_, test::make_input("preset = 'zigbee2mqtt'\nurl = 'testbus://x'\n"
+                                             "topics = ['z2m/kitchen']")
+                                .input);
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("z2m/bridge/devices", "z2m/kitchen"));
+}
+
 TEST_F(MqttInputTest, AReadingWaitsForALargeAnnouncement) {
   std::string devices = "[";
   for (int i = 0; i < 100; ++i) {
