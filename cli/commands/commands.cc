@@ -24,7 +24,7 @@ constexpr std::pair<const char*, const char*> kNouns[] = {
     {"sink", "Check the sinks, which copy readings to other systems"},
     {"fleet", "Show lag and gaps, and manage the fleet's authority"},
     {"device", "Manage the devices and other members of the fleet"},
-    {"input", "Add, test and remove the inputs that read sensors"},
+    {"input", "Add and test the inputs that read sensors, or remove them"},
     {"label", "Group devices for settings, rules, commands and rollouts"},
     {"setting", "Change and compare the settings of devices"},
     {"command", "Run a command on devices, and see the results"},

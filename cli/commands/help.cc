@@ -41,17 +41,17 @@ const std::vector<Section> kOverview = {{"Basics",
                                         {"Devices",
                                          {{"fleet", "Show lag, gaps and members"},
                                           {"device", "List, add or revoke"},
+                                          {"input", "Add and test sensors"},
                                           {"label", "Group devices"},
                                           {"setting", "Configure devices"},
                                           {"command", "Run commands on devices"},
                                           {"rollout", "Update devices"},
-                                          {"image", "Build disk images"},
-                                          {"node", "Maintain the local node"}}},
+                                          {"image", "Build disk images"}}},
                                         {"Administration",
                                          {{"user", "Manage who may sign in"},
                                           {"token", "Give programs access"},
                                           {"login", "Sign in at a gateway"},
-                                          {"logout", "Sign out"},
+                                          {"node", "Maintain the local node"},
                                           {"context", "Choose a gateway"},
                                           {"snapshot", "Back up or restore a node"}}}};
 
@@ -157,7 +157,8 @@ std::string overview_text() {
       text += cell + (ends_line ? "\n" : "");
     }
   }
-  return text + "\n`dunlin COMMAND --help` tells more. Also: completion, manual, --version.\n";
+  return text +
+         "\n`dunlin COMMAND --help` tells more. Also: logout, completion, manual, --version.\n";
 }
 
 // Suggests commands for a `word` that names no subcommand. It may be a verb without its noun.

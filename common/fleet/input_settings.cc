@@ -8,7 +8,7 @@ namespace dunlin::fleet {
 namespace {
 
 constexpr std::string_view kEncrypted = "encrypted:";
-constexpr std::string_view kPasswordInfo = "dunlin input password 1";
+constexpr std::string_view kPasswordInfo = "dunlin-input-password-1";
 constexpr std::size_t kPasswordBlockBytes = 32;  // padding hides the length
 
 // Returns the keys and texts that a setting gives to an [[input]] itself.

@@ -7,7 +7,7 @@ namespace dunlin::fleet {
 namespace {
 
 constexpr std::string_view kQuestionStart = "\x84\x68question";  // the CBOR of ["question", ...
-constexpr std::string_view kQuestionInfo = "dunlin question 1", kAnswerInfo = "dunlin answer 1";
+constexpr std::string_view kQuestionInfo = "dunlin-question-1", kAnswerInfo = "dunlin-answer-1";
 
 Bytes statement_about(ByteView sealed) {
   Bytes statement(kQuestionInfo.begin(), kQuestionInfo.end());

@@ -80,7 +80,7 @@ TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
     status -d '{"sql": "SELECT 1"}' $url/v1/sql)sh"),
             "403 403 403 403 403 403 403 200 ");
   EXPECT_EQ(sh(setup + R"sh(echo 'long enough' |
-      dunlin user add ada --role operator --password-file - --config boss.toml >/dev/null 2>&1
+      dunlin user add ada --role administrator --password-file - --config boss.toml >/dev/null 2>&1
     token=$(curl -s -d '{"name": "ada", "password": "long enough"}' $url/v1/sign-in | jq -r .token)
     write -H "Authorization: Bearer $token"
     status -X DELETE -H "Authorization: Bearer $token" $url/v1/session

@@ -173,7 +173,7 @@ class ModbusInput final : public Input {
       if (!options_.slave_names.empty()) readings.add_text(options_.slave_names[reading]);
     }
     if (readings.empty()) return {};
-    if (requests_.size() > 1 || replan_)
+    if (sink.shows_messages() && (requests_.size() > 1 || replan_))
       sink.received("", "");  // a reading belongs to no one request
     return hand_over(sink, schema_, std::move(readings), stamp.provisional, schema_.name);
   }
