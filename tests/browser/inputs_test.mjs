@@ -156,7 +156,7 @@ for (const phone of [false, true]) {
     await shows(page, '.device-facts', /System.*Linux.*Uptime\d/);
     await page.getByText('Recent log').click();
     await shows(page, '.device-system pre', /started/);
-    await shows(page, '.sensor-group:has(h2:text("The machine itself")) h3', ['host']);
+    await shows(page, '.sensor-group:has(h2 > :text-is("The machine itself")) h3', ['host']);
     await look(page, 'device');
     await page.getByRole('link', { name: 'Show the chart of meter' }).click();
     await page.locator('figure', { hasText: 'Power' }).getByRole('img', { name: /W/ }).waitFor();
