@@ -120,7 +120,8 @@ for (const phone of [false, true]) {
     const port = await freePort();
     const gateway = await fleet.gateway(
       { manages: true, anonymous: false, toml: `[https]\nlisten = "${HOST}:${port}"` });
-    await fleet.agent('barn', { within: await plugInMeter(fleet), toml: '[[input]]\ntype = "host"' });
+    await fleet.agent('barn',
+      { within: await plugInMeter(fleet), flush: '', toml: '[[input]]\ntype = "host"' });
     const page = await browser.signedIn(gateway, { url: `https://localhost:${port}`, phone });
     await page.getByRole('link', { name: 'Add a sensor' }).click();
     await page.locator('.input-kinds').waitFor();
@@ -147,6 +148,7 @@ for (const phone of [false, true]) {
     await shows(page, '.input-verdict', /^It works/);
     await shows(page, '.input-messages', /0x44bb 0x8000.*power=1500 W/is);
     await look(page, 'works');
+    if (!phone) await page.locator('dialog').screenshot({ path: 'shots/add-sensor.png' });
     assert.deepEqual(await values(gateway, "SELECT stream FROM latest('*') WHERE stream != 'host'"), []);
 
     await save(page);

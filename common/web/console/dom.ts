@@ -101,6 +101,9 @@ export function prose(text: string): Child {
   return text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
 }
 
+// Like prose(), for a text that may quote a device, whose backticks need not come in pairs.
+export const foreignProse = (text: string) => (text.split("`").length % 2 ? prose(text) : text);
+
 export const muted = (...text: Child[]) => h("span", { class: "muted" }, text);
 
 export function placeholder(title: string, advice = "") {

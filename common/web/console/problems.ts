@@ -1,5 +1,5 @@
 // Lists the problems of the status. Each links to the place of its cause.
-import { Child, button, h, muted, prose, update } from "./dom";
+import { Child, button, foreignProse, h, muted, prose, update } from "./dom";
 import { Problem, ago, isAlone, isGateway, linkTo, members, nameOf, status } from "./fleet";
 import { number, withLocalTimes } from "./format";
 import "./problems.css";
@@ -26,9 +26,7 @@ const since = ({ code, since_us }: Problem) => since_us > 0 &&
 const level = ({ severity }: Problem) =>
   h("span", { class: `badge ${severity}` }, SEVERITIES[severity]);
 
-// The cause may quote a device, whose backticks need not come in pairs.
-const causeOf = ({ cause }: Problem) =>
-  (cause.split("`").length % 2 ? prose(withLocalTimes(cause)) : withLocalTimes(cause));
+const causeOf = ({ cause }: Problem) => foreignProse(withLocalTimes(cause));
 
 // Returns the problems in full, with their advice. With `named`, each begins with its device.
 export function problemList(problems: Problem[], named = !isAlone()) {

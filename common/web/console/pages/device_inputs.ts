@@ -1,6 +1,6 @@
 // Lists the inputs of a device, each with its state, its count, its last reading and its last error.
-import { request, session } from "../api";
-import { Child, button, h, muted, placeholder, table, update } from "../dom";
+import { request, session, streams } from "../api";
+import { Child, button, foreignProse, h, muted, placeholder, table, update } from "../dom";
 import { ago, isGateway, localWords, members, status } from "../fleet";
 import { MINUTE, SECOND, number } from "../format";
 import { kindOf } from "../input_kinds";
@@ -22,12 +22,14 @@ async function failingTypes(id: string) {
 const dated = (text: Child, micros?: number | null, ...after: Child[]) => h("div", { class: "wrap" },
   text, typeof micros === "number" && h("p", { class: "muted" }, ago(micros / 1000), after));
 
-// A reading begins with its stream, as in "meter{slave=1}  power=1500 W".
-function lastReading(node: string, { name, last_reading: text, reading_us: time }: Row) {
+// A reading begins with its stream, as in "meter{slave=1}  power=1500 W". `arrived` has the streams
+// that this node knows from the device.
+function lastReading(node: string, row: Row, arrived: Map<string, unknown>) {
+  const { name, last_reading: text, reading_us: time } = row;
   if (!text) return text === null && muted("None");
   const [stream] = text.split(/\{| {2}/);
   return dated(h("code", { class: "device-reading" }, text), time, " · ",
-    h("a", { href: `#/explore?${new URLSearchParams({ stream, node })}`,
+    !arrived.has(stream) ? "not sent yet" : h("a", { href: `#/explore?${new URLSearchParams({ stream, node })}`,
       "aria-label": `Show the chart of ${name}` }, "Show the chart"));
 }
 
@@ -40,6 +42,7 @@ export function inputList(
   const managed = isGateway() && (id === status.self || takesOrders(member()) && device.managed !== 0);
   const mayEdit = managed && mayOrder(), mayRestart = mayEdit && takesOrders(member());
   let reported: Row[] | undefined, described = true, changed = Date.now();
+  let arrived = new Map<string, unknown>();
   let definitions: Awaited<ReturnType<typeof loadDefinitions>> | undefined;
 
   // The device's own answer has the counts, and the report has the state of an offline device.
@@ -72,8 +75,8 @@ export function inputList(
       [stateBadge(defined?.pending ? "waiting" : state),
         pending && h("p", { class: "muted" }, localWords(pending.replace(/^./, c => c.toUpperCase())))],
       readings !== undefined && number(readings),
-      lastReading(id, row),
-      error ? dated(error, time) : muted(described ? "None" : "Not reported"),
+      lastReading(id, row, arrived),
+      error ? dated(foreignProse(error), time) : muted(described ? "None" : "Not reported"),
       ...mayEdit ? [h("div", { class: "row" },
         isWhole && button("Edit", () => edit(name), { "aria-label": `Edit the input ${name}` }),
         mayRestart && described && row.type && button("Restart",
@@ -99,14 +102,14 @@ export function inputList(
   }
 
   const load = page.task(async () => {
-    const [inputs, defined] = await Promise.all(
-      [loadInputs(id), managed ? loadDefinitions(`device:${id}`) : undefined]);
+    const [inputs, defined, known] = await Promise.all(
+      [loadInputs(id), managed ? loadDefinitions(`device:${id}`) : undefined, streams(id)]);
     const fresh = inputs?.map(({ input, ...rest }): Row => ({ name: input, ...rest })) ??
       await failingTypes(id);
     const states = (some?: Row[]) => some?.map(({ name, state }) => name + state).join();
     // A change of state is worth a question, even on a paid link.
     if (reported && states(fresh) !== states(reported)) system.ask();
-    [reported, described, definitions] = [fresh, Boolean(inputs), defined];
+    [reported, described, definitions, arrived] = [fresh, Boolean(inputs), defined, known];
     show();
   }, SECOND);
 

@@ -1,5 +1,5 @@
 // Shows what an input has read in a test.
-import { Child, h, muted, prose } from "../dom";
+import { Child, foreignProse, h, muted } from "../dom";
 import { localWords } from "../fleet";
 
 // The answer of POST /v1/inputs/test.
@@ -8,7 +8,8 @@ export interface Trial {
   messages: { source: string; raw: string; readings: string[]; errors: string[] }[];
 }
 
-const errorsOf = (errors: string[]) => errors.map(error => h("p", { class: "error" }, error));
+const errorsOf = (errors: string[]) =>
+  errors.map(error => h("p", { class: "error" }, foreignProse(error)));
 
 export const isSilent = ({ works, messages }: Trial) => !works && !messages.length;
 
@@ -23,7 +24,7 @@ export function trialResult(trial: Trial, device: string): Child {
     h("p", { class: `input-verdict ${works ? "ok" : "warning"}` }, h("b", {}, verdict),
       works && " Check the values, and save."),
     errorsOf(errors),
-    hints.map(hint => h("p", { class: "caution" }, prose(localWords(hint)))),
+    hints.map(hint => h("p", { class: "caution" }, foreignProse(localWords(hint)))),
     messages.length > 0 && h("ul", { class: "card input-messages", tabindex: 0,
       "aria-label": "Messages and their readings" }, messages.map(each => h("li", {},
       (each.source || each.raw) && h("div", {}, muted(each.source), h("code", {}, each.raw)),
