@@ -190,7 +190,8 @@ class InputDialog {
     this.effect.hidden = !target.value && devices.length === 1;
     update(this.effect, obstacleOf(target) ?? [
       h("b", {}, `This changes ${count(devices.length, "device")}`), `: ${namesOf(devices)}.`,
-      delaysOf(devices), target.value && " Devices that join this scope later get it, too."]);
+      delaysOf(devices), target.value && " Devices that join this scope later get it, too.",
+      !this.edited && devices.length > 1 && " It replaces any input of this name that they have."]);
     clearTimeout(this.timer);
     this.timer = setTimeout(() => this.explain(), 3 * SECOND);
     if (this.kind && keysOf(this.kind).some(key => key.offer) && !document.hidden) this.loadOffers();
