@@ -50,7 +50,7 @@ void Questions::answer(const fleet::Question& question) {
   };
   tester_.start({question.input,
                  inputs::with_input(device_.settings(), question.input, question.settings),
-                 question.wait, device_.config().node.database.data_dir, load, done});
+                 question.wait, load, done});
 }
 
 Duration Questions::work() {

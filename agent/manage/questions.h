@@ -8,7 +8,8 @@ namespace dunlin::agent {
 // Answers a gateway's questions: it describes the device, and tests inputs.
 class Questions final : public Handler {
  public:
-  explicit Questions(Device& device) : device_(device), tester_(device.sampler()) {}
+  explicit Questions(Device& device)
+      : device_(device), tester_(device.sampler(), device.config().node.database.data_dir) {}
 
   void desire(const fleet::DesiredMessage&) override {}
   void answer(const fleet::Question& question) override;

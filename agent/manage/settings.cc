@@ -3,6 +3,7 @@
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/input_settings.h"
 #include "common/fleet/problems.h"
 #include "common/fleet/update/files.h"
 #include "common/security/private_file.h"
@@ -121,18 +122,22 @@ void RemoteSettings::settle(const std::string& state, const std::string& detail)
 }
 
 void RemoteSettings::return_to_good() {
-  // If the device's own files have changed, the good settings may no longer fit them. Then keep at
-  // least the settings that lead to the broker, so that the operator can correct the others.
-  stuck_ = false;
-  for (const fleet::Settings& settings :
-       {stored_.good, of_broker(stored_.good), fleet::Settings()}) {
-    if (running_ == settings) return;
-    Result<AgentConfig> next = load_agent_config(device_.config().node.file, settings);
-    if (next.ok()) return device_.configure(*std::move(next), running_ = settings);
+  // If the device's own files have changed, the good settings may no longer fit them. Then leave
+  // out the inputs that do not fit. If that is not enough, keep at least the settings that lead to
+  // the broker, so that the operator can correct the others.
+  const std::string& file = device_.config().node.file;
+  const auto takes = [&](const fleet::Settings& settings) {
+    if (running_ == settings) return true;
+    Result<AgentConfig> next = load_agent_config(file, settings);
+    if (next.ok()) device_.configure(*std::move(next), running_ = settings);
+    if (next.ok()) return true;
     stored_.state = "refused";
     stored_.detail = next.error().context;
-  }
-  stuck_ = true;
+    return false;
+  };
+  const auto fits = [&](const auto& settings) { return load_agent_config(file, settings).ok(); };
+  stuck_ = !takes(stored_.good) && !takes(fleet::without_wrong_inputs(stored_.good, fits)) &&
+           !takes(of_broker(stored_.good)) && !takes({});
 }
 
 Result<RemoteSettings::Stored> RemoteSettings::read(const std::string& path) {

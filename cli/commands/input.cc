@@ -164,7 +164,7 @@ Result<int> test_inputs(const NodeArguments& args, const InputArguments& given) 
   DUNLIN_ASSIGN(const Addressed to, addressed_by(args, given, "name a TOML file or an input"));
   const auto wait = parse_duration(given.wait);
   if (!wait.ok() || *wait > kTestWaitMax)
-    return {Errc::invalid_argument, "--wait takes a duration of at most 20s"};
+    return {Errc::invalid_argument, "--timeout takes a duration of at most 20s"};
   std::vector<json> inputs{json{{"name", to.word}}};
   if (to.word == "-" || to.word.find_first_of("./") != std::string::npos) {
     DUNLIN_ASSIGN(inputs, inputs_in(to.word));
@@ -234,12 +234,12 @@ void add_input_commands(CLI::App& app, Command& chosen) {
   add("list", "Show how the inputs of a device are doing, and its ports and buses", list_inputs, "",
       false)
       .with_format();
-  add("show", "Print inputs as TOML, without secrets", show_inputs,
+  add("show", "Print inputs as TOML, without their passwords", show_inputs,
       ". Then the name of an input, if you want only that one", true);
   add("test",
       "Run inputs on a device for some seconds, and store nothing. Exits with 1 if one fails",
       test_inputs, ". Then a TOML file, or the name of a saved input", false)
-      .app->add_option("--wait", given->wait, "How long to wait for readings (default 10s)");
+      .app->add_option("--timeout", given->wait, "How long to wait for readings (default 10s)");
   add("set", "Add inputs, or replace those with the same names", set_inputs,
       ". Then a TOML file with [[input]] tables, or - for standard input", true);
   add("remove", "Remove an input, and keep its readings", remove_input, ". Then the input's name",

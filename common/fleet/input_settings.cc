@@ -18,7 +18,9 @@ Settings keys_of_input(const std::string& key, const std::string& value) {
   if (path.size() > 2) return {{path[2], value}};
   Settings keys;
   if (const Result<config::Tree> definition = config::parse_definition(value); definition.ok()) {
-    for (const auto& [name, member] : definition->members) keys[name] = config::scalar_text(member);
+    for (const auto& [name, member] : definition->members)
+      keys[name] =
+          member.kind == config::Tree::Kind::text ? member.text : config::inline_toml(member);
   }
   return keys;
 }
@@ -34,6 +36,22 @@ std::optional<std::string> input_of_password(std::string_view key) {
 bool is_key_of_input(std::string_view key, const std::string& name) {
   const std::vector<std::string> path = config::split_key(key);
   return path.size() > 1 && path[0] == "input" && path[1] == name;
+}
+
+Settings without_wrong_inputs(const Settings& settings,
+                              const std::function<bool(const Settings&)>& works) {
+  Settings others;
+  std::map<std::string, Settings> by_input;
+  for (const auto& setting : settings) {
+    const std::vector<std::string> path = config::split_key(setting.first);
+    (path.size() > 1 && path[0] == "input" ? by_input[path[1]] : others).insert(setting);
+  }
+  Settings kept = others;
+  for (auto& [name, own] : by_input) {
+    own.insert(others.begin(), others.end());
+    if (works(own)) kept.merge(own);
+  }
+  return kept;
 }
 
 Result<std::string> encrypt_password(ByteView public_key, const std::string& address,
@@ -72,9 +90,8 @@ Result<void> check_no_password(const std::string& key, const std::string& value)
       return {Errc::invalid_argument, "cannot set " + key + ": " + parsed.error().context};
   }
   Settings keys = keys_of_input(key, value);
-  if (config::has_login(keys["url"]))
-    return {Errc::invalid_argument,
-            "cannot set " + key + ": the URL has a login; use `username` and `password`"};
+  if (config::has_login(keys["url"]) || config::has_login(keys["path"]))
+    return {Errc::invalid_argument, "cannot set " + key + ": the URL " + config::kLoginInUrl};
   const auto password = keys.find("password");
   if (password == keys.end() || password->second == config::kHidden ||
       address_of_password(password->second))
@@ -85,11 +102,12 @@ Result<void> check_no_password(const std::string& key, const std::string& value)
 
 Result<void> check_for_operator(const std::string& key, const std::string& value,
                                 const std::string& present) {
-  Settings wanted = keys_of_input(key, value), had = keys_of_input(key, present);
+  Settings wanted = keys_of_input(key, value),
+           had = present.empty() ? Settings() : keys_of_input(key, present);
   for (const char* const name : kAdministratorKeys) {
-    if (wanted.contains(name) && (present.empty() || wanted[name] != had[name]))
+    if (wanted.contains(name) != had.contains(name) || wanted[name] != had[name])
       return {Errc::untrusted,
-              "only an administrator may set the " + std::string(name) + " of an input"};
+              "only an administrator may change the " + std::string(name) + " of an input"};
   }
   return {};
 }

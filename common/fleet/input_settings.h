@@ -1,5 +1,7 @@
 #pragma once
 
+#include <functional>
+
 #include "common/fleet/desired_state.h"
 #include "common/security/keys.h"
 
@@ -11,6 +13,11 @@ namespace dunlin::fleet {
 std::optional<std::string> input_of_password(std::string_view key);
 // Returns whether `key` is "input.NAME", or a key below it.
 bool is_key_of_input(std::string_view key, const std::string& name);
+
+// Returns `settings` without those of each input for which `works` fails. It gets the settings of
+// one input together with all that belong to no input.
+Settings without_wrong_inputs(const Settings& settings,
+                              const std::function<bool(const Settings&)>& works);
 
 // Returns the value of a setting from which only the owner of `public_key` can read the password,
 // and only for the server at `address` (config::server_of()). Without a key, returns a placeholder
@@ -27,9 +34,10 @@ std::string shown_setting(const std::string& value);
 // Returns `invalid_argument` if the setting would put a readable password into a table.
 Result<void> check_no_password(const std::string& key, const std::string& value);
 // Only an administrator gives these keys to an input.
-inline constexpr const char* kAdministratorKeys[] = {"url",  "path",   "fingerprint",
-                                                     "port", "listen", "password"};
-// Returns `untrusted` if the setting has such a key, and another value for it than `present` has.
+inline constexpr const char* kAdministratorKeys[] = {"url",    "path",  "fingerprint", "port",
+                                                     "listen", "allow", "username",    "password"};
+// Returns `untrusted` if the setting changes such a key. For a definition, `present` is the one
+// that it replaces; it may be empty.
 Result<void> check_for_operator(const std::string& key, const std::string& value,
                                 const std::string& present);
 

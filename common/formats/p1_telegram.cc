@@ -26,7 +26,7 @@ Result<std::string_view> P1Telegram::add(std::string_view line) {
   }
   open_ = false;
   text_ += '!';
-  // The lines of the version and the time came with the CRC, so they show that one was lost.
+  // Only meters that send a CRC have these lines, so a telegram with them must have a CRC.
   const auto has = [&](const char* code) { return text_.find(code) != text_.npos; };
   const bool has_crc = line.size() > 1 || has(":0.2.8(") || has(":96.1.4(") || has("0-0:1.0.0(");
   if (has_crc && number_from<std::uint16_t>(line.substr(1), 16) != crc16(as_bytes(text_), 0))

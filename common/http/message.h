@@ -32,7 +32,7 @@ struct Request {
   std::optional<uid_t> client_user = {};  // set only for clients of a Unix socket
   // The name under which the node records what the client writes. Set only for routes that write.
   std::string user = {};
-  bool administers = false;  // the client is an administrator; likewise
+  bool administers = false;  // the client is an administrator; set with `user`
   // ServerOptions::identify sets the remaining members.
   std::string client = {};  // whose shares the request uses, such as "the token grafana"
   bool may_read = true;     // false if the client may only write

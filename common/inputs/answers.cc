@@ -39,8 +39,8 @@ Result<ConfiguredInput> load_tested(const Tester::Test& test) {
 }
 
 // A chip answers only after attach() has bound its driver, which the chip's first failure asks for.
-Result<TrialResult> try_chip(const Tester::Test& test, const std::stop_token& stop) {
-  const std::string path = test.data_dir + kTestedFile;
+Result<TrialResult> try_chip(const Tester::Test& test, const std::string& path,
+                             const std::stop_token& stop) {
   DUNLIN_TRY(security::write_private_file(path, fleet::settings_text(test.settings)));
   const Instant deadline = steady_now() + test.wait;
   Result<TrialResult> result = TrialResult();
@@ -54,9 +54,10 @@ Result<TrialResult> try_chip(const Tester::Test& test, const std::stop_token& st
   return result;
 }
 
-Result<TrialResult> try_once(const Tester::Test& test, const std::stop_token& stop) {
+Result<TrialResult> try_once(const Tester::Test& test, const std::string& tested_file,
+                             const std::stop_token& stop) {
   DUNLIN_ASSIGN(ConfiguredInput input, load_tested(test));
-  if (std::ranges::count(chip_types(), input.type) > 0) return try_chip(test, stop);
+  if (std::ranges::count(chip_types(), input.type) > 0) return try_chip(test, tested_file, stop);
   return try_input(std::move(input), test.wait, stop);
 }
 
@@ -111,18 +112,23 @@ std::string describe_system(const Sampler& sampler, bool with_log) {
   return answer_text(answer);
 }
 
+Tester::Tester(Sampler& sampler, const std::string& data_dir)
+    : sampler_(sampler), tested_file_(data_dir + kTestedFile) {
+  ::unlink(tested_file_.c_str());  // a power cut may have left it
+}
+
 void Tester::start(Test test) {
   const std::lock_guard lock(mutex_);
   if (busy_.exchange(true))
     return test.done(error_answer("another test runs on this device; try again"), false);
   thread_ = std::jthread([this, test = std::move(test)](const std::stop_token& stop) {
-    Result<TrialResult> result = try_once(test, stop);
+    Result<TrialResult> result = try_once(test, tested_file_, stop);
     const bool interrupts =
         result.ok() && result->source_taken &&
         std::ranges::count(sampler_.states(), test.input, &fleet::InputState::id) > 0;
     if (interrupts) {
       sampler_.stop_input(test.input);
-      result = try_once(test, stop);
+      result = try_once(test, tested_file_, stop);
     }
     busy_ = false;
     test.done(test_answer(result), interrupts);

@@ -23,19 +23,19 @@ class Tester {
     std::string input;
     fleet::Settings settings;  // all settings of the node, as they would be with that input
     Duration wait;
-    std::string data_dir;
     Load load;
     // Gets the answer. With `interrupted`, the test has stopped the running input of this name,
     // because both need one port. The owner of the sampler must then start that input again.
     std::function<void(const std::string& answer, bool interrupted)> done;
   };
 
-  explicit Tester(Sampler& sampler) : sampler_(sampler) {}
+  Tester(Sampler& sampler, const std::string& data_dir);
   // Calls `test.done` once: on the tester's thread, or at once if another test runs.
   void start(Test test);
 
  private:
   Sampler& sampler_;
+  const std::string tested_file_;
   std::mutex mutex_;
   std::atomic<bool> busy_ = false;
   std::jthread thread_;

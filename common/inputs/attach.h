@@ -13,7 +13,7 @@ namespace dunlin::inputs {
 // power cut leaves a valid tree. The names are like "pin4", "spi" and "bme280@0".
 inline constexpr char kTreeSwitch[] = "dunlin:";
 
-// While a desk tests a chip, this file in the data directory has the settings with that chip.
+// During the test of a chip, this file in the data directory has the settings with that chip.
 inline constexpr char kTestedFile[] = "/tested";
 // Reads a file with fleet::settings_text(). Returns nothing if that fails. Root may call it.
 std::map<std::string, std::string> settings_in_file(const std::string& path);

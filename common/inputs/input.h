@@ -154,6 +154,7 @@ struct ConfiguredInput {
   std::unique_ptr<Input> input;
   std::string contents = {};  // all keys and values; equal for inputs that do the same
   Duration sleep_max = {};    // for so long, the source may be unreachable or silent
+  Duration interval = {};     // its key `interval`; zero if that is absent
   std::string stream = {};    // where its readings go, unless they name their streams themselves
 };
 // Reads every [[input]]. Records errors in the config::Document of `root`. A wrong definition or

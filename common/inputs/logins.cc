@@ -17,15 +17,17 @@ Result<std::string> decrypted(const std::string& value, const std::string& data_
 
 }  // namespace
 
-void open_login(config::Table& table, const std::string& data_dir) {
+void resolve_login(config::Table& table, const std::string& data_dir) {
   config::Tree& tree = *table.tree();
   if (table.is_remote("password") && !table.is_remote("password_file")) tree.erase("password_file");
   const config::Tree* const url = tree.find("url");
   config::Tree* const password = tree.find("password");
   if (url == nullptr) return;
   const std::string address = config::server_of(tree);
-  if (url->remote && config::has_login(url->text))
-    table.add_error("url", "must not contain a login; use `username` and `password`");
+  for (const char* const key : {"url", "path"}) {
+    if (table.is_remote(key) && config::has_login(tree.find(key)->text))
+      table.add_error(key, config::kLoginInUrl);
+  }
   if (password == nullptr || !password->remote) {
     const bool has_own = password != nullptr || tree.find("password_file") != nullptr;
     if (has_own && address != config::server_of(tree, /*of_files=*/true))

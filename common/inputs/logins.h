@@ -7,6 +7,6 @@ namespace dunlin::inputs {
 // Checks the `url` and `password` that settings give to an [[input]], and records errors in the
 // table. Puts the decrypted password in place, with the node's key from `data_dir`. Call it before
 // the driver reads the table.
-void open_login(config::Table& table, const std::string& data_dir);
+void resolve_login(config::Table& table, const std::string& data_dir);
 
 }  // namespace dunlin::inputs

@@ -27,7 +27,7 @@ std::string apply_preset(config::Table& table) {
     }
   };
   add(preset);
-  // A preset FAMILY_VARIANT includes FAMILY, of which its type may not know all keys.
+  // A preset FAMILY_VARIANT includes FAMILY. It ignores the keys that its own type lacks.
   if (const std::size_t end = preset.find('_'); end != preset.npos) {
     add(preset.substr(0, end));
     for (const std::string& key : table.keys()) {

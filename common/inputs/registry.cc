@@ -5,6 +5,7 @@
 
 #include "common/base/config/tree.h"
 #include "common/base/text.h"
+#include "common/base/units.h"
 #include "common/formats/field_spec.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/cleaned_input.h"
@@ -96,12 +97,14 @@ Result<std::unique_ptr<Input>> make_wired_input(config::Table& table, UsedWires&
   return cleaned_input(std::move(input), std::move(steps), std::move(tags));
 }
 
-// Refuses what a definition may only keep as the device's own files have it.
+// Refuses programs, the standard input and hidden values, unless the device's own files have them.
 void check_remote_keys(config::Table& table) {
   for (const auto& [key, value] : table.tree()->members) {
     if (!value.remote) continue;
     if (key == "command") {
       table.add_error(key, "names a program, so only the device's own configuration may set it");
+    } else if (key == "type" && value.text == "stdin") {
+      table.add_error(key, "only the device's own configuration may read the standard input");
     } else if (key != "password" && value.text.find(config::kHidden) != std::string::npos) {
       table.add_error(key, "has a hidden part, which this device cannot fill in; enter all of it");
     }
@@ -127,7 +130,7 @@ class InputReader {
     if (table.has("preset") && --presets_left_ < 0)
       return table.add_error("preset", "at most 32 inputs may have one");
     check_remote_keys(table);
-    open_login(table, data_dir_);
+    resolve_login(table, data_dir_);
     std::string contents = table.contents();
     const std::string preset = apply_preset(table);
     if (table.has("preset") && !table.has("type")) {
@@ -146,8 +149,11 @@ class InputReader {
     const Duration sleep_max = table.duration("sleep_max", Duration());
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires_);
     const config::Tree* const stream = table.tree()->find("stream");
+    const config::Tree* const given = table.tree()->find("interval");
+    const auto interval = parse_duration(given == nullptr ? "" : given->text);
     if (input.ok())
       all_.push_back({type, id, *std::move(input), std::move(contents), sleep_max,
+                      interval.ok() ? *interval : Duration(),
                       stream == nullptr ? type : stream->text});
     if (!input.ok()) table.add_error(input.error());
   }

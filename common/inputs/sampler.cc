@@ -35,7 +35,7 @@ using Clock = std::chrono::steady_clock;  // for waiting; all states follow stea
 // An input rate-limits its warnings separately for each source, such as a file. This is the most
 // sources that it keeps apart.
 constexpr std::size_t kPlacesMax = 64;
-// A repaired sensor must be read within 30 s, and an attempt takes some time, too.
+// A repaired sensor must be read within 30 s or two intervals, and an attempt takes time, too.
 constexpr Backoff kRestart{std::chrono::seconds(1), std::chrono::seconds(15)};
 // A program that has done its work and has ended starts again with these pauses.
 constexpr Backoff kRerun{std::chrono::seconds(1), std::chrono::minutes(5)};
@@ -178,6 +178,7 @@ class Sampler::Runner final : public InputSink {
         contents_(std::move(input.contents)),
         stream_(std::move(input.stream)),
         sleep_max_(input.sleep_max),
+        restart_{kRestart.first, std::max(kRestart.max, input.interval)},
         input_(std::move(input.input)),
         gate_(gate),
         books_(std::move(books)),
@@ -284,6 +285,7 @@ class Sampler::Runner final : public InputSink {
 
   const std::string type_, id_, settings_, contents_, stream_;
   const Duration sleep_max_;
+  const Backoff restart_;
   const std::unique_ptr<Input> input_;
   // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
   DatabaseGate& gate_;
@@ -777,7 +779,7 @@ void Sampler::Runner::run() {
     }
     const bool clean = result.error().reason == kEndedCleanly;
     if (steady_now() - began >= kRanWell) pause = {};
-    pause = (clean && stored_at() >= began ? kRerun : kRestart).after(pause);
+    pause = (clean && stored_at() >= began ? kRerun : restart_).after(pause);
     if (!clean) note_failure(result.error(), pause);
     if (!wait_for(stop, pause)) break;
     if (clean) continue;
@@ -869,9 +871,9 @@ void Sampler::recall(const std::vector<ConfiguredInput>& wanted, const std::stri
 
 void Sampler::start(ConfiguredInput& input, const std::string& data_dir) {
   recall({}, data_dir);
-  launch(
-      {input.type, input.id, std::move(input.input), input.contents, input.sleep_max, input.stream},
-      settings_of(input, data_dir));
+  launch({input.type, input.id, std::move(input.input), input.contents, input.sleep_max,
+          input.interval, input.stream},
+         settings_of(input, data_dir));
 }
 
 void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const std::string& id,

@@ -23,9 +23,9 @@ struct InputCounts {
 };
 
 // Runs each input on its own thread and stores its readings in the database. Restarts a failed
-// input after 1 s, with a delay that doubles up to 15 s. Other inputs are not affected. Flushes the
-// first reading of each input at once. docs/internals/management.md, "Inputs", defines the states.
-// Any thread may start, apply and stop inputs.
+// input after 1 s, with a delay that doubles up to 15 s or its interval. Other inputs are not
+// affected. Flushes the first reading of each input at once. docs/internals/management.md,
+// "Inputs", defines the states. Any thread may start, apply and stop inputs.
 class Sampler {
  public:
   static constexpr std::chrono::seconds kStopTimeout{2};

@@ -16,7 +16,7 @@ struct SerialPort {
   int data_bits = 8;
   char parity = 'N';
   int stop_bits = 1;
-  bool remote = false;  // a desk has named the port, so it must be one that the device offers
+  bool remote = false;  // a setting has named the port, so it must be one that the device offers
 
   // Reads the settings from a TOML table. Reports invalid ones through table.add_error().
   static SerialPort from(config::Table& table);

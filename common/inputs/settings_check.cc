@@ -150,7 +150,7 @@ std::vector<std::string> added_errors(const KnownDevice& device,
   std::vector<std::string> errors =
       parser_errors(device.outline, with_changes(device.settings, changes));
   if (errors.empty()) return errors;
-  // A definition that is wrong already must not excuse its successor.
+  // Errors of the old definition still count if the new one has them, too.
   fleet::PlanWriter::Changes removals;
   for (const auto& [key, value] : changes) {
     if (config::defined_input(key)) removals[key] = std::nullopt;

@@ -164,7 +164,9 @@ Result<fleet::Device> InputEndpoints::device_with(const NodeId& node) {
   DUNLIN_TRY(controller_.read_view(read));
   if (!found || !found->up) DUNLIN_TRY(controller_.read_devices(read));
   if (found) return *std::move(found);
-  return Error{Errc::unsupported, "this node is no agent; for a gateway, open its own console"};
+  return Error{
+      Errc::unsupported,
+      "no agent of the fleet has this id; another gateway answers only in its own console"};
 }
 
 Result<Inventory> InputEndpoints::inventory_of(const std::string& scope) {
@@ -187,11 +189,13 @@ Result<Inventory> InputEndpoints::inventory_of(const std::string& scope) {
     for (const auto& [key, value] : out.known.settings) out.scopes[key] = scope;
     if (scope != "device:" + writer_.self().to_string()) return;
     out.known = writer_.known_self(view);
-    out.why_pending = "the gateway is starting it";
     out.running.emplace();
   };
   DUNLIN_TRY(controller_.read_devices(read));
-  if (out.running && !out.device) out.running = own_.running();
+  if (out.running && !out.device) {
+    out.running = own_.running();
+    out.why_pending = own_.refusal().empty() ? "the gateway is starting it" : own_.refusal();
+  }
   return out;
 }
 
@@ -311,15 +315,17 @@ Result<ordered_json> InputEndpoints::remove(const http::Request& request) {
   body.require(inputs::is_input_name(name), "no input can have this name");
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(Inventory inventory, inventory_of(scope));
-  const auto is_defined = [&] {
+  const auto count = [&] {
     const auto all = inputs::definitions_of(inventory.known);
-    return std::ranges::any_of(all, [&](const auto& each) { return each.first == name; });
+    return std::ranges::count_if(all, [&](const auto& each) { return each.first == name; });
   };
-  if (inventory.complete && !is_defined())
+  const bool is_saved = inventory.scope_of(name) == scope;
+  if (inventory.complete && count() == 0)
     return Error{Errc::not_found, "no input is called " + name + " here"};
-  // An input that the files or a wider scope would bring back needs a setting that removes it.
+  // An input that the files or a wider scope would bring back needs a setting that removes it. That
+  // setting cannot choose among namesakes.
   inventory.known.settings.clear();
-  bool returns = !inventory.complete || is_defined();
+  bool returns = !inventory.complete || (count() > 0 && !(is_saved && count() > 1));
   const auto read = [&](const FleetView& view) {
     if (!inventory.device || !view.devices.contains(inventory.device->node)) return;
     for (const std::string& wider : view.devices.at(inventory.device->node).scopes()) {

@@ -12,32 +12,32 @@ using nlohmann::json;
 constexpr Duration kFreshFor = std::chrono::seconds(2);
 constexpr std::size_t kCachedDevicesMax = 128, kWaitingMax = 64, kItemsMax = 128;
 
-// Returns the parts of `value` that `shape` has, too. A part that is missing or has another type
-// takes its value from `shape`. The one item of an array is the shape of all items.
-json shaped(const json& value, const json& shape) {
-  if (shape.is_object()) {
+// Returns the parts of `value` that `schema` has, too. A part that is missing or has another type
+// takes its value from `schema`. The one item of an array is the schema of all items.
+json conformed(const json& value, const json& schema) {
+  if (schema.is_object()) {
     json out;
-    for (const auto& [key, inner] : shape.items())
-      out[key] = shaped(value.contains(key) ? value.at(key) : json(), inner);
+    for (const auto& [key, inner] : schema.items())
+      out[key] = conformed(value.contains(key) ? value.at(key) : json(), inner);
     return out;
   }
-  if (shape.is_array()) {
+  if (schema.is_array()) {
     json out = json::array();
     for (std::size_t i = 0; value.is_array() && i < std::min(value.size(), kItemsMax); ++i)
-      out.push_back(shaped(value[i], shape[0]));
+      out.push_back(conformed(value[i], schema[0]));
     return out;
   }
-  return value.type() == shape.type() ? value : shape;
+  return value.type() == schema.type() ? value : schema;
 }
 
-Result<json> read_answer(const std::string& text, std::string_view shape) {
+Result<json> read_answer(const std::string& text, std::string_view schema) {
   const auto is_shallow = [](int depth, json::parse_event_t, const json&) { return depth < 8; };
   DUNLIN_TRY(http::check_brackets(text));
   const json answer = json::parse(text, is_shallow, false);
   if (!answer.is_object()) return Error{Errc::unsupported, "the device's answer is malformed"};
   if (answer.contains("error"))
-    return Error{Errc::unsupported, shaped(answer.at("error"), "").get<std::string>()};
-  return shaped(answer, json::parse(shape));
+    return Error{Errc::unsupported, conformed(answer.at("error"), "").get<std::string>()};
+  return conformed(answer, json::parse(schema));
 }
 
 }  // namespace
@@ -71,7 +71,8 @@ Result<json> test_json(const std::string& answer) {
     "messages": [{"source": "", "raw": "", "readings": [""], "errors": [""]}]})");
 }
 
-void SystemCache::get(Questions& questions, const fleet::Device& device, Wish wish, Reply reply) {
+void SystemCache::get(Questions& questions, const fleet::Device& device, Options options,
+                      Reply reply) {
   std::unique_lock lock(mutex_);
   if (entries_.size() >= kCachedDevicesMax && !entries_.contains(device.node)) {
     const auto oldest = std::ranges::min_element(entries_, {}, [](const auto& each) {
@@ -84,21 +85,21 @@ void SystemCache::get(Questions& questions, const fleet::Device& device, Wish wi
     return reply(Error{Errc::backpressure, "too many clients wait for this device"});
   const bool is_fresh = !entry.answer.is_null() && steady_now() < entry.asked_at + kFreshFor &&
                         entry.answer["live"] == true &&
-                        (!wish.with_log || !entry.answer["log"].empty());
+                        (!options.with_log || !entry.answer["log"].empty());
   if (is_fresh) {
     json answer = entry.answer;
-    if (!wish.with_log) answer.erase("log");
+    if (!options.with_log) answer.erase("log");
     return reply(answer);
   }
-  entry.waiting.emplace_back(wish, std::move(reply));
+  entry.waiting.emplace_back(options, std::move(reply));
   if (entry.waiting.size() > 1) return;
   entry.asked_at = steady_now();
   lock.unlock();
   using enum fleet::Question::Kind;
   const Result<void> asked =
-      device.has_budget && !wish.may_spend
+      device.has_budget && !options.may_spend
           ? Error{Errc::not_connected, "the device has a budget, so only an operator can ask it"}
-          : questions.ask(device, {wish.with_log ? system_and_log : system},
+          : questions.ask(device, {options.with_log ? system_and_log : system},
                           std::bind_front(&SystemCache::settle, this, device.node));
   if (!asked.ok()) settle(device.node, asked.error());
 }
@@ -116,9 +117,9 @@ void SystemCache::settle(const NodeId& node, const Result<std::string>& answer) 
     entry.answer["live"] = false;
     entry.answer["why"] = fresh.error().context;
   }
-  for (const auto& [wish, reply] : std::exchange(entry.waiting, {})) {
+  for (const auto& [options, reply] : std::exchange(entry.waiting, {})) {
     json shown = entry.answer;
-    if (!wish.with_log && shown.is_object()) shown.erase("log");
+    if (!options.with_log && shown.is_object()) shown.erase("log");
     reply(shown.is_null() ? fresh : shown);
   }
 }

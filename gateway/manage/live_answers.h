@@ -15,20 +15,20 @@ Result<nlohmann::json> test_json(const std::string& answer);
 // cause one question, and an offline device still shows its last addresses. Thread-safe.
 class SystemCache {
  public:
-  struct Wish {
+  struct Options {
     bool with_log = false;
     bool may_spend = false;  // the client may use up a device's budget
   };
   using Reply = std::function<void(const Result<nlohmann::json>&)>;
 
   // Calls `reply` once, on any thread. Destroy `questions` before this object.
-  void get(Questions& questions, const fleet::Device& device, Wish wish, Reply reply);
+  void get(Questions& questions, const fleet::Device& device, Options options, Reply reply);
 
  private:
   struct Entry {
     nlohmann::json answer;  // null before the first one
     Instant asked_at{};
-    std::vector<std::pair<Wish, Reply>> waiting;
+    std::vector<std::pair<Options, Reply>> waiting;
   };
   void settle(const NodeId& node, const Result<std::string>& answer);
 

@@ -2,6 +2,7 @@
 
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
+#include "common/fleet/input_settings.h"
 #include "common/inputs/attach.h"
 #include "common/security/private_file.h"
 
@@ -21,7 +22,7 @@ OwnInputs::OwnInputs(inputs::Sampler& sampler, ProblemList& problems,
       data_dir_(config.database.data_dir),
       outline_(std::move(outline)),
       wanted_(stored_settings(data_dir_)),
-      tester_(sampler) {}
+      tester_(sampler, data_dir_) {}
 
 fleet::Settings OwnInputs::stored_settings(const std::string& data_dir) {
   return inputs::settings_in_file(data_dir + kSettingsFile);
@@ -41,16 +42,22 @@ Result<std::vector<inputs::ConfiguredInput>> OwnInputs::load(const std::string& 
   return all;
 }
 
-bool OwnInputs::apply(const fleet::Settings& settings, bool revive) {
-  auto wanted = load(file_, data_dir_, settings);
-  if (!wanted.ok()) {
+bool OwnInputs::apply(bool revive) {
+  fleet::Settings settings = wanted_;
+  auto all = load(file_, data_dir_, settings);
+  refusal_ = all.ok() ? "" : all.error().context;
+  if (all.ok()) {
+    problems_.clear("own_inputs");
+  } else {
     problems_.set("own_inputs",
-                  make_problem("settings_refused", "The gateway has refused its new inputs: " +
-                                                       wanted.error().context));
-    return false;
+                  make_problem("settings_refused",
+                               "The gateway has refused the settings of an input: " + refusal_));
+    settings = fleet::without_wrong_inputs(
+        wanted_, [&](const fleet::Settings& part) { return load(file_, data_dir_, part).ok(); });
+    all = load(file_, data_dir_, settings);
   }
-  problems_.clear("own_inputs");
-  sampler_.apply(*wanted, data_dir_, revive);
+  if (!all.ok()) return false;
+  sampler_.apply(*all, data_dir_, revive);
   running_ = settings;
   return true;
 }
@@ -58,7 +65,7 @@ bool OwnInputs::apply(const fleet::Settings& settings, bool revive) {
 void OwnInputs::start(std::vector<inputs::ConfiguredInput> of_files) {
   const std::lock_guard lock(mutex_);
   started_ = true;
-  if (wanted_.empty() || !apply(wanted_, true)) sampler_.apply(of_files, data_dir_, true);
+  if (wanted_.empty() || !apply(true)) sampler_.apply(of_files, data_dir_, true);
 }
 
 void OwnInputs::desire(const fleet::Settings& settings) {
@@ -68,7 +75,7 @@ void OwnInputs::desire(const fleet::Settings& settings) {
   const Result<void> stored =
       security::write_private_file(data_dir_ + kSettingsFile, fleet::settings_text(settings));
   if (!stored.ok()) telemetry::error("settings_not_stored", {{"error", stored.error().message()}});
-  if (started_) apply(wanted_, false);
+  if (started_) apply(false);
 }
 
 void OwnInputs::test(const std::string& name, const fleet::Settings& settings, Duration wait,
@@ -76,12 +83,17 @@ void OwnInputs::test(const std::string& name, const fleet::Settings& settings, D
   const auto finish = [this, done = std::move(done)](const std::string& answer, bool interrupted) {
     if (interrupted) {
       const std::lock_guard lock(mutex_);
-      apply(running_, false);
+      apply(false);
     }
     done(answer);
   };
-  tester_.start({name, inputs::with_input(running(), name, settings), wait, data_dir_,
+  tester_.start({name, inputs::with_input(running(), name, settings), wait,
                  std::bind_front(load, file_, data_dir_), finish});
+}
+
+std::string OwnInputs::refusal() const {
+  const std::lock_guard lock(mutex_);
+  return refusal_;
 }
 
 fleet::Settings OwnInputs::running() const {

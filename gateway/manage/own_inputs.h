@@ -22,8 +22,8 @@ class OwnInputs {
 
   // Starts the inputs. `of_files` are those that the gateway has read at its start.
   void start(std::vector<inputs::ConfiguredInput> of_files);
-  // Changes the settings, and restarts the inputs that they change. Settings that do not fit the
-  // files become a problem, and leave the inputs as they are.
+  // Changes the settings, and restarts the inputs that they change. If those of an input do not
+  // fit the files, they become a problem, and the others apply.
   void desire(const fleet::Settings& settings);
   // Tests an input with these settings, and passes the answer (inputs/answers.h) to `done`.
   void test(const std::string& name, const fleet::Settings& settings, Duration wait,
@@ -32,15 +32,17 @@ class OwnInputs {
   std::string describe(bool with_log) const { return inputs::describe_system(sampler_, with_log); }
   const std::string& outline() const { return outline_; }
   fleet::Settings running() const;
+  std::string refusal() const;  // why running() lacks some settings; else empty
 
  private:
-  bool apply(const fleet::Settings& settings, bool revive);  // needs `mutex_`
+  bool apply(bool revive);  // needs `mutex_`
 
   inputs::Sampler& sampler_;
   ProblemList& problems_;
   const std::string file_, data_dir_, outline_;
   mutable std::mutex mutex_;
   fleet::Settings wanted_, running_;
+  std::string refusal_;
   bool started_ = false;
   inputs::Tester tester_;
 };

@@ -25,8 +25,8 @@ class Questions {
   static Result<std::unique_ptr<Questions>> start(const Context& context);
   ~Questions();
 
-  // Returns a sentence for people if the device cannot be asked: as `unsupported` if that is so for
-  // good, else as `not_connected`.
+  // Returns a sentence for people if the device cannot be asked: as `not_connected` if it is
+  // away, else as `unsupported`.
   Result<void> check(const fleet::Device& device) const;
   // Sends a question. Without an error, `on_answer` runs at most once, unless it is empty.
   Result<void> ask(const fleet::Device& device, fleet::Question question, OnAnswer on_answer);

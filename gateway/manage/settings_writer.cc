@@ -28,7 +28,7 @@ std::string refusal_text(const std::string& name, const std::string& what,
 }
 
 // Moves the password of each definition into a setting of its own, and leaves *** in its place. A
-// definition without a password, and the end of a definition, remove the stored one.
+// definition without a password, and the deletion of a definition, remove the stored one.
 Changes with_separate_passwords(const Changes& changes) {
   Changes separate = changes;
   for (const auto& [key, value] : changes) {
@@ -54,14 +54,24 @@ std::string address_of_input(const inputs::KnownDevice& device, const std::strin
   return "";
 }
 
-// Returns the rows of a scope. A definition, or its end, removes the scope's other keys of that
-// input.
+// Returns the rows of a scope. Saving or deleting a definition removes the scope's other keys of
+// that input.
 Changes rows_of_scope(Changes changes, const fleet::Settings& saved) {
   for (const auto& [key, value] : saved) {
     if (changes.contains("input." + config::split_key(key).at(1))) changes.try_emplace(key);
   }
   std::erase_if(changes, [](const auto& each) { return fleet::input_of_password(each.first); });
   return changes;
+}
+
+std::string overridden_text(const std::string& input,
+                            const std::map<NodeId, std::string>& devices) {
+  const std::string& first = devices.begin()->second;
+  return "this leaves out " + foreign_text(first) +
+         (devices.size() > 1 ? " and " + count_of(devices.size() - 1, "other device") : "") +
+         ", for which " + input +
+         " was changed or removed apart; `dunlin setting set DEVICE input." + input +
+         "=` ends that";
 }
 
 // A device reports all its settings at once. The margin is for passwords.
@@ -109,15 +119,15 @@ inputs::KnownDevice SettingsWriter::known_self(const FleetView& view) const {
   return {own_.outline(), "", view.plan.inputs_of(std::string(kDevice) + self_.to_string())};
 }
 
-auto SettingsWriter::audiences(const std::vector<std::string>& scopes) const
-    -> Result<std::map<std::string, Audience>> {
-  std::map<std::string, Audience> all;
+auto SettingsWriter::targets_of(const std::vector<std::string>& scopes) const
+    -> Result<std::map<std::string, Targets>> {
+  std::map<std::string, Targets> all;
   const auto add = [&](const FleetView& view, const fleet::Device& device) {
     const std::vector<std::string> own = device.scopes();
     for (auto scope = own.begin(); scope != own.end(); ++scope) {
       if (!all.contains(*scope)) continue;
-      Audience& audience = all.at(*scope);
-      if (is_micro(device)) audience.micro += 1;
+      Targets& targets = all.at(*scope);
+      if (is_micro(device)) targets.micro += 1;
       // Of an agent that has not connected since the gateway's start, only its own scope is known.
       if (!device.managed && (device.up || is_micro(device) || !scope->starts_with(kDevice)))
         continue;
@@ -125,24 +135,24 @@ auto SettingsWriter::audiences(const std::vector<std::string>& scopes) const
       for (const auto& [key, deciding] : view.plan.scopes_of_settings(device)) {
         const std::optional<std::string> input = config::defined_input(key);
         if (scope->starts_with(kDevice) && deciding.starts_with(kDevice)) {
-          if (key.starts_with("input.")) audience.saved.try_emplace(key);
+          if (key.starts_with("input.")) targets.saved.try_emplace(key);
         } else if (input && std::find(scope + 1, own.end(), deciding) != own.end()) {
           group.overridden.insert(*input);
         }
       }
-      audience.groups[group][device.node] = device.name;
+      targets.groups[group][device.node] = device.name;
     }
   };
   const auto read = [&](const FleetView& view) {
     for (const std::string& scope : scopes) all[scope].saved = view.plan.inputs_of(scope);
     for (const auto& [id, device] : view.devices) add(view, device);
-    for (auto& [scope, audience] : all) {
-      if (!audience.groups.empty()) continue;
+    for (auto& [scope, targets] : all) {
+      if (!targets.groups.empty()) continue;
       const Result<NodeId> node =
           NodeId::from_string(scope.starts_with(kDevice) ? scope.substr(kDevice.size()) : "");
       const bool is_self = node.ok() && *node == self_;
-      auto& members = audience.groups[{is_self ? known_self(view)
-                                               : inputs::KnownDevice{.settings = audience.saved}}];
+      auto& members = targets.groups[{is_self ? known_self(view)
+                                              : inputs::KnownDevice{.settings = targets.saved}}];
       if (node.ok()) members[*node] = is_self ? "this gateway" : "";
     }
   };
@@ -202,15 +212,15 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
       changes, [](const auto& each) { return config::defined_input(each.first).has_value(); });
   const bool has_passwords = std::ranges::any_of(
       changes, [&](const auto& each) { return each.second && is_password(each); });
-  DUNLIN_ASSIGN(const auto by_scope, audiences(scopes));
+  DUNLIN_ASSIGN(const auto by_scope, targets_of(scopes));
   Warnings warnings;
   std::size_t micro = 0;
   std::map<std::string, Changes> rows, passwords;
-  for (const auto& [scope, audience] : by_scope) {
-    micro += audience.micro;
+  for (const auto& [scope, targets] : by_scope) {
+    micro += targets.micro;
     std::size_t refusing = 0, accepting_groups = 0;
     Error refusal;
-    for (const auto& [group, members] : audience.groups) {
+    for (const auto& [group, members] : targets.groups) {
       if (std::optional<Error> error = refusal_by(group, changes, consent)) {
         refusing += members.size();
         refusal = *std::move(error);
@@ -219,6 +229,9 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
         continue;
       }
       accepting_groups += 1;
+      for (const std::string& input : group.overridden) {
+        if (changes.contains("input." + input)) warnings.push_back(overridden_text(input, members));
+      }
       if (!consent.confirm) DUNLIN_TRY(inputs::check_reachable(group.known, changes));
       if (has_passwords && members.empty())
         return {Errc::invalid_argument,
@@ -238,11 +251,13 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
     // Unknown devices may join a wider scope later.
     if (!consent.confirm && !scope.starts_with(kDevice))
       DUNLIN_TRY(inputs::check_reachable({}, changes));
+    const bool lacks_input = refusal.context.find("no [[input]] is called") != std::string::npos;
     if (refusing > 0)
-      warnings.push_back(count_of(refusing, "device") + " in " + scope +
-                         (defines ? " will not run this input" : " will take no new settings") +
-                         ", because " + refusal.context);
-    rows[scope] = rows_of_scope(changes, audience.saved);
+      warnings.push_back(
+          count_of(refusing, "device") + " in " + scope +
+          (defines || lacks_input ? " will not use this" : " will take no new settings") +
+          ", because " + refusal.context);
+    rows[scope] = rows_of_scope(changes, targets.saved);
   }
   if (micro > 0)
     warnings.insert(warnings.begin(), "this leaves out " + count_of(micro, "device") +
@@ -259,7 +274,7 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
 
 Result<std::vector<inputs::KeyError>> SettingsWriter::errors_of(const std::string& scope,
                                                                 const Changes& changes) const {
-  DUNLIN_ASSIGN(const auto by_scope, audiences({scope}));
+  DUNLIN_ASSIGN(const auto by_scope, targets_of({scope}));
   std::vector<inputs::KeyError> errors;
   for (const auto& [group, members] : by_scope.at(scope).groups) {
     errors.clear();
@@ -275,7 +290,7 @@ Result<std::vector<inputs::KeyError>> SettingsWriter::errors_of(const std::strin
 Result<fleet::Settings> SettingsWriter::preview(const NodeId& node, const Changes& given) const {
   const std::string scope = std::string(kDevice) + node.to_string();
   const Changes changes = with_separate_passwords(given);
-  DUNLIN_ASSIGN(const auto by_scope, audiences({scope}));
+  DUNLIN_ASSIGN(const auto by_scope, targets_of({scope}));
   const Group& group = by_scope.at(scope).groups.begin()->first;
   if (std::optional<Error> refusal = refusal_by(group, changes, {})) return *std::move(refusal);
   DUNLIN_ASSIGN(const Changes own, changes_for(group, changes, node));
@@ -287,12 +302,21 @@ auto SettingsWriter::check_labels(const std::vector<fleet::Label>& changed, Cons
   const auto by_node = fleet::labels_by_node(changed, {});
   using Names = std::vector<std::string>;
   std::map<fleet::Settings, std::map<inputs::KnownDevice, Names>> by_new_settings;
+  std::set<NodeId> too_old;
   const auto group = [&](const FleetView& view) {
     for (const auto& [id, device] : view.devices) {
       const auto own = by_node.find(id.to_string());
       if (own == by_node.end() || is_micro(device) || (device.up && !device.managed)) continue;
       fleet::Device labelled = device;
       for (const auto& [name, label] : own->second) labelled.labels[name] = label;
+      for (const auto& [name, label] : own->second) {
+        const fleet::Settings inputs = view.plan.inputs_of("label:" + name);
+        const auto defines = [](const auto& each) {
+          return config::defined_input(each.first).has_value();
+        };
+        if (device.outdated && label.attached && std::ranges::any_of(inputs, defines))
+          too_old.insert(id);
+      }
       by_new_settings[view.plan.desired_for(labelled, utc_now()).settings]
                      [known_device(view, device)]
                          .push_back(device.name);
@@ -322,6 +346,9 @@ auto SettingsWriter::check_labels(const std::vector<fleet::Label>& changed, Cons
   if (refusing > 0)
     warnings.push_back(count_of(refusing, "device") + " will take no new settings, because " +
                        reason);
+  if (!too_old.empty())
+    warnings.push_back(count_of(too_old.size(), "device") +
+                       " will run the label's inputs only after an update");
   if (without_password > 0)
     warnings.push_back("save the label's input with its password again, to encrypt that for " +
                        count_of(without_password, "further device"));

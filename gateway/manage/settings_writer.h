@@ -43,12 +43,12 @@ class SettingsWriter {
     std::set<std::string> overridden = {};  // the inputs that a narrower scope defines
     auto operator<=>(const Group&) const = default;
   };
-  struct Audience {
+  struct Targets {
     std::map<Group, std::map<NodeId, std::string>> groups;  // with the names of the devices
     fleet::Settings saved;                                  // the scope's own settings of inputs
     std::size_t micro = 0;  // the number of microcontrollers, which take no settings
   };
-  Result<std::map<std::string, Audience>> audiences(const std::vector<std::string>& scopes) const;
+  Result<std::map<std::string, Targets>> targets_of(const std::vector<std::string>& scopes) const;
   // Returns the changes as one device gets them. Without `node`, passwords become placeholders.
   Result<Changes> changes_for(const Group& group, Changes changes,
                               const std::optional<NodeId>& node) const;

@@ -143,6 +143,39 @@ TEST(DeskInputs, AWrongOneStopsNoOtherAndOpensNoFile) {
       desk.sees({"input", "list", "pump"}, "id,exec,failing,0,,\"command: names a program"));
 }
 
+TEST(DeskInputs, SettingsThatNoLongerFitCostOnlyTheirOwnInput) {
+  const test::ModbusSlaves meter({1});
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  desk.gateway.configure([](Member::Options& options) { options.more = kSlowHost; });
+  Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.sees({"input", "list", "pump"}, "host,host,ok"));
+  for (Member* const member : {&pump, &desk.gateway}) {
+    const Words set{"set", member->name()}, list{"input", "list", member->name()};
+    ASSERT_EQ(
+        with_file(fleet, desk.gateway, set, meter_toml(meter, 7) + kSlowHost + "stream = 'h'").code,
+        0);
+    ASSERT_TRUE(desk.sees(list, "host,host,ok,1,h  "));
+    ASSERT_TRUE(eventually([&] { return desk.gateway.dunlin({"setting", "diff"}).code == 0; }));
+    member->stop();
+    member->configure([](Member::Options& options) { options.more += kSlowHost; });
+    DUNLIN_ASSERT_OK(member->start());
+    EXPECT_TRUE(desk.sees(list, "host,host,ok,1,host  "));
+    EXPECT_TRUE(desk.sees(list, "meter,modbus,ok"));
+    ASSERT_TRUE(desk.does({"input", "remove", member->name(), "host"}));
+  }
+
+  // A single key outlives the input of a label, and must not block later settings.
+  ASSERT_TRUE(desk.does({"label", "add", "pump", "site"}));
+  ASSERT_EQ(with_file(fleet, desk.gateway, {"set", "--label", "site"}, "type = 'model'").code, 0);
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "input.model.seed=2"}));
+  ASSERT_TRUE(desk.sees({"input", "list", "pump"}, "model,model,ok"));
+  ASSERT_TRUE(desk.does({"input", "remove", "--label", "site", "model"}));
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "log.level=warn"}));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "log.level,warn,warn,device:pump,applied"));
+}
+
 TEST(DeskInputs, APasswordReachesOnlyItsDevicesAndItsAddress) {
   DUNLIN_FLEET(fleet);
   const auto site = site_broker(), other = site_broker();
@@ -213,7 +246,7 @@ TEST(DeskInputs, AGatewayRunsItsOwnAlsoAfterARestart) {
     return test::http_post(std::uint16_t(std::stoi(port)), "/", R"({"rain": 3})").ok();
   };
   ASSERT_TRUE(eventually(posts));
-  EXPECT_THAT(desk.gateway.dunlin({"input", "test", "gateway", "http", "--wait", "100ms"}).text,
+  EXPECT_THAT(desk.gateway.dunlin({"input", "test", "gateway", "http", "--timeout", "100ms"}).text,
               Not(HasSubstr("error")));
   EXPECT_TRUE(eventually(posts));
 

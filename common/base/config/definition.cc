@@ -175,11 +175,18 @@ bool has_login(std::string_view url) {
   // A password may contain any character, so an '@' anywhere before the parameters counts.
   const std::size_t query = std::min(url.find('?'), url.size());
   if (url.substr(0, query).find('@') != url.npos) return true;
-  const std::string parameters = lower(url.substr(query));
-  return std::ranges::any_of(
-      std::array{
-          "password=", "passwd=", "pass=", "pwd=", "secret=", "token=", "apikey=", "api_key="},
-      [&](const char* name) { return parameters.find(name) != parameters.npos; });
+  for (url.remove_prefix(query); !url.empty();) {
+    const std::string parameter = lower(url.substr(1, url.find('&', 1) - 1));
+    url.remove_prefix(1 + parameter.size());
+    const std::string name = parameter.substr(0, parameter.find('='));
+    const auto ends_name = [&](const char* word) { return name.ends_with(word); };
+    const bool is_secret =
+        name == "pass" || name == "auth" || name == "appid" ||
+        std::ranges::any_of(std::array{"password", "passwd", "pwd", "secret", "token", "key"},
+                            ends_name);
+    if (is_secret && name != parameter && !parameter.ends_with(kPasswordPlaceholder)) return true;
+  }
+  return false;
 }
 
 }  // namespace dunlin::config

@@ -36,7 +36,11 @@ std::string address_of(std::string_view url);
 // Returns the server to which an input sends its password: the address of its `url`, and after '#'
 // any `fingerprint`. With `of_files`, returns what that was before the settings.
 std::string server_of(Tree& input, bool of_files = false);
-// Returns whether a URL has a login, or a parameter that is named like a password or token.
+// In the query of a polled URL, this text stands for the input's password.
+inline constexpr char kPasswordPlaceholder[] = "{password}";
+inline constexpr char kLoginInUrl[] =
+    "must not contain a login or key; use `password`, and write {password} where a query needs it";
+// Returns whether a URL has a login, or a value for a parameter that is named like a secret.
 bool has_login(std::string_view url);
 
 }  // namespace dunlin::config

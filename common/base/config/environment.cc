@@ -80,7 +80,8 @@ Result<Tree*> named_table(Tree& root, const std::string& section, const std::str
   }
   if (found != nullptr) return found;
   if (!may_add)
-    return {Errc::config, "no [[" + section + "]] is called " + name + did_you_mean(name, names)};
+    return {section == "input" ? Errc::not_found : Errc::config,
+            "no [[" + section + "]] is called " + name + did_you_mean(name, names)};
   Tree& added = tables->items.emplace_back();
   added.file = "setting " + section + "." + name;
   added.members.push_back({name_key, override_of(added.file, name)});
@@ -118,7 +119,9 @@ Result<void> define_input(Tree& root, const std::string& name, const std::string
     member.replaced = own->text;
     if (inline_toml(without_secrets(*own, key)) == inline_toml(member)) member = *own;
   }
-  definition.members.push_back({"id", override_of(definition.file, name)});
+  // Some presets tag their readings with the `id`, so an input of the files does not gain one.
+  if (table->find("id") != nullptr || name_of_table("input", definition) != name)
+    definition.members.push_back({"id", override_of(definition.file, name)});
   *table = std::move(definition);
   return {};
 }
@@ -247,7 +250,7 @@ std::string name_of_table(const std::string& section, Tree& table) {
 }
 
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
-                    std::vector<std::string>& errors) {
+                    std::vector<std::string>& errors, bool reports_absent) {
   for (const auto& [key, value] : settings) {
     const std::string origin = "setting " + key;
     std::vector<std::string> path = split_key(key);
@@ -279,8 +282,9 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
         path.erase(path.begin(), path.begin() + 2);
       }
       if (!table.ok()) {
-        // A device keeps the password of an input that it has lost with a label.
-        if (!key.ends_with(".password")) errors.push_back(origin + ": " + table.error().context);
+        const bool lacks_input = path[0] == "input" && table.error().code == Errc::not_found;
+        if (!lacks_input || (reports_absent && path.back() != "password"))
+          errors.push_back(origin + ": " + table.error().context);
         continue;
       }
       node = *table;

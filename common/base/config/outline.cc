@@ -28,7 +28,7 @@ std::string public_text(const std::string& key, const Tree& tree, bool is_first)
   if (key == "command" || key.starts_with("modem_"))
     return is_first && text.find_first_of(" ,") == text.npos ? text : kHidden;
   const std::size_t scheme = text.find("://");
-  if (scheme == text.npos && !names("url") && !names("proxy")) return text;
+  if (scheme == text.npos && !names("url") && !names("proxy") && key != "path") return text;
   // A password may contain any character, so everything up to the last '@' goes.
   const std::size_t at = text.rfind('@'), host = scheme < at ? scheme + 3 : 0;
   const std::size_t query = text.find('?');
@@ -218,7 +218,7 @@ Result<Document> Document::from_outline(std::string_view outline,
   State& state = *document.state_;
   DUNLIN_ASSIGN(state.root, parse_outline(outline));
   state.foreign = true;
-  apply_settings(state.root, settings, state.errors);
+  apply_settings(state.root, settings, state.errors, /*reports_absent=*/true);
   return document;
 }
 

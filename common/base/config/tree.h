@@ -83,10 +83,13 @@ void apply_overrides(Tree& root, const Environment& environment, std::vector<std
 // `type` or `preset`, and a new [[track]] other than "samples" needs a setting that sends a stream
 // there.
 //
-// The setting "input.NAME" replaces, adds or removes a whole table (definition.h). Where it repeats
-// what the outline shows of the table that it replaces, the value of the files stays.
+// The keys of an input that does not exist have no effect. They are errors only with
+// `reports_absent`, so that a check finds typos.
+//
+// The setting "input.NAME" replaces, adds or removes a whole table (definition.h). A value that
+// equals the outline's, such as "***", keeps the value of the files.
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
-                    std::vector<std::string>& errors);
+                    std::vector<std::string>& errors, bool reports_absent = false);
 
 // Splits the key of a setting into its parts, and joins them again.
 std::vector<std::string> split_key(std::string_view key);

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "common/base/config/definition.h"
 #include "common/base/owned.h"
 #include "common/base/text.h"
 #include "common/formats/text.h"
@@ -18,23 +19,13 @@ namespace dunlin::inputs {
 
 namespace {
 
-bool has_password_parameter(std::string_view target) {
-  const std::string text = lower(target);
-  for (const char* const name : {"password=", "passwd=", "pass=", "pwd="}) {
-    for (const char* const before : {"?", "&"}) {
-      if (text.find(std::string(before) + name) != text.npos) return true;
-    }
-  }
-  return false;
-}
-
 // A connection with or without TLS, which ends at a deadline or after too many bytes.
 class PolledConnection {
  public:
   PolledConnection(FileDescriptor socket, const Waiter& waiter, Waiter::Deadline deadline)
       : socket_(std::move(socket)), waiter_(waiter), deadline_(deadline) {}
 
-  Result<void> shake_hands(const PolledUrl& url) {
+  Result<void> handshake(const PolledUrl& url) {
     const Owned<SSL_CTX, SSL_CTX_free> context(SSL_CTX_new(TLS_client_method()));
     if (context == nullptr) return {Errc::io, "no memory for TLS"};
     SSL_CTX_set_min_proto_version(context.get(), TLS1_2_VERSION);
@@ -161,8 +152,7 @@ Result<PolledUrl> PolledUrl::parse(std::string_view url) {
   url = url.substr(0, url.find('#'));
   const std::string_view origin = url.substr(0, url.find_first_of("/?", scheme.size()));
   const std::string_view target = url.substr(origin.size());
-  if (origin.find('@') != origin.npos || has_password_parameter(target))
-    return {Errc::config, "must not contain a login; use `username` and `password`"};
+  if (config::has_login(url)) return {Errc::config, config::kLoginInUrl};
   const std::optional<HostPort> at = HostPort::parse_url(origin, scheme);
   if (!at || at->host.empty() || at->port == 0)
     return {Errc::config, "should be such as \"http://192.168.1.30/status\""};
@@ -180,7 +170,7 @@ Result<client::Answer> http_get(const PolledUrl& url, const std::string& authori
                                 const Waiter& waiter, Waiter::Deadline deadline) {
   DUNLIN_ASSIGN(FileDescriptor socket, waiter.connect(url.server, deadline));
   PolledConnection connection(std::move(socket), waiter, deadline);
-  if (url.tls) DUNLIN_TRY(connection.shake_hands(url));
+  if (url.tls) DUNLIN_TRY(connection.handshake(url));
   client::Request request{"GET", url.target};
   request.headers = {{http::kPollerHeader, "1"}, {"User-Agent", "dunlin"}, {"Accept", "*/*"}};
   if (!authorization.empty()) request.headers["Authorization"] = authorization;

@@ -1,8 +1,10 @@
 // type = "http_poller": requests a URL at each interval, and parses the answer as one message.
 // docs/reference/configuration.md describes the keys.
 #include <algorithm>
+#include <cctype>
 #include <fstream>
 
+#include "common/base/config/definition.h"
 #include "common/base/text.h"
 #include "common/http/poller_mark.h"
 #include "common/inputs/field_map.h"
@@ -22,6 +24,16 @@ constexpr int kMissedPollsMax = 3;
 
 bool fits_a_header(std::string_view text) {
   return std::ranges::none_of(text, [](unsigned char c) { return c < ' ' || c == 0x7f; });
+}
+
+std::string percent_encoded(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    const bool plain =
+        std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_' || c == '.';
+    out += plain ? std::string(1, c) : "%" + to_hex(as_bytes(std::string_view(&c, 1)));
+  }
+  return out;
 }
 
 Error error_of_status(const client::Answer& answer) {
@@ -87,6 +99,15 @@ class HttpPoller final : public Input {
     const auto get = [&](const std::string& authorization) {
       return http_get(options_.url, authorization, waiter, deadline);
     };
+    if (const std::size_t at = options_.url.target.find(config::kPasswordPlaceholder);
+        at != std::string::npos) {
+      PolledUrl url = options_.url;
+      url.target.replace(at, sizeof config::kPasswordPlaceholder - 1,
+                         percent_encoded(login.password));
+      DUNLIN_ASSIGN(client::Answer answer, http_get(url, "", waiter, deadline));
+      if (answer.status / 100 != 2) return error_of_status(answer);
+      return std::move(answer.body);
+    }
     const bool is_token = login.username.empty() && !login.password.empty();
     DUNLIN_ASSIGN(client::Answer answer, get(is_token      ? "Bearer " + login.password
                                              : uses_basic_ ? login.basic()
@@ -130,7 +151,8 @@ PolledUrl read_polled_url(config::Table& table) {
   if (url.ok() && url->target.size() <= 1)
     url = PolledUrl::parse((url->tls ? "https://" : "http://") + url->host + "/" +
                            path.substr(path.empty() ? 0 : 1));
-  if (!url.ok() && !text.empty()) table.add_error("url", url.error().context);
+  if (!url.ok() && !text.empty())
+    table.add_error({Errc::config, table.where("url") + ": " + url.error().context});
   PolledUrl out = url.ok() ? *url : PolledUrl();
   out.fingerprint = lower(table.text("fingerprint"));
   std::erase(out.fingerprint, ':');

@@ -120,7 +120,7 @@ void ModbusFrames::take_rtu(Heard& heard) {
         return fits(open) && (open.address != latest.address || open.count != latest.count);
       });
       if (!heard.ambiguous) heard.answer = latest.decode(pdu);
-      // After a lost request, the list stays one too long. That entry must age, or it never ends.
+      // The slave may have missed a request. The remaining entry gets the oldest time, and expires.
       for (auto later = first + 1; later != open_.end(); ++later) {
         if (of_slave(*later)) std::swap(first->sent, later->sent);
       }

@@ -145,7 +145,7 @@ Result<void> Announcements::learn(const std::vector<std::string_view>& levels,
     };
     const auto topic = fill_placeholders(describes_, value_of);
     if (!topic || !wanted(*topic)) return;
-    // The blank lets a member be absent.
+    // A placeholder must not be empty, so an absent member becomes a blank.
     std::string group = fill_placeholders(group_, [&](const std::string& name) {
                           return value_of(name) + " ";
                         }).value_or("");

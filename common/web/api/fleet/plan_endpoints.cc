@@ -85,7 +85,9 @@ Result<json> post_settings(const feature::Context& context, const PlanWriter& pl
     if (!value.is_string() || (key + value.get<std::string>()).find('\n') != std::string::npos)
       return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
     changes[key] = value.get<std::string>();
-    if (!request.administers) DUNLIN_TRY(fleet::check_for_operator(key, *changes[key], ""));
+  }
+  for (const auto& [key, value] : changes) {
+    if (!request.administers) DUNLIN_TRY(fleet::check_for_operator(key, value.value_or(""), ""));
   }
   if (std::ranges::any_of(changes, [](const auto& each) { return each.second.has_value(); }))
     DUNLIN_TRY(check_supported(context, scopes, "settings"));

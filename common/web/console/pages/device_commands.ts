@@ -13,7 +13,7 @@ import {
 // The key "" stands for a program that the device's configuration names.
 const COMMANDS = new Map([
   ["diagnose", { label: "Diagnose", risky: false,
-    effect: "The agent reports its version, connection, storage, inputs and latest warnings." }],
+    effect: "The agent reports its version, connection, storage, inputs and recent log." }],
   ["flush", { label: "Flush", risky: false,
     effect: "The agent writes all readings to the disk, and sends them." }],
   ["restart-input", { label: "Restart an input", risky: false,
@@ -196,7 +196,7 @@ export function commandsTab(page: Page, device: Device, mayRun: boolean) {
     await Promise.all(shown.map(run => views.get(run.id)!.show(run)));
     if (added.length) fill(list, shown.map(({ id }) => views.get(id)!.element));
     update(note, !runs.length && placeholder("No commands yet",
-      "Diagnose collects the version, connection, storage, inputs and latest warnings."),
+      "Diagnose collects the version, connection, storage, inputs and recent log."),
     runs.length > shown.length && muted(`These are the newest ${COMMANDS_SHOWN} commands.`));
   }, SECOND / 2);
 

@@ -67,10 +67,12 @@ TEST(InputSettings, NoReadablePasswordEntersATable) {
                 {"input.d", "{password = 1234}"},
                 {"input.e", "{password = 'x'"},
                 {"input.f.url", "mqtt://u:x@broker"},
+                {"input.h.path", "/a?b=1&appid=x"},
                 {"input.g", "{url = 'http://plug/cm?user=u&password=x'}"}})
     EXPECT_FALSE(check_no_password(key, value).ok()) << key;
-  EXPECT_TRUE(
-      check_no_password("input.a", "{url = 'http://plug/cm?cmnd=x', password = '***'}").ok());
+  EXPECT_TRUE(check_no_password(
+                  "input.a", "{url = 'http://plug/cm?bypass=1&key={password}', password = '***'}")
+                  .ok());
 }
 
 TEST(InputSettings, AnOperatorKeepsAddressesAsTheyAre) {
@@ -79,6 +81,9 @@ TEST(InputSettings, AnOperatorKeepsAddressesAsTheyAre) {
   EXPECT_TRUE(check_for_operator("input.m.slave", "2", "").ok());
   EXPECT_FALSE(check_for_operator("input.m", "{url = 'tcp://b'}", present).ok());
   EXPECT_FALSE(check_for_operator("input.m", "{port = '/dev/ttyUSB0'}", present).ok());
+  EXPECT_FALSE(check_for_operator("input.m", "{url = 'a'}", "{url = 'a', path = '/b'}").ok());
+  EXPECT_FALSE(check_for_operator("input.m", "{allow = ['0.0.0.0/0']}", "{allow = ['::1']}").ok());
+  EXPECT_FALSE(check_for_operator("input.m.username", "", "").ok());
   EXPECT_FALSE(check_for_operator("input.m.\"url\"", "tcp://a", "").ok());
 }
 

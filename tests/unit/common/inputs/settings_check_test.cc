@@ -64,6 +64,16 @@ TEST(SettingsCheck, ADefinitionShowsSingleSettingsWithTheirTypesAndNoPreset) {
             R"(topics = ["a", "b"], url = "mqtt://a"})");
 }
 
+TEST(SettingsCheck, AnEditedInputOfTheFilesGainsNoId) {
+  const std::string own = "{preset = 'shelly_http', url = 'http://a', path = '/b?c=hunter2'}";
+  const std::string outline =
+      config::Document::parse("input = [" + own + "]", "a", {})->root().outline();
+  EXPECT_THAT(outline, testing::Not(testing::HasSubstr("hunter2")));
+  auto document = config::Document::from_outline(
+      outline, {{"input.shelly_http", "{preset = 'shelly_http', url = 'http://a'}"}});
+  EXPECT_FALSE(document->root().tables("input").at(0).has("id")) << "that would begin a new series";
+}
+
 TEST(SettingsCheck, APresetAddsAndNamesAnInput) {
   KnownDevice device;
   const std::string added = "input.plugs.preset=shelly\ninput.plugs.url=mqtt://a\n";

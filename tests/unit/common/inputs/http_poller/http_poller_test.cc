@@ -104,7 +104,7 @@ TEST_F(HttpPollerTest, LogsInAsTheServerAsks) {
       return "HTTP/1.1 401 No\r\nWWW-Authenticate: Digest realm=\"r\", nonce=\"n\"\r\n\r\n";
     }
     if (has("Authorization: Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==\r\n") ||
-        has("Authorization: Bearer token\r\n"))
+        has("Authorization: Bearer token\r\n") || (has("?key=a%26b ") && !has("Authorization")))
       return kOk + std::string("{\"in\":1}");
     return "HTTP/1.1 401 No\r\n\r\n";
   });
@@ -113,7 +113,8 @@ TEST_F(HttpPollerTest, LogsInAsTheServerAsks) {
   EXPECT_EQ(poll(device.url(), login), "in=1");
   EXPECT_EQ(poll(device.url() + "/digest", login), "d=1");
   EXPECT_EQ(poll(device.url(), "password_file = '" + folder.write("p", "token\n") + "'"), "in=1");
-  EXPECT_THAT(poll(device.url() + "/?key=hunter2", "password = 'hunter2'"),
+  EXPECT_EQ(poll(device.url() + "/?key={password}", "password = 'a&b'"), "in=1");
+  EXPECT_THAT(poll(device.url() + "/?key={password}", "password = 'hunter2'"),
               testing::AllOf(HasSubstr("401"), Not(HasSubstr("hunter2"))));
 }
 
