@@ -44,7 +44,8 @@ class InputHealth : public ::testing::Test {
     sampler_.emplace(gate_);
     sink_ = nullptr;
     std::vector<ConfiguredInput> inputs;
-    inputs.push_back({"mqtt", "a", std::make_unique<Puppet>(*this), settings, sleep_max, "meter"});
+    inputs.push_back(
+        {"mqtt", "a", std::make_unique<Puppet>(*this), settings, sleep_max, {}, "meter"});
     sampler_->apply(inputs, folder_.file("data"), true);
     ASSERT_TRUE(test::eventually([&] { return sink_ != nullptr || broken_; }));
   }
