@@ -20,7 +20,7 @@ struct InputState {
   std::uint64_t readings = 0;       // stored since the input started
   std::string last_reading = {};    // such as "meter  power=1500 W"; empty if there was none
   Duration reading_age{};           // how long ago the input stored that reading
-  std::string awaited_stream = {};  // the input's stream, as long as it has never had a reading
+  std::string awaited_stream = {};  // its stream, before its first reading ever and while it sleeps
   bool operator==(const InputState&) const = default;
 };
 using InputStates = std::vector<InputState>;

@@ -703,7 +703,8 @@ fleet::InputState Sampler::Runner::state() {
         shown_text(reading_text(last_schema_, last_reading_, 0), kLastReadingBytesMax);
     state.reading_age = quiet_for();
   }
-  if (!delivered_ && first_within_ != Duration::max()) state.awaited_stream = stream_;
+  if (state.state == "sleeping" || (!delivered_ && first_within_ != Duration::max()))
+    state.awaited_stream = stream_;
   return state;
 }
 

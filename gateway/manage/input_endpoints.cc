@@ -97,6 +97,7 @@ struct Inventory {
   std::optional<fleet::Settings> running = {};
   std::string why_pending = {};
   bool complete = true;
+  std::multiset<std::string> beneath = {};  // the inputs of a node's files and of wider scopes
 
   std::optional<std::string> scope_of(const std::string& name) const {
     for (const char* const key : {"", ".type", ".preset"}) {
@@ -104,6 +105,11 @@ struct Inventory {
         return found->second;
     }
     return std::nullopt;
+  }
+  // Returns whether the node's own scope defines or removes this input.
+  bool has_own(const std::string& name) const {
+    const auto found = scopes.find("input." + name);
+    return found != scopes.end() && found->second.starts_with("device:");
   }
   bool is_pending(const std::string& name) const {
     return running &&
@@ -183,6 +189,15 @@ Result<Inventory> InputEndpoints::inventory_of(const std::string& scope) {
              fleet::settings_from(heard == nullptr ? "" : heard->report.data),
              refused ? heard->report.detail : why_waiting(view, device),
              device.configuration() != nullptr};
+      for (const std::string& wider : device.scopes()) {
+        for (const auto& [key, value] : view.plan.inputs_of(wider)) {
+          const std::string name = config::split_key(key).at(1);
+          const bool adds =
+              key == "input." + name || key.ends_with(".type") || key.ends_with(".preset");
+          if (adds && !wider.starts_with("device:") && !out.beneath.contains(name))
+            out.beneath.insert(name);
+        }
+      }
       return;
     }
     out.known.settings = view.plan.inputs_of(scope);
@@ -192,6 +207,11 @@ Result<Inventory> InputEndpoints::inventory_of(const std::string& scope) {
     out.running.emplace();
   };
   DUNLIN_TRY(controller_.read_devices(read));
+  std::multiset<std::string> of_files;
+  for (const auto& [name, definition] : inputs::definitions_of({out.known.outline}))
+    of_files.insert(name);
+  for (const std::string& name : of_files) out.beneath.erase(name);
+  out.beneath.merge(of_files);
   if (out.running && !out.device) {
     out.running = own_.running();
     out.why_pending = own_.refusal().empty() ? "the gateway is starting it" : own_.refusal();
@@ -227,12 +247,20 @@ Result<ordered_json> InputEndpoints::definitions(const http::Request& request) {
     const std::optional<std::string> scope = inventory.scope_of(name);
     all.push_back({{"name", name},
                    {"scope", scope ? ordered_json(*scope) : ordered_json()},
+                   {"overrides", inventory.has_own(name) && inventory.beneath.contains(name)},
                    {"input", definition_json(definition)},
                    {"toml", config::file_toml(definition)},
                    {"pending", inventory.is_pending(name) ? ordered_json(inventory.why_pending)
                                                           : ordered_json()}});
   }
-  return ordered_json{{"complete", inventory.complete}, {"inputs", all}};
+  ordered_json removed = ordered_json::array();
+  for (const auto& [key, value] : inventory.known.settings) {
+    const std::optional<std::string> name = config::defined_input(key);
+    if (name && value == config::kRemoved && inventory.has_own(*name) &&
+        inventory.beneath.contains(*name))
+      removed.push_back(*name);
+  }
+  return ordered_json{{"complete", inventory.complete}, {"inputs", all}, {"removed", removed}};
 }
 
 Result<ordered_json> InputEndpoints::check(const http::Request& request) {
@@ -314,26 +342,16 @@ Result<ordered_json> InputEndpoints::remove(const http::Request& request) {
   const auto name = body.get<std::string>("name");
   body.require(inputs::is_input_name(name), "no input can have this name");
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(Inventory inventory, inventory_of(scope));
-  const auto count = [&] {
-    const auto all = inputs::definitions_of(inventory.known);
-    return std::ranges::count_if(all, [&](const auto& each) { return each.first == name; });
-  };
-  const bool is_saved = inventory.scope_of(name) == scope;
-  if (inventory.complete && count() == 0)
+  DUNLIN_ASSIGN(const Inventory inventory, inventory_of(scope));
+  const auto all = inputs::definitions_of(inventory.known);
+  const auto is_it = [&](const auto& each) { return each.first == name; };
+  if (inventory.complete && std::ranges::none_of(all, is_it))
     return Error{Errc::not_found, "no input is called " + name + " here"};
   // An input that the files or a wider scope would bring back needs a setting that removes it. That
-  // setting cannot choose among namesakes.
-  inventory.known.settings.clear();
-  bool returns = !inventory.complete || (count() > 0 && !(is_saved && count() > 1));
-  const auto read = [&](const FleetView& view) {
-    if (!inventory.device || !view.devices.contains(inventory.device->node)) return;
-    for (const std::string& wider : view.devices.at(inventory.device->node).scopes()) {
-      returns = returns || (!wider.starts_with("device:") &&
-                            !inputs::with_input({}, name, view.plan.inputs_of(wider)).empty());
-    }
-  };
-  DUNLIN_TRY(controller_.read_view(read));
+  // setting cannot choose among namesakes, so then only their common definition goes.
+  const std::size_t beneath = inventory.beneath.count(name);
+  const bool returns =
+      !inventory.complete || beneath == 1 || (beneath > 1 && !inventory.has_own(name));
   return write(
       request, scope,
       {{"input." + name, returns ? std::optional<std::string>(config::kRemoved) : std::nullopt}});

@@ -64,6 +64,11 @@ Changes rows_of_scope(Changes changes, const fleet::Settings& saved) {
   return changes;
 }
 
+bool is_overridden(const std::set<std::string>& overridden, const Changes& changes) {
+  return std::ranges::any_of(
+      overridden, [&](const std::string& input) { return changes.contains("input." + input); });
+}
+
 std::string overridden_text(const std::string& input,
                             const std::map<NodeId, std::string>& devices) {
   const std::string& first = devices.begin()->second;
@@ -208,8 +213,8 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
                           const Changes& given, Consent consent) const -> Result<Warnings> {
   const Changes changes = with_separate_passwords(given);
   const auto is_password = [](const auto& each) { return fleet::input_of_password(each.first); };
-  const bool defines = std::ranges::any_of(
-      changes, [](const auto& each) { return config::defined_input(each.first).has_value(); });
+  const bool of_inputs = std::ranges::all_of(
+      changes, [](const auto& each) { return each.first.starts_with("input."); });
   const bool has_passwords = std::ranges::any_of(
       changes, [&](const auto& each) { return each.second && is_password(each); });
   DUNLIN_ASSIGN(const auto by_scope, targets_of(scopes));
@@ -218,7 +223,8 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
   std::map<std::string, Changes> rows, passwords;
   for (const auto& [scope, targets] : by_scope) {
     micro += targets.micro;
-    std::size_t refusing = 0, accepting_groups = 0;
+    std::size_t refusing = 0;
+    bool accepted = false;
     Error refusal;
     for (const auto& [group, members] : targets.groups) {
       if (std::optional<Error> error = refusal_by(group, changes, consent)) {
@@ -228,7 +234,8 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
             refusal_text(members.empty() ? "" : members.begin()->second, "this", refusal.context);
         continue;
       }
-      accepting_groups += 1;
+      // A device that keeps its own definition does not vouch for this one.
+      accepted = accepted || !is_overridden(group.overridden, changes);
       for (const std::string& input : group.overridden) {
         if (changes.contains("input." + input)) warnings.push_back(overridden_text(input, members));
       }
@@ -244,19 +251,17 @@ auto SettingsWriter::save(const fleet::PlanWriter& plan, const std::vector<std::
         }
       }
     }
-    if (accepting_groups == 0) {
+    if (!accepted && !refusal.context.empty()) {
       refusal.context.insert(0, "not saved, because ");
       return refusal;
     }
     // Unknown devices may join a wider scope later.
     if (!consent.confirm && !scope.starts_with(kDevice))
       DUNLIN_TRY(inputs::check_reachable({}, changes));
-    const bool lacks_input = refusal.context.find("no [[input]] is called") != std::string::npos;
     if (refusing > 0)
-      warnings.push_back(
-          count_of(refusing, "device") + " in " + scope +
-          (defines || lacks_input ? " will not use this" : " will take no new settings") +
-          ", because " + refusal.context);
+      warnings.push_back(count_of(refusing, "device") + " in " + scope +
+                         (of_inputs ? " cannot use this" : " will take no new settings") +
+                         ", because " + refusal.context);
     rows[scope] = rows_of_scope(changes, targets.saved);
   }
   if (micro > 0)
@@ -277,6 +282,7 @@ Result<std::vector<inputs::KeyError>> SettingsWriter::errors_of(const std::strin
   DUNLIN_ASSIGN(const auto by_scope, targets_of({scope}));
   std::vector<inputs::KeyError> errors;
   for (const auto& [group, members] : by_scope.at(scope).groups) {
+    if (is_overridden(group.overridden, changes)) continue;
     errors.clear();
     const std::optional<Error> refusal = refusal_by(group, with_separate_passwords(changes), {});
     if (!refusal) break;

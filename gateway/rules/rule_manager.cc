@@ -83,7 +83,8 @@ bool should_deliver(const ManagedRule& rule, std::string_view inputs) {
   if (condition.has_selector() || (condition.any_stream && !condition.subject_of("any", "")))
     return false;
   return std::ranges::any_of(fleet::inputs_from(inputs), [&](const fleet::InputState& input) {
-    return !input.awaited_stream.empty() && condition.concerns(input.awaited_stream);
+    return input.state != "sleeping" && !input.awaited_stream.empty() &&
+           condition.concerns(input.awaited_stream);
   });
 }
 

@@ -144,7 +144,6 @@ TEST(DeskInputs, AWrongOneStopsNoOtherAndOpensNoFile) {
 }
 
 TEST(DeskInputs, SettingsThatNoLongerFitCostOnlyTheirOwnInput) {
-  const test::ModbusSlaves meter({1});
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
   desk.gateway.configure([](Member::Options& options) { options.more = kSlowHost; });
@@ -153,16 +152,18 @@ TEST(DeskInputs, SettingsThatNoLongerFitCostOnlyTheirOwnInput) {
   ASSERT_TRUE(desk.sees({"input", "list", "pump"}, "host,host,ok"));
   for (Member* const member : {&pump, &desk.gateway}) {
     const Words set{"set", member->name()}, list{"input", "list", member->name()};
-    ASSERT_EQ(
-        with_file(fleet, desk.gateway, set, meter_toml(meter, 7) + kSlowHost + "stream = 'h'").code,
-        0);
+    ASSERT_EQ(with_file(fleet, desk.gateway, set,
+                        std::string("[[input]]\nid = 'made'\ntype = 'model'\n") + kSlowHost +
+                            "stream = 'h'")
+                  .code,
+              0);
     ASSERT_TRUE(desk.sees(list, "host,host,ok,1,h  "));
     ASSERT_TRUE(eventually([&] { return desk.gateway.dunlin({"setting", "diff"}).code == 0; }));
     member->stop();
     member->configure([](Member::Options& options) { options.more += kSlowHost; });
     DUNLIN_ASSERT_OK(member->start());
     EXPECT_TRUE(desk.sees(list, "host,host,ok,1,host  "));
-    EXPECT_TRUE(desk.sees(list, "meter,modbus,ok"));
+    EXPECT_TRUE(desk.sees(list, "made,model,ok"));
     ASSERT_TRUE(desk.does({"input", "remove", member->name(), "host"}));
   }
 
@@ -180,10 +181,10 @@ TEST(DeskInputs, APasswordReachesOnlyItsDevicesAndItsAddress) {
   DUNLIN_FLEET(fleet);
   const auto site = site_broker(), other = site_broker();
   const Desk desk(fleet);
-  for (const char* const name : {"pump", "well", "late"})
+  for (const char* const name : {"pump", "well", "late", "apart"})
     fleet.add_agent(name, {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
-  for (const char* const name : {"pump", "well", "late"})
+  for (const char* const name : {"pump", "well", "late", "apart"})
     ASSERT_TRUE(desk.sees({"input", "list", name}, "host,host,ok"));
   ASSERT_TRUE(desk.does({"label", "add", "pump,well", "site"}));
   const auto set = [&](const std::string& url, const std::string& password) {
@@ -199,6 +200,9 @@ TEST(DeskInputs, APasswordReachesOnlyItsDevicesAndItsAddress) {
   EXPECT_TRUE(desk.sees(delivering, "n=2"));
   EXPECT_EQ(desk.gateway.dunlin({"input", "test", "pump", "doors"}).code, 0);
 
+  ASSERT_TRUE(desk.does({"label", "add", "apart", "site"}));
+  ASSERT_TRUE(desk.does({"input", "remove", "apart", "doors"}));
+  EXPECT_THAT(set(site->url(), "***"), HasSubstr("this leaves out \"apart\""));
   EXPECT_THAT(set(other->url(), "***"),
               HasSubstr("password: the stored one is for another address"));
   ASSERT_TRUE(desk.does({"setting", "set", "--force", "pump", "input.doors.url=" + other->url()}));

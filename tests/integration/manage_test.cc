@@ -342,18 +342,18 @@ TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
 TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
-  Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
+  Member& pump = fleet.add_agent("pump", {.more = "[[track]]\nname = 'slow'\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does(
-      {"setting", "set", "pump", "broker.url=" + fleet.broker().url(), "input.host.interval=2h"}));
-  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "2h,2h,device:pump,applied"));
+  ASSERT_TRUE(desk.does({"setting", "set", "pump", "broker.url=" + fleet.broker().url(),
+                         "track.slow.flush_interval=10s"}));
+  ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "10s,10s,device:pump,applied"));
   pump.stop();
   pump.configure([](Member::Options& own) {
     own.more = "";
     own.broker_url = "mqtt://127.0.0.1:1";
   });
   DUNLIN_ASSERT_OK(pump.start());
-  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "no [[input]] is called host"));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "no [[track]] is called slow"));
 }
 
 TEST(Settings, NeedTheRightAndCannotBeForgedOrReplayed) {

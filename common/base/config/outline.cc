@@ -172,6 +172,7 @@ std::string secrets_of(const Tree& tree, const std::string& key, bool is_first) 
   for (const Tree::Member& member : tree.members) out += secrets_of(member.value, member.key);
   for (const Tree& item : tree.items) out += secrets_of(item, key, &item == tree.items.data());
   if (tree.kind != Tree::Kind::text || public_text(key, tree, is_first) == tree.text) return out;
+  if (tree.remote && key == "username") return out;  // every reader of the settings knows it
   const auto add = [&](std::string_view secret) {
     if (!secret.empty()) out.append(std::to_string(secret.size())).append(":").append(secret);
   };

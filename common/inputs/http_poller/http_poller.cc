@@ -44,7 +44,8 @@ Error error_of_status(const client::Answer& answer) {
     return {Errc::untrusted, status + "; check `username` and `password`"};
   if (answer.status / 100 == 3)
     return {Errc::io, status + "; the input follows no redirect, so give it the final URL"};
-  return {Errc::io, status + (answer.status == 404 ? "; check the path of the URL" : "")};
+  if (answer.status == 404) return {Errc::config, status + "; check the path of the URL"};
+  return {Errc::io, status};
 }
 
 class HttpPoller final : public Input {

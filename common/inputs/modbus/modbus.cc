@@ -229,8 +229,9 @@ class ModbusInput final : public Input {
       trouble = {trouble.refused || (answered && !has_values), answered ? 0 : trouble.silences + 1};
     }
     if (!has_values) {
-      const Error error =
-          answer.ok() ? Error{Errc::io, exception_text(answer->exception)} : answer.error();
+      const Error error = answer.ok() ? Error{answered ? Errc::invalid_argument : Errc::io,
+                                              exception_text(answer->exception)}
+                                      : answer.error();
       round.sink.received(source, error.context);
       const std::string& field = options_.registers[request.registers.front()].field.name;
       if (request.registers.size() == 1) round.sink.report(where + ", field " + field, error);

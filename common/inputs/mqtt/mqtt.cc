@@ -572,6 +572,14 @@ std::vector<TopicPattern> topics_key(config::Table& table) {
   std::vector<TopicPattern> patterns;
   const std::vector<std::string> texts = table.texts("topics");
   if (texts.empty()) table.add_error("topics", "name at least one topic filter");
+  // A preset has one stream, so all sensors would become one series.
+  const auto merges = [&](const std::string& text) {
+    return text.find('{') == text.npos &&
+           (texts.size() > 1 || text.find_first_of("+#") != text.npos);
+  };
+  if (table.is_remote("topics") && table.is_default("stream") && std::ranges::any_of(texts, merges))
+    table.add_error("topics",
+                    "needs {sensor#} where the sensor's name stands, as in base/{sensor#}");
   for (const std::string& text : texts) {
     const int depth_max = text.find("#}/") == text.npos ? 1 : kInnerTagLevelsMax;
     for (int depth = 1; depth <= depth_max; ++depth) {

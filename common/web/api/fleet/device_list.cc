@@ -97,14 +97,15 @@ http::Response list_devices(const feature::Context& context, const http::Request
 
 // `time` is when the node described its inputs; 0 if unknown.
 SqlResult input_rows(const fleet::InputStates& inputs, UtcMicros time) {
-  SqlResult out{{"input", "type", "state", "error", "error_us", "reported_us"}, {}};
+  SqlResult out{{"input", "type", "state", "error", "error_us", "reported_us", "stream"}, {}};
   const bool dated = time >= kEarliestPlausibleUtc;
   for (const fleet::InputState& input : inputs) {
     const bool erred = !input.error.empty();
     out.rows.push_back(
         {input.id, input.type, input.state, erred ? SqlValue(input.error) : SqlValue(),
          erred && dated ? SqlValue(std::int64_t{time - input.error_age.count()}) : SqlValue(),
-         dated ? SqlValue(std::int64_t{time}) : SqlValue()});
+         dated ? SqlValue(std::int64_t{time}) : SqlValue(),
+         input.awaited_stream.empty() ? SqlValue() : SqlValue(input.awaited_stream)});
   }
   return out;
 }

@@ -74,6 +74,18 @@ TEST(SettingsCheck, AnEditedInputOfTheFilesGainsNoId) {
   EXPECT_FALSE(document->root().tables("input").at(0).has("id")) << "that would begin a new series";
 }
 
+TEST(SettingsCheck, FindsTheTyposThatADeviceIgnoresOrWouldStoreWrongly) {
+  EXPECT_THAT(refusal_by({sample_outline()}, "input.modbsu.interval=1s\n"),
+              testing::HasSubstr("did you mean \"modbus\""));
+  const auto with_topics = [](const std::string& topics) {
+    return refusal_by(
+        {}, "input.z={preset = 'zigbee2mqtt', url = 'mqtt://a', topics = " + topics + "}\n");
+  };
+  for (const char* const merging : {"['z/#']", "['z/+']", "['z/a', 'z/b']"})
+    EXPECT_THAT(with_topics(merging), testing::HasSubstr("{sensor#}")) << merging;
+  for (const char* const apart : {"['z/{sensor#}']", "['z/a']"}) EXPECT_EQ(with_topics(apart), "");
+}
+
 TEST(SettingsCheck, APresetAddsAndNamesAnInput) {
   KnownDevice device;
   const std::string added = "input.plugs.preset=shelly\ninput.plugs.url=mqtt://a\n";

@@ -129,7 +129,7 @@ TEST_F(TryMqtt, AnAnnouncementShowsThatTheTopicsAreRight) {
 
 TEST_F(TryMqtt, AWrongTopicGetsTheBrokersTopics) {
   broker_.clients_awaited = 2;
-  const TrialResult result = trial("preset = 'zigbee2mqtt'\ntopics = ['zigbee/{sensor#}']");
+  const TrialResult result = trial("preset = 'zigbee2mqtt'\ntopics = ['zigbee2mqtt/up/{sensor#}']");
   EXPECT_THAT(result.hints, Contains(HasSubstr("other topics, such as: zigbee2mqtt/kitchen")));
   EXPECT_THAT(result.hints, Contains(HasSubstr("home/hall, zigbee2mqtt/bridge/devices")));
   EXPECT_THAT(result.messages, IsEmpty());
