@@ -342,7 +342,8 @@ TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
 TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
-  Member& pump = fleet.add_agent("pump", {.more = "[[track]]\nname = 'slow'\n"});
+  Member& pump = fleet.add_agent(
+      "pump", {.more = "[[track]]\nname = 'slow'\n[[stream]]\nname = 'air'\ntrack = 'slow'\n"});
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(desk.does({"setting", "set", "pump", "broker.url=" + fleet.broker().url(),
                          "track.slow.flush_interval=10s"}));
