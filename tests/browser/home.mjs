@@ -78,7 +78,8 @@ export async function startHome(fleet) {
   fleet.launch('broker', 'mosquitto', ['-v', '-p', `${broker}`]);
   await eventually(() => fleet.read('broker.log').includes(' running'));
   const guide = fs.readFileSync('../../docs/guides/home.md', 'utf8');
-  const toml = /```toml\n(.*?)```/s.exec(guide)[1].replaceAll(':1883', `:${broker}`)
+  const [[, start], [, inputs]] = guide.matchAll(/```toml\n(.*?)```/gs);
+  const toml = (start + inputs).replaceAll(':1883', `:${broker}`)
     .replace('0.0.0.0:8088', `${HOST}:${station}`).replace('0.0.0.0:7443', `${HOST}:${https}`)
     .replace('/var/lib/dunlin-gateway', fleet.folder);
   const home = await fleet.gateway({ name: 'home', locked: true,
