@@ -37,16 +37,17 @@ while True:
 
 // Starts the meter. Returns a command that runs a program with a /dev of its own, in which the
 // meter's terminal is a USB adapter.
-async function plugInMeter(fleet) {
-  fleet.launch('meter', 'python3', ['-c', METER]);
-  const terminal = await eventually(() => /^(\S+)\n/.exec(fleet.read('meter.log'))[1]);
+async function plugInMeter(fleet, name = 'meter', adapter = ADAPTER) {
+  fleet.launch(name, 'python3', ['-c', METER]);
+  const terminal = await eventually(() => /^(\S+)\n/.exec(fleet.read(`${name}.log`))[1]);
   return ['unshare', '--map-root-user', '--mount', 'sh', '-ec', `
     mount -t tmpfs none /mnt
     mkdir -p /mnt/pts /mnt/serial/by-id
     for name in null urandom; do touch /mnt/$name; mount --bind /dev/$name /mnt/$name; done
     mount --bind /dev/pts /mnt/pts
     mount --rbind /mnt /dev
-    ln -s ${terminal} ${ADAPTER}
+    ln -s ${terminal} ${adapter}
+    ln -s ${terminal} /dev/ttyUSB0
     exec "$@"`, 'sh'];
 }
 
@@ -142,6 +143,7 @@ for (const phone of [false, true]) {
     await enter(register(page, 2), { 'Register address': '30013' });
     await click(page, 'Test');
     await shows(page, '.input-result .error', /30013.*illegal data address/is);
+    assert.doesNotMatch(await page.locator('.input-result').textContent(), /by-id/);
     await look(page, 'wrong-register');
     await enter(register(page, 2), { 'Register address': '12' });
     await click(page, 'Test');
@@ -225,7 +227,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await choose(page, 'Modbus over the network');
   await shows(page, 'dialog', /pond is offline. You can save without a test/);
   assert(await page.getByRole('button', { name: 'Test' }).isDisabled());
-  await enter(page, { Name: 'line_protocol', Address: `tcp://${HOST}:${port}`, 'Read every': '200ms',
+  await enter(page, { Name: 'line_protocol', Address: `${HOST}:${port}`, 'Read every': '200ms',
     'Field name': 'volts', 'Stored as': '1 decimal place', 'Register address': '3' });
   await click(page, 'Save');
   assert.match(await mistakeAt(page, control(page, 'Name')), /Another input has this name/);
@@ -251,12 +253,80 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await enter(page, { TOML: 'scale = 2' });
   await save(page);
   await becomes(['mast,100.3', 'pond,200.6']);
+  await shows(page, cell('mains', 'Input'), /Changed here/);
+  await look(page, 'changed');
+  await click(page, 'Restore the input mains');
+  await click(page, 'Restore the input');
+  await shows(page, cell('mains', 'Input'), /Label meters/);
+  await becomes(['mast,100.3', 'pond,100.3']);
 
   await page.goto(`${gateway.url}#/device?id=${mast.id}`);
+  await click(page, 'Edit the input mains');
+  await enter(page, { For: 'Only mast' });
+  await click(page, 'Remove');
+  await click(page, 'Remove the input');
+  await shows(page, cell('mains', 'State'), ['Removed here']);
+  await look(page, 'removed');
+  await page.goto(`${gateway.url}#/device?id=${mast.id}&tab=settings`);
+  await shows(page, '.device-rows .placeholder strong', ['Only inputs are changed from here']);
+
+  await page.goto(`${gateway.url}#/device?id=${mast.id}&tab=sensors`);
+  await click(page, 'Restore the input mains');
+  await click(page, 'Restore the input');
+  await shows(page, cell('mains', 'State'), ['OK']);
   await click(page, 'Edit the input mains');
   await click(page, 'Remove');
   await click(page, 'Remove the input');
   await shows(page, '.device-inputs td:first-child b', ['line_protocol']);
+});
+
+scenario("one device's RS-485 meter goes to the fleet, whose adapters differ", async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const barn = await fleet.agent('barn', { within: await plugInMeter(fleet) });
+  await fleet.agent('shed', { within: await plugInMeter(fleet, 'other', ADAPTER.replace('A5', 'B6')) });
+  const page = await browser.signedIn(gateway, { path: `#/device?id=${barn.id}` });
+  const port = control(page, 'Serial port'), FLEET = 'Whole fleet (2 devices)';
+  const portBecomes = (value) => eventually(async () => assert.equal(await port.inputValue(), value));
+  await click(page, 'Add a sensor');
+  await choose(page, 'Modbus meter on RS-485');
+  await portBecomes(ADAPTER);
+  await shows(page, `option[value="${ADAPTER}"]`, [ADAPTER.split('/').pop()]);
+  await enter(page, { For: FLEET });
+  await portBecomes('/dev/ttyUSB0');
+  await shows(page, 'dialog .caution', []);
+  await port.selectOption(ADAPTER);
+  await shows(page, 'dialog .caution', /belongs to the adapter of one device/);
+  await look(page, 'one-adapter');
+  await enter(page, { For: 'Only barn', 'Unit id': '3', 'Read every': '1s', 'Field name': 'voltage',
+    'Register address': '0', Table: 'Input (3xxxx)', 'Data type': 'Float, 32 bits' });
+  await shows(page, 'dialog .caution', []);
+  await save(page);
+  await shows(page, cell('meter', 'State'), ['OK']);
+
+  await click(page, 'Test the input meter');
+  await shows(page, '.input-verdict', /^It works on barn/);
+  await enter(page, { For: FLEET });
+  await portBecomes('/dev/ttyUSB0');
+  await save(page);
+  await shows(page, cell('meter', 'Input'), /Whole fleet/);
+  await eventually(async () => assert.deepEqual(
+    await values(gateway, "SELECT device, value FROM latest('meter', 'voltage') ORDER BY device"),
+    ['barn,230.5', 'shed,230.5']));
+});
+
+scenario('a sleeping inverter needs no attention, but a silent sensor does', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const barn = await fleet.agent('barn', { toml: `[[input]]\ntype = "modbus"\nstream = "roof"
+    url = "tcp://${HOST}:${await freePort()}"\ninterval = "200ms"\nsleep_max = "72h"
+    register = [{ field = "power", address = 1 }]` });
+  const past = `${Date.now() - 48 * 3600_000}000000`;
+  await barn.say(`roof power=5 ${past}\nwell level=2 ${past}`);
+  await eventually(async () =>
+    (await gateway.get(`v1/inputs?node=${barn.id}`)).rows.some((row) => row.includes('sleeping')));
+  const page = await browser.signedIn(gateway);
+  await shows(page, '.sensor :is(h3, .badge)', ['well', 'Silent', 'roof', 'Sleeping']);
+  await shows(page, '.sensor-group:has(h2 > :text-is("Needs attention")) h3', ['well']);
+  await shows(page, 'h1', /1 sensor is silent/);
 });
 
 scenario('a password reaches its device, and no draft or answer', async (fleet, browser) => {
@@ -342,7 +412,7 @@ scenario('a phone picks one value of an inverter that has a URL', async (fleet, 
   const page = await browser.signedIn(home, { path: `#/device?id=${home.id}`, phone: true });
   await click(page, 'Add a sensor');
   await choose(page, 'Inverter or plug with a URL');
-  await enter(page, { Name: 'roof', URL: `http://${HOST}:${port}/flow`, 'May sleep for': '18h' });
+  await enter(page, { Name: 'röof', URL: `${HOST}:${port}/flow`, 'May sleep for': '18h' });
   await click(page, 'Test');
   await shows(page, '.input-messages b', /Site.P_PV=1520.5/);
   await click(page, 'Add a row');

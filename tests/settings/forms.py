@@ -17,7 +17,7 @@ Key = namedtuple("Key", "heading section name function type default meaning")
 CONTROLS = {"integer": "integer", "real": "number", "boolean": "switch", "table": "pairs",
             "texts": "list", "text_or_texts": "list", "scalars": "list"}
 KEY_WORDS = {"label", "help", "example", "suggest", "options", "offer", "secret", "hex", "columns",
-             "row", "keys", "only_if", "unless", "follows_name", "required"}
+             "row", "keys", "only_if", "unless", "follows_name", "required", "shared"}
 KIND_WORDS = {"title", "about", "group", "name", "start", "keys", "more", "help", "example",
               "closed", "machine_streams"}
 

@@ -15,6 +15,7 @@ export interface Key {
   // These members come from forms.toml.
   label: string; help?: string; example?: string; suggest?: (string | number)[];
   options?: Record<string, string>; offer?: string; columns?: [string, string];
+  shared?: { value: string; label: string; instead_of: string; caution: string };
   row?: string; keys?: string[];
   only_if?: Record<string, Setting[]>; unless?: Record<string, Setting[]>;
   secret?: boolean; hex?: boolean; follows_name?: boolean;

@@ -106,7 +106,7 @@ export class SensorCard {
 
   // The words after the name leave out what the heading of the card's `grouping` says.
   show(sensor: Sensor, grouping: string, trend?: Trend) {
-    const { alerts, silent, time, named, words: [title, ...words] } = sensor;
+    const { alerts, silent, sleeping, time, named, words: [title, ...words] } = sensor;
     const rest = words.filter(({ from }) => from !== grouping &&
       !(named && (title.from === "label" || from === "stream")));
     // A counter shows its increase of today. A rule tests its total, so an alert shows that.
@@ -151,7 +151,8 @@ export class SensorCard {
       [...new Set(alerts.map(alert => alert.rule))].map(rule => h("a",
         { class: "badge", href: `#/alerts?${new URLSearchParams({ rule })}` }, `${rule} fires`)),
       silent && h("span", { class: "badge warning" }, offline ? "Device offline" : "Silent"),
-      !silent && !alerts.length && [drawn && spanText(trend.to - trend.buckets[0].time),
+      sleeping && h("span", { class: "badge notice" }, "Sleeping"),
+      !silent && !sleeping && !alerts.length && [drawn && spanText(trend.to - trend.buckets[0].time),
         more > 0 && `${number(more)} more`].filter(Boolean).join(" · "));
     this.age.dateTime = moment(time);
     update(this.age, ago(time));

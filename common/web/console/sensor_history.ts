@@ -3,6 +3,7 @@ import { Rows, Value, anySql, request, sql } from "./api";
 import { mayCount, onlyRises, periodAround } from "./counter";
 import { members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
+import { loadInputs } from "./pages/device_data";
 import { Sensor, isState, sensorId } from "./sensor_list";
 import { Condition, meets, parseTags } from "./tags";
 
@@ -221,6 +222,27 @@ export function isSilent(sensor: Sensor) {
   if (!hasOrigin(sensor)) return false;
   const pause = rhythms.get(sensor.id)?.pause;
   return now() - sensor.time > silenceAfter(pause, isState(sensor.values[0]), sensor.node);
+}
+
+// The streams of each node's sleeping inputs, and when we have asked for them.
+const sleepers = new Map<string, { streams: (string | null)[]; learned: number }>();
+
+export const isAsleep = ({ node, stream }: Sensor) =>
+  sleepers.get(node)?.streams.includes(stream) ?? false;
+
+// Asks some of the nodes with silent sensors which inputs sleep. Returns whether that has changed.
+export async function learnSleepers(sensors: Sensor[]) {
+  const learned = (node: string) => sleepers.get(node)?.learned ?? 0;
+  const due = [...new Set(sensors.filter(isSilent).map(sensor => sensor.node))]
+    .filter(node => members.get(node)?.condition !== "offline" && now() - learned(node) > MINUTE / 2)
+    .sort((a, b) => learned(a) - learned(b)).slice(0, 20);
+  const changes = await Promise.all(due.map(async node => {
+    const before = sleepers.get(node)?.streams ?? [], inputs = await loadInputs(node) ?? [];
+    const streams = inputs.filter(each => each.state === "sleeping").map(each => each.stream);
+    sleepers.set(node, { streams, learned: now() });
+    return streams.join() !== before.join();
+  }));
+  return changes.includes(true);
 }
 
 // Returns the milliseconds after which the slowest of some sensors is silent. It judges by two

@@ -24,6 +24,7 @@ export interface Sensor {
   time: number;  // of the newest reading, in milliseconds
   alerts: Alert[];
   silent: boolean;
+  sleeping: boolean;  // would be silent, but its input sleeps
 }
 
 export const sensorId = (stream: string, node: string, tags: Tags) => node + tagsId(tags) + stream;
@@ -175,7 +176,7 @@ function sensorsOf(rows: Row[], known: Index, own: Map<string, Index>) {
       const all = parseTags(tags), id = sensorId(stream, node, all);
       for (const key of schema?.keys ?? []) all[key] ??= "";
       sensor = { id, stream, node, tags: all, json, kind: stream, words: [], values: [], time,
-        type: "", named: false, attributes: [], alerts: [], silent: false };
+        type: "", named: false, attributes: [], alerts: [], silent: false, sleeping: false };
       if (!byStream.has(stream)) byStream.set(stream, []);
       byStream.get(stream)!.push(sensor);
     }

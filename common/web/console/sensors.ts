@@ -8,7 +8,7 @@ import { MACHINE_STREAMS } from "./input_kinds";
 import { Page } from "./page";
 import { SensorCard } from "./sensor_card";
 import {
-  Trend, isImported, isSilent, learnRhythms, loadTrends, unjudged,
+  Trend, isAsleep, isImported, isSilent, learnRhythms, learnSleepers, loadTrends, unjudged,
 } from "./sensor_history";
 import { Sensor, defaultGrouping, groupOf, loadSensors, sensorId, tagKeys } from "./sensor_list";
 import "./sensors.css";
@@ -77,7 +77,8 @@ class Board {
     this.history = page.task(() =>
       loadTrends(this.shown, this.trends, page.signal, () => this.showCards()), SECOND);
     const rhythms = page.task(async () => {
-      if (!await learnRhythms(this.relevant(), page.signal)) return;
+      const learned = await learnRhythms(this.relevant(), page.signal);
+      if (!await learnSleepers(this.relevant()) && !learned) return;
       this.hasRhythms = true;
       this.show();
       rhythms.soon();
@@ -136,14 +137,16 @@ class Board {
     return Math.max(2, Math.floor((this.element.clientWidth + 12) / CARD_WIDTH_MIN));
   }
 
-  // Marks the sensors that are silent or alarming. The card of an alarming one leads with the field
-  // of its rule.
+  // Marks the sensors that are silent, sleeping or alarming. The card of an alarming one leads with
+  // the field of its rule.
   private judge(sensors: Sensor[]) {
     const byId = new Map(sensors.map(sensor => [sensor.id, sensor]));
     for (const sensor of sensors) {
       sensor.alerts = [];
-      sensor.silent = !isImported(sensor) &&
-        (isSilent(sensor) || members.get(sensor.node)?.condition === "offline");
+      const offline = members.get(sensor.node)?.condition === "offline";
+      const quiet = !isImported(sensor) && (offline || isSilent(sensor));
+      sensor.sleeping = quiet && !offline && isAsleep(sensor);
+      sensor.silent = quiet && !sensor.sleeping;
     }
     for (const alert of this.alerts) {
       const sensor = byId.get(sensorId(alert.stream, alert.node, alert.tags));

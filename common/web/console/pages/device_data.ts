@@ -26,6 +26,7 @@ export async function loadDevices(node?: string) {
 // A row of GET /v1/inputs.
 interface Input {
   input: string; type: string; state: string; error: string | null; error_us: number | null;
+  stream: string | null;  // only while it sleeps or has never delivered
 }
 
 // Returns nothing if the node has not described its inputs.

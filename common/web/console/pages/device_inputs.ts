@@ -1,6 +1,6 @@
 // Lists the inputs of a device, each with its state, its count, its last reading and its last error.
 import { request, session, streams } from "../api";
-import { Child, button, foreignProse, h, muted, placeholder, table, update } from "../dom";
+import { Child, button, h, muted, placeholder, table, update } from "../dom";
 import { ago, isGateway, localWords, members, status } from "../fleet";
 import { MINUTE, SECOND, number } from "../format";
 import { kindOf } from "../input_kinds";
@@ -8,9 +8,11 @@ import { Page } from "../page";
 import { runCommand } from "./device_commands";
 import { Device, loadInputs, mayOrder, stateBadge, takesOrders } from "./device_data";
 import { Activity, SystemWatch } from "./device_system";
-import { Defined, addInput, editInput, loadDefinitions, originOf } from "./input_dialog";
+import { Defined, addInput, editInput, loadDefinitions, originOf, restoreInput } from "./input_dialog";
+import { errorText } from "./input_trial";
 
-type Row = Partial<Activity> & Pick<Activity, "name" | "type" | "state"> & { defined?: Defined };
+type Row = Partial<Activity> & Pick<Activity, "name" | "type" | "state"> &
+  { defined?: Defined; removed?: boolean };
 
 // Agents that disable [manage] report only the types of their failing inputs.
 async function failingTypes(id: string) {
@@ -58,27 +60,35 @@ export function inputList(
       const row = found.get(defined.name) ?? { name: defined.name, type: "", state: "waiting" };
       found.set(defined.name, { ...row, defined });
     }
+    for (const name of definitions?.removed ?? []) {
+      found.set(name, { name, type: "", state: "removed here", ...found.get(name), removed: true });
+    }
     return [...found.values()]
       .sort((a, b) => Number(b.state === "failing") - Number(a.state === "failing"));
   }
 
   function cells(row: Row): Child[] {
-    const { name, type, state, readings, error, error_us: time, defined } = row;
+    const { name, type, state, readings, error, error_us: time, defined, removed } = row;
     const kind = defined && kindOf(defined.input);
     const about = [kind && Object.keys(kind.is).length ? kind.title : type !== name && type,
       defined && originOf(defined)];
-    const pending = defined ? defined.pending : definitions?.complete && "it is being removed";
+    const pending = defined ? defined.pending : type && definitions?.complete && "it is being removed";
     // Single settings alone do not describe an input of the device's files.
     const isWhole = defined && (defined.scope !== null || definitions!.complete);
+    const mayTest = session.may_admin && member()?.condition !== "offline";
     return [
       [h("b", {}, name || "–"), h("p", { class: "muted" }, about.filter(Boolean).join(" · "))],
       [stateBadge(defined?.pending ? "waiting" : state),
         pending && h("p", { class: "muted" }, localWords(pending.replace(/^./, c => c.toUpperCase())))],
       readings !== undefined && number(readings),
       lastReading(id, row, arrived),
-      error ? dated(foreignProse(error), time) : muted(described ? "None" : "Not reported"),
+      error ? dated(errorText(error), time) : !removed && muted(described ? "None" : "Not reported"),
       ...mayEdit ? [h("div", { class: "row" },
         isWhole && button("Edit", () => edit(name), { "aria-label": `Edit the input ${name}` }),
+        isWhole && mayTest &&
+          button("Test", () => edit(name, true), { "aria-label": `Test the input ${name}` }),
+        (removed || defined?.overrides) && button("Restore", () => restoreInput(id, name, saved),
+          { "aria-label": `Restore the input ${name}` }),
         mayRestart && described && row.type && button("Restart",
           () => page.attempt("command", () => runCommand([id], onCommand, "restart-input", name)),
           { "aria-label": `Restart ${name}` }))] : [],
@@ -121,10 +131,13 @@ export function inputList(
 
   const add = () => page.attempt("edit", () => addInput([id], saved));
   // A button may be older than the definition, so it passes only the name.
-  const edit = (name: string) => page.attempt("edit",
-    () => editInput(id, definitions!.inputs.find(each => each.name === name)!, saved));
+  const edit = (name: string, tests = false) => page.attempt("edit", async () => {
+    const dialog = await editInput(id, definitions!.inputs.find(each => each.name === name)!, saved);
+    if (tests) dialog.runTest();
+  });
   const unsettled = () => member()?.condition !== "offline" && (definitions?.complete === false ||
-    rows().some(row => row.state === "waiting" || definitions && (!row.defined || row.defined.pending)));
+    rows().some(row => row.state === "waiting" ||
+      definitions && (row.defined ? row.defined.pending : row.type)));
   system.listeners.add(show);
   page.signal.addEventListener("abort", () => system.listeners.delete(show));
   page.on("readings", event => (id in event || "*" in event) && load.soon());

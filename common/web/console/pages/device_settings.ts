@@ -164,10 +164,11 @@ export function settingList(page: Page, id: string) {
   let settings: Setting[] = [];
 
   const load = page.task(async () => {
-    settings = records<Setting>(await request<Rows>("GET", `v1/settings?scope=device:${id}`))
-      .filter(({ key, state }) => !isInput(key) || state === "refused" || state === "reverted");
-    update(list, !settings.length
+    const all = records<Setting>(await request<Rows>("GET", `v1/settings?scope=device:${id}`));
+    settings = all.filter(({ key, state }) => !isInput(key) || ["refused", "reverted"].includes(state));
+    update(list, !all.length
       ? placeholder("No setting is changed from here", "Its own `agent.toml` applies.")
+      : !settings.length ? placeholder("Only inputs are changed from here", "The tab Sensors shows them.")
       : table("Settings", ["Key", "Wanted", "Reported", "Scope", "State",
         ...mayOrder() ? ["Action"] : []], settings.map(setting => [
         h("b", { class: "wrap" }, setting.key),

@@ -1,6 +1,6 @@
 // The dialog that adds, tests, edits and removes a whole input.
 import { Refusal, request, send, session } from "../api";
-import { ask, field, hyphenate, inform, notify, select } from "../dialog";
+import { ask, confirmingPost, field, hyphenate, inform, notify, select } from "../dialog";
 import { Child, button, fill, h, muted, prose, update } from "../dom";
 import { isAlone, members, nameOf } from "../fleet";
 import { SECOND, count } from "../format";
@@ -15,19 +15,33 @@ import { Trial, isSilent, trialResult } from "./input_trial";
 // An input of GET /v1/inputs/definitions.
 export interface Defined {
   name: string; scope: string | null; input: Definition; pending: string | null;
+  overrides?: boolean;  // hides a definition of the device's files or of a wider scope
 }
 
-export const loadDefinitions = (scope: string) => request<{ complete: boolean; inputs: Defined[] }>(
-  "GET", `v1/inputs/definitions?${new URLSearchParams({ scope })}`);
+// `removed` names the inputs of a device's files or of wider scopes that were removed for it.
+export const loadDefinitions = (scope: string) =>
+  request<{ complete: boolean; inputs: Defined[]; removed?: string[] }>(
+    "GET", `v1/inputs/definitions?${new URLSearchParams({ scope })}`);
+
+// Deletes what was saved or removed for one device, so that its files and wider scopes apply.
+const dropOverride = (scopes: string[], name: string) =>
+  confirmingPost("v1/settings")({ scopes, settings: { [`input.${name}`]: null } });
+
+const isOwn = ({ scope }: Defined) => scope?.startsWith("device:");
 
 // What the user has entered. `input` has the keys of the form, and `toml` all others.
 interface Entries { kind: string; name: string; scope: string; input: Definition; toml: string }
 
 const TEST_SECONDS = 10, LONG_TEST_SECONDS = 60;
+const NAME_RULE = "Letters from a to z, digits, _ and -";
 const SECRETS = Object.values(KEYS).filter(key => key.secret).map(key => key.name);
 // A URL may have a login or a token among its parameters.
 const mayBeSecret = (text: string) =>
   /:\/\/\S*[@?]/.test(text) || SECRETS.some(name => text.includes(name));
+
+// Turns "Kühlschrank" into "Kuhlschrank".
+const withoutAccents = (text: string) =>
+  text.normalize("NFD").replace(/\p{M}/gu, "").replaceAll("ß", "ss");
 
 const needsAdmin = (kind: Kind) => !session.may_admin && keysOf(kind).some(key =>
   key.admin && (key.required || key.name in kind.start));
@@ -75,14 +89,14 @@ function furtherKeys(kind: Kind) {
 class InputDialog {
   private readonly body = h("div", { class: "input-dialog" });
   private readonly name = h("input", { ...PLAIN, required: true, pattern: "[\\w\\-]{1,64}",
-    title: "Letters, digits, _ and -", oninput: hyphenate });
-  private readonly nameField = field("Name", this.name);
+    title: NAME_RULE, oninput: hyphenate });
+  private readonly nameField = field("Name", this.name, NAME_RULE);
   private readonly scope;
   private readonly toml = h("textarea", { ...PLAIN, rows: 5 });
   private readonly tomlField = field("TOML", this.toml);
   private readonly more = h("details");
   private readonly effect = h("p", { class: "device-effect", role: "status" });
-  private readonly test = button("Test", () => this.runTest(TEST_SECONDS));
+  private readonly test = button("Test", () => this.runTest());
   private readonly testNote = muted();
   private readonly result = h("div", { class: "input-result", role: "status" });
   private readonly dialog;
@@ -107,7 +121,15 @@ class InputDialog {
     });
     this.dialog.confirm.before(this.test);
     this.body.addEventListener("input", () => this.result.classList.add("outdated"));
-    this.scope.onchange = () => this.explain();
+    this.scope.onchange = () => {
+      this.showOffers();
+      this.explain();
+    };
+    // A change of the text while the user types would break the keyboard's composition of accents.
+    this.name.onchange = () => {
+      this.name.value = withoutAccents(this.name.value);
+      this.followName();
+    };
     this.name.addEventListener("input", () => this.followName());
     this.dialog.form.parentElement!.addEventListener("close", () => {
       clearTimeout(this.timer);
@@ -146,9 +168,9 @@ class InputDialog {
   private showForm({ kind: title, name, scope, input, toml }: Entries) {
     const kind = this.kind = KINDS.find(each => each.title === title)!;
     this.form = new Form(keysOf(kind), input);
-    if (this.offers) this.form.offer(this.offers.lists);
     this.name.value = this.name.dataset.before = name;
     if (this.targets.some(each => each.value === scope)) this.scope.value = scope;
+    this.showOffers();
     this.toml.value = toml;
     this.more.open = toml !== "" || !kind.keys.length;
     fill(this.more, h("summary", {}, "More settings"), this.form.uncommon, this.tomlField,
@@ -179,7 +201,7 @@ class InputDialog {
 
   // Says what Test and Save will do. It runs every few seconds, because devices come and go.
   private explain() {
-    const { target, tester } = this, { devices } = target, name = nameOf(tester.node);
+    const { target, tester } = this, { devices, value } = target, name = nameOf(tester.node);
     const offline = members.get(tester.node)?.condition === "offline";
     this.test.hidden = this.dialog.confirm.hidden = !this.kind;
     this.dialog.confirm.disabled = !this.kind || Boolean(obstacleOf(target));
@@ -187,11 +209,12 @@ class InputDialog {
     update(this.testNote, offline ? `${name} is offline. You can save without a test.`
       : session.may_admin ? `Test runs on ${name} for some seconds, and stores nothing.`
       : "You can save without a test.");
-    this.effect.hidden = !target.value && devices.length === 1;
+    this.effect.hidden = !value && devices.length === 1;
     update(this.effect, obstacleOf(target) ?? [
       h("b", {}, `This changes ${count(devices.length, "device")}`), `: ${namesOf(devices)}.`,
-      delaysOf(devices), target.value && " Devices that join this scope later get it, too.",
-      !this.edited && devices.length > 1 && " It replaces any input of this name that they have."]);
+      delaysOf(devices), value && " Devices that join this scope later get it, too.",
+      value !== this.edited?.scope && devices.length > 1 &&
+        " It replaces any input of this name that they have."]);
     clearTimeout(this.timer);
     this.timer = setTimeout(() => this.explain(), 3 * SECOND);
     if (this.kind && keysOf(this.kind).some(key => key.offer) && !document.hidden) this.loadOffers();
@@ -207,7 +230,12 @@ class InputDialog {
     if (node !== this.tester.node || JSON.stringify(offers) === JSON.stringify(this.offers)) return;
     const hadLists = this.offers?.lists;
     this.offers = offers;
-    if (offers.lists || hadLists) this.form?.offer(offers.lists);
+    if (offers.lists || hadLists) this.showOffers();
+  }
+
+  private showOffers() {
+    const { value, devices } = this.target;
+    this.form?.offer(this.offers?.lists, value !== "" || devices.length > 1);
   }
 
   private definition() {
@@ -251,7 +279,7 @@ class InputDialog {
     this.body.querySelector(".input-error")?.scrollIntoView({ block: "center" });
   }
 
-  private async runTest(seconds: number) {
+  async runTest(seconds = TEST_SECONDS) {
     if (!this.dialog.form.reportValidity()) return;
     this.running?.abort();
     const { signal } = this.running = new AbortController(), { node } = this.tester;
@@ -290,6 +318,8 @@ class InputDialog {
     const warnings = await this.post("v1/inputs", scopes, definition).catch(error => {
       throw this.markMistakes(error) ? new Error() : error;
     });
+    // The device's own definition would hide the one of the wider scope.
+    if (value && this.edited && isOwn(this.edited)) await dropOverride(this.targets[0].scopes, name);
     this.done(`${name} is saved.`, warnings);
   }
 
@@ -348,16 +378,32 @@ export async function editInput(id: string, edited: Defined, saved: () => unknow
   const rest = entries.filter(([name]) => !inForm.has(name));
   const [all, { toml }] = await Promise.all([targetsOf([id]), !rest.length ? { toml: "" }
     : send<{ toml: string }>("POST", "v1/inputs/check", { input: Object.fromEntries(rest) })]);
-  // A scope that is wider than the present one would not reach this device.
-  const present = all.findIndex(each => each.value === edited.scope);
-  const targets = edited.scope === null ? all : all.slice(0, Math.max(0, present) + 1);
-  new InputDialog(targets, [], saved, edited, {
+  // The narrowest scope that has this input would hide all wider ones from this device.
+  const hasInput = await Promise.all(all.map(async ({ value }) => value === edited.scope ||
+    Boolean(value && edited.overrides &&
+      (await loadDefinitions(value)).inputs.some(each => each.name === edited.name))));
+  const targets = all.slice(0, hasInput.indexOf(true) + 1 || all.length);
+  return new InputDialog(targets, [], saved, edited, {
     kind: kind.title, name: edited.name, scope: edited.scope ?? "",
     input: Object.fromEntries(entries.filter(([name]) => inForm.has(name))),
     toml: toml.replace(/^\[\[input\]\]\n/, "").trim(),
   });
 }
 
+// Asks whether to undo the change or the removal of an input for the device `id`.
+export function restoreInput(id: string, name: string, saved: () => unknown) {
+  ask({
+    title: `Restore ${name}`, action: "Restore the input", secret: true,
+    body: h("p", {}, `This discards what was changed here for ${nameOf(id)}. The input runs again ` +
+      (isAlone() ? "as its file defines it." : "as the device's file or a wider scope defines it.")),
+    submit: async () => {
+      await dropOverride([`device:${id}`], name);
+      notify(`${name} is restored.`);
+      saved();
+    },
+  });
+}
+
 // Says who has defined an input. Returns "" for the device itself, and for a lone machine.
-export const originOf = ({ scope }: Defined) =>
-  (!scope || scope.startsWith("device:") || isAlone() ? "" : scopeText(scope));
+export const originOf = (defined: Defined) => (defined.overrides ? "Changed here"
+  : !defined.scope || isOwn(defined) || isAlone() ? "" : scopeText(defined.scope));

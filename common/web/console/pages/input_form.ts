@@ -10,13 +10,14 @@ type Offered = Offers[string] | undefined;  // undefined while the device has no
 interface Control {
   element: HTMLElement;
   read: () => Setting | undefined;  // undefined leaves the key out
-  offer?: (offered: Offered) => void;
+  offer?: (offered: Offered, forMany: boolean) => void;
   // Shows an error at a key within this one. Returns false if it has no such key.
   mark?: (path: string[], message: string) => boolean;
 }
 
 export const PLAIN =
   { autocomplete: "off", autocapitalize: "off", autocorrect: "off", spellcheck: "false" };
+const SCHEME = /^\w+:\/\//;
 const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b);
 const labelled = (label: string, control: Child) => h("label", {}, h("span", {}, label), control);
 const changed = (element: Element) => element.dispatchEvent(new Event("input", { bubbles: true }));
@@ -40,8 +41,11 @@ function textControl(key: Key, value?: Setting): Control {
     // This keeps the browser from filling in the password of the console.
     ...key.secret && { type: "password", autocomplete: "new-password" },
   });
+  // A bare address gets the scheme of the starting value or of the example.
+  const scheme = SCHEME.exec(input.value)?.[0] ?? SCHEME.exec(key.example ?? "")?.[0] ?? "";
+  const completed = (text: string) => (text && !text.includes("://") ? scheme + text : text);
   return { element: h("div", {}, labelled(key.label, input), list),
-    read: () => parsed(key, key.secret ? input.value : input.value.trim()) };
+    read: () => parsed(key, key.secret ? input.value : completed(input.value.trim())) };
 }
 
 function choiceControl(key: Key, value?: Setting): Control {
@@ -52,27 +56,50 @@ function choiceControl(key: Key, value?: Setting): Control {
     read: () => (control.value === fallback ? undefined : control.value) };
 }
 
+function offerText({ value, label }: Offers[string][number]) {
+  const name = value.split("/").pop()!;
+  return !label ? value : label.includes(name) ? label : `${label} (${name})`;
+}
+
 // Shows the device's offers as a list. While they are unknown, the user types the value.
 function offerControl(key: Key, value?: Setting): Control {
-  let { element: first, read } = textControl(key, value);
-  const element = h("div", {}, first);
-  function offer(offered: Offered) {
-    const present = read();
-    if (!offered) {
-      ({ element: first, read } = textControl(key, present));
-      return fill(element, first);
-    }
+  let { element: shown, read } = textControl(key, value);
+  let shared: Key["shared"], isPicked = false, beganForMany: boolean | undefined;
+  const caution = h("div"), element = h("div", {}, shown);
+  const fitsOne = (each?: Setting) => shared && String(each).startsWith(shared.instead_of);
+  const warn = () =>
+    fill(caution, fitsOne(read()) && h("p", { class: "caution" }, prose(shared!.caution)));
+  element.addEventListener("input", () => {
+    [value, isPicked] = [read(), true];
+    warn();
+  });
+
+  function listOf(offered: Offers[string], chosen: string) {
     const options = new Map([["", !key.required ? "Automatic" : offered.length ? "Choose…"
-      : "None found"], ...offered.map(each =>
-      [each.value, each.label ? `${each.label} (${each.value.split("/").pop()})` : each.value])] as
-      [string, string][]);
-    const chosen = String(present ?? (key.required && offered.length === 1 ? offered[0].value : ""));
-    if (!options.has(chosen)) options.set(chosen, `${chosen} (not offered now)`);
+      : "None found"], ...offered.map(each => [each.value, offerText(each)])] as [string, string][]);
+    if (shared) options.set(shared.value, offerText(shared));
+    if (!options.has(chosen)) {
+      options.set(chosen, chosen === key.shared?.value ? chosen : `${chosen} (not offered now)`);
+    }
     const control = select([...options], chosen);
     control.required = Boolean(key.required);
-    read = () => parsed(key, control.value);
-    fill(element, labelled(key.label, control), key.required && !offered.length &&
-      h("p", { class: "muted" }, "Plug in the adapter. It appears here within seconds."));
+    return { read: () => parsed(key, control.value),
+      element: h("div", {}, labelled(key.label, control), key.required && !offered.length &&
+        h("p", { class: "muted" }, "Plug in the adapter. It appears here within seconds.")) };
+  }
+
+  function offer(offered: Offered, forMany: boolean) {
+    shared = forMany ? key.shared : undefined;
+    beganForMany ??= forMany;
+    // A saved value gives way only if the user widens the scope. Among several adapters, the user
+    // must choose.
+    const givesWay = value === undefined || !isPicked && !beganForMany && fitsOne(value);
+    const isClear = (offered ?? []).filter(each => fitsOne(each.value)).length < 2;
+    const chosen = shared && givesWay && isClear ? shared.value
+      : value ?? (key.required && offered?.length === 1 ? offered[0].value : "");
+    ({ element: shown, read } = offered ? listOf(offered, String(chosen)) : textControl(key, chosen));
+    fill(element, shown, caution);
+    warn();
   }
   return { element, read: () => read(), offer };
 }
@@ -245,8 +272,11 @@ export class Form {
     return values;
   }
 
-  offer(offers?: Offers) {
-    for (const { key, control } of this.entries) if (key.offer) control.offer?.(offers?.[key.offer]);
+  // Shows what one device offers. `forMany` says that other devices get the input, too.
+  offer(offers: Offers | undefined, forMany: boolean) {
+    for (const { key, control } of this.entries) {
+      if (key.offer) control.offer?.(offers?.[key.offer], forMany);
+    }
   }
 
   // Shows an error beside the key at `path`. Returns false if the form does not show that key.

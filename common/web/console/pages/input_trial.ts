@@ -8,8 +8,24 @@ export interface Trial {
   messages: { source: string; raw: string; readings: string[]; errors: string[] }[];
 }
 
-const errorsOf = (errors: string[]) =>
-  errors.map(error => h("p", { class: "error" }, foreignProse(error)));
+const MESSAGES_IN_VIEW = 5;
+
+// Leaves out the long name of the port that stands before a register.
+export const errorText = (error: string) =>
+  foreignProse(error.replace(/^\/dev\/serial\/\S*[^\s:] /, ""));
+
+const errorsOf = (errors: string[]) => errors.map(error => h("p", { class: "error" }, errorText(error)));
+
+// A long list begins with the messages that have readings or errors. A source shows when it changes.
+function messageItems(messages: Trial["messages"]) {
+  const tells = ({ readings, errors }: typeof messages[0]) => +(readings.length + errors.length > 0);
+  const sorted = messages.length <= MESSAGES_IN_VIEW ? messages
+    : [...messages].sort((a, b) => tells(b) - tells(a));
+  return sorted.map(({ source, raw, readings, errors }, index) => h("li", {},
+    (source || raw) && h("div", {}, source !== sorted[index - 1]?.source && muted(source),
+      h("code", {}, raw)),
+    h("div", {}, readings.map(reading => h("b", {}, h("code", {}, reading))), errorsOf(errors))));
+}
 
 export const isSilent = ({ works, messages }: Trial) => !works && !messages.length;
 
@@ -26,9 +42,6 @@ export function trialResult(trial: Trial, device: string): Child {
     errorsOf(errors),
     hints.map(hint => h("p", { class: "caution" }, foreignProse(localWords(hint)))),
     messages.length > 0 && h("ul", { class: "card input-messages", tabindex: 0,
-      "aria-label": "Messages and their readings" }, messages.map(each => h("li", {},
-      (each.source || each.raw) && h("div", {}, muted(each.source), h("code", {}, each.raw)),
-      h("div", {}, each.readings.map(reading => h("b", {}, h("code", {}, reading))),
-        errorsOf(each.errors))))),
+      "aria-label": "Messages and their readings" }, messageItems(messages)),
   ];
 }
