@@ -315,11 +315,15 @@ class InputDialog {
       this.showFirstMistake();
       throw new Error();
     }
-    const warnings = await this.post("v1/inputs", scopes, definition).catch(error => {
+    let warnings = await this.post("v1/inputs", scopes, definition).catch(error => {
       throw this.markMistakes(error) ? new Error() : error;
     });
-    // The device's own definition would hide the one of the wider scope.
-    if (value && this.edited && isOwn(this.edited)) await dropOverride(this.targets[0].scopes, name);
+    // The device's own definition would hide the new one. Delete it only now, so that a refusal
+    // loses nothing. The first answer has warned of it, so save again for the remaining warnings.
+    if (value && this.edited && isOwn(this.edited)) {
+      await dropOverride(this.targets[0].scopes, name);
+      warnings = await this.post("v1/inputs", scopes, definition);
+    }
     this.done(`${name} is saved.`, warnings);
   }
 
