@@ -183,7 +183,7 @@ for (const phone of [false, true]) {
     await look(page, 'welcome');
     await page.getByRole('link', { name: 'Add a sensor' }).click();
     await choose(page, 'Zigbee2MQTT');
-    await enter(page, { 'MQTT broker': broker.url });
+    await enter(page, { 'MQTT broker': broker.url.replace('mqtt://', '') });
     await look(page, 'zigbee');
     await click(page, 'Test');
     await shows(page, '.input-result .caution', /z2m\//);
@@ -315,12 +315,15 @@ scenario("one device's RS-485 meter goes to the fleet, whose adapters differ", a
 });
 
 scenario('a sleeping inverter needs no attention, but a silent sensor does', async (fleet, browser) => {
-  const gateway = await fleet.gateway();
-  const barn = await fleet.agent('barn', { toml: `[[input]]\ntype = "modbus"\nstream = "roof"
-    url = "tcp://${HOST}:${await freePort()}"\ninterval = "200ms"\nsleep_max = "72h"
-    register = [{ field = "power", address = 1 }]` });
-  const past = `${Date.now() - 48 * 3600_000}000000`;
-  await barn.say(`roof power=5 ${past}\nwell level=2 ${past}`);
+  const gateway = await fleet.gateway(), port = await freePort(), past = Date.now() - 48 * 3600_000;
+  // The inverter gives one old reading, and switches off.
+  const inverter = http.createServer((_, response) => {
+    response.setHeader('Connection', 'close').end(JSON.stringify({ time: past, power: 5 }));
+    inverter.close();
+  }).listen(port, HOST).unref();
+  const barn = await fleet.agent('barn', { toml: `[[input]]\ntype = "http_poller"\nstream = "roof"
+    url = "http://${HOST}:${port}/"\ninterval = "1s"\nsleep_max = "18h"\ntime = "time"` });
+  await barn.say(`well level=2 ${past}`);
   await eventually(async () =>
     (await gateway.get(`v1/inputs?node=${barn.id}`)).rows.some((row) => row.includes('sleeping')));
   const page = await browser.signedIn(gateway);
@@ -393,6 +396,11 @@ scenario("an operator changes a register of a device's own file", async (fleet, 
   assert.deepEqual(inputs.find(({ name }) => name === 'modbus').input.register,
     [{ field: 'power', address: 7, slave: 2 }]);
 
+  await click(page, 'Restore the input modbus');
+  await click(page, 'Restore the input');
+  await eventually(async () =>
+    assert.deepEqual(await values(gateway, "SELECT value FROM latest('modbus', 'power')"), ['500.5']));
+
   // An input that names a file cannot be added here, but it can be changed.
   await click(page, 'Edit the input line_protocol');
   await enter(page, { TOML: `${await control(page, 'TOML').inputValue()}\nscale = 10` });
@@ -421,6 +429,21 @@ scenario('a phone picks one value of an inverter that has a URL', async (fleet, 
   await look(page, 'inverter');
   await save(page);
   await shows(page, `${cell('roof', 'Last reading')} code`, ['roof  power=1520.5 W']);
+}, { alone: true });
+
+scenario('a long test begins with its reading, and names its port once', async (fleet, browser) => {
+  const home = await fleet.gateway({ name: 'home' });
+  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}` });
+  const line = (raw, ...readings) => ({ source: ADAPTER, raw, readings, errors: [] });
+  await page.route('**/v1/system*', (route) => route.fulfill({ status: 503 }));
+  await page.route('**/v1/inputs/test', (route) => route.fulfill({ json: { works: true, errors: [],
+    hints: [], messages: [...Array(30).fill(line('1-0:1.7.0(01.193*kW)')), line('!EF2F', 'p1  power=1193')] } }));
+  await click(page, 'Add a sensor');
+  await page.locator('.input-kinds b:text-is("Smart meter with a P1 port")').click();
+  await enter(page, { 'Serial port': ADAPTER });
+  await click(page, 'Test');
+  await shows(page, '.input-messages li:first-child', /power=1193/);
+  await shows(page, '.input-messages .muted', [ADAPTER]);
 }, { alone: true });
 
 scenario('each form makes a valid input from its examples', async (fleet, browser) => {
