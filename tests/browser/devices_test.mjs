@@ -96,7 +96,7 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
   await shows(page, column('Last error'), ['None', 'None']);
   // A device without errors lists its inputs in its Hello, and pays for no report.
   assert.deepEqual((await gateway.get(`v1/inputs?node=${mast.id}`)).rows,
-    [['line_protocol', 'line_protocol', 'ok', null, null, null]]);
+    [['line_protocol', 'line_protocol', 'ok', null, null, null, null]]);
 
   async function set(key, value, scope, action) {
     await click(page, 'Change a setting');
