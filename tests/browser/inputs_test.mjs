@@ -37,16 +37,17 @@ while True:
 
 // Starts the meter. Returns a command that runs a program with a /dev of its own, in which the
 // meter's terminal is a USB adapter.
-async function plugInMeter(fleet) {
-  fleet.launch('meter', 'python3', ['-c', METER]);
-  const terminal = await eventually(() => /^(\S+)\n/.exec(fleet.read('meter.log'))[1]);
+async function plugInMeter(fleet, name = 'meter', adapter = ADAPTER) {
+  fleet.launch(name, 'python3', ['-c', METER]);
+  const terminal = await eventually(() => /^(\S+)\n/.exec(fleet.read(`${name}.log`))[1]);
   return ['unshare', '--map-root-user', '--mount', 'sh', '-ec', `
     mount -t tmpfs none /mnt
     mkdir -p /mnt/pts /mnt/serial/by-id
     for name in null urandom; do touch /mnt/$name; mount --bind /dev/$name /mnt/$name; done
     mount --bind /dev/pts /mnt/pts
     mount --rbind /mnt /dev
-    ln -s ${terminal} ${ADAPTER}
+    ln -s ${terminal} ${adapter}
+    ln -s ${terminal} /dev/ttyUSB0
     exec "$@"`, 'sh'];
 }
 
@@ -142,6 +143,7 @@ for (const phone of [false, true]) {
     await enter(register(page, 2), { 'Register address': '30013' });
     await click(page, 'Test');
     await shows(page, '.input-result .error', /30013.*illegal data address/is);
+    assert.doesNotMatch(await page.locator('.input-result').textContent(), /by-id/);
     await look(page, 'wrong-register');
     await enter(register(page, 2), { 'Register address': '12' });
     await click(page, 'Test');
@@ -181,7 +183,7 @@ for (const phone of [false, true]) {
     await look(page, 'welcome');
     await page.getByRole('link', { name: 'Add a sensor' }).click();
     await choose(page, 'Zigbee2MQTT');
-    await enter(page, { 'MQTT broker': broker.url });
+    await enter(page, { 'MQTT broker': broker.url.replace('mqtt://', '') });
     await look(page, 'zigbee');
     await click(page, 'Test');
     await shows(page, '.input-result .caution', /z2m\//);
@@ -225,7 +227,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await choose(page, 'Modbus over the network');
   await shows(page, 'dialog', /pond is offline. You can save without a test/);
   assert(await page.getByRole('button', { name: 'Test' }).isDisabled());
-  await enter(page, { Name: 'line_protocol', Address: `tcp://${HOST}:${port}`, 'Read every': '200ms',
+  await enter(page, { Name: 'line_protocol', Address: `${HOST}:${port}`, 'Read every': '200ms',
     'Field name': 'volts', 'Stored as': '1 decimal place', 'Register address': '3' });
   await click(page, 'Save');
   assert.match(await mistakeAt(page, control(page, 'Name')), /Another input has this name/);
@@ -251,12 +253,83 @@ scenario('a label gives an input to its devices, also to an offline one', async 
   await enter(page, { TOML: 'scale = 2' });
   await save(page);
   await becomes(['mast,100.3', 'pond,200.6']);
+  await shows(page, cell('mains', 'Input'), /Changed here/);
+  await look(page, 'changed');
+  await click(page, 'Restore the input mains');
+  await click(page, 'Restore the input');
+  await shows(page, cell('mains', 'Input'), /Label meters/);
+  await becomes(['mast,100.3', 'pond,100.3']);
 
   await page.goto(`${gateway.url}#/device?id=${mast.id}`);
+  await click(page, 'Edit the input mains');
+  await enter(page, { For: 'Only mast' });
+  await click(page, 'Remove');
+  await click(page, 'Remove the input');
+  await shows(page, cell('mains', 'State'), ['Removed here']);
+  await look(page, 'removed');
+  await page.goto(`${gateway.url}#/device?id=${mast.id}&tab=settings`);
+  await shows(page, '.device-rows .placeholder strong', ['Only inputs are changed from here']);
+
+  await page.goto(`${gateway.url}#/device?id=${mast.id}&tab=sensors`);
+  await click(page, 'Restore the input mains');
+  await click(page, 'Restore the input');
+  await shows(page, cell('mains', 'State'), ['OK']);
   await click(page, 'Edit the input mains');
   await click(page, 'Remove');
   await click(page, 'Remove the input');
   await shows(page, '.device-inputs td:first-child b', ['line_protocol']);
+});
+
+scenario("one device's RS-485 meter goes to the fleet, whose adapters differ", async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const barn = await fleet.agent('barn', { within: await plugInMeter(fleet) });
+  await fleet.agent('shed', { within: await plugInMeter(fleet, 'other', ADAPTER.replace('A5', 'B6')) });
+  const page = await browser.signedIn(gateway, { path: `#/device?id=${barn.id}` });
+  const port = control(page, 'Serial port'), FLEET = 'Whole fleet (2 devices)';
+  const portBecomes = (value) => eventually(async () => assert.equal(await port.inputValue(), value));
+  await click(page, 'Add a sensor');
+  await choose(page, 'Modbus meter on RS-485');
+  await portBecomes(ADAPTER);
+  await shows(page, `option[value="${ADAPTER}"]`, [ADAPTER.split('/').pop()]);
+  await enter(page, { For: FLEET });
+  await portBecomes('/dev/ttyUSB0');
+  await shows(page, 'dialog .caution', []);
+  await port.selectOption(ADAPTER);
+  await shows(page, 'dialog .caution', /belongs to the adapter of one device/);
+  await look(page, 'one-adapter');
+  await enter(page, { For: 'Only barn', 'Unit id': '3', 'Read every': '1s', 'Field name': 'voltage',
+    'Register address': '0', Table: 'Input (3xxxx)', 'Data type': 'Float, 32 bits' });
+  await shows(page, 'dialog .caution', []);
+  await save(page);
+  await shows(page, cell('meter', 'State'), ['OK']);
+
+  await click(page, 'Test the input meter');
+  await shows(page, '.input-verdict', /^It works on barn/);
+  await enter(page, { For: FLEET });
+  await portBecomes('/dev/ttyUSB0');
+  await save(page);
+  await shows(page, cell('meter', 'Input'), /Whole fleet/);
+  await eventually(async () => assert.deepEqual(
+    await values(gateway, "SELECT device, value FROM latest('meter', 'voltage') ORDER BY device"),
+    ['barn,230.5', 'shed,230.5']));
+});
+
+scenario('a sleeping inverter needs no attention, but a silent sensor does', async (fleet, browser) => {
+  const gateway = await fleet.gateway(), port = await freePort(), past = Date.now() - 48 * 3600_000;
+  // The inverter gives one old reading, and switches off.
+  const inverter = http.createServer((_, response) => {
+    response.setHeader('Connection', 'close').end(JSON.stringify({ time: past, power: 5 }));
+    inverter.close();
+  }).listen(port, HOST).unref();
+  const barn = await fleet.agent('barn', { toml: `[[input]]\ntype = "http_poller"\nstream = "roof"
+    url = "http://${HOST}:${port}/"\ninterval = "1s"\nsleep_max = "18h"\ntime = "time"` });
+  await barn.say(`well level=2 ${past}`);
+  await eventually(async () =>
+    (await gateway.get(`v1/inputs?node=${barn.id}`)).rows.some((row) => row.includes('sleeping')));
+  const page = await browser.signedIn(gateway);
+  await shows(page, '.sensor :is(h3, .badge)', ['well', 'Silent', 'roof', 'Sleeping']);
+  await shows(page, '.sensor-group:has(h2 > :text-is("Needs attention")) h3', ['well']);
+  await shows(page, 'h1', /1 sensor is silent/);
 });
 
 scenario('a password reaches its device, and no draft or answer', async (fleet, browser) => {
@@ -323,6 +396,11 @@ scenario("an operator changes a register of a device's own file", async (fleet, 
   assert.deepEqual(inputs.find(({ name }) => name === 'modbus').input.register,
     [{ field: 'power', address: 7, slave: 2 }]);
 
+  await click(page, 'Restore the input modbus');
+  await click(page, 'Restore the input');
+  await eventually(async () =>
+    assert.deepEqual(await values(gateway, "SELECT value FROM latest('modbus', 'power')"), ['500.5']));
+
   // An input that names a file cannot be added here, but it can be changed.
   await click(page, 'Edit the input line_protocol');
   await enter(page, { TOML: `${await control(page, 'TOML').inputValue()}\nscale = 10` });
@@ -342,7 +420,7 @@ scenario('a phone picks one value of an inverter that has a URL', async (fleet, 
   const page = await browser.signedIn(home, { path: `#/device?id=${home.id}`, phone: true });
   await click(page, 'Add a sensor');
   await choose(page, 'Inverter or plug with a URL');
-  await enter(page, { Name: 'roof', URL: `http://${HOST}:${port}/flow`, 'May sleep for': '18h' });
+  await enter(page, { Name: 'röof', URL: `${HOST}:${port}/flow`, 'May sleep for': '18h' });
   await click(page, 'Test');
   await shows(page, '.input-messages b', /Site.P_PV=1520.5/);
   await click(page, 'Add a row');
@@ -351,6 +429,21 @@ scenario('a phone picks one value of an inverter that has a URL', async (fleet, 
   await look(page, 'inverter');
   await save(page);
   await shows(page, `${cell('roof', 'Last reading')} code`, ['roof  power=1520.5 W']);
+}, { alone: true });
+
+scenario('a long test begins with its reading, and names its port once', async (fleet, browser) => {
+  const home = await fleet.gateway({ name: 'home' });
+  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}` });
+  const line = (raw, ...readings) => ({ source: ADAPTER, raw, readings, errors: [] });
+  await page.route('**/v1/system*', (route) => route.fulfill({ status: 503 }));
+  await page.route('**/v1/inputs/test', (route) => route.fulfill({ json: { works: true, errors: [],
+    hints: [], messages: [...Array(30).fill(line('1-0:1.7.0(01.193*kW)')), line('!EF2F', 'p1  power=1193')] } }));
+  await click(page, 'Add a sensor');
+  await page.locator('.input-kinds b:text-is("Smart meter with a P1 port")').click();
+  await enter(page, { 'Serial port': ADAPTER });
+  await click(page, 'Test');
+  await shows(page, '.input-messages li:first-child', /power=1193/);
+  await shows(page, '.input-messages .muted', [ADAPTER]);
 }, { alone: true });
 
 scenario('each form makes a valid input from its examples', async (fleet, browser) => {
