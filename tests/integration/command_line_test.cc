@@ -405,8 +405,8 @@ TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
         "[[input]]\ntype = 'mqtt'\ntopics = ['#']\nurl = 'mqtt://127.0.0.1:" + port + "'\n";
   });
   DUNLIN_ASSERT_OK(agent_.reload());
-  EXPECT_TRUE(
-      prints("dunlin status --config agent.toml", "warning +agent.*mqtt.* fails.*its source"));
+  EXPECT_TRUE(prints("dunlin status --config agent.toml",
+                     "warning +agent.*mqtt.* fails.*refused.*Press Test"));
   const auto other = ChildProcess::start({.program = "mosquitto", .args = {"-p", port}});
   EXPECT_TRUE(prints("dunlin status --config agent.toml", "nothing needs attention"));
 }
