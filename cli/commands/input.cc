@@ -6,6 +6,7 @@
 #include "common/base/config/definition.h"
 #include "common/base/files.h"
 #include "common/base/units.h"
+#include "common/base/utf8.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
@@ -195,7 +196,13 @@ Result<int> list_inputs(const NodeArguments& args, const InputArguments& given) 
     DUNLIN_TRY(print_devices(table, args.format));
     return kOk;
   }
-  for (const json& input : system->at("inputs")) {
+  for (json input : system->at("inputs")) {
+    // A reading with many fields would push the error off the screen.
+    constexpr std::size_t kShownBytesMax = 60;
+    json& last = input.at("last_reading");
+    if (args.format == "text" && last.is_string() &&
+        last.get<std::string>().size() > kShownBytesMax)
+      last = fitted_utf8(last.get<std::string>(), kShownBytesMax - 3) + "...";
     const auto text = [&](const char* key) {
       return input.at(key).is_null() ? SqlValue() : SqlValue(input.at(key).get<std::string>());
     };
