@@ -92,7 +92,7 @@ class InputSink {
   // position of the error, such as "data.csv:17".
   virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
 
-  // Shows the person who tests the input what the source has sent. Call it before the readings and
+  // Passes a raw message to a running test of the input. Call it before the readings and
   // errors that `raw` causes. `source` is a topic, a sender or a register, and may be empty.
   virtual void received(std::string_view /*source*/, std::string_view /*raw*/) {}
   // Returns whether somebody sees the messages. Then hand over the readings of each one at once.

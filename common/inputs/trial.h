@@ -25,7 +25,7 @@ struct TrialResult {
 };
 
 // Runs an input for at most `wait`, and stores nothing. Ends soon after the first readings or a
-// failure, and at `stop`. Leaves the thread of a hanging input behind.
+// failure, and at `stop`. Detaches the thread of an input that hangs.
 TrialResult try_input(ConfiguredInput input, Duration wait, std::stop_token stop);
 
 // Implements the command `test`. Runs the inputs until each has given its first readings, or feeds
@@ -33,7 +33,7 @@ TrialResult try_input(ConfiguredInput input, Duration wait, std::stop_token stop
 //
 // Returns whether each input gave readings or dropped them on purpose, without any error. Skips an
 // input whose source has another reader. Returns `invalid_argument` if the options select no input.
-// Leaves the thread of a hanging input behind.
+// Detaches the thread of an input that hangs.
 Result<bool> try_inputs(std::vector<ConfiguredInput> inputs, const daemon::TestOptions& options,
                         const std::function<void(const std::string& line)>& print);
 

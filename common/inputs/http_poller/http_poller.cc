@@ -129,7 +129,7 @@ class HttpPoller final : public Input {
 
   Result<void> take(std::string_view body, SelfDefiningStreams& streams, InputSink& sink) const {
     Intake intake(options_.format, options_.url.host, streams, sink);
-    // An answer with times of its own may repeat the readings of earlier answers.
+    // A response with timestamps may repeat readings of earlier responses.
     streams.set_repeated(false);
     intake.drop_unless([&](const Reading&) -> Result<bool> {
       DUNLIN_TRY(sink.position(options_.format.stream));  // append_new() needs this call

@@ -219,7 +219,7 @@ class ModbusInput final : public Input {
         "slave " + std::to_string(request.slave) + ", " + registers_text(request);
     const std::string where = options_.link.place() + " " + source;
     const bool has_values = answer.ok() && !answer->words.empty();
-    // The exceptions from 5 on say that the slave is busy or away, and nothing about the registers.
+    // Exception codes from 5 up mean a busy or unreachable slave, not a wrong register.
     const bool answered = answer.ok() && answer->exception < 5;
     slave.answered = slave.answered || answered;
     slave.silences = answered ? 0 : slave.silences + 1;
