@@ -43,6 +43,8 @@ struct NodeCommand {
 // Posts a new account or token. Without `yes`, asks the user first if that locks out local writers.
 Result<nlohmann::json> add_credential(const NodeClient& node, const std::string& path,
                                       nlohmann::json body, bool yes);
+// Adds --label, which limits an account or token. It refuses an empty value, which would not.
+CLI::Option* add_label_option(CLI::App& command, std::vector<std::string>& labels);
 
 // Returns the text argument, or else standard input. Returns `too_large` above 1 MiB.
 Result<std::string> text_or_input(const NodeArguments& args);

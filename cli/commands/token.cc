@@ -13,7 +13,7 @@ namespace {
 
 struct TokenRights {
   bool read = false, write = false, yes = false, ask_password = false;
-  std::vector<std::string> from;
+  std::vector<std::string> from, labels;
   std::string password_file;
 };
 
@@ -23,6 +23,8 @@ Result<int> add_access_token(const NodeArguments& args, const TokenRights& right
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   nlohmann::json body{
       {"name", args.key}, {"read", rights.read}, {"write", rights.write}, {"from", rights.from}};
+  // An older gateway refuses this member, and so never makes a token without the limit.
+  if (!rights.labels.empty()) body["labels"] = rights.labels;
   const bool has_password = rights.ask_password || !rights.password_file.empty();
   if (has_password) {
     DUNLIN_ASSIGN(body["password"], read_password(rights.password_file, false));
@@ -71,6 +73,7 @@ void add_token_commands(CLI::App& app, Command& chosen) {
           .with("name", &NodeArguments::key, "Name of the token, such as that of its client")
           .app;
   add->add_flag("--read", rights->read, "Let the client read all readings, tables and the status");
+  add_label_option(*add, rights->labels);
   add->add_flag("--write", rights->write, "Let the client write readings");
   add->add_option("--from", rights->from,
                   "Admit a sensor by its address or network, in place of a random token")

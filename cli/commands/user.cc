@@ -17,16 +17,23 @@ namespace {
 
 struct AccountOptions {
   std::string url, user, role, password_file, fingerprint;
-  bool yes = false;
+  std::vector<std::string> labels;
+  bool yes = false, all_devices = false;
 };
+
+void note_unused_labels(const nlohmann::json& answer) {
+  for (const std::string& label : answer.value("unused_labels", std::vector<std::string>()))
+    std::fprintf(stderr, "No device has the label %s yet.\n", query::printable(label).c_str());
+}
 
 Result<int> add_account(const NodeArguments& args, const AccountOptions& options) {
   const std::string role = options.role.empty() ? "viewer" : options.role;
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_ASSIGN(const std::string password, read_password(options.password_file, true));
-  DUNLIN_TRY(add_credential(*node, "/v1/users",
-                            {{"name", args.key}, {"role", role}, {"password", password}},
-                            options.yes));
+  DUNLIN_TRY(add_credential(
+      *node, "/v1/users",
+      {{"name", args.key}, {"role", role}, {"password", password}, {"labels", options.labels}},
+      options.yes));
   std::printf("Added the %s %s.\n", role.c_str(), args.key.c_str());
   return kOk;
 }
@@ -34,9 +41,10 @@ Result<int> add_account(const NodeArguments& args, const AccountOptions& options
 Result<int> list_accounts(const NodeArguments& args) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_ASSIGN(const nlohmann::json answer, node->ask("/v1/users"));
-  SqlResult users{{"name", "role", "created"}, {}};
+  SqlResult users{{"name", "role", "created", "labels"}, {}};
   for (const nlohmann::json& each : answer.at("users"))
-    users.rows.push_back({text_of(each, "name"), text_of(each, "role"), text_of(each, "created")});
+    users.rows.push_back({text_of(each, "name"), text_of(each, "role"), text_of(each, "created"),
+                          joined(each.value("labels", std::vector<std::string>()), ",")});
   if (args.format == "text" && users.rows.empty()) {
     std::puts("The node has no users.");
     return kOk;
@@ -62,14 +70,17 @@ Result<int> set_account(const NodeArguments& args, const AccountOptions& options
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   nlohmann::json body = nlohmann::json::object();
   if (!options.role.empty()) body["role"] = options.role;
-  if (options.role.empty() || !options.password_file.empty()) {
-    if (!args.node.session.empty() && options.role.empty()) {
+  if (options.all_devices || !options.labels.empty()) body["labels"] = options.labels;
+  if (body.empty() || !options.password_file.empty()) {
+    if (!args.node.session.empty() && body.empty()) {
       DUNLIN_ASSIGN(const nlohmann::json session, node->ask("/v1/session"));
       if (text_of(session, "name") == lower(args.key)) return change_own_password(*node, options);
     }
     DUNLIN_ASSIGN(body["password"], read_password(options.password_file, true));
   }
-  DUNLIN_TRY(node->ask("/v1/users/" + client::escaped(args.key), body));
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                node->ask("/v1/users/" + client::escaped(args.key), body));
+  note_unused_labels(answer);
   std::printf("Changed the user %s.\n", args.key.c_str());
   return kOk;
 }
@@ -161,7 +172,16 @@ Result<nlohmann::json> add_credential(const NodeClient& node, const std::string&
         "From now on, programs on the node's machine need a token for HTTP, too,\n"
         "unless you set allow_loopback = true in [http].\n",
         stderr);
+  if (answer.ok()) note_unused_labels(*answer);
   return answer;
+}
+
+CLI::Option* add_label_option(CLI::App& command, std::vector<std::string>& labels) {
+  return command
+      .add_option("--label", labels, "Show only the devices with this label; may be repeated")
+      ->option_text("LABEL")
+      ->check([](const std::string& label) { return label.empty() ? "name a label" : ""; })
+      ->allow_extra_args(false);
 }
 
 void add_user_commands(CLI::App& app, Command& chosen) {
@@ -175,7 +195,8 @@ void add_user_commands(CLI::App& app, Command& chosen) {
   add->add_flag("-y,--yes", options->yes, "Go on even if that locks out local writers");
   NodeCommand(users, chosen, "list", "List the users and their roles", list_accounts).with_format();
   CLI::App* const set =
-      NodeCommand(users, chosen, "set", "Change the role of a user, or else the password",
+      NodeCommand(users, chosen, "set",
+                  "Change the role or the labels of a user, or else the password",
                   [options](const NodeArguments& args) { return set_account(args, *options); })
           .with("name", &NodeArguments::key, "Name of the user")
           .app;
@@ -196,6 +217,9 @@ void add_user_commands(CLI::App& app, Command& chosen) {
     command->add_option("--role", options->role, "One of viewer, operator and administrator")
         ->check(CLI::IsMember({"viewer", "operator", "administrator"}));
   }
+  add_label_option(*add, options->labels);
+  set->add_flag("--all-devices", options->all_devices, "Remove the user's limit to labels")
+      ->excludes(add_label_option(*set, options->labels));
   for (CLI::App* const command : {add, set, login}) {
     command->add_option("--password-file", options->password_file,
                         "File with the password, or - for standard input (default: ask)");

@@ -21,6 +21,7 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/health.h"
 #include "common/daemon/node_config.h"
@@ -44,12 +45,6 @@ constexpr std::size_t kServerHostsMax = 8;
 
 bool is_there(const fs::path& path) {
   return ::access(path.c_str(), F_OK) == 0;
-}
-
-std::string joined(const Texts& texts, const std::string& between) {
-  std::string all;
-  for (const std::string& each : texts) all += (all.empty() ? "" : between) + each;
-  return all;
 }
 
 bool is_local(const std::string& host) {

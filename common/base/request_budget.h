@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "dunlin/result.h"
@@ -32,11 +33,14 @@ class RequestBudget {
     std::chrono::nanoseconds time_max = std::chrono::seconds(60);  // between two progress() calls
     // Learns what the client has used too much of, such as "the memory for requests".
     std::function<void(const std::string& client, const std::string& thing)> on_excess = {};
+    // If there are any, the client may see only the devices with one of these labels.
+    std::set<std::string> labels = {};
   };
   explicit RequestBudget(Options options);
   ~RequestBudget();
 
   const std::string& client() const { return options_.client; }
+  const std::set<std::string>& labels() const { return options_.labels; }
   bool has_share() const { return !options_.trusted && !options_.client.empty(); }
   // Reports that the client has used up its share of `thing`, and returns the error for it.
   Error over_share(const std::string& thing) const;

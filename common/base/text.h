@@ -44,4 +44,16 @@ std::optional<Number> number_from(std::string_view text, auto... base) {
   return value;
 }
 
+// Returns the texts of a container, with `between` between each two.
+template <typename Texts>
+std::string joined(const Texts& texts, std::string_view between = ", ") {
+  std::string all;
+  for (bool first = true; const auto& text : texts) {
+    if (!first) all += between;
+    all += text;
+    first = false;
+  }
+  return all;
+}
+
 }  // namespace dunlin

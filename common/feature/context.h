@@ -29,10 +29,13 @@ namespace dunlin::feature {
 // What a client needs to use a route. The HTTP API checks it before the handler runs.
 enum class Permission {
   anybody,  // nothing; over HTTPS, not even a certificate
-  read,     // the right to read
-  append,   // the right to write readings, and nothing else
-  write,    // the right to write; the handler finds the client's name in Request::user
-  admin,    // like `write`, with the right to admit and remove devices, people and tokens
+  // The right to read, which may be limited to labels. The handler must then show only what the
+  // Reader of its QueryPool gives, or what api::scope_of() has.
+  read_own,
+  read,    // the right to read everything
+  append,  // the right to write readings, and nothing else
+  write,   // the right to write; the handler finds the client's name in Request::user
+  admin,   // like `write`, with the right to admit and remove devices, people and tokens
 };
 
 struct Route {

@@ -51,16 +51,6 @@ Result<void> for_each_row(storage::Connection& db, const std::string& sql,
   return {};
 }
 
-Result<std::vector<Label>> labels_in(storage::Connection& db) {
-  std::vector<Label> labels;
-  DUNLIN_TRY(for_each_row(
-      db, "SELECT node, label, attached IS NOT 0, time FROM fleet_labels ORDER BY time, node",
-      [&](const PlanRow& row) {
-        labels.push_back({row.text(0), row.text(1), row.select.integer(2) != 0, row.time(3)});
-      }));
-  return labels;
-}
-
 std::string text_in(const SqlValue& cell) {
   const auto* const text = std::get_if<std::string>(&cell);
   return text != nullptr ? *text : "";
@@ -137,13 +127,13 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
              row.text(10),
              row.time(11)});
       }));
-  DUNLIN_ASSIGN(plan.labels, labels_in(db));
+  DUNLIN_ASSIGN(plan.labels, series::read_labels(db, "main"));
   return plan;
 }
 
 Result<std::vector<Label>> read_labels(const std::string& data_dir) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
-  return labels_in(db);
+  return series::read_labels(db, "main");
 }
 
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {

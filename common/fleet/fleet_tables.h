@@ -9,7 +9,7 @@
 #include "dunlin/tables.h"
 
 // Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
-// queries read fleet_replacements (series::Replacements) and fleet_metadata (series::Metadata).
+// queries read fleet_replacements, fleet_labels and fleet_metadata through common/series.
 
 namespace dunlin::fleet {
 

@@ -123,14 +123,6 @@ auto deciding_settings(const Plan& plan, const Device& device) {
 
 }  // namespace
 
-std::map<std::string, Labels> labels_by_node(const std::vector<Label>& rows,
-                                             const std::map<std::string, std::string>& successors) {
-  std::map<std::string, Labels> all;
-  for (const Label& row : rows)
-    all[successors.contains(row.node) ? successors.at(row.node) : row.node][row.name] = row;
-  return all;
-}
-
 const Report* Device::configuration() const {
   const Heard* const whole = heard("configuration");
   const Heard* const digest = heard("configuration", "digest");

@@ -7,24 +7,16 @@
 #include "common/fleet/alert_report.h"
 #include "common/fleet/desired_state.h"
 #include "common/fleet/report.h"
+#include "common/series/device_labels.h"
 
 namespace dunlin::fleet {
 
 // The command that makes a device report its configuration.
 inline constexpr char kReportConfig[] = "report-config";
 
-// A row of fleet_labels.
-struct Label {
-  std::string node, name;
-  bool attached = false;  // false after the operator has removed the label
-  UtcMicros time = 0;
-};
-using Labels = std::map<std::string, Label>;  // those of one device, by name
-
-// Returns the labels of each device, by its id. `rows` has the oldest first. The labels of a
-// replaced board go to its successor (series::Replacements::successors).
-std::map<std::string, Labels> labels_by_node(const std::vector<Label>& rows,
-                                             const std::map<std::string, std::string>& successors);
+using series::Label;
+using series::Labels;
+using series::labels_by_node;
 
 // What a gateway knows about one agent.
 struct Device {

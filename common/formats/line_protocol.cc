@@ -137,6 +137,8 @@ class LineScanner {
       return fail("the tag _db names another database than the request");
     if (!database_.empty() && value_->field.name == "_device")
       return fail("the tag _device is reserved for the name of the Dunlin device");
+    if (!database_.empty() && value_->field.name == "_label")
+      return fail("the tag _label is reserved for the labels of the Dunlin device");
     set_tag(*value_, text);
     return {};
   }

@@ -72,10 +72,13 @@ Completeness::Completeness(const MissingReadings& missing, const series::Catalog
     : read_set_(std::move(read_set)) {
   if (read_set_.empty()) return;
   doubt_ = missing.doubt;
+  if (!doubt_.empty() && catalog.scope().is_limited())  // the sentence may name other nodes
+    doubt_ = "The gateway cannot tell now whether it has all readings.";
   std::unordered_set<std::string_view> devices = devices_of(catalog, read_set_), affected;
   std::unordered_map<std::string_view, std::size_t> places[std::size(kGapKinds)];
   for (const Gap& gap : missing.gaps) {
     if (!is_touched(gap, read_set_) || !(gap.any_stream || devices.contains(gap.node))) continue;
+    if (!catalog.scope().has(gap.node)) continue;
     devices.insert(gap.node);
     affected.insert(gap.node);
     const auto [place, first] =

@@ -10,8 +10,8 @@ dunlin_library(query CORE
     ${aggregates}
     aggregate.cc aggregate_scan.cc buckets.cc field_kinds.cc warnings_json.cc correction_request.cc inspect.cc query.cc
     request.cc window_state.cc
-    sql/case_check.cc sql/column_types.cc sql/constraints.cc sql/latest_table.cc sql/operands.cc
-    sql/samples_table.cc sql/series_functions.cc sql/series_table.cc sql/statement.cc sql/table_function.cc
+    sql/case_check.cc sql/column_types.cc sql/constraints.cc sql/labels_table.cc sql/latest_table.cc
+    sql/operands.cc sql/samples_table.cc sql/series_functions.cc sql/series_table.cc sql/statement.cc sql/table_function.cc
     sql/time_rewrite.cc
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

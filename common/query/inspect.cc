@@ -9,6 +9,7 @@
 #include "common/core/log/points.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/corrections/corrector.h"
+#include "common/series/cursor.h"
 #include "common/series/metadata.h"
 #include "common/series/scan/segment_scan.h"
 #include "common/storage/row_values.h"
@@ -32,6 +33,44 @@ FROM logs l LEFT JOIN main.nodes n USING (node) ORDER BY l.node, l.epoch, l.trac
 
 Value count(std::uint64_t value) {
   return static_cast<std::int64_t>(value);
+}
+
+using DevicesAndTags = std::set<std::pair<std::string, Tags>>;
+
+// Returns the device's name and the tags of each series of a stream.
+Result<DevicesAndTags> series_of(Snapshot& context, const Catalog::Stream& stream) {
+  DevicesAndTags found;
+  const auto note = [&found](const SeriesName& series) -> Result<std::optional<std::string>> {
+    DUNLIN_ASSIGN(Tags tags, tags_from_json(series.tags));
+    found.emplace(series.device, std::move(tags));
+    return {std::nullopt};
+  };
+  SeriesCursor cursor(context, {.label = note}, {&stream, {}},
+                      {.order = SeriesCursor::Order::any,
+                       .accepts = [](const Rollup&) { return true; },
+                       .expired = true});
+  DUNLIN_TRY(cursor.read_all());
+  return found;
+}
+
+// Returns whether a row of the metadata is about a series or field of the catalog. `known` keeps
+// the series of each stream.
+Result<bool> describes_a_series(Snapshot& context, const Metadata::Key& key,
+                                std::map<std::string, DevicesAndTags>& known) {
+  const auto stream = context.catalog->streams().find(key.stream);
+  if (stream == context.catalog->streams().end()) return false;
+  if (!key.field.empty() &&
+      std::ranges::count(stream->second.columns, key.field, &Catalog::Column::name) == 0)
+    return false;
+  if (!known.contains(key.stream)) {
+    DUNLIN_ASSIGN(known[key.stream], series_of(context, stream->second));
+  }
+  return std::ranges::any_of(known[key.stream], [&key](const auto& series) {
+    return (key.device.empty() || key.device == series.first) &&
+           std::ranges::all_of(key.tags, [&series](const auto& tag) {
+             return tag_value(series.second, tag.first) == tag.second;
+           });
+  });
 }
 
 }  // namespace
@@ -111,8 +150,12 @@ Result<Table> inspect_metadata(Reader& reader) {
   Table out{{"stream", "device", "tags", "field", "label", "unit", "kind", "states", "position"},
             {}};
   DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
+    std::map<std::string, DevicesAndTags> known;
     for (const auto& [key, row] : context.metadata->rows()) {
-      if (!row.empty()) out.rows.push_back(Metadata::cells_of(key, row));
+      DUNLIN_ASSIGN(const bool shown, context.catalog->scope().is_limited()
+                                          ? describes_a_series(context, key, known)
+                                          : true);
+      if (shown && !row.empty()) out.rows.push_back(Metadata::cells_of(key, row));
     }
     return {};
   }));
@@ -125,21 +168,18 @@ Result<Table> inspect_streams(const std::string& path) {
 }
 
 Result<Table> inspect_streams(Reader& reader, const std::string& node) {
-  const Value only[] = {node};
   // With max(), SQLite takes the other columns from the row of the maximum. The definitions of
   // tokens, which have six items, all come, because each token has its own versions.
-  DUNLIN_ASSIGN(
-      const Table latest,
-      reader.query(
-          "SELECT node, epoch, id, min(node), name, of_token FROM (SELECT *, max(version),"
-          " iif(substr(definition, 1, 1) > x'85', definition, NULL) AS of_token FROM streams"
-          " WHERE ?1 IN ('', present_node(lower(hex(node))))"
-          " AND present_definition(node, epoch, id)"
-          " GROUP BY name, node, of_token)"
-          " GROUP BY definition ORDER BY name, min(node), version DESC",
-          only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
-  std::set<std::vector<Value>> listed, of_tokens;
-  Table out{{"stream", "field", "type", "unit", "kind", "label", "states"}, {}, latest.truncated};
+  constexpr const char* kLatest =
+      "SELECT node, epoch, id, min(node), name, of_token FROM (SELECT *, max(version),"
+      " iif(substr(definition, 1, 1) > x'85', definition, NULL) AS of_token FROM streams"
+      " WHERE ?1 IN ('', present_node(lower(hex(node))))"
+      " AND present_definition(node, epoch, id)"
+      " GROUP BY name, node, of_token)"
+      " GROUP BY definition ORDER BY name, min(node), version DESC";
+  std::set<std::vector<Value>> listed;
+  std::set<std::tuple<NodeId, std::string, std::string>> of_tokens;
+  Table out{{"stream", "field", "type", "unit", "kind", "label", "states"}, {}};
   std::map<const Catalog::Stream*, std::set<std::string>> of_wide;  // the listed names
   const auto add_fields = [&](const Catalog::Shape& shape, const Metadata& metadata,
                               const std::string& author, bool only_new) {
@@ -174,19 +214,15 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   };
   DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
     StreamsLeft left(context);
-    for (const std::vector<Value>& row : latest.rows) {
-      const Bytes* const define = std::get_if<Bytes>(&row[5]);
-      if (define != nullptr &&
-          !of_tokens
-               .insert(std::vector<Value>{row[0], row[4], std::string(split_define(*define).token)})
-               .second)
-        continue;
+    DUNLIN_ASSIGN(storage::Statement latest, context.db->prepare(kLatest, node));
+    DUNLIN_FOR_EACH_ROW(latest) {
       NodeId author;
-      const Bytes& id = std::get<Bytes>(row[0]);
+      const ByteView id = latest.blob(0), define = latest.blob(5);
       std::copy_n(id.begin(), std::min(id.size(), author.bytes.size()), author.bytes.begin());
-      const auto number = [&row](std::size_t i) {
-        return storage::loaded(std::get<std::int64_t>(row[i]));
-      };
+      if (!define.empty() &&
+          !of_tokens.emplace(author, latest.text(4), split_define(define).token).second)
+        continue;
+      const auto number = [&latest](int i) { return storage::loaded(latest.integer(i)); };
       const Catalog::Shape* const shape =
           context.catalog->definition(author, Epoch{number(1)}, number(2));
       if (shape == nullptr || is_internal_stream(shape->stream->name)) continue;

@@ -22,7 +22,8 @@ Result<Table> inspect_streams(const std::string& path);
 // Does the same with an open database. A non-empty `node`, an id in hex, selects one node.
 Result<Table> inspect_streams(Reader& reader, const std::string& node);
 
-// Lists the rows of Metadata, in the first nine columns of the table fleet_metadata.
+// Lists the rows of Metadata, in the first nine columns of the table fleet_metadata. A limited
+// reader gets only the rows about its own series.
 Result<Table> inspect_metadata(Reader& reader);
 
 // Returns whether a correction deletes readings of a schema, so that none may be left.

@@ -17,6 +17,7 @@
 #include "common/core/log/summary_stream.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/column_types.h"
+#include "common/query/sql/labels_table.h"
 #include "common/query/sql/latest_table.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/series_functions.h"
@@ -102,6 +103,31 @@ Error statement_error(sqlite3* db) {
   if (said.starts_with("no such column")) error.reason = kNoSuchColumn;
   if (said.ends_with("syntax error")) error.reason = kSyntaxError;
   return error;
+}
+
+// Returns whether a limited reader may do this. The rowid of a reading would count those of the
+// whole fleet. Our own statements need rowids, and we do not collect what they read.
+bool suits_limited_reader(const Access& access, const storage::Sandbox::Action& action) {
+  // SQLite reads sqlite_master when a virtual table is declared.
+  const bool reads_rowid = action.code == SQLITE_READ &&
+                           sqlite3_stricmp(action.second, "rowid") == 0 &&
+                           sqlite3_stricmp(action.first, "sqlite_master") != 0;
+  return action.code != SQLITE_PRAGMA && (!reads_rowid || access.reads == nullptr);
+}
+
+// Refuses a statement that opens a stored table. Only virtual tables follow the catalog. This asks
+// the compiled program, because the authorizer is not told of each table in a join.
+Result<void> check_only_readings(storage::Sandbox& db, const storage::Statement& statement) {
+  const Error refused{Errc::untrusted,
+                      "you are limited to some devices, so you can read only the tables of "
+                      "readings, and device_labels"};
+  Result<storage::Statement> program =
+      db.prepare(std::string("EXPLAIN ") + sqlite3_sql(statement.raw()));
+  if (!program.ok()) return refused;
+  DUNLIN_FOR_EACH_ROW(*program) {
+    if (program->text(1) == "OpenRead" || program->text(1) == "ReopenIdx") return refused;
+  }
+  return {};
 }
 
 Result<storage::Statement> prepare_one(storage::Sandbox& db, const std::string& sql) {
@@ -199,6 +225,11 @@ struct Reader::Impl {
   ino_t tables_file = 0;  // inode of the attached tables.db
   Replacements replacements;
   Metadata metadata;
+  DeviceLabels labels;
+  std::set<std::string> limit;  // the labels of a limited reader
+  DeviceScope visible;          // the devices that have them
+  // A limited reader has tables.db on this connection, where no statement of a user can reach it.
+  storage::Connection tables_apart;
   std::shared_ptr<const Corrections> corrections = std::make_shared<Corrections>();
   std::optional<CorrectionWatch> watch;
   Result<void> corrections_known;    // an error keeps the present statement from the readings
@@ -254,6 +285,8 @@ struct Reader::Impl {
   Result<void> configure(storage::Connection file);
   void attach_tables();
   Result<void> read_replacements();
+  Result<void> follow_tables();
+  void set_scope(DeviceScope fresh);
   Result<void> await_corrections(Duration wait);
   Result<Counts> count();
   Result<bool> catalog_is_current();
@@ -288,7 +321,11 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   using storage::Sandbox;
   Sandbox::Rules rules{
       .access = [this] { return access.trusted ? Sandbox::Access::own : Sandbox::Access::read; },
-      .allows = [this](const Sandbox::Action& action) { return note_action(access, action); },
+      .allows =
+          [this](const Sandbox::Action& action) {
+            return (limit.empty() || suits_limited_reader(access, action)) &&
+                   note_action(access, action);
+          },
       .expired = [this] { return executing && expired(); }};
   for (const AggregateType& type : aggregate_types()) {
     if (type.input == AggregateType::Input::numbers) rules.functions.push_back(type.name);
@@ -296,10 +333,12 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   DUNLIN_ASSIGN(db, Sandbox::enter(std::move(file), std::move(rules)));
   context.db = &db;
   context.metadata = &metadata;
+  context.labels = &labels;
   context.expired = [this] { return expired(); };
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
+  DUNLIN_TRY(register_device_labels(context));
   DUNLIN_TRY(register_series_functions(context));
   DUNLIN_TRY(register_time_functions(db));
   DUNLIN_TRY(register_replacements(db, replacements));
@@ -324,6 +363,12 @@ void Reader::Impl::attach_tables() {
   select_tables_version = {};
   views_version = -1;
   select_views_version = {};
+  if (!limit.empty()) {
+    Result<storage::Connection> opened = storage::Connection::open(file, SQLITE_OPEN_READONLY);
+    tables_file = opened.ok() ? now : 0;
+    if (opened.ok()) tables_apart = *std::move(opened);
+    return set_scope(DeviceLabels().scope({}));
+  }
   if (tables_file != 0) (void)db.execute("DETACH tables");
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, kFilesMax);
   // Ignore a failure here: a query that needs the tables will report them as missing.
@@ -333,7 +378,7 @@ void Reader::Impl::attach_tables() {
 
 // Creates the shared views anew if the schema of the tables has changed since the last query.
 Result<void> Reader::Impl::update_views() {
-  if (tables_file == 0) return {};
+  if (tables_file == 0 || !limit.empty()) return {};
   if (!select_views_version.prepared()) {
     DUNLIN_ASSIGN(select_views_version, db.prepare("PRAGMA tables.schema_version"));
   }
@@ -463,24 +508,41 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
     if (Result<storage::Statement> other = prepare_one(db, *faster); other.ok())
       prepared.statement = *std::move(other);
   }
+  if (!limit.empty()) DUNLIN_TRY(check_only_readings(db, prepared.statement));
   return prepared;
 }
 
-// Makes the next transaction reload the catalog if a device was replaced since the last query.
-// Also reads the metadata.
+void Reader::Impl::set_scope(DeviceScope fresh) {
+  if (fresh == visible) return;
+  visible = std::move(fresh);
+  data_version = -1;
+  counts.fill(-1);
+}
+
+// Makes the next transaction reload the catalog if a device was replaced since the last query, or
+// has entered or left the scope. Also reads the labels and the metadata.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
+  storage::Connection& file = limit.empty() ? db : tables_apart;
+  const std::string schema = limit.empty() ? "tables" : "main";
   if (!select_tables_version.prepared()) {
-    DUNLIN_ASSIGN(select_tables_version, db.prepare("PRAGMA tables.data_version"));
+    DUNLIN_ASSIGN(select_tables_version, file.prepare("PRAGMA " + schema + ".data_version"));
   }
   DUNLIN_TRY(select_tables_version.step());
   const std::int64_t version = select_tables_version.integer(0);
   select_tables_version.reset();
   if (version == tables_version) return {};
-  DUNLIN_ASSIGN(Replacements fresh, Replacements::read(db, "tables"));
-  if (Result<Metadata> described = Metadata::read(db, "tables"); described.ok()) {
+  DUNLIN_ASSIGN(Replacements fresh, Replacements::read(file, schema));
+  Result<DeviceLabels> labelled = DeviceLabels::read(file, schema, fresh);
+  labels = labelled.ok() ? *std::move(labelled) : DeviceLabels();
+  if (Result<Metadata> described = Metadata::read(file, schema); described.ok()) {
     metadata = *std::move(described);
-    tables_version = version;
+    if (labelled.ok()) tables_version = version;
+  }
+  if (!limit.empty()) {
+    labels.keep_only(limit);
+    set_scope(labels.scope(fresh));
+    fresh.keep_only(std::bind_front(&DeviceScope::has, &visible));
   }
   if (fresh == replacements) return {};
   replacements = std::move(fresh);
@@ -489,7 +551,15 @@ Result<void> Reader::Impl::read_replacements() {
   return {};
 }
 
-// Does the same if readings were corrected. Returns the errors of CorrectionWatch::get().
+// A damaged tables.db must not hide the readings, and the next query tries again. But a limited
+// reader cannot know then which readings it may show.
+Result<void> Reader::Impl::follow_tables() {
+  const Result<void> read = read_replacements();
+  return limit.empty() ? Result<void>() : read;
+}
+
+// Makes the next transaction reload the catalog if readings were corrected. Returns the errors of
+// CorrectionWatch::get().
 Result<void> Reader::Impl::await_corrections(Duration wait) {
   if (originals) return {};
   DUNLIN_ASSIGN(const auto present, watch->get(wait));
@@ -530,6 +600,8 @@ Result<std::unique_ptr<const Catalog>> Reader::Impl::load_catalog(const Counts& 
                                                                   const std::string* only_for) {
   const RequestBudget::Scope of_the_node(nullptr);  // the quotas of definitions bound it
   constexpr std::int64_t kFewDefinitions = 500;
+  if (visible.is_limited())
+    return Catalog::load(db, replacements, originals ? nullptr : corrections, nullptr, visible);
   if (originals || now[0] <= kFewDefinitions)
     return Catalog::load(db, replacements, originals ? nullptr : corrections, only_for);
   const std::lock_guard lock(newest->mutex);
@@ -723,12 +795,15 @@ Reader::Reader(Reader&&) noexcept = default;
 Reader& Reader::operator=(Reader&&) noexcept = default;
 Reader::~Reader() = default;
 
-Result<Reader> Reader::open(const std::string& path, const std::string& tables) {
+Result<Reader> Reader::open(const std::string& path, const std::string& tables,
+                            std::set<std::string> labels) {
   sqlite3_hard_heap_limit64(kMemoryMax + RequestBudget::memory_of_all());
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(storage::Connection file, storage::open_log_file(path));
   impl->newest = shared_for_file<Impl::Newest>(path);
   impl->watch.emplace(path, tables);
+  impl->limit = std::move(labels);
+  if (!impl->limit.empty()) impl->visible = DeviceLabels().scope({});
   impl->tables_path =
       tables.empty() ? std::filesystem::path(path).replace_filename(kTablesFile).string() : tables;
   DUNLIN_TRY(impl->configure(std::move(file)));
@@ -748,8 +823,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
     access.trusted = true;
     return table;
   }
-  // A damaged tables.db must not hide the readings. The next query tries again.
-  (void)read_replacements();
+  DUNLIN_TRY(follow_tables());
   corrections_known = await_corrections({});
   DUNLIN_TRY(begin_for(sql));
   const Result<void> named = register_named(sql, parameters);
@@ -850,7 +924,7 @@ Result<void> Reader::scan(std::chrono::milliseconds time_max,
                           const std::function<Result<void>(Snapshot&)>& read) {
   DUNLIN_TRY(impl_->await_corrections(std::min<Duration>(time_max, CorrectionWatch::kUsualWait)));
   impl_->attach_tables();
-  (void)impl_->read_replacements();  // as in query()
+  DUNLIN_TRY(impl_->follow_tables());
   DUNLIN_TRY(impl_->begin_current(kScanCacheKibibytes));
   impl_->start_clock({.time_max = time_max});
   const Result<void> done = read(impl_->context);
@@ -866,6 +940,7 @@ void Reader::restart_clock() {
 }
 
 void Reader::use_archives(Archives archives) {
+  if (!impl_->limit.empty()) return;
   for (Archive& each : archives) {
     each.ask = [ask = each.ask, impl = impl_.get()](const Archive::Question& question) {
       const Instant asked = steady_now();

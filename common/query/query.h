@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <stop_token>
 #include <string>
@@ -64,7 +65,11 @@ class Reader {
   // another schema version, or `invalid_argument` if it is not a Dunlin database. Also sets
   // SQLite's process-wide heap limit to 256 MiB. `tables`, if not empty, overrides the path of
   // tables.db.
-  static Result<Reader> open(const std::string& path, const std::string& tables = {});
+  //
+  // With `labels`, the reader is limited for good to the devices that have one of them at the time
+  // of each query. Its SQL has only the tables of readings, and it asks no archives.
+  static Result<Reader> open(const std::string& path, const std::string& tables = {},
+                             std::set<std::string> labels = {});
   Reader(Reader&&) noexcept;
   Reader& operator=(Reader&&) noexcept;
   ~Reader();

@@ -115,6 +115,10 @@ bool Condition::has_limits() const {
   return std::ranges::any_of(comparisons, [](const auto& each) { return each.limit.has_value(); });
 }
 
+bool Condition::Comparison::selects(const Tags& tags) const {
+  return passes(selector, tags);
+}
+
 bool Condition::has_selector() const {
   return std::ranges::any_of(comparisons, [](const auto& each) { return !each.selector.empty(); });
 }

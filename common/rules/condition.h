@@ -58,6 +58,8 @@ struct Condition {
     SqlValue value = {};
     std::optional<Limit> limit = {};     // replaces `value`
     std::vector<TagTest> selector = {};  // the comparison is false for series that fail a test
+
+    bool selects(const Tags& tags) const;
   };
   // Indexes into `comparisons`, with kAnd and kOr, in postfix order.
   using Formula = std::vector<int>;

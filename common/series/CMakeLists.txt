@@ -1,6 +1,6 @@
 dunlin_library(series CORE
   SOURCES
-    batch.cc catalog.cc cursor.cc datum.cc metadata.cc time_functions.cc
+    batch.cc catalog.cc cursor.cc datum.cc device_labels.cc metadata.cc time_functions.cc
     corrections/correction.cc corrections/correction_sql.cc corrections/correction_watch.cc
     corrections/corrector.cc corrections/points.cc corrections/replacements.cc corrections/resolver.cc
     follow/follower.cc follow/rebuilt_entries.cc follow/tail.cc

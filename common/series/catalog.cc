@@ -14,6 +14,8 @@
 #include "common/core/codec/checksum.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/codec/segment_codec.h"
+#include "common/core/log/import_marks.h"
+#include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
 #include "common/core/log/repeat_marks.h"
 #include "common/core/log/stream_quota.h"
@@ -344,6 +346,26 @@ void add_step(const Correction& correction, Catalog::Shape& shape) {
   if (shape.summary) place_totals(shape);
 }
 
+// Hides the fields that a schema has only because of corrections of devices outside the scope.
+// They keep their places, because rollups refer to them.
+void hide_foreign_fields(const DeviceScope& scope, Catalog::Shape& shape) {
+  std::set<int> own;
+  for (const Catalog::Step& step : shape.steps) {
+    const std::vector<std::string>& nodes = step.correction->nodes;
+    if (nodes.empty() || std::ranges::any_of(nodes, std::bind_front(&DeviceScope::has, &scope)))
+      own.insert(step.fields.begin(), step.fields.end());
+  }
+  for (std::size_t i = shape.as_written().size(); i < shape.fields.size(); ++i) {
+    if (!own.contains(static_cast<int>(i))) shape.fields[i].name = "";
+  }
+}
+
+// Returns whether a limited client may read a stream. Reports quote the fleet's rules and settings.
+bool is_for_customers(std::string_view stream) {
+  return !is_internal_stream(summarised_stream(stream)) || stream == kRepeatMarks ||
+         stream == kImportMarks;
+}
+
 // Returns the counts and hashes of all rows that a catalog is made from.
 Result<std::vector<std::uint64_t>> catalog_fingerprint(storage::Connection& db) {
   std::vector<std::uint64_t> out;
@@ -574,6 +596,7 @@ class Catalog::Builder {
   Result<void> read_anchors(storage::Connection& db) {
     std::map<NodeId, std::size_t> counts;
     const auto take = [&](const storage::Statement& select, const NodeId& node) -> Result<bool> {
+      if (is_hidden(node)) return false;
       if (++counts[node] > kBootsMax) {
         catalog_.over_quota.insert(node);
         return false;
@@ -616,6 +639,7 @@ class Catalog::Builder {
     DUNLIN_FOR_EACH_ROW(select) {
       Log log{.id = select.integer(0), .log = {}, .node = {}, .epoch = {}};
       DUNLIN_ASSIGN(log.log.node, read_node(select, 1));
+      if (is_hidden(log.log.node)) continue;
       log.log.epoch = read_epoch(select, 2);
       log.log.track.value = static_cast<std::uint64_t>(select.integer(3));
       log.node = replaced.present(log.log.node.to_string());
@@ -723,6 +747,10 @@ class Catalog::Builder {
     std::map<std::string, std::size_t> writers = {};  // a number for each token
   };
 
+  bool is_hidden(const NodeId& node) const {
+    return catalog_.scope.is_limited() && !catalog_.scope.has(node.to_string());
+  }
+
   // The next three functions take a row of the table `streams`.
   bool is_unused(const storage::Statement& row) const {
     return storage::has_definition(account_.unused, read_epoch(row, 1),
@@ -765,9 +793,11 @@ class Catalog::Builder {
     return {};
   }
 
-  // Adds a row of the table `streams`. Returns false if the node has used up its quota.
+  // Adds a row of the table `streams`. Returns false if the node's further rows do not count.
   Result<bool> read_definition(storage::Connection& db, const storage::Statement& select,
                                const NodeId& node) {
+    if (is_hidden(node)) return false;
+    if (catalog_.scope.is_limited() && !is_for_customers(select.text(4))) return true;
     if (catalog_.partial && select.text(4) != kRepeatMarks &&
         mentions_.find(lower(summarised_stream(select.text(4)))) == mentions_.npos)
       return true;
@@ -921,6 +951,7 @@ class Catalog::Builder {
         add_step(correction, shape);
       }
     }
+    if (catalog_.scope.is_limited()) hide_foreign_fields(catalog_.scope, shape);
     if (shape.summary) name = summary_stream_of(name);
     Stream& stream = catalog_.streams[name];
     const bool has_new_name = catalog_.by_written_name.emplace(shape.written, &stream).second;
@@ -971,8 +1002,10 @@ class Catalog::Builder {
 Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
                                                      const Replacements& replaced,
                                                      std::shared_ptr<const Corrections> corrections,
-                                                     const std::string* only_for) {
+                                                     const std::string* only_for,
+                                                     const DeviceScope& scope) {
   const auto catalog = std::make_shared<Data>();
+  catalog->scope = scope;
   catalog->corrections = corrections ? std::move(corrections) : std::make_shared<Corrections>();
   // While this statement runs, all reads see one state of the database.
   DUNLIN_ASSIGN(storage::Statement is_large, db.prepare("SELECT count(*) > 500 FROM streams"));
@@ -981,7 +1014,7 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
   Builder builder(*catalog);
   if (only_for != nullptr) DUNLIN_TRY(builder.narrow(db, *only_for));
   static LiveCatalogs<Data> live;
-  const bool shares = is_large.integer(0) != 0 && !catalog->partial;
+  const bool shares = is_large.integer(0) != 0 && !catalog->partial && !scope.is_limited();
   std::vector<std::uint64_t> fingerprint;
   if (shares) {
     DUNLIN_ASSIGN(fingerprint, catalog_fingerprint(db));

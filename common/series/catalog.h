@@ -17,6 +17,7 @@
 #include "common/series/boots.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/corrections/replacements.h"
+#include "common/series/device_labels.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::series {
@@ -220,9 +221,13 @@ class Catalog {
   //
   // With `only_for`, a database of very many streams gives a partial catalog. That has only the
   // streams whose names occur in this SQL, and serves only statements that read their tables.
+  //
+  // With a limited `scope`, the catalog has nothing of other devices, and no reports. Scans find
+  // readings only through the catalog, so this is what keeps a limited client from them.
   static Result<std::unique_ptr<const Catalog>> load(
       storage::Connection& db, const Replacements& replaced = {},
-      std::shared_ptr<const Corrections> corrections = {}, const std::string* only_for = nullptr);
+      std::shared_ptr<const Corrections> corrections = {}, const std::string* only_for = nullptr,
+      const DeviceScope& scope = {});
   // Returns a catalog for another thread. Both share all their memory but the correction_cache().
   std::unique_ptr<const Catalog> share() const;
   ~Catalog();
@@ -250,6 +255,7 @@ class Catalog {
   // Returns whether the database has the tables of history (storage/history.h).
   bool has_history() const { return data_->has_history; }
   bool is_partial() const { return data_->partial; }
+  const DeviceScope& scope() const { return data_->scope; }
   // Returns the schema of a row of the table `streams`, or null if the catalog leaves it out.
   const Shape* definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
   const Corrections& corrections() const { return *data_->corrections; }  // also the undone ones
@@ -267,6 +273,7 @@ class Catalog {
     std::map<std::string, Stream> streams, tables;
     std::set<NodeId> over_quota;
     bool has_history = false, partial = false;
+    DeviceScope scope;
     std::deque<Shape> shapes;
     std::map<std::string_view, const Stream*> by_written_name;
     std::map<Origin, Definitions> definitions;

@@ -26,6 +26,7 @@ struct Snapshot {
   std::map<std::string, Catalog::Log> archived_devices = {};  // names those that the catalog lacks
   std::shared_ptr<ScanCache> cache = {};  // null on an agent, and outside of a transaction
   const Metadata* metadata = nullptr;     // null stands for no rows
+  const DeviceLabels* labels = nullptr;   // never null in the snapshot of a Reader
   // The names of all columns that the running SQL reads, if they are known.
   std::optional<std::set<std::string>> read_columns = {};
 

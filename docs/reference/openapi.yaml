@@ -5,6 +5,7 @@ info:
   description: >
     The HTTP API of gateways and agents. http.md beside this file explains access, limits and error
     codes. HEAD works wherever GET does. Operations with the tag `gateway` exist only on gateways.
+    A client that is limited to labels may use only those with the tag `customers`.
     Times are UTC microseconds unless a description says otherwise.
 servers:
   - url: http://127.0.0.1:7380
@@ -85,7 +86,7 @@ paths:
   /v1/series:
     get:
       operationId: getSeries
-      tags: [readings]
+      tags: [readings, customers]
       summary: Summarises each field of each series in buckets of time.
       parameters:
         - {name: stream, in: query, required: true, schema: {type: string}, example: air}
@@ -101,6 +102,7 @@ paths:
         - {name: points, in: query, schema: {type: integer, minimum: 2, maximum: 10000}}
         - {name: node, in: query, schema: {$ref: "#/components/schemas/Texts"}}
         - {name: device, in: query, schema: {$ref: "#/components/schemas/Texts"}}
+        - {name: label, in: query, description: Selects the devices with one of these labels., schema: {$ref: "#/components/schemas/Texts"}}
         - $ref: "#/components/parameters/tags"
         - {name: group_by, in: query, explode: false, schema: {$ref: "#/components/schemas/Texts"}}
         - $ref: "#/components/parameters/completeness"
@@ -120,7 +122,7 @@ paths:
   /v1/export:
     post:
       operationId: exportReadings
-      tags: [readings]
+      tags: [readings, customers]
       summary: Returns one page of the readings of a stream, or of their aggregates.
       requestBody:
         required: true
@@ -151,7 +153,7 @@ paths:
   /v1/fields:
     get:
       operationId: listFields
-      tags: [readings]
+      tags: [readings, customers]
       summary: Lists the tags and fields of all streams, with their types, units, kinds and labels.
       parameters: [{$ref: "#/components/parameters/node"}]
       responses: &rows
@@ -161,14 +163,14 @@ paths:
   /v1/aggregates:
     get:
       operationId: listAggregates
-      tags: [readings]
+      tags: [readings, customers]
       summary: Lists the aggregates, with their titles for a menu.
       responses: *rows
 
   /v1/completeness:
     get:
       operationId: getCompleteness
-      tags: [readings]
+      tags: [readings, customers]
       summary: Says which devices are behind or silent, or have lost readings.
       parameters:
         - {name: stream, in: query, schema: {$ref: "#/components/schemas/Texts"}}
@@ -184,7 +186,7 @@ paths:
   /v1/completeness/snapshot:
     get:
       operationId: getCompletenessSnapshot
-      tags: [readings]
+      tags: [readings, customers]
       summary: Names the present moment for a later question about completeness.
       responses:
         "200":
@@ -259,7 +261,7 @@ paths:
   /v1/sql:
     post:
       operationId: runSql
-      tags: [sql]
+      tags: [sql, customers]
       summary: Runs a query, or changes replicated tables.
       parameters:
         - $ref: "#/components/parameters/format"
@@ -399,7 +401,7 @@ paths:
       - $ref: "#/components/parameters/password"
     get:
       operationId: queryInfluxQl
-      tags: [influxdb]
+      tags: [influxdb, customers]
       summary: Answers InfluxQL; see influxql.md.
       parameters:
         - {name: q, in: query, required: true, schema: {type: string}, example: SELECT * FROM climate}
@@ -410,7 +412,7 @@ paths:
         default: {$ref: "#/components/responses/InfluxError"}
     post:
       operationId: postInfluxQl
-      tags: [influxdb]
+      tags: [influxdb, customers]
       summary: Answers InfluxQL from a form.
       requestBody:
         content:
@@ -517,7 +519,7 @@ paths:
   /v1/status:
     get:
       operationId: getStatus
-      tags: [status]
+      tags: [status, customers]
       summary: Says how the fleet is doing, and what needs attention.
       parameters: [{$ref: "#/components/parameters/node"}]
       responses:
@@ -528,7 +530,7 @@ paths:
   /v1/stream:
     get:
       operationId: followStatus
-      tags: [status]
+      tags: [status, customers]
       summary: Sends the events `nodes`, `readings`, `tables` and `alive`.
       responses: *events
   /v1/events:
@@ -727,7 +729,7 @@ paths:
                 confirm: {type: boolean, description: Accepts that devices are unreachable for over a day.}
       responses: *object
   /v1/metadata:
-    get: {operationId: listMetadata, tags: [readings], summary: Lists the metadata that people have set., responses: *rows}
+    get: {operationId: listMetadata, tags: [readings, customers], summary: Lists the metadata that people have set., responses: *rows}
     post:
       operationId: changeMetadata
       tags: [management]
@@ -776,11 +778,21 @@ paths:
   /v1/alerts:
     get:
       operationId: listAlerts
-      tags: [management, gateway]
+      tags: [management, gateway, customers]
       summary: Lists the series that fire, or those whose last episode has ended.
       parameters:
         - {name: state, in: query, schema: {type: string, enum: [firing, ended], default: firing}}
         - {name: rule, in: query, schema: {type: string}}
+      responses: *rows
+  /v1/limits:
+    get:
+      operationId: listLimits
+      tags: [management, gateway, customers]
+      summary: Lists the numbers with which rules compare the fields of one series.
+      parameters:
+        - {name: node, in: query, required: true, schema: {type: string}, example: abababababababababababababababab}
+        - {name: stream, in: query, required: true, schema: {type: string}, example: air}
+        - $ref: "#/components/parameters/tags"
       responses: *rows
   /v1/channels:
     get:
@@ -986,7 +998,7 @@ paths:
   /v1/devices:
     get:
       operationId: listDevices
-      tags: [status]
+      tags: [status, customers]
       summary: Lists each node in one row, with its version, lag, disk and link usage.
       parameters: [{$ref: "#/components/parameters/node"}]
       responses: *rows
@@ -1195,6 +1207,7 @@ paths:
                 read: {type: boolean}
                 write: {type: boolean}
                 confirm: {type: boolean}
+                labels: {$ref: "#/components/schemas/Texts"}
                 from: {type: array, items: {type: string}, description: The addresses of a sensor. `token` is then empty.}
                 password: {type: string, description: The password that a sensor already sends. `token` is then empty.}
             example: {name: grafana, read: true}
@@ -1215,7 +1228,7 @@ paths:
             schema:
               type: object
               required: [name, role, password]
-              properties: {name: {type: string}, role: {type: string}, password: {type: string}, confirm: {type: boolean}}
+              properties: {name: {type: string}, role: {type: string}, password: {type: string}, labels: {$ref: "#/components/schemas/Texts"}, confirm: {type: boolean}}
             example: {name: ada, role: viewer, password: correct horse}
       responses: *object
   /v1/users/{name}:
@@ -1223,14 +1236,14 @@ paths:
     post:
       operationId: setUser
       tags: [access]
-      summary: Changes the role or the password of a user.
+      summary: Changes the role, the labels or the password of a user.
       requestBody:
         required: true
         content:
           application/json:
             schema:
               type: object
-              properties: {role: {type: string}, password: {type: string}}
+              properties: {role: {type: string}, password: {type: string}, labels: {$ref: "#/components/schemas/Texts"}}
             example: {role: operator}
       responses: *object
     delete: {operationId: removeUser, tags: [access], summary: Removes a user with their sessions and tokens., responses: *done}
@@ -1265,7 +1278,7 @@ paths:
   /v1/password:
     post:
       operationId: changePassword
-      tags: [access]
+      tags: [access, customers]
       summary: Changes the password of the session's user.
       requestBody:
         required: true

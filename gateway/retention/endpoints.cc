@@ -1,5 +1,6 @@
 #include "gateway/retention/endpoints.h"
 
+#include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
@@ -15,12 +16,6 @@ using nlohmann::json;
 
 SqlValue whole(double number) {
   return std::int64_t{std::llround(number)};
-}
-
-std::string joined(const std::set<std::string>& texts) {
-  std::string all;
-  for (const std::string& text : texts) all += (all.empty() ? "" : "; ") + text;
-  return all;
 }
 
 Result<SqlResult> list_rules(Rules& source) {
@@ -98,7 +93,7 @@ class Endpoints {
         keeps.insert(each->first.keep(rules).describe());
       }
       out.rows.push_back({stream, whole(sum.readings), whole(sum.raw_bytes),
-                          whole(sum.rollup_bytes), joined(keeps)});
+                          whole(sum.rollup_bytes), joined(keeps, "; ")});
     }
     return out;
   }
@@ -137,7 +132,7 @@ class Endpoints {
                   survey(context_.log_path(), before, std::chrono::seconds(3), add));
     json rows = json::array();
     for (const auto& [stream, effect] : effects) {
-      rows.push_back(json::array({stream, joined(effect.before), joined(effect.after),
+      rows.push_back(json::array({stream, joined(effect.before, "; "), joined(effect.after, "; "),
                                   std::llround(effect.readings), std::llround(effect.bytes),
                                   std::llround(effect.old_readings), std::llround(effect.old_bytes),
                                   std::llround(effect.freed_bytes)}));

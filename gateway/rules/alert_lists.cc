@@ -1,4 +1,4 @@
-// The answer to GET /v1/alerts (docs/internals/rules.md, "HTTP and log").
+// The answers to GET /v1/alerts and /v1/limits (docs/internals/rules.md, "HTTP and log").
 #include <algorithm>
 
 #include "gateway/rules/alerts.h"
@@ -34,7 +34,8 @@ SqlValues Alerts::row_of(const Watched& watched, const rules::AlertState& state)
           time_or_null(silenced != nullptr ? silenced->until : 0)};
 }
 
-Result<SqlResult> Alerts::list_series(const http::Request& request) {
+Result<SqlResult> Alerts::list_series(const http::Request& request,
+                                      const series::DeviceScope& scope) {
   const std::string wanted = request.parameter("state").value_or("firing");
   if (wanted != "firing" && wanted != "ended")
     return {Errc::invalid_argument, "state must be firing or ended"};
@@ -57,6 +58,7 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
   for (const auto& [name, rule] : manager_.rules()) {
     if (only && *only != name) continue;
     for (const auto& [node, each] : rule.instances) {
+      if (scope.is_limited() && !scope.has(node.to_string())) continue;
       for (const auto& [series, state] : each.series) {
         if (firing ? state.state == rules::State::firing
                    : state.state == rules::State::ok && state.episode.count > 0)
@@ -83,6 +85,48 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
   }
   for (const Found& each : found)
     out.rows.push_back(row_of({*each.rule, *each.node, *each.instance, *each.series}, *each.state));
+  // The names of users are half of their credentials.
+  for (std::size_t i = 0; i < out.columns.size() && scope.is_limited(); ++i) {
+    for (SqlValues& row : out.rows) {
+      if (out.columns[i].ends_with("_by") && row[i] != SqlValue()) row[i] = "an operator";
+    }
+  }
+  return out;
+}
+
+Result<SqlResult> Alerts::list_limits(const http::Request& request,
+                                      const series::DeviceScope& scope) {
+  constexpr const char* kSigns[] = {"<", "<=", ">", ">=", "==", "!="};
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(request.parameter("node").value_or("")));
+  const std::string stream = request.parameter("stream").value_or("");
+  Tags own;
+  for (const auto& [name, value] : request.query) {
+    if (name.starts_with("tag.") && !value.empty()) own.emplace_back(name.substr(4), value);
+  }
+  SqlResult out{{"rule", "field", "sign", "value"}, {}};
+  if (!scope.has(node.to_string())) return out;
+  const auto is_seen = [](const auto& each) { return each.second.state != rules::State::waiting; };
+  const std::lock_guard lock(work_mutex_);
+  for (const auto& [name, rule] : manager_.rules()) {
+    const auto instance = rule.instances.find(node);
+    if (instance == rule.instances.end() || !rule.condition.ok() || rule.condition->is_missing() ||
+        std::ranges::none_of(instance->second.series, is_seen))
+      continue;
+    const rules::Condition& condition = *rule.condition;
+    const Tags tags = condition.series_tags(stream, own);
+    const std::string prefix = (condition.any_stream ? "*" : stream) + ".";
+    for (const rules::Condition::Comparison& each : condition.comparisons) {
+      const std::string& subject = condition.subjects[each.subject];
+      if (!subject.starts_with(prefix) || !each.selects(tags)) continue;
+      const SqlValue* value = &each.value;
+      if (const LimitTables* const tables = manager_.limits_of(rule); each.limit)
+        value = tables ? tables->for_device(instance->second.device)(*each.limit, tags) : nullptr;
+      if (const double* const number = std::get_if<double>(value))
+        out.rows.push_back({name, subject.substr(prefix.size()),
+                            kSigns[static_cast<int>(each.test)],
+                            *number + (each.limit ? each.limit->offset : 0)});
+    }
+  }
   return out;
 }
 

@@ -24,7 +24,10 @@ class Alerts {
   Result<SqlResult> list();
   // Returns one row for each series that fires, or with `state=ended` for each series whose last
   // episode has ended. The newest come first. Any thread may call it.
-  Result<SqlResult> list_series(const http::Request& request);
+  Result<SqlResult> list_series(const http::Request& request, const series::DeviceScope& scope);
+  // Returns one row for each number with which a rule compares a field of the requested series. Any
+  // thread may call it.
+  Result<SqlResult> list_limits(const http::Request& request, const series::DeviceScope& scope);
   // Replaces the channels. A changed one takes over the messages that wait. Any thread may call it.
   void set_channels(const Channels& channels);
   // Calls `read` with the state of each rule, while the evaluation waits. Any thread may call it.

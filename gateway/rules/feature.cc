@@ -1,6 +1,7 @@
 #include "gateway/feature.h"
 
 #include "common/security/bundle.h"
+#include "common/web/api/auth/limited_clients.h"
 #include "gateway/rules/channel_endpoints.h"
 #include "gateway/rules/past_episodes.h"
 
@@ -8,33 +9,38 @@ namespace dunlin::gateway {
 
 Feature rules_feature(config::Table& root) {
   const Channels channels = read_channels(root);
-  return {.prepare =
-              [=](Setup& setup) {
-                const ChannelStore store(channels, setup.database.data_dir, true);
-                if (!store.channels().empty())
-                  setup.database.capabilities.push_back(capability_of(store.channels()));
-              },
-          .start = [=](Context& context) -> Result<void> {
-            DUNLIN_ASSIGN(const auto membership,
-                          security::load_membership(context.config().database.data_dir));
-            ChannelStore store(channels, context.config().database.data_dir,
-                               !membership || membership->certificate.member()->may_manage());
-            Alerts& alerts = context.keep(std::make_unique<Alerts>(
-                context.database(), context.node(), *context.tables(), *context.find<Controller>(),
-                context.config(), store.channels(), context.inputs));
-            context.on_event(std::bind_front(&Alerts::on_event, &alerts));
-            context.route("GET", "/v1/rules", Permission::read,
-                          [&alerts](const http::Request&) { return respond(alerts.list()); });
-            context.route("GET", "/v1/alerts", Permission::read,
-                          [&alerts](const http::Request& request) {
-                            return respond(alerts.list_series(request));
-                          });
-            serve_channels(context, alerts, std::move(store));
-            PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));
-            context.route("GET", "/v1/episodes", Permission::read,
-                          std::bind_front(&PastEpisodes::answer, &past));
-            return {};
-          }};
+  return {
+      .prepare =
+          [=](Setup& setup) {
+            const ChannelStore store(channels, setup.database.data_dir, true);
+            if (!store.channels().empty())
+              setup.database.capabilities.push_back(capability_of(store.channels()));
+          },
+      .start = [=](Context& context) -> Result<void> {
+        DUNLIN_ASSIGN(const auto membership,
+                      security::load_membership(context.config().database.data_dir));
+        ChannelStore store(channels, context.config().database.data_dir,
+                           !membership || membership->certificate.member()->may_manage());
+        Alerts& alerts = context.keep(std::make_unique<Alerts>(
+            context.database(), context.node(), *context.tables(), *context.find<Controller>(),
+            context.config(), store.channels(), context.inputs));
+        context.on_event(std::bind_front(&Alerts::on_event, &alerts));
+        context.route("GET", "/v1/rules", Permission::read,
+                      [&alerts](const http::Request&) { return respond(alerts.list()); });
+        context.route("GET", "/v1/alerts", Permission::read_own,
+                      [&alerts, &path = context.log_path()](const http::Request& request) {
+                        return respond(alerts.list_series(request, api::scope_of(request, path)));
+                      });
+        context.route("GET", "/v1/limits", Permission::read_own,
+                      [&alerts, &path = context.log_path()](const http::Request& request) {
+                        return respond(alerts.list_limits(request, api::scope_of(request, path)));
+                      });
+        serve_channels(context, alerts, std::move(store));
+        PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));
+        context.route("GET", "/v1/episodes", Permission::read,
+                      std::bind_front(&PastEpisodes::answer, &past));
+        return {};
+      }};
 }
 
 }  // namespace dunlin::gateway

@@ -53,6 +53,11 @@ class RuleManager {
   const node::NodeReport& nodes() const { return nodes_; }  // see Node::Logs::with_gaps
   // Returns the name of the device that a board is or was part of.
   std::string name_of(const replication::NodeStatus& board) const;
+  // Returns the limits that a rule takes from tables, or null.
+  const LimitTables* limits_of(const ManagedRule& rule) const {
+    const auto found = limits_.find(rule.condition_text());
+    return found == limits_.end() ? nullptr : found->second.get();
+  }
   // Returns whether a correction, or the undoing of one, may have voided an episode that began at
   // this time.
   bool is_corrected(const rules::Condition& condition, const NodeId& node,

@@ -29,10 +29,10 @@ struct Position {
   // The first page sets the other members.
   UtcMicros first = 0, last = 0;  // the times of the stream
   bool one_device = false;
-  std::int64_t log_max = 0;
-  std::uint32_t names = 0;  // a hash of the columns, and of the devices of the logs up to `log_max`
+  std::size_t logs = 0;     // how many the catalog has
+  std::uint32_t names = 0;  // a hash of the columns, and of the devices of those logs
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Position, device, time, width, first, last, one_device, log_max,
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Position, device, time, width, first, last, one_device, logs,
                                    names)
 
 // Returns the tags by name, and then the fields with the oldest first. Fields with several types
@@ -176,9 +176,11 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
   if (request.bucket == 0) fields.show_all_as_stored();
   if (request.bucket > 0) DUNLIN_TRY(resolve_tags(request, stream));
   // A new name would move a device in the order, so that it came twice or never.
-  for (const Catalog::Log& log : catalog.logs()) {
-    if (is_first) at.log_max = std::max(at.log_max, log.id);
-    if (log.id <= at.log_max) names += log.name + log.node;
+  std::map<std::int64_t, const Catalog::Log*> by_age;
+  for (const Catalog::Log& log : catalog.logs()) by_age[log.id] = &log;
+  if (is_first) at.logs = by_age.size();
+  for (std::size_t seen = 0; const auto& [id, log] : by_age) {
+    if (seen++ < at.logs) names += log->name + log->node;
   }
   const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(names));
   if (std::exchange(at.names, hash) != hash && !is_first)

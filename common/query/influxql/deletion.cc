@@ -48,6 +48,8 @@ Result<std::string> tag_in_sql(const Expr& name, const Measurement& measurement)
   if (name.kind != Expr::Kind::name) return only_tags();
   if (name.text == kDeviceTag && (name.cast == Cast::none || name.cast == Cast::tag))
     return std::string("device");
+  if (name.text == kLabelTag)
+    return invalid("a deletion cannot select by _label, because labels change; use _device");
   const auto& columns = measurement.stream().columns;
   const auto column = std::ranges::find(columns, name.text, &series::Catalog::Column::name);
   const bool known = column != columns.end() && name.text != kDatabaseTag;

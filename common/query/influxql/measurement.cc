@@ -69,6 +69,8 @@ std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std:
 Result<void> SeriesTags::read(const series::SeriesName& series, const Measurement& measurement) {
   prefixed_.clear();
   pairs_.clear();
+  if (!measurement.labels().by_node.empty())
+    labels_ = measurement.labels().list_of(std::string(series.node));
   std::string_view json = series.tags;
   if (json.find('\\') != json.npos) {
     DUNLIN_ASSIGN(unescaped_, tags_from_json(json));
@@ -100,6 +102,7 @@ Result<void> SeriesTags::read(const series::SeriesName& series, const Measuremen
 
 std::string_view SeriesTags::value(std::string_view key) const {
   if (key == kDeviceTag) return pairs_.back().second;
+  if (key == kLabelTag) return labels_;
   const auto found = std::ranges::find(pairs_, key, &Pair::first);
   return found == pairs_.end() ? std::string_view() : found->second;
 }
@@ -276,7 +279,39 @@ Datum Measurement::datum_of(const series::Value& value, std::size_t column) cons
   return Datum::of_integer(*integer);
 }
 
+// Turns a comparison of `_label` with a text or a pattern into one with the whole lists of labels
+// that have such an item, and binds it. Returns false for any other expression.
+bool Measurement::compare_each_label(Expr& comparison, Slots& slots) const {
+  const bool wanted = comparison.op == Op::equal || comparison.op == Op::matches;
+  if (comparison.kind != Expr::Kind::operation ||
+      (!wanted && comparison.op != Op::unequal && comparison.op != Op::matches_not))
+    return false;
+  const bool swapped = comparison.args[0].kind == Expr::Kind::text;
+  const Expr &name = comparison.args[swapped ? 1 : 0], &other = comparison.args[swapped ? 0 : 1];
+  if (name.kind != Expr::Kind::name || name.text != kLabelTag ||
+      (other.kind != Expr::Kind::text && other.pattern == nullptr))
+    return false;
+  const auto passes = [&](const std::string& label) {
+    return other.pattern ? other.pattern->matches(label, session_->expired) : label == other.text;
+  };
+  std::set<std::string> lists{","};  // no device has this list, and OR needs an operand
+  if (passes("")) lists.emplace();
+  for (const auto& [node, own] : labels().by_node) {
+    if (std::ranges::any_of(own, passes)) lists.insert(labels().list_of(node));
+  }
+  const Expr tag{.kind = Expr::Kind::tag, .slot = slot_for(slots.tags, name.text)};
+  Expr all{.kind = Expr::Kind::operation, .op = wanted ? Op::any : Op::all};
+  for (const std::string& list : lists) {
+    all.args.push_back({.kind = Expr::Kind::operation,
+                        .op = wanted ? Op::equal : Op::unequal,
+                        .args = {tag, {.kind = Expr::Kind::text, .text = list}}});
+  }
+  comparison = std::move(all);
+  return true;
+}
+
 void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
+  if (compare_each_label(expr, slots)) return;
   // A comparison with a string asks for the strings of a field.
   const bool beside_string = std::ranges::any_of(expr.args, [](const Expr& arg) {
     return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
@@ -302,7 +337,8 @@ std::optional<std::size_t> Measurement::column_beside_tag(const std::string& fie
 // A field that points have with and without a tag of its name has two columns. The second one
 // becomes the fallback in Expr::args.
 void Measurement::bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const {
-  if (expr.text == kDeviceTag && (expr.cast == Cast::none || expr.cast == Cast::tag)) {
+  if ((expr.text == kDeviceTag || expr.text == kLabelTag) &&
+      (expr.cast == Cast::none || expr.cast == Cast::tag)) {
     expr.kind = Expr::Kind::tag;
     expr.slot = slot_for(slots.tags, expr.text);
     return;
@@ -359,6 +395,7 @@ void Measurement::narrow(const Expr& condition, const Slots& slots,
   const std::optional<std::size_t> slot = listed_values(condition, values);
   if (!slot || values.size() > kValuesMax || request.where.size() == kConditionsMax) return;
   const std::string& key = slots.tags[*slot];
+  if (key == kLabelTag) return;
   if (const std::optional<std::size_t> column = column_named(key); column && key != kDeviceTag) {
     const auto is_unlike_stored = [this](const std::string& value) {
       return is_device(value) || value.find('/') != value.npos;

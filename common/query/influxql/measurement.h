@@ -14,6 +14,8 @@ namespace dunlin::influxql {
 
 // The tag that names the device of each series, whatever other tags it has. Wildcards leave it out.
 inline constexpr std::string_view kDeviceTag = "_device";
+// The tag with the labels of that device, separated by commas. A comparison tests each of them.
+inline constexpr std::string_view kLabelTag = "_label";
 
 // The fields and tags that some expressions read, in the order of their slots.
 struct Slots {
@@ -39,6 +41,7 @@ class SeriesTags {
   std::vector<Pair> pairs_;
   Tags unescaped_;
   std::list<std::string> prefixed_;
+  std::string labels_;
 };
 
 // A stream as one database sees it: the points of that database, and all readings of none.
@@ -59,7 +62,8 @@ class Measurement {
   bool has_deletions() const;  // a correction may have left series or fields without readings
   // Returns whether a key shows the name of the device in series without such a tag.
   bool names_device(std::string_view key) const { return key == "device" || key == device_key_; }
-  bool is_device(std::string_view name) const;             // whether a device has this name
+  bool is_device(std::string_view name) const;  // whether a device has this name
+  const series::DeviceLabels& labels() const { return *session_->context.labels; }
   bool is_shared() const { return declared().by_others; }  // another node has declared the stream
   // Returns the types that nodes have declared for a column of the stream, the widest last.
   std::set<Type> types_of(std::size_t column) const;
@@ -103,6 +107,7 @@ class Measurement {
   };
   const Declared& declared() const;
   static Result<void> choose_device_keys(std::span<Measurement> all, Session& session);
+  bool compare_each_label(Expr& comparison, Slots& slots) const;
   void bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
   void bind_column(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
   std::optional<std::size_t> column_named(std::string_view name) const;

@@ -79,12 +79,14 @@ Result<void> show_databases(const Statement& statement, Session& session) {
   std::set<std::string> names;
   for (const std::string& name : stored)
     names.insert(name.empty() ? "dunlin" : name.substr(0, name.find('/')));
-  if (session.request.created != nullptr) {
+  const bool limited = session.context.catalog->scope().is_limited();
+  if (session.request.created != nullptr && !limited) {
     for (std::string& name : session.request.created->names(session.request.client))
       names.insert(std::move(name));
   }
   for (const series::RetentionRule& rule : session.request.policies->rules) {
-    if (!rule.policy.empty()) names.insert(rule.database.substr(0, rule.database.find('/')));
+    if (!rule.policy.empty() && !limited)
+      names.insert(rule.database.substr(0, rule.database.find('/')));
   }
   // Every name works, and clients check that theirs is in the list.
   if (!session.request.database.empty()) names.insert(session.request.database);
@@ -96,8 +98,13 @@ Result<void> show_databases(const Statement& statement, Session& session) {
 
 Result<void> show_policies(const Statement& statement, Session& session) {
   DUNLIN_ASSIGN(const std::string database, database_of(statement, session));
-  const series::RetentionRules& rules = *session.request.policies;
   DUNLIN_ASSIGN(auto tags, stored_databases(session));
+  series::RetentionRules rules = *session.request.policies;
+  if (session.context.catalog->scope().is_limited()) {
+    std::erase_if(rules.rules, [&tags](const series::RetentionRule& rule) {
+      return !rule.database.empty() && !tags.contains(rule.database);
+    });
+  }
   tags.insert(database);
   for (const series::RetentionRule& rule : rules.rules) tags.insert(rule.database);
   const std::string columns[] = {"name", "duration", "shardGroupDuration", "replicaN", "default"};
@@ -198,7 +205,9 @@ Result<std::vector<std::string>> selected_keys(const Statement& statement, Sessi
     if (column.is_tag && is_wanted(column.name)) keys.push_back(column.name);
   }
   const bool by_name = statement.key_pattern == nullptr && !statement.other_keys;
-  if (by_name && is_wanted(kDeviceTag)) keys.emplace_back(kDeviceTag);
+  for (const std::string_view key : {kDeviceTag, kLabelTag}) {
+    if (by_name && is_wanted(key)) keys.emplace_back(key);
+  }
   if (is_wanted(measurement.device_key())) {
     DUNLIN_ASSIGN(const bool with_device, by_name ? true : measurement.shows_device());
     if (with_device) keys.push_back(measurement.device_key());
@@ -211,9 +220,14 @@ Result<void> show_tag_values(const Statement& statement, Session& session,
   DUNLIN_ASSIGN(const auto keys, selected_keys(statement, session, measurement));
   if (keys.empty()) return {};
   SortedRows found;
-  DUNLIN_TRY(measurement.for_each_series(where, [&](const auto&, const SeriesTags& tags) {
+  DUNLIN_TRY(measurement.for_each_series(where, [&](const auto& series, const SeriesTags& tags) {
     return std::ranges::all_of(keys, [&](const std::string& key) {
-      return tags.value(key).empty() || found.add({{key, std::string(tags.value(key))}});
+      const auto add = [&](std::string_view value) {
+        return found.add({{key, std::string(value)}});
+      };
+      if (tags.value(key).empty()) return true;
+      if (key != kLabelTag) return add(tags.value(key));
+      return std::ranges::all_of(measurement.labels().by_node.at(std::string(series.node)), add);
     });
   }));
   DUNLIN_ASSIGN(const std::set<Tags>* const rows, found.rows());

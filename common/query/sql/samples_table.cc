@@ -949,7 +949,7 @@ bool has_plain_table(std::string_view name) {
     if (name.starts_with(prefix)) return false;
   }
   return !name.empty() && name != "samples" && name != "series" && name != "latest" &&
-         name != "gaps";
+         name != "gaps" && name != "device_labels";
 }
 
 std::vector<TableColumn> columns_of(const Catalog::Stream& table, bool prefixed) {

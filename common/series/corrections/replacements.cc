@@ -66,6 +66,12 @@ Result<Replacements> Replacements::beside(const std::string& log_path) {
   return read(db, "main");
 }
 
+void Replacements::keep_only(const std::function<bool(const std::string&)>& is_kept) {
+  const auto is_other = [&](const auto& each) { return !is_kept(each.first); };
+  std::erase_if(successors, is_other);
+  std::erase_if(names, is_other);
+}
+
 const std::string& Replacements::present(const std::string& node) const {
   const auto found = successors.find(node);
   return found == successors.end() ? node : found->second;

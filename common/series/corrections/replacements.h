@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
 
@@ -20,6 +21,9 @@ struct Replacements {
   static Result<Replacements> read(storage::Connection& db, const std::string& schema);
   // Reads the table from the file tables.db, if there is one beside the log at `log_path`.
   static Result<Replacements> beside(const std::string& log_path);
+
+  // Forgets all other nodes.
+  void keep_only(const std::function<bool(const std::string& node)>& is_kept);
 
   // Returns the node that stands for `node` now, which is `node` itself unless it was replaced.
   const std::string& present(const std::string& node) const;

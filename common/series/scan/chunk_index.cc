@@ -383,6 +383,7 @@ Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
     for (const storage::Gap& gap : stored) {
       if (gap.rolled_up && filter_.rollups) continue;
       const storage::SeriesKey& key = gap.series;
+      if (catalog.scope().is_limited() && !catalog.scope().has(key.node.to_string())) continue;
       const Catalog::Log* const log = log_of(key.node);
       // Without the author's definitions, nobody can say which streams it has.
       const auto logs = catalog.logs_of(key.node);

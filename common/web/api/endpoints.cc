@@ -10,6 +10,7 @@
 #include "common/storage/log_file.h"
 #include "common/storage/quarantine.h"
 #include "common/tables/service/table_endpoints.h"
+#include "common/web/api/auth/limited_clients.h"
 #include "common/web/api/console.h"
 #include "common/web/api/fleet/device_list.h"
 #include "common/web/api/fleet/link_endpoints.h"
@@ -279,22 +280,31 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   const auto get = [&](const char* path, http::Handler handler) {
     routes.push_back({"GET", path, Permission::read, std::move(handler)});
   };
+  const auto get_own = [&](const char* path, http::Handler handler) {
+    routes.push_back({"GET", path, Permission::read_own, std::move(handler)});
+  };
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
-  const auto about_nodes = [&](const auto& make) {
-    return [&node, &log_path, make](const Request& request) {
+  const auto about_nodes = [&node](const auto& make) {
+    return [&node, make](const Request& request) {
       const std::optional<std::string> only = request.parameter("node");
-      if (!only) return make(node.report(), OneNode(), log_path);
+      if (!only) return make(node.report(), OneNode(), request);
       const Result<NodeId> id = NodeId::from_string(*only);
-      return id.ok() ? make(node.report(), *id, log_path) : http::problem(id.error());
+      return id.ok() ? make(node.report(), *id, request) : http::problem(id.error());
     };
   };
   add_console(routes, kOverview);
-  get("/v1/status", about_nodes([&events](NodeReport report, const OneNode& only, const auto&) {
-        return http::Response{.body = events.status_of(std::move(report), only).to_json() + "\n"};
+  get_own("/v1/status",
+          about_nodes([&events](NodeReport report, const OneNode& only, const Request& request) {
+            const FleetStatus status =
+                events.status_of(std::move(report), only, labels_of(request));
+            return http::Response{.body = status.to_json() + "\n"};
+          }));
+  get_own("/v1/stream",
+          [&events](const Request& request) { return events.open(labels_of(request)); });
+  get("/v1/nodes", about_nodes([&log_path](NodeReport report, const OneNode& only, const Request&) {
+        return nodes(std::move(report), only, log_path);
       }));
-  get("/v1/stream", [&events](const Request&) { return events.open(); });
-  get("/v1/nodes", about_nodes(&nodes));
   add_device_list(routes, context, queries);
   get("/v1/lag",
       [&node, &log_path](const Request&) { return lag(in_service(node.report(), log_path)); });
@@ -302,18 +312,18 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
     return gaps(in_service(node.report(), log_path), log_path);
   });
   // Only the statement tells whether the request writes, so this handler asks the guard itself.
-  routes.push_back({"POST", "/v1/sql", Permission::read,
+  routes.push_back({"POST", "/v1/sql", Permission::read_own,
                     [queries, &guard, tables, &node](const Request& request) {
                       return queries->sql(request, guard, tables, &node);
                     }});
-  get("/v1/series", std::bind_front(&Queries::series, queries));
-  routes.push_back(
-      {"POST", "/v1/export", Permission::read, std::bind_front(&Queries::export_page, queries)});
-  get("/v1/completeness", std::bind_front(&Queries::completeness, queries));
-  get("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
-  get("/v1/aggregates", list_aggregates);
-  get("/v1/fields", std::bind_front(&Queries::fields, queries));
-  get("/v1/metadata", std::bind_front(&Queries::metadata, queries));
+  get_own("/v1/series", std::bind_front(&Queries::series, queries));
+  routes.push_back({"POST", "/v1/export", Permission::read_own,
+                    std::bind_front(&Queries::export_page, queries)});
+  get_own("/v1/completeness", std::bind_front(&Queries::completeness, queries));
+  get_own("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
+  get_own("/v1/aggregates", list_aggregates);
+  get_own("/v1/fields", std::bind_front(&Queries::fields, queries));
+  get_own("/v1/metadata", std::bind_front(&Queries::metadata, queries));
   routes.push_back(
       {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {
          return queries->write([&] {

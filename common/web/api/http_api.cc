@@ -56,6 +56,7 @@ constexpr std::pair<std::string_view, std::string_view> kRouteParameters[] = {
     {"GET /v1/inputs/definitions", "scope"},
     {"GET /v1/system", "node, log"},
     {"GET /v1/kv/*", "after"},
+    {"GET /v1/limits", "node, stream, tag.KEY"},
     {"GET /v1/nodes", "node"},
     {"GET /v1/outputs", "id"},
     {"GET /v1/readings", "stream, tag.KEY"},
@@ -63,8 +64,8 @@ constexpr std::pair<std::string_view, std::string_view> kRouteParameters[] = {
     {"GET /v1/results", "id"},
     {"GET /v1/rollouts", "id"},
     {"GET /v1/series",
-     "stream, fields, values, from, to, bucket, points, node, device, tag.KEY, group_by, "
-     "by_device, fill, hold, timezone, format, completeness, original"},
+     "stream, fields, values, from, to, bucket, points, node, device, label, tag.KEY, "
+     "group_by, by_device, fill, hold, timezone, format, completeness, original"},
     {"GET /v1/settings", "scope"},
     {"GET /v1/sinks/check", "name, from"},
     {"GET /v1/status", "node"},

@@ -9,6 +9,14 @@
 
 namespace dunlin::api {
 
+// Returns whether a text may name a label or a rule.
+inline bool is_name_in_plan(const std::string& name) {
+  const auto fits = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
+  };
+  return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, fits);
+}
+
 // Reads the members of a request's JSON object. Remembers the first error, so a handler reads all
 // members and then calls check().
 class Body {

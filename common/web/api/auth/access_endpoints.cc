@@ -10,6 +10,7 @@
 #include "common/http/json_text.h"
 #include "common/security/bundle.h"
 #include "common/security/certificate.h"
+#include "common/series/device_labels.h"
 #include "common/web/api/auth/join_token_remover.h"
 #include "common/web/api/fleet/audit.h"
 #include "common/web/api/request_body.h"
@@ -77,6 +78,7 @@ class AccessEndpoints {
                            {"may_manage", rights.write && manages_},
                            {"may_admin", rights.admin},
                            {"has_users", !accounts_.empty()}};
+    if (!rights.labels.empty()) session["labels"] = rights.labels;
     if (rights.admin) {
       add_addresses_(session);
       const Result<std::string> code = accounts_.setup_code(utc_now(), true);
@@ -140,15 +142,17 @@ class AccessEndpoints {
     if (!verified.ok() && verified.error().code == Errc::untrusted)
       return refuse_guess(request, {403, "bad_password", "the old password is wrong"});
     DUNLIN_TRY(verified);
-    return change(request, rights, rights.user, std::nullopt, password);
+    return change(request, rights, rights.user, {.password = password});
   }
 
   Answer list_users(const http::Request&, const Rights&) {
     DUNLIN_ASSIGN(const std::vector<Account> all, accounts_.list());
     nlohmann::json users = nlohmann::json::array();
     for (const Account& each : all) {
-      users.push_back(
-          {{"name", each.name}, {"role", each.role}, {"created", utc_second_text(each.created)}});
+      users.push_back({{"name", each.name},
+                       {"role", each.role},
+                       {"created", utc_second_text(each.created)},
+                       {"labels", each.labels}});
     }
     return reply({{"users", users}});
   }
@@ -156,14 +160,14 @@ class AccessEndpoints {
   Answer add_user(const http::Request& request, const Rights& rights) {
     Body body(request);
     const Account account{lower(body.get<std::string>("name")), body.get<std::string>("role"),
-                          utc_now()};
+                          utc_now(), "", labels_in(body)};
     const auto password = body.get<std::string>("password");
     const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
     DUNLIN_TRY(body.check());
     if (const auto warning = lock_out_warning(sure)) return *warning;
     DUNLIN_TRY(accounts_.add(account, password));
-    record("user", "added", account.name, account.role, rights.user);
-    return reply({{"closed_loopback", closes}});
+    record("user", "added", account.name, account.role + limit_text(account.labels), rights.user);
+    return reply({{"closed_loopback", closes}, {"unused_labels", unused(account.labels)}});
   }
 
   Answer set_user(const http::Request& request, const Rights& rights) {
@@ -171,13 +175,14 @@ class AccessEndpoints {
     const std::optional<std::string> role = optional_text(body, "role"),
                                      password = optional_text(body, "password");
     const std::string name = lower(name_in(request));
-    body.require(role || password, "give a new role, a new password, or both");
+    const auto labels = body.has("labels") ? std::optional(labels_in(body)) : std::nullopt;
+    body.require(role || password || labels, "give a new role, a new password or new labels");
     body.require(!role || *role == rights.role || !is_own(rights, name),
                  "only another administrator can change your own role");
     body.require(!password || !is_own(rights, name),
                  "changing your own password needs the old one; use POST /v1/password");
     DUNLIN_TRY(body.check());
-    return change(request, rights, name, role, password);
+    return change(request, rights, name, {role, password, labels});
   }
 
   Answer remove_user(const http::Request& request, const Rights& rights) {
@@ -201,9 +206,9 @@ class AccessEndpoints {
     for (const AccessToken& token : all) {
       rows.push_back(
           nlohmann::json::array({token.name, rights_text(token), utc_second_text(token.created),
-                                 token.by, proof_text(token)}));
+                                 token.by, proof_text(token), joined(token.labels, ",")}));
     }
-    return reply({{"columns", {"name", "rights", "created", "by", "needs"}},
+    return reply({{"columns", {"name", "rights", "created", "by", "needs", "labels"}},
                   {"rows", rows},
                   {"truncated", false}});
   }
@@ -220,15 +225,20 @@ class AccessEndpoints {
                             rights.certificate,
                             rights.user,
                             rights.account ? rights.account->generation : "",
-                            from};
+                            from,
+                            "",
+                            labels_in(body)};
     const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
     DUNLIN_TRY(body.check());
     if (const auto warning = lock_out_warning(sure)) return *warning;
     DUNLIN_ASSIGN(const std::string secret, guard_.tokens().add(token, password));
     const AccessToken stored = guard_.tokens().named(token.name).value_or(token);
     record("token", "added", token.name,
-           rights_text(token) + (secret.empty() ? " with " + proof_text(stored) : ""), rights.user);
-    return reply({{"token", secret}, {"closed_loopback", closes}});
+           rights_text(token) + limit_text(token.labels) +
+               (secret.empty() ? " with " + proof_text(stored) : ""),
+           rights.user);
+    return reply(
+        {{"token", secret}, {"closed_loopback", closes}, {"unused_labels", unused(token.labels)}});
   }
 
   Answer revoke_token(const http::Request& request, const Rights& rights) {
@@ -257,6 +267,28 @@ class AccessEndpoints {
     if (value.is_string()) return value.get<std::string>();
     body.require(value.is_null(), "\"" + key + "\" has the wrong type");
     return std::nullopt;
+  }
+  std::set<std::string> labels_in(Body& body) const {
+    constexpr std::size_t kLabelsMax = 32;
+    const auto labels =
+        body.has("labels") ? body.get<std::set<std::string>>("labels") : std::set<std::string>();
+    body.require(labels.size() <= kLabelsMax && std::ranges::all_of(labels, is_name_in_plan),
+                 "give at most 32 labels, each with 1 to 64 letters, digits, '_', '.' or '-'");
+    body.require(labels.empty() || context_.config().database.role == Role::gateway,
+                 "only a gateway knows the labels of devices");
+    return labels;
+  }
+  // Returns those labels that no device has, which may be mistyped.
+  std::set<std::string> unused(std::set<std::string> labels) const {
+    if (const auto all = series::DeviceLabels::beside(context_.log_path()); all.ok()) {
+      for (const auto& [node, own] : all->by_node) {
+        for (const std::string& label : own) labels.erase(label);
+      }
+    }
+    return labels;
+  }
+  static std::string limit_text(const std::set<std::string>& labels) {
+    return labels.empty() ? "" : " of " + joined(labels);
   }
   // Says what a client needs in order to use a token.
   static std::string proof_text(const AccessToken& token) {
@@ -334,15 +366,16 @@ class AccessEndpoints {
   }
 
   Answer change(const http::Request& request, const Rights& rights, const std::string& name,
-                const std::optional<std::string>& role,
-                const std::optional<std::string>& password) {
+                const Accounts::Change& wanted) {
     const std::optional<Account> before = accounts_.find(name);
-    const Result<void> saved = accounts_.set(name, role, password, rights.session);
-    if (saved.ok() && role) record("user", "changed", name, *role, rights.user);
-    if (saved.ok() && password) record("user", "changed", name, "password", rights.user);
+    const Result<void> saved = accounts_.set(name, wanted, rights.session);
+    const Account after = accounts_.find(name).value_or(Account());
+    if (saved.ok() && (wanted.role || wanted.labels))
+      record("user", "changed", name, after.role + limit_text(after.labels), rights.user);
+    if (saved.ok() && wanted.password) record("user", "changed", name, "password", rights.user);
     if (before) DUNLIN_TRY(end_lost_rights(*before, rights.user));
     DUNLIN_TRY(saved);
-    http::Response response = reply(nlohmann::json::object());
+    http::Response response = reply({{"unused_labels", unused(after.labels)}});
     if (is_own(rights, name)) set_device_cookie(request, name, response);
     return response;
   }
@@ -396,7 +429,7 @@ std::vector<feature::Route> access_routes(const feature::Context& context, Guard
           direct("DELETE", "/v1/session", Permission::anybody, &Self::sign_out),
           queued("POST", "/v1/sign-in", Permission::anybody, &Self::sign_in),
           queued("POST", "/v1/setup", Permission::anybody, &Self::set_up),
-          queued("POST", "/v1/password", Permission::read, &Self::change_password),
+          queued("POST", "/v1/password", Permission::read_own, &Self::change_password),
           direct("GET", "/v1/users", Permission::admin, &Self::list_users),
           queued("POST", "/v1/users", Permission::admin, &Self::add_user),
           queued("POST", "/v1/users/*", Permission::admin, &Self::set_user),

@@ -36,9 +36,12 @@ int rank_of_role(const std::string& role) {
   return role == "viewer" ? 1 : role == "operator" ? 2 : role == "administrator" ? 3 : 0;
 }
 
-Result<void> check_role(const std::string& role) {
-  if (rank_of_role(role) > 0) return {};
-  return {Errc::invalid_argument, "the role must be viewer, operator or administrator"};
+Result<void> check_role(const std::string& role, const std::set<std::string>& labels) {
+  if (rank_of_role(role) == 0)
+    return {Errc::invalid_argument, "the role must be viewer, operator or administrator"};
+  if (role != "viewer" && !labels.empty())
+    return {Errc::invalid_argument, "only a viewer can be limited to labels"};
+  return {};
 }
 
 }  // namespace
@@ -68,7 +71,7 @@ Result<Accounts::ByName> Accounts::load() try {
   for (const nlohmann::json& each : file.at("users")) {
     const auto member = [&](const char* key) { return each.at(key).get<std::string>(); };
     const Stored stored{{member("name"), member("role"), each.at("created_us").get<UtcMicros>(),
-                         member("generation")},
+                         member("generation"), each.value("labels", std::set<std::string>())},
                         {each.at("scrypt_n").get<std::uint64_t>(), member("salt"), member("hash")},
                         each.at("sessions").get<std::map<std::string, UtcMicros>>()};
     valid = valid && rank_of_role(stored.account.role) > 0 && stored.password.hash.size() == 64 &&
@@ -88,6 +91,7 @@ Result<void> Accounts::save(const ByName& all) {
                              {"role", each.account.role},
                              {"created_us", each.account.created},
                              {"generation", each.account.generation},
+                             {"labels", each.account.labels},
                              {"scrypt_n", each.password.cost},
                              {"salt", each.password.salt},
                              {"hash", each.password.hash},
@@ -118,7 +122,7 @@ Result<void> Accounts::add(Account account, const std::string& password) {
   if (lower(name) == "anonymous" || lower(name) == "operator")
     return {Errc::invalid_argument,
             "this name stands for clients that have not signed in; choose another"};
-  DUNLIN_TRY(check_role(account.role));
+  DUNLIN_TRY(check_role(account.role, account.labels));
   DUNLIN_ASSIGN(const Password hash, hashed(name, password));
   account.generation = random_secret();
   const std::lock_guard lock(change_mutex_);
@@ -152,21 +156,24 @@ Result<void> Accounts::change(const std::string& name, const std::function<void(
           "the change is in effect, but a restart may undo it: " + saved.error().context};
 }
 
-Result<void> Accounts::set(const std::string& name, const std::optional<std::string>& role,
-                           const std::optional<std::string>& password,
+Result<void> Accounts::set(const std::string& name, const Change& wanted,
                            const std::string& kept_session) {
-  if (role) DUNLIN_TRY(check_role(*role));
+  const std::optional<std::string>&role = wanted.role, &password = wanted.password;
+  const Account before = find(name).value_or(Account{name, "viewer"});
+  DUNLIN_TRY(check_role(role.value_or(before.role), wanted.labels.value_or(before.labels)));
   Password hash;
   if (password) {
     DUNLIN_ASSIGN(hash, hashed(name, *password));
   }
   const std::string kept = secret_hash(kept_session), generation = random_secret();
   return change(name, [&](Stored& stored) {
-    if (role && rank_of_role(*role) < rank_of_role(stored.account.role)) {
+    if ((role && rank_of_role(*role) < rank_of_role(stored.account.role)) ||
+        (wanted.labels && *wanted.labels != stored.account.labels)) {
       stored.sessions.clear();
       stored.account.generation = generation;
     }
     if (role) stored.account.role = *role;
+    if (wanted.labels) stored.account.labels = *wanted.labels;
     if (!password) return;
     stored.password = hash;
     std::erase_if(stored.sessions, [&](const auto& each) { return each.first != kept; });

@@ -4,6 +4,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,8 @@ struct Account {
   UtcMicros created = 0;
   // A random text that changes at each demotion. The tokens that the person makes depend on it.
   std::string generation = {};
+  // If there are any, this viewer sees only the devices with one of these labels.
+  std::set<std::string> labels = {};
 };
 
 // The accounts and sessions of one node (docs/reference/http.md, "Users"). One file has the
@@ -43,10 +46,14 @@ class Accounts {
 
   // Errors: `invalid_argument` for a bad name, role or password, `exists` and `too_large`.
   Result<void> add(Account account, const std::string& password);
-  // Changes the role, the password or both. A demotion ends all sessions, and a new password all
-  // but `kept_session`. Errors: `invalid_argument` and `not_found`.
-  Result<void> set(const std::string& name, const std::optional<std::string>& role,
-                   const std::optional<std::string>& password, const std::string& kept_session);
+  struct Change {
+    std::optional<std::string> role = {}, password = {};
+    std::optional<std::set<std::string>> labels = {};
+  };
+  // Changes what is given. A demotion or other labels end all sessions, and a new password all but
+  // `kept_session`. Errors: `invalid_argument`, also if anybody but a viewer would have labels, and
+  // `not_found`.
+  Result<void> set(const std::string& name, const Change& wanted, const std::string& kept_session);
   Result<void> remove(const std::string& name);
 
   // Returns `untrusted` for a wrong password or an unknown name, which takes as long.

@@ -14,6 +14,7 @@
 #include "common/http/host.h"
 #include "common/security/certificate.h"
 #include "common/security/reserved_names.h"
+#include "common/web/api/auth/limited_clients.h"
 #include "common/web/api/console.h"
 
 namespace dunlin::api {
@@ -85,7 +86,11 @@ bool permits(const Rights& rights, feature::Permission needed, const http::Reque
   switch (needed) {
     case feature::Permission::anybody:
       return true;
+    case feature::Permission::read_own:
     case feature::Permission::read:
+      // The handlers follow the labels that identify() has found.
+      if (!rights.labels.empty())
+        return needed == feature::Permission::read_own && rights.labels == labels_of(request);
       return rights.read || (rights.append && only_prepares_writing(request));
     case feature::Permission::append:
       return rights.append;
@@ -101,6 +106,9 @@ bool permits(const Rights& rights, feature::Permission needed, const http::Reque
 Denial denial_of(const Rights& rights, feature::Permission needed, const http::Request& request) {
   const std::string verb = needed == feature::Permission::append ? "write" : "read";
   const std::string role = needed == feature::Permission::admin ? "administrator" : "operator";
+  if (!rights.labels.empty())
+    return {403, "not_allowed",
+            rights.client + " may only read the readings and alerts of some devices"};
   if (!rights.role.empty())
     return {403, "not_allowed",
             "this needs an " + role + ", but " + rights.user + " has the role " + rights.role};
@@ -117,7 +125,7 @@ Denial denial_of(const Rights& rights, feature::Permission needed, const http::R
     return {401, "bad_token", "the password or token is unknown, or was revoked"};
   return {401, "no_token",
           "to " + verb + ", sign in or send a token from `dunlin token add NAME --" + verb + "`" +
-              (request.tls && needed == feature::Permission::read
+              (request.tls && needed <= feature::Permission::read
                    ? std::string("; a client certificate needs the server name ") +
                          security::kGatewayServerName
                    : "")};
@@ -174,7 +182,10 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
     rights.client = "the token " + rights.token->name;
     rights.read = rights.read || rights.token->read;
     rights.append = rights.append || rights.token->append;
+    rights.labels = rights.token->labels;
   }
+  if (rights.account && !rights.account->labels.empty()) rights.labels = rights.account->labels;
+  if (!rights.labels.empty()) rights.append = rights.write = rights.admin = false;
   return rights;
 }
 
@@ -209,7 +220,10 @@ void Guard::add_loopback(const http::Request& request, Rights& rights) const {
     return;
   }
   rights.user = "anonymous";
-  rights.read = true;
+  // Otherwise the revocation of a limited token would let its holder see everything.
+  rights.read = std::ranges::none_of(secrets_of(request), [](const std::string& secret) {
+    return secret.starts_with(kTokenPrefix) || secret.starts_with(Accounts::kSessionPrefix);
+  });
   rights.append = !proxied;
   rights.write = !proxied && anonymous_writes_;
 }
@@ -262,7 +276,8 @@ void Guard::identify(http::Request& request) {
       RequestBudget::Options{.client = request.client,
                              .upload = needed == feature::Permission::append,
                              .trusted = trusted,
-                             .on_excess = report});
+                             .on_excess = report,
+                             .labels = rights.labels});
   if (needed == feature::Permission::anybody || (!request.authenticated && !rights.certificate))
     return;
   // The access check follows, so it notices a revocation that comes before this entry.
@@ -330,7 +345,7 @@ std::optional<http::Response> Guard::refusal(const http::Request& request) {
   if (needed == feature::Permission::anybody || http::may_have_credentials_in_body(request))
     return std::nullopt;
   return check(request, rights_of(request),
-               needed == feature::Permission::append ? needed : feature::Permission::read);
+               needed < feature::Permission::write ? needed : feature::Permission::read);
 }
 
 std::optional<http::Response> Guard::check(const http::Request& request, const Rights& rights,

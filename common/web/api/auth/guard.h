@@ -29,6 +29,8 @@ struct Rights {
   std::string client = {};  // as Request::client
   std::string user = {};    // the name under which the node records changes
   std::string role = {};    // as Account::role; "" unless the client has proven who it is
+  // If there are any, the client only reads, and only the devices with one of these labels.
+  std::set<std::string> labels = {};
   // The credentials on which the rights depend.
   std::optional<Account> account = {};
   std::string session = {};  // the secret of the account's session
@@ -39,8 +41,9 @@ struct Rights {
 
 // Decides who may read and write (docs/reference/http.md, "Access"). A client has the rights of its
 // token, its certificate or its session, and those that the configuration gives to clients without
-// credentials. So invalid credentials do no harm where none are needed. Web pages of other sites
-// are always refused. Counts refusals, and logs them once a minute for each reason. Thread-safe.
+// credentials. So invalid credentials do no harm where none are needed. But a credential with
+// labels limits the whole request. Web pages of other sites are always refused. Counts refusals,
+// and logs them once a minute for each reason. Thread-safe.
 class Guard {
  public:
   // Copies what it needs of `config`. `folder` has the files of tokens and accounts, if any. The

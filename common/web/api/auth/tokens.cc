@@ -21,9 +21,6 @@ namespace dunlin::api {
 
 namespace {
 
-// Lets people and scanners for leaked secrets recognise a token.
-constexpr std::string_view kTokenPrefix = "dunlin_";
-
 constexpr std::chrono::minutes kGuessPeriod{10};
 
 // Returns whether a sensor's token has this password. "" stands for none.
@@ -91,15 +88,17 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
     }
     DUNLIN_ASSIGN(const Networks from,
                   Networks::parse(each.value("from", std::vector<std::string>())));
+    const auto labels = each.value("labels", std::set<std::string>());
     tokens[each.at("sha256").get<std::string>()] = {each.at("name").get<std::string>(),
-                                                    each.at("read").get<bool>(),
+                                                    each.at("read").get<bool>() || !labels.empty(),
                                                     each.at("write").get<bool>(),
                                                     each.at("created_us").get<UtcMicros>(),
                                                     maker,
                                                     each.value("by", ""),
                                                     each.value("generation", ""),
                                                     from,
-                                                    each.value("salt", "")};
+                                                    each.value("salt", ""),
+                                                    labels};
   }
   return tokens;
 } catch (const nlohmann::json::exception&) {
@@ -109,14 +108,16 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
 Result<void> AccessTokens::replace_all(ByHash tokens) {
   nlohmann::json stored{{"tokens", nlohmann::json::array()}};
   for (const auto& [hash, token] : tokens) {
+    // Version 0.3.0 knows no labels, so for that version a limited token has no rights.
     stored["tokens"].push_back({{"name", token.name},
-                                {"read", token.read},
+                                {"read", token.read && token.labels.empty()},
                                 {"write", token.append},
                                 {"created_us", token.created},
                                 {"by", token.by},
                                 {"generation", token.generation},
                                 {"sha256", hash}});
     if (!token.from.empty()) stored["tokens"].back()["from"] = token.from.texts();
+    if (token.read && !token.labels.empty()) stored["tokens"].back()["labels"] = token.labels;
     if (!token.salt.empty()) stored["tokens"].back()["salt"] = token.salt;
     if (token.maker) stored["tokens"].back()["maker"] = token.maker->to_string();
   }
@@ -140,6 +141,8 @@ Result<std::string> AccessTokens::add(AccessToken token,
             "name the token with up to 64 letters, digits, dots, hyphens and underscores"};
   if (!token.read && !token.append)
     return {Errc::invalid_argument, "a token needs the right to read, to write, or both"};
+  if (!token.labels.empty() && token.append)
+    return {Errc::invalid_argument, "a token with labels can only read"};
   const std::lock_guard lock(change_mutex_);
   DUNLIN_ASSIGN(ByHash tokens, tokens_);
   if (std::ranges::any_of(tokens, [&](const auto& each) { return each.second.name == token.name; }))

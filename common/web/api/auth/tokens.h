@@ -20,7 +20,7 @@ namespace dunlin::api {
 // What the holder of an access token may do.
 struct AccessToken {
   std::string name;
-  bool read = false;    // may read everything that the node has
+  bool read = false;    // may read everything that the node has, unless there are `labels`
   bool append = false;  // may write readings, and nothing else
   UtcMicros created = 0;
   // The certificate that made the token, which ends with it.
@@ -31,7 +31,12 @@ struct AccessToken {
   // for clients at these addresses.
   Networks from = {};
   std::string salt = {};  // of the password that such a client must send; "" if it needs none
+  // If there are any, the token only reads, and only the devices with one of these labels.
+  std::set<std::string> labels = {};
 };
+
+// Lets people and scanners for leaked secrets recognise a token.
+inline constexpr std::string_view kTokenPrefix = "dunlin_";
 
 // The access tokens of one node (docs/reference/http.md, "Tokens"). A token's secret is random, so
 // its SHA-256 is safe to store. The node keeps only that hash, in memory and in one file.

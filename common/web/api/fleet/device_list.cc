@@ -4,12 +4,11 @@
 
 #include "common/core/replication/origin/origin_options.h"
 #include "common/fleet/desired_state.h"
-#include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_states.h"
 #include "common/fleet/micro_devices.h"
 #include "common/fleet/report.h"
 #include "common/query/output/format_table.h"
-#include "common/series/corrections/replacements.h"
+#include "common/web/api/auth/limited_clients.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/replaced_nodes.h"
 
@@ -46,21 +45,6 @@ Result<std::optional<NodeId>> node_parameter(const http::Request& request) {
   return std::optional(id);
 }
 
-// Returns the labels of each node, separated by commas. Only a gateway is sure to have the rows.
-std::optional<std::map<std::string, std::string>> label_lists(const feature::Context& context) {
-  if (context.config().database.role != Role::gateway) return std::nullopt;
-  const auto rows = fleet::read_labels(context.config().database.data_dir);
-  const auto replacements = series::Replacements::beside(context.log_path());
-  if (!rows.ok() || !replacements.ok()) return std::nullopt;
-  std::map<std::string, std::string> lists;
-  for (const auto& [id, labels] : fleet::labels_by_node(*rows, replacements->successors)) {
-    for (const auto& [name, label] : labels) {
-      if (label.attached) lists[id] += (lists[id].empty() ? "" : ",") + name;
-    }
-  }
-  return lists;
-}
-
 http::Response list_devices(const feature::Context& context, const http::Request& request) {
   const Result<std::optional<NodeId>> only = node_parameter(request);
   if (!only.ok()) return http::problem(only.error());
@@ -70,17 +54,22 @@ http::Response list_devices(const feature::Context& context, const http::Request
        "lag_entries", "lag_seconds", "log_bytes", "free_bytes", "link_bytes", "link_forecast_bytes",
        "link_budget_bytes", "staleness_seconds", "labels"},
       {}};
-  auto labels = label_lists(context);
+  const series::DeviceScope scope = scope_of(request, context.log_path());
+  Result<series::DeviceLabels> labels = series::DeviceLabels::beside(context.log_path());
+  if (labels.ok() && scope.is_limited()) labels->keep_only(labels_of(request));
+  // Only a gateway is sure to have the rows.
+  const bool has_labels = labels.ok() && context.config().database.role == Role::gateway;
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only->value_or(node.node)) continue;
+    if (!scope.has(node.node.to_string())) continue;
     const Lag lag = lag_of(node, report.now);
     const replication::LinkReport link = node.link.value_or(replication::LinkReport());
     const auto known = [](std::uint64_t bytes) {
       return bytes > 0 ? sql_count(bytes) : SqlValue();
     };
     out.rows.push_back(
-        {node.node.to_string(), node.name, node.cell,
-         class_of(node).empty() ? SqlValue() : SqlValue(class_of(node)),
+        {node.node.to_string(), node.name, scope.is_limited() ? "" : node.cell,
+         class_of(node).empty() || scope.is_limited() ? SqlValue() : SqlValue(class_of(node)),
          std::string(name_of(node.role)), std::string(name_of(node.state)), is_managed(node),
          is_micro(node) ? SqlValue(std::string(fleet::kMicroVersion))
                         : capability_after(node, "dunlin/"),
@@ -90,7 +79,7 @@ http::Response list_devices(const feature::Context& context, const http::Request
          node.storage ? sql_count(node.storage->free_bytes) : SqlValue(), known(link.used_bytes),
          known(link.forecast_bytes), known(link.budget_bytes),
          std::int64_t{lag.staleness / std::chrono::seconds(1)},
-         labels ? SqlValue((*labels)[node.node.to_string()]) : SqlValue()});
+         has_labels ? SqlValue(labels->list_of(node.node.to_string())) : SqlValue()});
   }
   return {.body = query::format_json(out) + "\n"};
 }
@@ -157,7 +146,7 @@ http::Response list_inputs(const feature::Context& context, Queries& queries,
 void add_device_list(std::vector<feature::Route>& routes, const feature::Context& context,
                      const std::shared_ptr<Queries>& queries) {
   routes.push_back(
-      {"GET", "/v1/devices", feature::Permission::read,
+      {"GET", "/v1/devices", feature::Permission::read_own,
        [&context](const http::Request& request) { return list_devices(context, request); }});
   routes.push_back({"GET", "/v1/inputs", feature::Permission::read,
                     [&context, queries](const http::Request& request) {

@@ -32,13 +32,6 @@ std::string name_in(const http::Request& request) {
   return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
 }
 
-bool is_name_in_plan(const std::string& name) {
-  const auto fits = [](unsigned char c) {
-    return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
-  };
-  return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, fits);
-}
-
 json describe_rule(const fleet::Plan::ScopedRule& row) {
   return {{"condition", row.rule.condition},
           {"scope", row.scope},

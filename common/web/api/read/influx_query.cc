@@ -361,8 +361,8 @@ std::vector<feature::Route> influx_query_routes(const feature::Context& context,
         }
         return request;
       });
-  routes.push_back({"GET", "/query", Permission::read, answer});
-  routes.push_back({"POST", "/query", Permission::read, answer});
+  routes.push_back({"GET", "/query", Permission::read_own, answer});
+  routes.push_back({"POST", "/query", Permission::read_own, answer});
   return routes;
 }
 

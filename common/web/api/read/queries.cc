@@ -6,6 +6,7 @@
 #include "common/query/sql/samples_table.h"
 #include "common/tables/service/sql_json.h"
 #include "common/tables/service/table_endpoints.h"
+#include "common/web/api/auth/limited_clients.h"
 #include "common/web/api/read/series_endpoint.h"
 #include "common/web/api/write/correction_endpoints.h"
 
@@ -18,6 +19,26 @@ constexpr std::size_t kCurrentReadsMax = 2;
 
 bool wants_originals(const http::Request& request) {
   return request.parameter("original").value_or("false") != "false";
+}
+
+// Replaces the parameters `label` with the ids of the devices that have one of these labels.
+Result<http::Request> with_labels_as_nodes(http::Request request, query::Reader& reader) {
+  const std::vector<std::string> labels = parameter_values(request, "label");
+  if (labels.empty()) return request;
+  series::DeviceLabels chosen;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+    chosen = *context.labels;
+    return Result<void>();
+  }));
+  chosen.keep_only({labels.begin(), labels.end()});
+  const std::vector<std::string> named = parameter_values(request, "node");
+  request.query.erase("node");
+  for (const auto& [node, own] : chosen.by_node) {
+    if (named.empty() || std::ranges::count(named, node) > 0) request.query.emplace("node", node);
+  }
+  // No parameter would select all devices, and no device has this id.
+  if (!request.query.contains("node")) request.query.emplace("node", NodeId().to_string());
+  return request;
 }
 
 // A client that prints rows while they arrive needs their types before them.
@@ -139,7 +160,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     if (response.status != 400 || !query::may_correct(sql->sql)) return response;
     return correct_by_sql(*this, {*tables, user, node}, *sql, std::move(response));
   }
-  if (sql->current) {
+  if (sql->current && labels_of(request).empty()) {
     if (tables == nullptr) return no_tables();
     const Result<void> refreshed = refresh(*tables);
     if (!refreshed.ok()) return http::problem(refreshed.error());
@@ -198,11 +219,12 @@ http::Response Queries::metadata(const http::Request&) {
 }
 
 http::Response Queries::series(const http::Request& request) {
-  return stream(
-      request, QueryPool::Kind::chart,
-      [asked = http::Request{.query = request.query}](query::Reader& reader, ResultStream& out) {
-        return send_series(asked, reader, out);
-      });
+  return stream(request, QueryPool::Kind::chart,
+                [asked = http::Request{.query = request.query}](query::Reader& reader,
+                                                                ResultStream& out) -> Result<void> {
+                  DUNLIN_ASSIGN(const http::Request selecting, with_labels_as_nodes(asked, reader));
+                  return send_series(selecting, reader, out);
+                });
 }
 
 }  // namespace dunlin::api

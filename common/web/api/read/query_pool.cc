@@ -94,7 +94,8 @@ bool QueryPool::exceeds_share(const Job& job) const {
           running.others + 1 + options_.readers_for_charts >= workers_.size());
 }
 
-// Always takes the first free worker, so that the later ones become idle and close their readers.
+// Takes the first free worker, so that the later ones become idle and close their readers. But it
+// spares a reader with other labels if it can, because that one would have to close.
 void QueryPool::assign_jobs() {
   std::erase_if(waiting_, [](const Job& job) { return job.out->cancelled().stop_requested(); });
   while (!waiting_.empty() && Clock::now() >= paused_until_) {
@@ -109,9 +110,13 @@ void QueryPool::assign_jobs() {
       if ((only_charts && each->kind != Kind::chart) || exceeds_share(*each)) continue;
       if (job == waiting_.end() || running_beside(*each).all < running_beside(*job).all) job = each;
     }
-    const auto worker =
-        std::ranges::find_if(workers_, [](const Worker& each) { return !each.job; });
-    if (short_ones >= short_max_ || job == waiting_.end() || worker == workers_.end()) return;
+    if (short_ones >= short_max_ || job == waiting_.end()) return;
+    auto worker = std::ranges::find_if(workers_, [&job](const Worker& each) {
+      return !each.job && (!each.has_reader || each.labels == job->budget->labels());
+    });
+    if (worker == workers_.end())
+      worker = std::ranges::find_if(workers_, [](const Worker& each) { return !each.job; });
+    if (worker == workers_.end()) return;
     worker->job = std::move(*job);
     waiting_.erase(job);
     worker->since = Clock::now();
@@ -242,8 +247,12 @@ void QueryPool::serve(Worker& worker) {
 
 void QueryPool::run(Worker& worker) {
   http::Deferred& out = *worker.job->out;
+  if (worker.labels != worker.job->budget->labels()) {
+    worker.reader.reset();
+    worker.labels = worker.job->budget->labels();
+  }
   if (!worker.reader) {
-    Result<query::Reader> opened = query::Reader::open(path_);
+    Result<query::Reader> opened = query::Reader::open(path_, {}, worker.labels);
     if (!opened.ok()) return out.fail(http::problem(opened.error()));
     worker.reader = *std::move(opened);
     worker.reader->use_archives(archives_);

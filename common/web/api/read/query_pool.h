@@ -49,7 +49,7 @@ class QueryPool {
   ~QueryPool();  // ends all queries, and waits for the threads
 
   // Returns a deferred response at once, or `busy` if the client's queue is full. The work runs
-  // within the budget of the caller's request.
+  // within the budget of the caller's request, and its Reader is limited to that budget's labels.
   http::Response submit(Kind kind, Work work);
 
   struct Load {
@@ -72,6 +72,7 @@ class QueryPool {
     Clock::time_point since;              // when the job began, or when the last one ended
     std::optional<query::Reader> reader;  // during a job, only the thread may use it
     bool has_reader = false;              // what `reader` was when the last job ended
+    std::set<std::string> labels;         // to which `reader` is limited
     bool is_long = false;
     bool alive = false;  // the thread takes further jobs
     pid_t thread_id = 0;

@@ -26,24 +26,30 @@ std::string event_text(const char* name, std::string data) {
   return data;
 }
 
+// Returns whether a limited client learns that a table has changed. It cannot read any of them.
+bool changes_what_customers_see(const std::string& table) {
+  return table == "fleet_metadata" || table == "fleet_corrections" || table == "fleet_labels";
+}
+
 }  // namespace
 
-http::Response EventStream::open() {
-  {
-    const std::lock_guard lock(mutex_);
-    if (stopped_) return http::problem({Errc::closed, "the program is stopping"});
-    clients_ += 1;
-    if (!thread_.joinable())
-      thread_ = background_thread([this](const std::stop_token& stop) { run(stop); });
-  }
+http::Response EventStream::open(const std::set<std::string>& labels) {
+  std::unique_lock lock(mutex_);
+  if (stopped_) return http::problem({Errc::closed, "the program is stopping"});
+  Audience& audience = audiences_[labels];
+  if (++audience.clients == 1) has_new_audience_ = true;
+  if (!thread_.joinable())
+    thread_ = background_thread([this](const std::stop_token& stop) { run(stop); });
+  lock.unlock();
   changed_.notify_one();
-  const std::shared_ptr<void> counted(nullptr, [this](void*) {
-    const std::lock_guard lock(mutex_);
-    clients_ -= 1;
+  const std::shared_ptr<void> counted(nullptr, [this, labels](void*) {
+    const std::lock_guard leaving(mutex_);
+    if (--audiences_.at(labels).clients == 0) audiences_.erase(labels);
   });
   return {.content_type = "text/event-stream",
-          .more = [this, counted, cursor = std::optional<std::uint64_t>()](bool idle) mutable {
-            std::string events = events_after(cursor);
+          .more = [this, counted, &audience,
+                   cursor = std::optional<std::uint64_t>()](bool idle) mutable {
+            std::string events = events_after(audience, cursor);
             if (events.empty() && idle) events = event_text("alive", "{}");
             return events;
           }};
@@ -59,7 +65,7 @@ void EventStream::stop() {
 
 void EventStream::readings_stored(const NodeId& origin, UtcMicros earliest) {
   const std::lock_guard lock(mutex_);
-  if (clients_ == 0) return;
+  if (audiences_.empty()) return;
   if (readings_.empty()) changed_.notify_one();
   UtcMicros& known = readings_.try_emplace(origin, earliest).first->second;
   known = std::min(known, earliest);
@@ -67,81 +73,118 @@ void EventStream::readings_stored(const NodeId& origin, UtcMicros earliest) {
 
 void EventStream::table_changed(const std::string& table) {
   const std::lock_guard lock(mutex_);
-  if (clients_ > 0 && tables_.insert(table).second) changed_.notify_one();
+  if (!audiences_.empty() && tables_.insert(table).second) changed_.notify_one();
 }
 
 // A client that is new, or has missed events, starts with the complete status.
-std::string EventStream::events_after(std::optional<std::uint64_t>& cursor) {
+std::string EventStream::events_after(const Audience& audience,
+                                      std::optional<std::uint64_t>& cursor) {
   std::unique_lock lock(mutex_);
-  if (!status_) return "";
-  const std::optional<std::uint64_t> seen = std::exchange(cursor, last_event_);
-  if (!seen || last_event_ - *seen > events_.size()) {
-    const std::shared_ptr<const FleetStatus> status = status_;
+  if (!audience.status) return "";
+  const std::deque<std::string>& events = audience.events;
+  const std::optional<std::uint64_t> seen = std::exchange(cursor, audience.last_event);
+  if (!seen || audience.last_event - *seen > events.size()) {
+    const std::shared_ptr<const FleetStatus> status = audience.status;
     lock.unlock();
     return event_text("nodes", status->to_json());
   }
   std::string text;
-  const auto missed = static_cast<std::ptrdiff_t>(last_event_ - *seen);
-  for (auto event = events_.end() - missed; event != events_.end(); ++event) text += *event;
+  const auto missed = static_cast<std::ptrdiff_t>(audience.last_event - *seen);
+  for (auto event = events.end() - missed; event != events.end(); ++event) text += *event;
   return text;
 }
 
-void EventStream::add_event(const char* name, const std::string& data) {
-  event_bytes_ += events_.emplace_back(event_text(name, data)).size();
-  last_event_ += 1;
-  for (; event_bytes_ > kEventBytesMax; events_.pop_front()) event_bytes_ -= events_.front().size();
+void EventStream::Audience::add_event(const char* name, const std::string& data) {
+  event_bytes += events.emplace_back(event_text(name, data)).size();
+  last_event += 1;
+  for (; event_bytes > kEventBytesMax; events.pop_front()) event_bytes -= events.front().size();
 }
 
-void EventStream::add_changes() {
-  if (!tables_.empty()) add_event("tables", nlohmann::json(std::exchange(tables_, {})).dump());
-  if (readings_.empty()) return;
-  nlohmann::json times = nlohmann::json::object();
-  for (const auto& [node, earliest] : readings_) {
-    const std::string key = readings_.size() > kNamedNodesMax ? "*" : node.to_string();
-    times[key] = std::min(times.value(key, earliest), earliest);
+bool EventStream::add_changes() {
+  bool added = false;
+  for (auto& [labels, audience] : audiences_) {
+    if (!audience.status) continue;  // its scope is unknown yet
+    std::set<std::string> tables = tables_;
+    if (!labels.empty()) std::erase_if(tables, std::not_fn(changes_what_customers_see));
+    std::map<std::string, UtcMicros> times;
+    for (const auto& [node, earliest] : readings_) {
+      if (const std::string id = node.to_string(); audience.scope.has(id)) times[id] = earliest;
+    }
+    if (times.size() > kNamedNodesMax)
+      times = {{"*", std::ranges::min_element(times, {}, [](const auto& each) {
+                       return each.second;
+                     })->second}};
+    if (!tables.empty()) audience.add_event("tables", nlohmann::json(tables).dump());
+    if (!times.empty()) audience.add_event("readings", nlohmann::json(times).dump());
+    added = added || !tables.empty() || !times.empty();
   }
+  tables_.clear();
   readings_.clear();
-  add_event("readings", times.dump());
+  return added;
 }
 
-FleetStatus EventStream::status_of(node::NodeReport report, const std::optional<NodeId>& only) {
+FleetStatus EventStream::status_of(node::NodeReport report, const std::optional<NodeId>& only,
+                                   const std::set<std::string>& labels) {
   quotas_.add_to(report);
-  return FleetStatus(in_service(std::move(report), context_.log_path()), only, context_.status());
+  return FleetStatus(in_service(std::move(report), context_.log_path()), only, context_.status(),
+                     series::DeviceScope::beside(context_.log_path(), labels));
 }
 
-// Recomputes the fleet's status. Releases the lock meanwhile to avoid a deadlock: report() waits
-// for the node's event loop, which takes this lock when it reports a change.
-void EventStream::update_status(std::unique_lock<std::mutex>& lock) {
-  std::shared_ptr<const FleetStatus> before = status_;
+// Recomputes the status of each audience. Releases the lock meanwhile to avoid a deadlock: report()
+// waits for the node's event loop, which takes this lock when it reports a change.
+bool EventStream::update_status(std::unique_lock<std::mutex>& lock) {
+  struct Update {
+    std::shared_ptr<const FleetStatus> status;
+    series::DeviceScope scope = {};
+    std::optional<std::string> changes = {};
+  };
+  std::map<std::set<std::string>, Update> updates;
+  for (const auto& [labels, audience] : audiences_) updates[labels] = {audience.status};
   lock.unlock();
-  const auto status = std::make_shared<const FleetStatus>(status_of(context_.node().report(), {}));
-  const auto changes = before ? status->changes_since(*before) : std::nullopt;
+  node::NodeReport report = context_.node().report();
+  quotas_.add_to(report);
+  report = in_service(std::move(report), context_.log_path());
+  const feature::Status features = context_.status();
+  for (auto& [labels, update] : updates) {
+    update.scope = series::DeviceScope::beside(context_.log_path(), labels);
+    const auto before = std::exchange(
+        update.status,
+        std::make_shared<const FleetStatus>(report, std::nullopt, features, update.scope));
+    if (before) update.changes = update.status->changes_since(*before);
+  }
   lock.lock();
-  status_ = status;
-  if (changes) add_event("nodes", *changes);
+  bool added = false;
+  for (auto& [labels, update] : updates) {
+    const auto found = audiences_.find(labels);
+    if (found == audiences_.end()) continue;
+    Audience& audience = found->second;
+    added = added || !audience.status || update.changes;
+    audience.status = std::move(update.status);
+    audience.scope = std::move(update.scope);
+    if (update.changes) audience.add_event("nodes", *update.changes);
+  }
+  return added;
 }
 
 void EventStream::run(const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
   steady_clock::time_point status_due{};
   while (!stop.stop_requested()) {
-    if (clients_ == 0) status_.reset();
-    if (!changed_.wait(lock, stop, [this] { return clients_ > 0; })) return;
+    if (!changed_.wait(lock, stop, [this] { return !audiences_.empty(); })) return;
     const auto began = steady_clock::now();
-    const bool first = !status_;
-    const std::uint64_t last = last_event_;
-    if (first || began >= status_due) {
-      update_status(lock);
+    bool added = false;
+    if (std::exchange(has_new_audience_, false) || began >= status_due) {
+      added = update_status(lock);
       const auto rest = kStatusRests * (steady_clock::now() - began);
       status_due = began + std::clamp<steady_clock::duration>(rest, kStatusSpacing, 5s);
     }
-    add_changes();
-    if (first || last != last_event_) {
+    if (add_changes() || added) {
       wake_();
       changed_.wait_for(lock, stop, kEventSpacing, [] { return false; });
     }
-    changed_.wait_until(lock, stop, status_due,
-                        [this] { return !readings_.empty() || !tables_.empty(); });
+    changed_.wait_until(lock, stop, status_due, [this] {
+      return has_new_audience_ || !readings_.empty() || !tables_.empty();
+    });
   }
 }
 

@@ -110,17 +110,22 @@ std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& re
 }  // namespace
 
 FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only,
-                         const feature::Status& features)
+                         const feature::Status& features, const series::DeviceScope& scope)
     : time_(report.now.utc) {
+  const bool limited = scope.is_limited();
   std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report, features);
   std::vector<NodeProblem> all, notices;
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
     if (node.authority || node.node != only.value_or(node.node)) continue;
+    if (limited && !scope.has(node.node.to_string())) continue;
     const bool offline = is_away(node);
     bool troubled = false;
     const auto add = [&](std::vector<Problem> problems) {
       for (Problem& problem : problems) {
+        // Other causes may name other devices, and all advice is for the operator.
+        if (limited && problem.code != "offline") continue;
+        if (limited) problem.advice.clear();
         const bool is_notice = problem.severity == Problem::Severity::notice;
         troubled = troubled || !is_notice;
         (is_notice ? notices : all).emplace_back(&node, std::move(problem));
@@ -142,7 +147,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     const Lag lag = lag_of(node, report.now);
     json row{node.node.to_string(),
              node.name,
-             node.cell,
+             limited ? "" : node.cell,
              name_of(node.role),
              condition_of(node, offline, troubled, lag),
              lag.entries};
@@ -151,7 +156,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
   }
   std::ranges::sort(rows_);
   const std::size_t total = all.size();
-  json summary{{"self", report.self.to_string()},
+  json summary{{"self", limited ? "" : report.self.to_string()},
                {"devices", devices},
                {"reporting", reporting},
                {"attention", attention},
@@ -160,8 +165,9 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
                {"problems_total", total},
                {"problems", most_urgent(std::move(all))},
                {"notices", most_urgent(std::move(notices))}};
-  for (const auto& [name, text] : features.members)
-    summary[name] = json::parse(text, nullptr, false);
+  for (const auto& [name, text] : features.members) {
+    if (!limited) summary[name] = json::parse(text, nullptr, false);
+  }
   summary_ = dumped(summary);
 }
 

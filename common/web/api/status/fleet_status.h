@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/feature/context.h"
+#include "common/series/device_labels.h"
 
 namespace dunlin::api {
 
@@ -14,9 +15,10 @@ class FleetStatus {
  public:
   static constexpr std::size_t kProblemsMax = 100;
 
-  // With `only`, the status covers that one node.
+  // With `only`, the status covers that one node. With a limited `scope`, it has only those
+  // devices, and of their problems only that they are offline.
   explicit FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only = {},
-                       const feature::Status& features = {});
+                       const feature::Status& features = {}, const series::DeviceScope& scope = {});
 
   std::string to_json() const;
   // Returns JSON that lists only the nodes that differ from `before`; nothing if all is the same.

@@ -188,7 +188,7 @@ class EventStreamTest : public FleetStatusTest {
 };
 
 TEST_F(EventStreamTest, SendsTheStatusAndThenChanges) {
-  const http::Response client = events_.open();
+  const http::Response client = events_.open({});
   EXPECT_THAT(next(client), HasSubstr("\"complete\":true"));
   events_.readings_stored({}, 42);
   EXPECT_EQ(next(client), "event: readings\ndata: {\"" + NodeId{}.to_string() + "\":42}\n\n");
@@ -203,7 +203,7 @@ TEST_F(EventStreamTest, SendsTheStatusAndThenChanges) {
 }
 
 TEST_F(EventStreamTest, AClientThatMissedEventsStartsAgain) {
-  const http::Response slow = events_.open(), fast = events_.open();
+  const http::Response slow = events_.open({}), fast = events_.open({});
   next(slow);
   next(fast);
   for (const char letter : {'a', 'b'}) {
