@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/query/query.h"
+#include "common/storage/log_file.h"
 #include "tests/support/fake_node.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -84,6 +85,21 @@ TEST_F(AnswerCompleteness, ReadingsMayWaitForTheirDefinitions) {
   device().logs[0].head = 3;
   EXPECT_EQ(between(0, 60)["behind"], 1);
   EXPECT_EQ(between(0, 20)["complete"], true);
+}
+
+TEST_F(AnswerCompleteness, NamesNoOtherNodeToALimitedClient) {
+  const MissingReadings missing{{{.node = "other", .name = "butcher", .any_stream = true}},
+                                "Changes of tables from butcher have not all arrived."};
+  series::ReadSet everything;
+  everything.add({{}, {}, 0, kStart});
+  storage::Connection db = storage::open_log_file(path_).value();
+  const auto said = [&](const series::DeviceScope& scope) {
+    const auto catalog = series::Catalog::load(db, {}, {}, nullptr, scope);
+    return Completeness(missing, **catalog, everything).to_json();
+  };
+  EXPECT_THAT(said({}), testing::HasSubstr("butcher is behind"));
+  EXPECT_THAT(said(series::DeviceScope(std::set{device().node.to_string()})),
+              testing::Not(testing::HasSubstr("butcher")));
 }
 
 TEST_F(AnswerCompleteness, ARetainedAnnouncementProvesNothing) {
