@@ -47,16 +47,16 @@ scenario('an administrator adds, replaces and revokes a device', async (fleet, b
   await signIn(page, 'eve');
   await follow('Add a device');
   await page.getByLabel('Name').fill('a"b');
-  await click(page, 'Make the token');
+  await click(page, 'Make the code');
   await shows(page, '.error', /name/);
   await page.getByLabel('Name').fill('pond');
-  await click(page, 'Make the token');
+  await click(page, 'Make the code');
   await arrives('old', 1.5);
 
   run(fleet, 'mkdir -p dunlin/a/target; tar -czf dunlin-agent_1_arm64.tar.gz dunlin');
   fleet.dunlin('server', 'offer', 'dunlin-agent_1_arm64.tar.gz', '--dir', 'server');
   await follow('Replace');
-  await click(page, 'Revoke it, and make a token');
+  await click(page, 'Revoke it, and make a code');
   await arrives('new', 2.5, 2);
   await isAccessible(page);
   const operator = await browser.signedIn(server,
@@ -130,10 +130,10 @@ async function downloadsCard(fleet, page) {
   return /^token = (\S+)/m.exec(file)[1];
 }
 
-scenario('a phone makes a card, revokes a join token, and readmits a device', async (fleet, browser) => {
+scenario('a phone makes a card, revokes a join code, and readmits a device', async (fleet, browser) => {
   const page = await browser.signedIn(await fleet.server(), { path: '#/add-device', phone: true });
   await page.getByLabel('Admits').selectOption('Any number of devices');
-  await click(page, 'Make the token');
+  await click(page, 'Make the code');
   const onCard = await downloadsCard(fleet, page);
   await click(page, 'Run a command');
   const [line] = await blocks(page, 1);
@@ -143,7 +143,7 @@ scenario('a phone makes a card, revokes a join token, and readmits a device', as
   await page.getByRole('link', { name: 'Access' }).click();
   await shows(page, 'td[data-label=Uses]', Array(2).fill('0 of any number'));
   await isAccessible(page);
-  await page.locator('[aria-label="Join tokens"] tr', { hasText: 'owner' }).getByRole('button').click();
+  await page.locator('[aria-label="Join codes"] tr', { hasText: 'owner' }).getByRole('button').click();
   await click(page, 'Revoke');
   await shows(page, 'td[data-label="Made by"]', ['dunlin server']);
   join(fleet, line, 'stranger', 1);

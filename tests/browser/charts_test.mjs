@@ -116,7 +116,7 @@ async function separatesUnits(page, gateway) {
   await click(page, '%');
   await shows(page, '.legend li', ['damp 60 %']);
   await click(page, 'Edit the field');
-  await page.getByLabel('Label', { exact: true }).fill('Humidity');
+  await page.getByLabel('Name', { exact: true }).fill('Humidity');
   await click(page, 'Save');
   await shows(page, '.chart h2', ['Humidity % · hass']);
   await click(page, 'state');

@@ -111,7 +111,7 @@ scenario('typing finds fields, cursors agree, and Back undoes a zoom', async (fl
   assert(await plot.evaluate((element) => element.isConnected));
 
   await page.mouse.move(0, 0);
-  await choose(page, 'Filter by tag or device', 'att', /room=attic/);
+  await choose(page, 'Filter by tag, device or label', 'att', /room=attic/);
   await shows(page, '.legend li', ['attic 100', 'hall 60', 'water 120']);
   await page.getByLabel('Group by').selectOption('all');
   await shows(page, '.legend li', ['All series 80', 'All series 120']);
@@ -240,16 +240,12 @@ scenario('mouse, finger and keyboard delete only a spike', async (fleet, browser
   await describes(page, /hall: from 20 to 20/);  // the other page drops its points too
   assert.deepEqual(await stored(), [1198, 1200, 10, 20]);
 
-  await click(phone, 'Rename');
-  await phone.getByLabel('New name').fill('lobby');
-  await phone.getByRole('dialog').getByRole('button', { name: 'Rename' }).click();
-  await shows(phone, '.legend li', ['lobby 20']);
   await click(phone, 'Pin');
-  assert.equal(await phone.getByLabel('Title').inputValue(), 'warmth, lobby');
+  assert.equal(await phone.getByLabel('Title').inputValue(), 'warmth, hall');
   await phone.keyboard.press('Escape');
   await click(phone, 'Make a rule');
   const inputs = phone.locator('dialog :is(input, textarea)');
-  await eventually(async () => /room.*lobby/.test(await inputs
+  await eventually(async () => /room.*hall/.test(await inputs
     .evaluateAll((all) => all.map((input) => input.value).join(' '))));
 }, ALONE);
 

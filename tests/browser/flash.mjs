@@ -90,7 +90,7 @@ async function addDevice(fleet, browser) {
   const page = await browser.signedIn(server, { path: '#/add-device' });
   await page.emulateMedia({ reducedMotion: 'reduce' });
   await page.getByLabel('Name').fill('pond');
-  await click(page, 'Make the token');
+  await click(page, 'Make the code');
   await page.getByLabel('Wi-Fi network').fill(NETWORK);
   await page.getByLabel('Wi-Fi password').fill(PASSWORD);
   await page.getByLabel('Serial port').check();

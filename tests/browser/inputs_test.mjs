@@ -205,8 +205,11 @@ for (const phone of [false, true]) {
     await page.goBack();
     await click(page, 'Edit the input zigbee2mqtt');
     await click(page, 'Remove');
+    assert(await page.getByLabel('Retire Kitchen').isChecked());
+    await look(page, 'remove');
     await click(page, 'Remove the input');
     await shows(page, '.device-inputs strong', ['No inputs']);
+    await shows(page, '.sensors .placeholder strong', ['All sensors are retired']);
   }, { alone: true });
 }
 

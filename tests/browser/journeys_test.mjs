@@ -63,12 +63,16 @@ for (const phone of [false, true]) {
       await shows(page, `${card(name)} .sensor-main b`, [value]);
     }
     await shows(page, card('Outdoor'), /9\.2 °C.*SW 228°.*Rain/);
-    assert.match(await page.locator(`${card('Outdoor')} h3 a`).getAttribute('href'), /field=rain/);
     home.importPast();
-    await press('Edit 0x00158d0004a1b2c3, zigbee2mqtt');
-    await page.getByLabel('Name of the sensor').fill('Freezer');
+    await use(page.locator(`${card('Outdoor')} h3 a`));
+    await shows(page, '.chart h2', /Rain/);
+    await visit('Overview');
+    await use(page.locator(`${card('0x00158d0004a1b2c3')} h3 a`));
+    await press('Edit the name and room');
+    await page.getByLabel('Name', { exact: true }).fill('Freezer');
     await isFine('edit');
     await confirm('Save');
+    await visit('Overview');
     await shows(page, card('House'), /Energy today \d\d(\.\d)? kWh/);
 
     await use(page.locator(`${card('House')} h3 a`));
@@ -85,7 +89,7 @@ for (const phone of [false, true]) {
     await visit('Overview');
     await use(page.locator(`${card('Freezer')} h3 a`));
     await page.getByRole('img', { name: /°C/ }).waitFor();
-    await shows(page, '.explore-chips button', /^Freezer×/);
+    await shows(page, 'h1', ['Freezer']);
     for (const name of ['Make a rule', 'Pin']) await page.getByText(name, { exact: true }).first().waitFor();
     await press('Make a rule');
     assert.equal(await page.getByLabel('Only sensor').inputValue(), 'Freezer (0x00158d0004a1b2c3)');

@@ -1,4 +1,4 @@
-// Tests Overview: the cards of sensors, the list of problems, and renaming.
+// Tests Overview: the cards of sensors, and the list of problems.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
@@ -13,12 +13,7 @@ const group = (title) => `.sensor-group:has(h2 > :text-is("${title}"))`;
 const addressOf = async (link) =>
   [...new URLSearchParams((await link.getAttribute('href')).split('?')[1])];
 
-async function rename(page, name) {
-  await page.getByRole('button', { name, exact: true }).click();
-  await click(page, 'Rename in the data');
-}
-
-scenario('a home has a live card for each sensor, and can rename one', async (fleet, browser) => {
+scenario('a home has a live card for each sensor', async (fleet, browser) => {
   const gateway = await house(fleet);
   const page = await browser.open(gateway.url);
   await shows(page, 'h1', ['14 sensors; 1 silent']);
@@ -31,7 +26,7 @@ scenario('a home has a live card for each sensor, and can rename one', async (fl
   }
   await eventually(async () => await page.locator('.sensor-trend svg').count() === 14);
   assert.deepEqual(await addressOf(page.locator(`${card('Kitchen, freezer')} h3 a`)), [
-    ['stream', 'freezer'], ['field', 'temperature'], ['node', gateway.id], ['tag.room', 'Kitchen'],
+    ['stream', 'freezer'], ['node', gateway.id], ['tag.room', 'Kitchen'],
     ['span', String(24 * HOUR)]]);
 
   await fetch(`${gateway.url}v1/rules/damp`,
@@ -50,24 +45,6 @@ scenario('a home has a live card for each sensor, and can rename one', async (fl
   await shows(page, '.problems a[href="#/alerts"]', ['Alerts']);
   assert.doesNotMatch(await page.locator('main').innerText(), /\b(cell|gateway|broker)/i);
   await isAccessible(page);
-
-  const rooms = async () => (await gateway.sql('SELECT DISTINCT room FROM stream_climate')).flat();
-  await rename(page, 'Edit Office, climate');
-  await page.getByLabel('New name').fill('Garden');
-  await shows(page, '.correction p', ['This renames 433 readings.',
-    '“Garden” exists already. Both histories become one.']);
-  await page.getByLabel('New name').fill("Ada's <b>");
-  await page.getByLabel('Applies to').selectOption('all');
-  await shows(page, '.correction p', ['This renames 866 readings.']);
-  await click(page, 'Rename');
-  await shows(page, `${group("Ada's <b>")} header p`, ['air', 'climate']);
-  assert(!(await rooms()).includes('Office'));
-  await click(page, 'Undo');
-  await shows(page, `${group('Office')} header p`, ['air', 'climate']);
-  await rename(page, 'Edit water');
-  await page.getByLabel('New name').fill('mains');
-  await click(page, 'Rename');
-  await shows(page, `${group('Others')} h3`, ['mains', 'meter']);
 
   const phone = await browser.open(gateway.url, { phone: true, dark: true });
   await shows(phone, 'h1', ['14 sensors; 1 alarm, 1 silent']);
@@ -112,17 +89,19 @@ scenario('people describe the fields of one sensor or of its stream', async (fle
   const page = await browser.open(gateway.url);
   const control = (name) => page.locator(`dialog label:has(> :text-is("${name}")) > :last-child`);
   async function edit(field, texts, choices, wanted, first = false) {
-    await click(page, 'Edit a, pump');
-    await control('Field').selectOption(field);
+    await page.locator(`${card('a, pump')} h3 a`).click();
+    await click(page, `Edit the field ${field}`);
     for (const name in choices) await control(name).selectOption(choices[name]);
     for (const name in texts) await control(name).fill(texts[name]);
     await page.getByLabel('Show first').setChecked(first);
     await click(page, 'Save');
+    await page.locator('dialog').waitFor({ state: 'detached' });
+    await page.goBack();
     await shows(page, '.sensor-main', wanted);
   }
-  await edit('value', { Label: 'Flow', Unit: 'L' }, {}, ['350 L Flow', '350 value']);
+  await edit('value', { Name: 'Flow', Unit: 'L' }, {}, ['350 L Flow', '350 value']);
   await edit('value', {}, { 'Applies to': 'stream' }, ['350 L Flow', '350 L Flow']);
-  await edit('value', { Label: '', Unit: '' }, {}, ['350 value', '350 value']);
+  await edit('value', { Name: '', Unit: '' }, {}, ['350 value', '350 value']);
   assert.deepEqual((await gateway.get('v1/metadata')).rows, []);
   await edit('mode', { 'Names of the states': '2 = <Heating>' }, { Kind: 'state' },
     ['<Heating> mode', '350 value'], true);
@@ -204,19 +183,20 @@ scenario('each problem links to its cause, and equal ones share a line', async (
 
 scenario('a correction or a draft never reaches a namesake', async (fleet, browser) => {
   const gateway = await fleet.gateway();
-  await gateway.write(['air,room=hall t=1,T=2', 'soil,room=hall t=3', 'well,r=a,R=b t=4']
+  await gateway.write(['air,room=hall t=1,T=2', 'soil,room=hall t=3']
     .map((line) => `${line} ${Date.now() - 1000}`));
   const page = await browser.open(gateway.url);
-  await rename(page, 'Edit hall, air');
-  await page.getByLabel('New name').fill('lobby');
-  await page.reload();
-  await rename(page, 'Edit hall, soil');
-  assert.equal(await page.getByLabel('New name').inputValue(), 'hall');
+  const edit = async (name) => {
+    await page.goto(gateway.url);
+    await page.locator(`${card(name)} h3 a`).click();
+    await click(page, 'Edit the name and room');
+  };
+  await edit('hall, air');
+  await page.getByLabel('Name', { exact: true }).fill('lobby');
+  await edit('hall, soil');
+  assert.equal(await page.getByLabel('Name', { exact: true }).inputValue(), '');
   await click(page, 'Cancel');
 
-  await rename(page, /^Edit .*well/);
-  await page.getByLabel('New name').fill('c');
-  await shows(page, 'dialog .error', /also names another column/);
   await page.goto(`${gateway.url}#/explore?stream=air&field=T`);
   await click(page, 'Delete values');
   await page.locator('.selection').waitFor();

@@ -96,18 +96,23 @@ export async function trouble(fleet) {
 
 // Each page has one of these elements once it has loaded its contents.
 const SIGNS = {
-  overview: '.sensor, .placeholder', explore: '.legend li, .placeholder',
+  overview: '.sensor, .placeholder', sensor: '.legend li, .placeholder',
+  explore: '.legend li, .placeholder',
   dashboards: '.legend li, .placeholder', alerts: 'main li, .placeholder', devices: 'td a',
   device: 'dd', 'add-device': '.arrival', rollouts: '.rollout-legend, .copyable, .placeholder',
   sinks: 'dd, .placeholder',
   storage: 'th', events: '.timeline-text', sql: '.names h2', tables: 'th',
 };
 
-// Returns the name and the address of each page. The device is the first one by name.
+// Returns the name and the address of each page. Device and sensor are the first by name.
 export async function pagesOf(gateway) {
   const [[device] = [gateway.id]] =
     await gateway.sql("SELECT node FROM nodes WHERE name <> 'gateway' ORDER BY name");
-  const paths = { overview: '', device: `device?id=${device}` };
+  const [[stream, node, tags] = ['', '', '{}']] =
+    await gateway.sql("SELECT stream, node, tags FROM latest('*') ORDER BY 1, 2, 3 LIMIT 1");
+  const sensor = new URLSearchParams([['stream', stream], ['node', node],
+    ...Object.entries(JSON.parse(tags)).map(([key, value]) => [`tag.${key}`, value])]);
+  const paths = { overview: '', device: `device?id=${device}`, sensor: `sensor?${sensor}` };
   return Object.keys(SIGNS).map((name) => [name, `${gateway.url}#/${paths[name] ?? name}`]);
 }
 

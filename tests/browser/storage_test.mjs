@@ -4,23 +4,23 @@ import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';
 import { post } from './network.mjs';
 
-scenario('a rule of retention is set and removed after its preview', async (fleet, browser) => {
+scenario('a retention policy is set and removed after its preview', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await fetch(`${gateway.url}write?db=home`, { method: 'POST', body: 'volts v=1 5\nvolts v=2' });
   const page = await browser.open(`${gateway.url}#/storage`);
   const retention = '[aria-label="Sizes of streams"] tr:has-text("volts") td:last-child';
   await shows(page, retention, ['forever']);
-  await click(page, 'Add a rule');
+  await click(page, 'Add a policy');
   await page.getByRole('textbox', { name: 'Streams' }).fill('volt*');
   await isAccessible(page);
   await click(page, 'Show the effect');
   await shows(page, 'dialog p', /1 stream\..* 1 raw reading,/);
   assert.deepEqual((await gateway.get('v1/retention')).rows, []);
-  await click(page, 'Set the rule');
+  await click(page, 'Set the policy');
   await shows(page, retention, ['raw 90d, hourly forever']);
   await isAccessible(page);
   await click(page, 'Remove');
-  await click(page, 'Remove the rule');
+  await click(page, 'Remove the policy');
   await shows(page, retention, ['forever']);
 });
 

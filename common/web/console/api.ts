@@ -28,8 +28,12 @@ export class Refusal extends Error {
 // `may_write` covers shared tables. `may_manage` covers settings, rules, commands and corrections.
 // `may_admin` covers people, tokens and the members of the fleet.
 const NOBODY = { signed_in: false, name: "", role: "", has_users: false,
-  may_read: false, may_write: false, may_manage: false, may_admin: false };
+  may_read: false, may_write: false, may_manage: false, may_admin: false,
+  labels: undefined as string[] | null | undefined };
 export const session = { ...NOBODY };
+
+// Returns whether the user sees only the devices with some labels. Most routes are closed then.
+export const isLimited = () => Array.isArray(session.labels);
 
 let refreshed: Promise<unknown> = Promise.resolve();
 
@@ -72,10 +76,10 @@ export async function request<Answer>(
   const noAnswer = (detail: string) => () => { throw new Refusal(0, "no_answer", detail); };
   for (let attempt = 1; ; attempt++) {
     const response = await fetch(path, { method, body, headers: requestHeaders(), signal })
-      .catch(noAnswer("The node does not answer."));
+      .catch(noAnswer("Dunlin does not answer."));
     const json = response.headers.get("Content-Type")?.includes("json");
     const answer = json
-      ? parse(await read(response).catch(noAnswer("The node's answer broke off."))) : {};
+      ? parse(await read(response).catch(noAnswer("The answer broke off."))) : {};
     if (response.ok) return answer;
     if ([401, 403].includes(response.status) && session.signed_in && path !== "v1/session") {
       await refreshSession();

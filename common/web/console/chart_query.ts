@@ -32,9 +32,9 @@ export interface Member { stream: string; field: string }  // the field "" is th
 export interface Subject extends Member { others: Member[]; axis?: string }
 export const membersOf = (subject: Subject): Member[] => [subject, ...subject.others]
   .map(({ stream, field }) => ({ stream, field: field || subject.field }));
-// What all charts of Explore share. Selection in series.ts describes the first four members.
+// What all charts of Explore share. Selection in series.ts describes the first five members.
 export interface Options {
-  nodes: string[]; where: Condition[]; group: string[]; byDevice: boolean;
+  nodes: string[]; labels: string[]; where: Condition[]; group: string[]; byDevice: boolean;
   aggregate: string; period: string;
 }
 
@@ -59,7 +59,7 @@ export function subjectsOf(params: URLSearchParams): Subject[] {
 export function optionsOf(params: URLSearchParams): Options {
   const period = params.get("period") ?? "";
   return {
-    nodes: params.getAll("node"), group: params.getAll("group"),
+    nodes: params.getAll("node"), labels: params.getAll("label"), group: params.getAll("group"),
     where: [...params].filter(([name]) => name.startsWith("tag."))
       .map(([name, value]) => [name.slice("tag.".length), value]),
     byDevice: params.get("by_device") === "true",
@@ -68,7 +68,7 @@ export function optionsOf(params: URLSearchParams): Options {
 }
 
 export function paramsOf(subjects: Subject[], options: Options): string[][] {
-  const { nodes, where, group, byDevice, aggregate, period } = options;
+  const { nodes, labels, where, group, byDevice, aggregate, period } = options;
   const head = ({ stream, others, axis = "" }: Subject) => [["stream", stream], ["axis", axis],
     ...others.flatMap(other => [["with", other.stream], ["with_field", other.field]]),
   ].filter(([, value]) => value);
@@ -79,7 +79,7 @@ export function paramsOf(subjects: Subject[], options: Options): string[][] {
     ...subjects.flatMap((each, index) =>
       [...(continues(index) ? [] : head(each)), ["field", each.field]]),
     ...nodes.map(node => ["node", node]), ...where.map(([key, value]) => [`tag.${key}`, value]),
-    ...group.map(key => ["group", key]),
+    ...labels.map(label => ["label", label]), ...group.map(key => ["group", key]),
     ...[["by_device", byDevice ? "true" : ""], ["aggregate", aggregate], ["period", period]]
       .filter(([, value]) => value)];
 }

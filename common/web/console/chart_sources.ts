@@ -9,7 +9,7 @@ import { Condition, inOrder, namingKeys, tagsText } from "./tags";
 
 // One field of one series, with the metadata of that sensor.
 export interface Described extends Source { field: Field }
-export type Filter = Pick<Options, "nodes" | "where">;
+export type Filter = Pick<Options, "nodes" | "labels" | "where">;
 
 const NODES_MAX = 32;  // fieldByNode() makes a request for each
 const LISTED_MAX = 100;  // a request names at most this many values of a tag
@@ -84,12 +84,12 @@ export function withNames<Item extends Described>(all: Item[]) {
 
 // Returns the series of a field if their units or kinds may differ. Otherwise one item without a
 // node and tags stands for all. `cache` keeps the answer.
-export async function survey(field: Field, { nodes, where }: Filter, [from, to]: Range,
+export async function survey(field: Field, { nodes, labels, where }: Filter, [from, to]: Range,
   cache: Series): Promise<Described[]> {
   const { stream, name } = field, year = 365 * DAY;
   if (!field.disputed && !variesBySensor(stream, name)) return [{ node: "", tags: {}, field }];
   // A state may hold since long before the range.
-  await cache.load({ stream, fields: [name], nodes, where },
+  await cache.load({ stream, fields: [name], nodes, labels, where },
     [Math.floor(from / DAY) * DAY - year, Math.ceil(to / DAY) * DAY], year,
     { aggregate: "count" });
   const own = await fieldByNode(field, cache.sources.map(source => source.node));
@@ -98,11 +98,11 @@ export async function survey(field: Field, { nodes, where }: Filter, [from, to]:
 }
 
 // Narrows a filter to the series on one axis. Returns undefined if no filter can select just those.
-export function narrowed({ nodes, where }: Filter, all: Described[],
+export function narrowed({ nodes, labels, where }: Filter, all: Described[],
   axis: string): Filter | undefined {
   const wanted = all.filter(each => axisOf(each.field) === axis);
   const rest = all.filter(each => axisOf(each.field) !== axis);
-  if (!rest.length) return { nodes, where };
+  if (!rest.length) return { nodes, labels, where };
   const separating = (part: (source: Source) => string) => {
     const values = new Set(wanted.map(part));
     return values.size <= LISTED_MAX && !rest.some(each => values.has(part(each))) && [...values];
@@ -110,9 +110,9 @@ export function narrowed({ nodes, where }: Filter, all: Described[],
   for (const key of new Set(all.flatMap(each => Object.keys(each.tags)))) {
     const values = separating(({ tags }) => tags[key] ?? "");
     if (!values) continue;
-    return { nodes, where: [...where.filter(([other]) => other !== key),
+    return { nodes, labels, where: [...where.filter(([other]) => other !== key),
       ...values.map((value): Condition => [key, value])] };
   }
   const devices = separating(({ node }) => node);
-  return devices ? { nodes: devices, where } : undefined;
+  return devices ? { nodes: devices, labels, where } : undefined;
 }

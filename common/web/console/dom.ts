@@ -90,6 +90,10 @@ export function svg(tag: string, attributes: Record<string, string | number>, ..
 export const icon = (path: string) =>
   svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: path }));
 
+// Returns a button with a pencil. `name` says what it edits.
+export const pencil = (name: string, onclick: () => unknown) => button(
+  icon("M4 20h4L19 9l-4-4L4 16zM13 7l4 4"), onclick, { class: "pencil", "aria-label": name, title: name });
+
 // Returns the head of a page: its title on the left, and its controls on the right.
 export const heading = (title: Child, ...controls: Child[]) =>
   h("div", { class: "row spread heading" }, h("h1", {}, title), h("div", { class: "row" }, controls));

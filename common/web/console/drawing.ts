@@ -98,6 +98,36 @@ export function linesDrawing(lines: Line[], range: Range, unit: string): Drawing
   };
 }
 
+// The value `above` or below which the rule `name` fires.
+export interface Limit { name: string; value: number; above: boolean }
+
+// Adds a dashed line for each limit, and tints its far side. The scale grows to include the limits.
+export function withLimits(drawing: Drawing, limits: Limit[], unit: string): Drawing {
+  if (!limits.length) return drawing;
+  const values = [...drawing.scale, ...limits.map(each => each.value)];
+  const entries = limits.map(({ name, value, above }) =>
+    ({ name, swatch: "limit dashed", value: `${above ? "above" : "below"} ${measured(value, unit)}` }));
+  return {
+    ...drawing, scale: [Math.min(...values), Math.max(...values)],
+    paint({ context, x, y, colour }) {
+      const [left, right] = drawing.range.map(x);
+      context.save();
+      context.fillStyle = context.strokeStyle = colour("--critical");
+      context.setLineDash([6, 4]);
+      for (const { value, above } of limits) {
+        context.globalAlpha = 0.06;
+        context.fillRect(left, y(value), right - left, above ? -1e4 : 1e4);
+        context.globalAlpha = 1;
+        context.stroke(new Path2D(`M${left} ${y(value)}H${right}`));
+      }
+      context.restore();
+    },
+    legend: time => [...drawing.legend(time), ...entries],
+    description: drawing.description &&
+      drawing.description + entries.map(({ name, value }) => ` Limit of ${name}: ${value}.`).join(""),
+  };
+}
+
 // Draws up to COLOURS series of directions as dots. A line from 359° to 1° would cross the south.
 export function directionsDrawing(lines: Line[], range: Range): Drawing {
   const text = (point?: Point) =>

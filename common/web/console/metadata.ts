@@ -1,4 +1,4 @@
-// What people have said about sensors and fields: labels, units, kinds and the names of states.
+// What people have said about sensors and fields: names, rooms, units, kinds and the names of states.
 import { Field, Kind, Rows, States, Value, parseStates, records, request } from "./api";
 import { listen, nameOf } from "./fleet";
 import { measured } from "./format";
@@ -8,6 +8,7 @@ import { NAME_KEYS, Tags, parseTags } from "./tags";
 export interface Entry {
   stream: string; device: string; tags: Tags; field: string; label: string | null;
   unit: string | null; kind: Kind | null; states: States | null; position: number | null;
+  room: string | null; retired: number | null;
 }
 type Row = Omit<Entry, "tags" | "states"> & { tags: string; states: string | null };
 
@@ -60,9 +61,22 @@ export const variesBySensor = (stream: string, field: string) =>
   (entries.get(keyOf(stream, field)) ?? []).some(({ device, tags, unit, kind }) =>
     (device || Object.keys(tags).length) && (unit ?? kind) !== null);
 
-// Returns the label that people gave a sensor, or "".
+// Returns the name that people gave a sensor, or "".
 export const sensorLabel = (stream: string, node: string, tags: Tags) =>
   entriesOf(stream, node, tags, "").reduce((known, entry) => entry.label ?? known, "");
+
+// Returns the room that people gave a sensor, or "".
+export const sensorRoom = (stream: string, node: string, tags: Tags) =>
+  entriesOf(stream, node, tags, "").reduce((known, entry) => entry.room ?? known, "");
+
+export const knownRooms = () =>
+  [...new Set([...entries.values()].flat().flatMap(entry => entry.room ?? []))].sort();
+
+// Returns the rows that retire a sensor. There are none for a sensor in service.
+export function retirementsOf(stream: string, node: string, tags: Tags) {
+  const rows = entriesOf(stream, node, tags, "").filter(entry => typeof entry.retired === "number");
+  return rows[rows.length - 1]?.retired ? rows.filter(entry => entry.retired) : [];
+}
 
 // Returns the labels of the sensors that a tag names, by its value. Where they disagree, it is "".
 export function tagLabels(streams: string[], key: string) {

@@ -14,6 +14,7 @@ import { explore } from "./pages/explore";
 import { overview } from "./pages/overview";
 import { query } from "./pages/query";
 import { rollouts } from "./pages/rollouts";
+import { sensor } from "./pages/sensor";
 import { sinks } from "./pages/sinks";
 import { storage } from "./pages/storage";
 import { browse } from "./pages/tables";
@@ -29,6 +30,7 @@ interface Entry {
 
 export const PAGES = new Map<string, Entry>([
   ["/", { title: "Overview", show: overview, icon: "M4 11l8-7 8 7v9h-5v-6H9v6H4z" }],
+  ["/sensor", { title: "Sensor", show: sensor, under: "/" }],
   ["/explore", { title: "Explore", show: explore, icon: "M3 15l5-7 5 10 4-12 4 6" }],
   ["/dashboards", { title: "Dashboards", show: dashboards, offered: isGateway,
     icon: "M4 4h7v9H4zM4 17h7v3H4zM15 4h5v3h-5zM15 11h5v9h-5z" }],

@@ -13,9 +13,10 @@ import {
 import {
   PERIODS, mayCount, onlyRises, periodAround, periodFor, periodLabels, periodText,
 } from "./counter";
+import { changesLabels } from "./device_groups";
 import { Child, button, fill, h, muted, toggle, update } from "./dom";
 import {
-  COLOURS, Drawing, LINES_MAX, Line, barsDrawing, directionsDrawing, linesDrawing,
+  COLOURS, Drawing, LINES_MAX, Limit, Line, barsDrawing, directionsDrawing, linesDrawing, withLimits,
 } from "./drawing";
 import { askToFetch } from "./fetch";
 import { isGateway, nameOf } from "./fleet";
@@ -32,6 +33,7 @@ export interface PanelOptions {
   title?: Child;  // replaces the name of the field
   buttons?: Child;  // stand at the end of the caption
   coarse?: boolean;  // a point for every third pixel, so that many charts draw quickly
+  limits?: Limit[];  // a chart draws them while it shows the values themselves
   onDraw?: () => void;
   onAxis?: (axis: string) => void;  // without it, the panel changes its axis itself
 }
@@ -152,7 +154,8 @@ export class Panel {
     }, { signal: life.signal });
     life.on("readings", event =>
       all.filter(each => each.outdate(event, this.options.nodes)).length && refresh());
-    life.on("tables", tables => mayBeCorrected(tables) && this.reload());
+    life.on("tables", tables =>
+      (mayBeCorrected(tables) || (this.options.labels.length && changesLabels(tables))) && this.reload());
     life.on("nodes", recheck);  // a device that leaves or returns changes what the chart shades
     life.every(10 * SECOND, () => this.parts.some(part => part.series.note) && recheck());
     // Keep a chart that ends at the current time moving, even while no readings arrive.
@@ -249,8 +252,8 @@ export class Panel {
     };
     const byDevice = options.byDevice && !asStates;
     const group = asStates ? [] : byDevice && !options.group.length ? [""] : options.group;
-    const selection = ({ field: { stream, name }, filter: { nodes, where } }: Part) =>
-      ({ stream, fields: [name], nodes, where, group, byDevice });
+    const selection = ({ field: { stream, name }, filter: { nodes, labels, where } }: Part) =>
+      ({ stream, fields: [name], nodes, labels, where, group, byDevice });
     let bucket = fitting();
     const loadAll = async (bytesMax?: number) => (await Promise.all(parts.map(part =>
       part.series.load(selection(part), range, bucket, { aggregate, period, bytesMax }))))
@@ -276,13 +279,13 @@ export class Panel {
 
   private linesOf(after: number, until: number, joined: boolean): SourceLine[] {
     const axis = axisOf(this.field!);
-    const all = this.parts.flatMap(({ field, own, sample, filter: { nodes, where }, series }) => {
+    const all = this.parts.flatMap(({ field, own, sample, filter: { nodes, labels, where }, series }) => {
       const { stream, name } = field;
       const keys = [...new Set(series.sources.flatMap(source => Object.keys(source.tags)))];
       return series.sources.map(({ node, tags }) => ({
         stream, node, tags,
         field: joined ? { ...sample, label: field.label } : describe(stream, node, tags, own(node)),
-        filter: { nodes: node ? [node] : nodes, where: [
+        filter: { nodes: node ? [node] : nodes, labels: node ? [] : labels, where: [
           ...where.filter(([key]) => !keys.includes(key)),
           ...keys.map((key): Condition => [key, tags[key] ?? ""])] },
         points: series.points(name, { node, tags })
@@ -340,7 +343,8 @@ export class Panel {
     }
     const whole: Range = period ? [around(range[0])[0], range[1]] : range;
     if (aggregate === "circular_mean") return [directionsDrawing(lines, whole), text];
-    if (lines.length <= LINES_MAX) return [linesDrawing(lines, whole, unit), text];
+    const limits = aggregate ? [] : this.extras.limits ?? [];
+    if (lines.length <= LINES_MAX) return [withLimits(linesDrawing(lines, whole, unit), limits, unit), text];
     const band = bandDrawing(lines, whole, unit);
     return [band, `${text} ${band.summary}`];
   }

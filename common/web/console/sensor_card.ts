@@ -1,11 +1,9 @@
 // The card of one sensor: its name, latest values, sparkline and state.
-import { session } from "./api";
-import { CHARTS_MAX } from "./chart_query";
-import { h, icon, svg, update } from "./dom";
-import { ago, isGateway, members, now } from "./fleet";
+import { h, svg, update } from "./dom";
+import { sensorPage } from "./firing";
+import { ago, members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, bytes, moment, number, symbol } from "./format";
 import { compass, stateName } from "./metadata";
-import { editSensor } from "./sensor_editor";
 import { Trend, VALUES_SHOWN, subjectOf } from "./sensor_history";
 import { Latest, Sensor, isDiagnostic, isState } from "./sensor_list";
 
@@ -75,25 +73,17 @@ function spanText(span: number) {
     : `${Math.min(24, Math.round(span / HOUR))} h`;
 }
 
-function addressOf({ stream, node, tags, values, time }: Sensor, trend?: Trend) {
-  const isShort = trend?.buckets.length && trend.to - trend.buckets[0].time < HOUR;
-  const charted = values.filter((each, index) => index < VALUES_SHOWN || !isDiagnostic(each));
-  return "#/explore?" + new URLSearchParams([
-    ["stream", stream], ...charted.slice(0, CHARTS_MAX).map(each => ["field", each.field.name]),
-    ["node", node], ...Object.entries(tags).map(([key, value]) => [`tag.${key}`, value]),
-    ["span", String(isShort ? HOUR : DAY)],
-    ...time < now() - DAY / 2 || time > now() + MINUTE
-      ? [["end", String(Math.ceil(time + HOUR / 4))]] : []]);
+function addressOf(sensor: Sensor, trend?: Trend) {
+  const { time } = sensor, isShort = trend?.buckets.length && trend.to - trend.buckets[0].time < HOUR;
+  const isRecent = time >= now() - DAY / 2 && time <= now() + MINUTE;
+  return sensorPage(sensor, isShort ? HOUR : DAY, isRecent ? undefined : time + HOUR / 4);
 }
 
 // The parts of a card change separately, so that a new value does not disturb a click on a link.
 export class SensorCard {
   private readonly link = h("a");
   private readonly about = h("p");
-  private readonly edit =
-    h("button", { type: "button", title: "Edit" }, icon("M4 20h4L19 9l-4-4L4 16zM13 7l4 4"));
-  private readonly head = h("header", {}, h("h3", {}, this.link), this.about,
-    session.may_manage && isGateway() && this.edit);
+  private readonly head = h("header", {}, h("h3", {}, this.link), this.about);
   private readonly values = h("div", { class: "sensor-values" });
   private readonly trend = h("div", { class: "sensor-trend" });
   private readonly state = h("div", { class: "sensor-state" });
@@ -101,14 +91,11 @@ export class SensorCard {
   readonly element =
     h("article", {}, this.head, this.values, this.trend, h("footer", {}, this.state, this.age));
 
-  // Calls `renamed` after a rename, and after its undo.
-  constructor(private readonly renamed: () => unknown) {}
-
   // The words after the name leave out what the heading of the card's `grouping` says.
   show(sensor: Sensor, grouping: string, trend?: Trend) {
-    const { alerts, silent, sleeping, time, named, words: [title, ...words] } = sensor;
+    const { alerts, silent, sleeping, retired, time, named, words: [title, ...words] } = sensor;
     const rest = words.filter(({ from }) => from !== grouping &&
-      !(named && (title.from === "label" || from === "stream")));
+      !(named && (title.from === "given" ? from !== "tag.room" : from === "stream")));
     // A counter shows its increase of today. A rule tests its total, so an alert shows that.
     const today = trend?.today && now() < trend.today.ends && !alerts.length ? trend.today : null;
     const [main, ...others] = sensor.values.map(each => {
@@ -123,8 +110,6 @@ export class SensorCard {
     Object.assign(this.link, { href: addressOf(sensor, trend), title: fullName });
     update(this.link, title.text);
     update(this.about, rest.map(word => word.text).join(" · "));
-    this.edit.setAttribute("aria-label", `Edit ${fullName}`);
-    this.edit.onclick = () => editSensor(sensor, this.renamed);
 
     // A field may be much older than the others, and must not pass for a present value.
     const label = (each: Latest) =>
@@ -152,7 +137,8 @@ export class SensorCard {
         { class: "badge", href: `#/alerts?${new URLSearchParams({ rule })}` }, `${rule} fires`)),
       silent && h("span", { class: "badge warning" }, offline ? "Device offline" : "Silent"),
       sleeping && h("span", { class: "badge notice" }, "Sleeping"),
-      !silent && !sleeping && !alerts.length && [drawn && spanText(trend.to - trend.buckets[0].time),
+      retired && h("span", { class: "badge notice" }, "Retired"),
+      !silent && !sleeping && !retired && !alerts.length && [drawn && spanText(trend.to - trend.buckets[0].time),
         more > 0 && `${number(more)} more`].filter(Boolean).join(" · "));
     this.age.dateTime = moment(time);
     update(this.age, ago(time));

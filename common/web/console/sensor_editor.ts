@@ -1,13 +1,13 @@
-// The dialogs in which people label a sensor and describe its fields.
-import { Field, States, Value, send } from "./api";
+// The dialogs in which people name and retire a sensor, and describe its fields.
+import { Field, States, send } from "./api";
 import { ask, field as labelled, notify, select } from "./dialog";
-import { button, fill, h } from "./dom";
-import { nameOf } from "./fleet";
-import { symbol } from "./format";
-import { Entry, entriesOfStream, fieldLabel, loadMetadata, sensorLabel } from "./metadata";
-import { renameSensor } from "./pages/corrections";
-import { Sensor } from "./sensor_list";
-import { tagsId } from "./tags";
+import { h } from "./dom";
+import { count, symbol } from "./format";
+import {
+  Entry, entriesOfStream, fieldLabel, knownRooms, loadMetadata, retirementsOf, sensorLabel, sensorRoom,
+} from "./metadata";
+import { Sensor, keyOf, titleOf } from "./sensor_list";
+import { meets, tagsId } from "./tags";
 
 // One sensor, or a whole stream.
 type Scope = Pick<Entry, "stream" | "device" | "tags">;
@@ -18,7 +18,7 @@ const NOTHING = { label: null, unit: null, kind: null, states: null, position: n
 
 const rowsOf = ({ stream, device, tags }: Scope) => entriesOfStream(stream)
   .filter(entry => entry.device === device && tagsId(entry.tags) === tagsId(tags));
-const save = (scope: Scope, field: string, members: Partial<Entry>) =>
+const save = (scope: Scope, field: string, members: object) =>
   send("POST", "v1/metadata", { ...scope, field, ...members });
 // The next dialog must see the change, even if its event has not arrived yet.
 const finish = () => loadMetadata(true).then(() => notify("Saved."));
@@ -37,7 +37,7 @@ function statesFrom(text: string) {
 
 // Returns the controls for one field. An empty control inherits, and shows what applies now.
 // Without a `sensor`, the form describes the whole stream.
-function fieldForm(field: Field, sensor?: Scope, latest?: Value) {
+function fieldForm(field: Field, sensor?: Scope) {
   const whole: Scope = { stream: field.stream, device: "", tags: {} };
   const rowOf = (scope: Scope) => rowsOf(scope).find(entry => entry.field === field.name);
   const origin = sensor && (rowOf(sensor) || !rowOf(whole)) ? sensor : whole;
@@ -49,7 +49,7 @@ function fieldForm(field: Field, sensor?: Scope, latest?: Value) {
     row.kind ?? "");
   const states = h("textarea", { rows: 3, autocapitalize: "none", placeholder:
     statesText(field.states) ||
-      (field.type === "bool" ? "true = on\nfalse = off" : `${latest ?? 1} = …`),
+      (field.type === "bool" ? "true = on\nfalse = off" : "1 = …"),
   }, statesText(row.states));
   const first = h("input", { type: "checkbox", checked: row.position !== null });
   const scopes = select([["sensor", "This sensor"], ["stream", `All of ${field.stream}`]],
@@ -62,7 +62,7 @@ function fieldForm(field: Field, sensor?: Scope, latest?: Value) {
   showNames();
   let changed = false;
   const element = h("div", { class: "field-form", oninput: () => (changed = true) },
-    labelled("Label", label),
+    labelled("Name", label),
     labelled("Unit", unit, "Values stay as they are. Of the sinks, only Home Assistant gets it."),
     labelled("Kind", kind), labelled("Applies to", scopes), names,
     h("label", { class: "row" }, first, "Show first on the card"));
@@ -87,7 +87,7 @@ function fieldForm(field: Field, sensor?: Scope, latest?: Value) {
       }
     }
   }
-  return { element, first, submit };
+  return { element, submit };
 }
 
 // Edits a field for one sensor, or for all of its stream. Call loadMetadata() before.
@@ -97,37 +97,60 @@ export function editField(field: Field, sensor?: Scope) {
     body: element, submit: () => submit().then(finish) });
 }
 
-// Calls `renamed` if the user goes on to rename the sensor in its readings.
-export function editSensor(sensor: Sensor, renamed: () => unknown) {
-  const { stream, node, tags, words } = sensor, values = [...sensor.values, ...sensor.attributes];
-  const scope = { stream, device: nameOf(node),
-    tags: Object.fromEntries(Object.entries(tags).filter(([, value]) => value)) };
-  const label = sensorLabel(stream, node, tags);
-  const name = h("input", { value: label, placeholder: words[label ? 1 : 0].text });
-  const fields = select(values.map(({ field }) =>
-    [field.name, field.label ? `${field.label} (${field.name})` : field.name]));
-  const forms = new Map<string, ReturnType<typeof fieldForm>>(), place = h("div");
-  function showField() {
-    const { field, value } = values[Math.max(0, fields.selectedIndex)];
-    const form = forms.get(field.name) ?? fieldForm(field, scope, value);
-    form.first.oninput = () => forms.forEach(each => each === form || (each.first.checked = false));
-    forms.set(field.name, form);
-    fill(place, form.element);
-  }
-  fields.addEventListener("input", showField);
-  showField();
-  const key = words.find(word => word.from.startsWith("tag."))?.from.slice("tag.".length);
-  const { close } = ask({
-    title: `Edit ${words[0].text}`, action: "Save", subject: sensor.id,
-    body: [labelled("Name of the sensor", name), labelled("Field", fields), place],
-    aside: button("Rename in the data", () => {
-      close();
-      renameSensor({ ...sensor, key }, renamed);
-    }),
+// Asks for the name and the room of a sensor, and calls `changed` when they are saved.
+export function editSensor(sensor: Sensor, changed: () => unknown) {
+  const { stream, node, tags, words } = sensor;
+  const given = sensorLabel(stream, node, tags), place = sensorRoom(stream, node, tags);
+  const name = h("input", { value: given, maxlength: 64,
+    placeholder: words.find(word => word.from !== "given" && word.text !== place)?.text });
+  const room = h("input", { value: place, maxlength: 64, placeholder: tags.room, list: "known-rooms" });
+  ask({
+    title: `Edit ${titleOf(sensor)}`, action: "Save", subject: sensor.id,
+    body: [labelled("Name", name), labelled("Room", room, "Cards, alerts and messages use both."),
+      h("datalist", { id: "known-rooms" }, knownRooms().map(value => h("option", { value })))],
     async submit() {
-      for (const form of forms.values()) await form.submit();
-      if (name.value.trim() !== label) await save(scope, "", { label: name.value.trim() || null });
+      await save(keyOf(sensor), "", {
+        ...name.value.trim() !== given && { label: name.value.trim() || null },
+        ...room.value.trim() !== place && { room: room.value.trim() || null } });
       await finish();
+      changed();
     },
   });
+}
+
+// Retires sensors, or brings them back.
+export async function setRetired(sensors: Sensor[], retired: boolean) {
+  await loadMetadata();
+  const scopes = retired ? sensors.map(keyOf)
+    : sensors.flatMap(({ stream, node, tags }) => retirementsOf(stream, node, tags));
+  for (const { stream, device, tags } of scopes) {
+    await save({ stream, device, tags }, "", { retired: retired || null });
+  }
+  await loadMetadata(true);
+}
+
+// `siblings` are the sensors of the same device and stream. Calls `changed` after the retirement,
+// and again after its undo.
+export function retireSensor(sensor: Sensor, siblings: Sensor[], changed: () => unknown) {
+  const name = titleOf(sensor), where = Object.entries(keyOf(sensor).tags);
+  // A row of metadata also applies to the series that have further tags.
+  const more = siblings.filter(each => each.id !== sensor.id && !each.retired && meets(each.tags, where));
+  ask({
+    title: `Retire ${name}`, action: "Retire the sensor", subject: sensor.id,
+    body: [h("p", {}, "Its alerts end, and it leaves Overview. Its history stays. " +
+      "You find it under Retired on Overview, and can bring it back."),
+    more.length > 0 && h("p", { class: "caution" }, `This also retires ${count(more.length, "sensor")} ` +
+      `with further tags: ${more.slice(0, 5).map(titleOf).join(", ")}.`)],
+    async submit() {
+      await setRetired([sensor], true);
+      changed();
+      notify(`${name} is retired.`, () => setRetired([sensor], false).then(changed));
+    },
+  });
+}
+
+export async function bringBack(sensor: Sensor, changed: () => unknown) {
+  await setRetired([sensor], false);
+  changed();
+  notify(`${titleOf(sensor)} is back.`);
 }

@@ -1,5 +1,5 @@
 // Reads the past of sensors: their sparklines, and the rhythm that tells when one is silent.
-import { Rows, Value, anySql, request, sql } from "./api";
+import { Rows, Value, anySql, isLimited, request, sql } from "./api";
 import { mayCount, onlyRises, periodAround } from "./counter";
 import { members, now } from "./fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
@@ -188,7 +188,8 @@ const IMPORTED = `
       AND a.time BETWEEN m.time AND m.last))`;
 
 async function learnOrigins(sensors: Sensor[]) {
-  const { rows } = await sql("SELECT 1 FROM streams WHERE name = '@imports' LIMIT 1");
+  const { rows } = isLimited() ? { rows: [] }
+    : await sql("SELECT 1 FROM streams WHERE name = '@imports' LIMIT 1");
   const ends = new Map(rows.length ? (await sql<[string, number]>(
     'SELECT node, max(last) / 1000 + 1 FROM "stream_@imports" GROUP BY node')).rows : []);
   const mayBe = ({ node, time }: Sensor) => time <= (ends.get(node) ?? -Infinity);
@@ -218,7 +219,7 @@ const silenceAfter = (pause: number | undefined, ofState: boolean, node: string)
     // The newest summary of a device with a schedule may begin a whole period before its last send.
     2 * (members.get(node)?.silence ?? 0);
 
-export function isSilent(sensor: Sensor) {
+function isSilent(sensor: Sensor) {
   if (!hasOrigin(sensor)) return false;
   const pause = rhythms.get(sensor.id)?.pause;
   return now() - sensor.time > silenceAfter(pause, isState(sensor.values[0]), sensor.node);
@@ -227,11 +228,20 @@ export function isSilent(sensor: Sensor) {
 // The streams of each node's sleeping inputs, and when we have asked for them.
 const sleepers = new Map<string, { streams: (string | null)[]; learned: number }>();
 
-export const isAsleep = ({ node, stream }: Sensor) =>
+const isAsleep = ({ node, stream }: Sensor) =>
   sleepers.get(node)?.streams.includes(stream) ?? false;
+
+// Marks a sensor as silent or sleeping, by what learnRhythms() and learnSleepers() have found.
+export function judge(sensor: Sensor) {
+  const offline = members.get(sensor.node)?.condition === "offline";
+  const quiet = !sensor.retired && !isImported(sensor) && (offline || isSilent(sensor));
+  sensor.sleeping = quiet && !offline && isAsleep(sensor);
+  sensor.silent = quiet && !sensor.sleeping;
+}
 
 // Asks some of the nodes with silent sensors which inputs sleep. Returns whether that has changed.
 export async function learnSleepers(sensors: Sensor[]) {
+  if (isLimited()) return false;
   const learned = (node: string) => sleepers.get(node)?.learned ?? 0;
   const due = [...new Set(sensors.filter(isSilent).map(sensor => sensor.node))]
     .filter(node => members.get(node)?.condition !== "offline" && now() - learned(node) > MINUTE / 2)

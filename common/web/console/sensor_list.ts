@@ -1,10 +1,11 @@
 // Loads the latest values of all sensors, and names and groups them. A sensor is one series.
-import { Field, Rows, Value, anySql, isTag, request } from "./api";
+import { Field, Rows, Value, anySql, isLimited, isTag, request } from "./api";
 import { Catalog, catalog } from "./chart_query";
+import { labelsOfNode, loadGroups } from "./device_groups";
 import { Alert } from "./firing";
 import { nameOf, status } from "./fleet";
 import { DAY, SECOND } from "./format";
-import { describe, fieldLabel, loadMetadata, sensorLabel } from "./metadata";
+import { describe, fieldLabel, loadMetadata, retirementsOf, sensorLabel, sensorRoom } from "./metadata";
 import { NAME_KEYS, Tags, parseTags, tagsId } from "./tags";
 
 // The newest value of a field. `label` is empty if the sensor's name says it all.
@@ -17,6 +18,8 @@ export interface Sensor {
   json: string;  // the tags as SQL gives them
   kind: string;  // mostly the stream
   type: string;  // what it measures, such as "Energy"; may be empty
+  room: string;  // as people gave it, or else the tag `room`
+  retired: boolean;
   named: boolean;  // its first word is a name that no other sensor has
   words: Word[];  // the most telling one first
   values: Latest[];  // the most telling one first
@@ -28,6 +31,15 @@ export interface Sensor {
 }
 
 export const sensorId = (stream: string, node: string, tags: Tags) => node + tagsId(tags) + stream;
+export const titleOf = ({ words }: Sensor) => words[0].text;
+export const fieldsOf = ({ values, attributes }: Sensor) => [...values, ...attributes];
+
+// Returns a sensor as /v1/metadata and /v1/sensors/attach name it.
+export const keyOf = ({ stream, node, tags }: Pick<Sensor, "stream" | "node" | "tags">) => ({
+  stream, device: nameOf(node),
+  tags: Object.fromEntries(Object.entries(tags).filter(([, value]) => value)),
+});
+
 export const isState = ({ field, value }: Pick<Latest, "field" | "value">) =>
   typeof value === "string" || (field.kind ? field.kind === "state" : field.type === "bool");
 
@@ -118,7 +130,15 @@ function nameAll(sensors: Sensor[], keys: string[], manyNodes: boolean) {
     if (sensor.tags.entity_id) describeEntity(sensor);
     sensor.type = typeOf(sensor.values[0]);
     const label = sensorLabel(sensor.stream, sensor.node, sensor.tags);
-    if (label) sensor.words.unshift({ from: "label", text: label });
+    if (label) sensor.words.unshift({ from: "given", text: label });
+    const room = sensorRoom(sensor.stream, sensor.node, sensor.tags);
+    sensor.room = room || tagText(sensor, "room");
+    if (room && room !== titleOf(sensor)) {
+      const [title, ...rest] = sensor.words;
+      sensor.words = [title, { from: "tag.room", text: room },
+        ...rest.filter(word => word.from !== "tag.room")];
+    }
+    sensor.retired = retirementsOf(sensor.stream, sensor.node, sensor.tags).length > 0;
   }
 }
 
@@ -155,7 +175,7 @@ async function nodesAlike() {
 async function ownFields(rows: Row[], known: Index) {
   const nodes = new Set(rows.filter(([stream, , , name]) =>
     known.get(stream)?.fields.get(name)?.disputed).map(([, node]) => node));
-  const groups = nodes.size <= CATALOGS_MAX ? [...nodes].map(node => [node])
+  const groups = nodes.size <= CATALOGS_MAX || isLimited() ? [...nodes].map(node => [node])
     : (await nodesAlike()).filter(group => group.some(node => nodes.has(node)));
   const own = new Map<string, Index>();
   await Promise.all(groups.slice(0, CATALOGS_MAX).map(async group => {
@@ -176,7 +196,8 @@ function sensorsOf(rows: Row[], known: Index, own: Map<string, Index>) {
       const all = parseTags(tags), id = sensorId(stream, node, all);
       for (const key of schema?.keys ?? []) all[key] ??= "";
       sensor = { id, stream, node, tags: all, json, kind: stream, words: [], values: [], time,
-        type: "", named: false, attributes: [], alerts: [], silent: false, sleeping: false };
+        type: "", room: "", retired: false, named: false, attributes: [], alerts: [], silent: false,
+        sleeping: false };
       if (!byStream.has(stream)) byStream.set(stream, []);
       byStream.get(stream)!.push(sensor);
     }
@@ -196,21 +217,22 @@ function sensorsOf(rows: Row[], known: Index, own: Map<string, Index>) {
   for (const { words: [{ text }] } of sensors) uses.set(text, (uses.get(text) ?? 0) + 1);
   for (const each of sensors) {
     const [{ from, text }] = each.words;
-    each.named = uses.get(text) === 1 && NAME_KEYS.includes(from.replace("tag.", ""));
+    each.named = uses.get(text) === 1 && ["given", ...NAME_KEYS].includes(from.replace("tag.", ""));
   }
   return sensors;
 }
 
-// Returns the sensors of all devices, or of one. The caller must tell the user if the list is
-// `truncated`.
-export async function loadSensors(node: string | undefined, signal: AbortSignal) {
+// Returns all sensors, or those of one device or stream. It includes the retired ones. The caller
+// must tell the user if the list is `truncated`.
+export async function loadSensors({ node, stream = "*" }: { node?: string; stream?: string },
+  signal: AbortSignal) {
   const sql = `
     SELECT stream, node, tags, field,
       iif(typeof(value) = 'text', substr(value, 1, 200), value), time
-    FROM latest('*', '*', 'stored') ${node ? "WHERE node = ?" : ""} LIMIT ${VALUES_MAX}`;
-  const body = JSON.stringify({ sql, params: node ? [node] : [] });
+    FROM latest(?, '*', 'stored') ${node ? "WHERE node = ?" : ""} LIMIT ${VALUES_MAX}`;
+  const body = JSON.stringify({ sql, params: node ? [stream, node] : [stream] });
   const [{ rows }, known] = await Promise.all(
-    [request<Rows<Row>>("POST", "v1/sql", body, signal), catalog(), loadMetadata()]);
+    [request<Rows<Row>>("POST", "v1/sql", body, signal), catalog(), loadMetadata(), loadGroups()]);
   let fields = indexOf(known);
   if (rows.some(([stream, , , name]) => !fields.get(stream)?.fields.has(name))) {
     fields = indexOf(await catalog(known.truncated ? 60 * SECOND : 0));
@@ -219,11 +241,14 @@ export async function loadSensors(node: string | undefined, signal: AbortSignal)
     { truncated: rows.length === VALUES_MAX });
 }
 
-// A grouping is "none", "type", "stream", "device" or "tag.KEY". Returns "" for no group.
+// A grouping is "none", "type", "stream", "device", "label" or "tag.KEY". Returns "" for no group.
+// A device with several labels is in the group of that combination, so each sensor has one card.
 export function groupOf(sensor: Sensor, grouping: string) {
   if (grouping === "type") return sensor.type;
   if (grouping === "stream") return sensor.kind;
   if (grouping === "device") return nameOf(sensor.node);
+  if (grouping === "label") return labelsOfNode(sensor.node).join(", ");
+  if (grouping === "tag.room") return sensor.room;
   return grouping.startsWith("tag.") ? tagText(sensor, grouping.slice("tag.".length)) : "";
 }
 
@@ -231,12 +256,15 @@ export function groupOf(sensor: Sensor, grouping: string) {
 export function tagKeys(sensors: Sensor[]) {
   const keys = new Set<string>();
   for (const { tags } of sensors) for (const key in tags) if (tags[key]) keys.add(key);
+  if (sensors.some(each => each.room)) keys.add("room");
   if (new Set(sensors.map(each => each.tags._db || "")).size < 2) keys.delete("_db");
   return [...keys].sort();
 }
 
-// Chooses what forms groups of several sensors, and prefers a place.
+// Chooses the labels if they differ. Otherwise chooses what forms groups of several sensors, and
+// prefers a place.
 export function defaultGrouping(sensors: Sensor[]) {
+  if (new Set(sensors.map(each => groupOf(each, "label"))).size > 1) return "label";
   const places = [...PLACE_KEYS, "host"].map(key => `tag.${key}`);
   return [...places, "device", "type", "stream"].find(grouping => {
     const titles = sensors.map(each => groupOf(each, grouping)).filter(Boolean);

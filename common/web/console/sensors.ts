@@ -1,14 +1,15 @@
 // The cards of all sensors, or of one device's, with a search, filters, groups and pages.
 import { mayBeCorrected } from "./chart_query";
+import { changesLabels, labelsOfNode } from "./device_groups";
 import { Child, button, fill, h, muted, placeholder, toggle, update } from "./dom";
 import { Alert, firingSeries } from "./firing";
-import { members, status } from "./fleet";
+import { status } from "./fleet";
 import { HOUR, SECOND, count, number } from "./format";
 import { MACHINE_STREAMS } from "./input_kinds";
 import { Page } from "./page";
 import { SensorCard } from "./sensor_card";
 import {
-  Trend, isAsleep, isImported, isSilent, learnRhythms, learnSleepers, loadTrends, unjudged,
+  Trend, isImported, judge, learnRhythms, learnSleepers, loadTrends, unjudged,
 } from "./sensor_history";
 import { Sensor, defaultGrouping, groupOf, loadSensors, sensorId, tagKeys } from "./sensor_list";
 import "./sensors.css";
@@ -30,9 +31,12 @@ const urgency = (sensor: Sensor) => (sensor.alerts.length ? 2 : isMachine(sensor
   : sensor.silent ? 1 : isImported(sensor) ? -2 : 0);
 const RANK_TITLES = new Map([[1, "Needs attention"], [-1, "The machine itself"], [-2, "Imported history"]]);
 const FILTERS = new Map<string, [label: string, test: (sensor: Sensor) => boolean]>([
-  ["", ["All", () => true]],
+  ["", ["All", sensor => !sensor.retired]],
   ["firing", ["Alarming", sensor => sensor.alerts.length > 0]],
-  ["silent", ["Silent", sensor => sensor.silent]]]);
+  ["silent", ["Silent", sensor => sensor.silent]],
+  ["retired", ["Retired", sensor => sensor.retired]]]);
+const GROUPINGS: [string, string][] = [["none", "No groups"], ["label", "By label"],
+  ["type", "By type"], ["stream", "By stream"], ["device", "By device"]];
 
 class Board {
   private readonly search = h("input",
@@ -84,7 +88,7 @@ class Board {
       rhythms.soon();
     });
     this.latest = page.task(async () => {
-      this.sensors = await loadSensors(node, page.signal);
+      this.sensors = await loadSensors({ node }, page.signal);
       this.show();
       rhythms.soon();
     }, SECOND);
@@ -103,6 +107,7 @@ class Board {
     });
     page.on("tables", tables => {
       if (mayBeCorrected(tables)) this.reload();
+      else if (changesLabels(tables)) this.latest.now();
       firing.soon();
     });
     page.on("nodes", firing.soon);
@@ -143,16 +148,13 @@ class Board {
     const byId = new Map(sensors.map(sensor => [sensor.id, sensor]));
     for (const sensor of sensors) {
       sensor.alerts = [];
-      const offline = members.get(sensor.node)?.condition === "offline";
-      const quiet = !isImported(sensor) && (offline || isSilent(sensor));
-      sensor.sleeping = quiet && !offline && isAsleep(sensor);
-      sensor.silent = quiet && !sensor.sleeping;
+      judge(sensor);
     }
     for (const alert of this.alerts) {
       const sensor = byId.get(sensorId(alert.stream, alert.node, alert.tags));
-      if (!sensor) continue;
+      if (!sensor || sensor.retired) continue;
       sensor.alerts.push(alert);
-      const index = sensor.values.findIndex(each => each.field.name === alert.fields[0]?.name);
+      const index = sensor.values.findIndex(each => each.field.name === alert.fields[0]);
       if (index > 0) sensor.values.unshift(...sensor.values.splice(index, 1));
     }
   }
@@ -177,17 +179,21 @@ class Board {
     if (hadFocus && !this.filters.contains(document.activeElement)) {
       this.filters.querySelector<HTMLElement>("[aria-pressed=true]")?.focus();
     }
-    const several = sensors.some(each => each.node !== sensors[0].node);
-    const choices = new Map([["none", "No groups"], ["type", "By type"], ["stream", "By stream"],
-      ...several ? [["device", "By device"]] : [],
-      ...tagKeys(sensors).map(key => [`tag.${key}`, `By ${key}`])] as [string, string][]);
+    const unfit = [!sensors.some(each => each.node !== sensors[0].node) && "device",
+      (this.options.node || !sensors.some(each => labelsOfNode(each.node).length)) && "label"];
+    const isTaken = (key: string) => GROUPINGS.some(([name]) => name === key);
+    const choices = new Map([...GROUPINGS.filter(([name]) => !unfit.includes(name)),
+      ...tagKeys(sensors).map((key): [string, string] =>
+        [`tag.${key}`, `By ${isTaken(key) ? "the tag " : ""}${key}`])]);
+    const inService = sensors.filter(each => !each.retired);
     update(this.groupings, [...choices].map(([value, label]) => h("option", { value }, label)));
-    const grouping = choices.has(this.grouping) ? this.grouping : defaultGrouping(sensors);
+    const grouping = choices.has(this.grouping) ? this.grouping : defaultGrouping(inService);
     if (this.groupings.value !== grouping) this.groupings.value = grouping;
-    this.tools.hidden = sensors.length < 2 && !this.search.value && !this.filter;
+    this.tools.hidden = sensors.length < 2 && !this.search.value && !this.filter &&
+      !amounts.get("retired");
     // The first count waits for the rhythms, or it would call silent sensors well for a moment.
     if (!this.hasRhythms && unjudged(sensors).length) return;
-    this.options.counted?.({ all: sensors.length, firing: amounts.get("firing")!,
+    this.options.counted?.({ all: inService.length, firing: amounts.get("firing")!,
       silent: amounts.get("silent")!, checking: unjudged(sensors).length > PAGE_CARDS });
   }
 
@@ -196,8 +202,8 @@ class Board {
   // figures and imported history form the last ones.
   private arrange(sensors: Sensor[]): [Group[], number] {
     const terms = this.search.value.toLowerCase().split(/\s+/).filter(Boolean);
-    const matches = ({ words, values, tags }: Sensor) => {
-      const text = [...words.map(word => word.text),
+    const matches = ({ words, values, tags, node }: Sensor) => {
+      const text = [...words.map(word => word.text), ...labelsOfNode(node),
         ...values.map(each => `${each.label} ${each.field.name}`),
         ...Object.entries(tags).map(pair => (pair[1] ? pair.join("=") : ""))].join(" ");
       return terms.every(term => text.toLowerCase().includes(term));
@@ -229,7 +235,7 @@ class Board {
     this.columns = this.columnsThatFit();
     this.shown = groups.flatMap(group => group.sensors);
     this.cards = new Map(this.shown.map(({ id }) =>
-      [id, this.cards.get(id) ?? new SensorCard(() => this.reload())]));
+      [id, this.cards.get(id) ?? new SensorCard()]));
     for (const id of this.trends.keys()) if (!this.cards.has(id)) this.trends.delete(id);
     this.showCards();
     const grouped = this.groupings.value !== "none";
@@ -272,7 +278,9 @@ class Board {
     this.history.soon();
     update(this.note,
       !sensors.length ? this.options.empty?.() ?? placeholder("No readings yet")
-        : !found && placeholder("No sensor matches", "Change the search or the filter."),
+        : !found && (this.filter || this.search.value
+          ? placeholder("No sensor matches", "Change the search or the filter.")
+          : placeholder("All sensors are retired")),
       this.sensors.truncated && h("p", { class: "error" },
         `There are more sensors than these ${number(sensors.length)}. Explore and SQL find them.`),
       this.alerts.truncated &&

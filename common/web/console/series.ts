@@ -8,11 +8,12 @@ export interface Point {
   time: number; count: number; mean: number; min: number; max: number;
   states?: [value: string, seconds: number][];  // only for "durations"; the last state comes last
 }
-// No `nodes` means all devices. With `group`, series that agree in these tags are joined;
-// the group [""] joins all. `byDevice` keeps the groups of different devices apart.
+// No `nodes` means all devices. With `labels`, only the devices with any of them count. With
+// `group`, series that agree in these tags are joined; the group [""] joins all. `byDevice` keeps
+// the groups of different devices apart.
 export interface Selection {
   stream: string; fields: string[]; nodes: string[]; where?: Condition[]; group?: string[];
-  byDevice?: boolean;
+  labels?: string[]; byDevice?: boolean;
 }
 // A series, or a group of them. A group has no node.
 export interface Source { node: string; tags: Tags }
@@ -70,6 +71,7 @@ function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: 
     ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
     ["from", `${from}000`], ["to", `${Math.ceil(to)}000`], ["bucket", period || `${bucket}ms`],
     ...selection.nodes.map(node => ["node", node]),
+    ...(selection.labels ?? []).map(label => ["label", label]),
     ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
     ...(selection.group ?? []).map(tag => ["group_by", tag]),
   ]);
@@ -164,8 +166,9 @@ export class Series {
     this.warned = Boolean(completeness?.warnings.length || completeness?.withheld);
     const { summarised, lacking } = completeness?.withheld ?? {};
     this.withheld = Object.keys({ ...summarised, ...lacking });
-    // Only an answer about the whole range has all warnings of the chart.
-    if (start > from && kept && this.warned) {
+    // Only an answer about the whole range has all warnings of the chart. /v1/completeness cannot
+    // select by label, so the same goes for the note of such a chart.
+    if (start > from && kept && (this.warned || (selection.labels?.length && (this.note || completeness)))) {
       return this.load(selection, [from, to], bucket, view);
     }
     // That answer tells only about the part that we have loaded again.

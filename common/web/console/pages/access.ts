@@ -113,16 +113,16 @@ const accessTokens = (page: Page) => listing(page, "Access tokens",
       removal("Revoke", name, "Programs with this token lose their access at once.",
         pathOf("tokens", name), reload)]));
 
-const joinTokens = (page: Page) => listing(page, "Join tokens",
-  "Anybody who has one of these tokens can add a device.",
+const joinCodes = (page: Page) => listing(page, "Join codes",
+  "Anybody who has one of these codes can add a device.",
   ["Id", "Admits", "Uses", "Expires", "Made by"],
   () => h("a", { class: "button", href: "#/add-device" }, "Add a device"),
   async reload => (await request<{ tokens: JoinToken[] }>("GET", "v1/join-tokens")).tokens.map(
     ({ id, role, name, cell, uses, used, expires, by }) => [h("code", {}, id),
-      [name || `any ${role === "agent" ? "device" : role}`, cell && muted(` in cell ${cell}`)],
+      [name || `any ${role === "agent" ? "device" : role}`, cell && cell !== "default" && muted(` in cell ${cell}`)],
       `${number(used)} of ${uses ? number(uses) : "any number"}`, withLocalTimes(expires), by,
       removal("Revoke", id,
-        "No further device can join with this token. The devices that have joined stay.",
+        "No further device can join with this code. The devices that have joined stay.",
         pathOf("join-tokens", id), reload)]));
 
 export const forAdministrators = () =>
@@ -131,5 +131,5 @@ export const forAdministrators = () =>
 export function access(page: Page) {
   if (!session.may_admin) return fill(page.root, heading("Access"), forAdministrators());
   fill(page.root, heading("Access"), people(page), accessTokens(page));
-  page.task(async () => await hasAuthority() && page.root.append(joinTokens(page)));
+  page.task(async () => await hasAuthority() && page.root.append(joinCodes(page)));
 }

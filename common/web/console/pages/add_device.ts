@@ -23,7 +23,7 @@ interface Invitation {
   command: string; install_command?: string; expires: string; complete?: boolean; note: string;
 }
 
-// Lets the user choose how the token gets to the device. The token is the command's last word.
+// Lets the user choose how the join code gets to the device. The code is the command's last word.
 function waysToJoin({ command, install_command }: Invitation, name: string) {
   const ways: [string, Child][] = [
     ["Flash a card", cardForm(command.split(" ").pop()!, name)],
@@ -56,7 +56,7 @@ function joinSteps(page: Page, title: string, body: Child, submit: HTMLElement,
       submit.remove();
       fill(line, complete === false && h("p", { class: "caution" }, prose(note)),
         waysToJoin(invitation, name()),
-        muted(`Keep the token secret. It works until ${withLocalTimes(expires)}.`));
+        muted(`Keep the join code secret. It works until ${withLocalTimes(expires)}.`));
       fill(arrival, awaitDevice(page, name()));
       line.querySelector("button")!.focus();
     });
@@ -79,10 +79,10 @@ function addToFleet(page: Page, joining: Joining) {
   const cell = select(joining.cells.map(each => [each, each]));
   const uses = select([["1", "One device"], ["0", "Any number of devices"]]);
   uses.onchange = () => Object.assign(name, { disabled: uses.value === "0", value: "" });
-  return joinSteps(page, "Make a join token",
+  return joinSteps(page, "Make a join code",
     h("div", { class: "add-fields" }, field("Admits", uses), field("Name (optional)", name),
       joining.cells.length > 1 && field("Cell", cell)),
-    h("button", { class: "primary" }, "Make the token"), () => name.value.trim(),
+    h("button", { class: "primary" }, "Make the code"), () => name.value.trim(),
     () => send("POST", "v1/join-tokens", { name: name.value.trim() || undefined,
       cell: cell.value || undefined, uses: Number(uses.value), expires: "24h" }));
 }
@@ -93,7 +93,7 @@ function replaceDevice(page: Page, node: string) {
   return joinSteps(page, "Revoke the old device",
     h("p", {}, "The new device gets the name ", h("b", {}, name), ", and continues its history, " +
       "labels and settings. The old device is shut out at once. You cannot undo this."),
-    h("button", { class: "primary danger" }, "Revoke it, and make a token"), () => name,
+    h("button", { class: "primary danger" }, "Revoke it, and make a code"), () => name,
     () => send("POST", "v1/members/replace", { node }));
 }
 

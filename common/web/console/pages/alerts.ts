@@ -2,7 +2,7 @@
 import "./alerts.css";
 import { Rows, records, request, session } from "../api";
 import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
-import { Alert, chartOf, listAlerts, readingText, sensorText } from "../firing";
+import { Alert, chartOf, listAlerts } from "../firing";
 import { ago, isAlone, isGateway } from "../fleet";
 import { count, duration, moment, number } from "../format";
 import { Page } from "../page";
@@ -35,19 +35,15 @@ const ruleLink = (rule: string) =>
   h("a", { href: `#/alerts?${new URLSearchParams({ rule })}` }, rule);
 const sensorLink = (alert: Alert) => h("a",
   { href: chartOf(alert), "data-key": alert.rule + alert.node + tagsId(alert.ruleTags) },
-  sensorText(alert));
+  alert.summary);
+const deviceOf = ({ device }: Alert) => !isAlone() && device;
 const when = (time: number) => h("span", { class: "muted", title: moment(time) }, ago(time));
 const isHandled = (alert: Alert) => (alert.acknowledgedBy ?? alert.silencedBy) !== undefined;
-
-function valueText({ value, fields }: Alert, condition?: string) {
-  if (value === "") return fields[0]?.type === "text" ? "" : "no readings";
-  return readingText(value, fields, condition);
-}
 
 export function alerts(page: Page) {
   if (!isGateway()) {
     return fill(page.root, heading("Alerts"),
-      placeholder("An agent does not list alerts", "Open the console of a gateway."));
+      placeholder("Only a gateway lists alerts", "Open the console of a gateway."));
   }
   const only = page.params.get("rule") ?? undefined;
   const search = h("input", {
@@ -67,7 +63,7 @@ export function alerts(page: Page) {
     .every(word => texts.some(text => text.toLowerCase().includes(word)));
   const found = (all: Alert[]) =>
     (search.value ? all.filter(alert =>
-      matches(alert.rule, sensorText(alert), alert.stream, tagsText(alert.tags))) : all);
+      matches(alert.rule, alert.summary, alert.device, alert.stream, tagsText(alert.tags))) : all);
   const actions = (...buttons: Child[]) =>
     session.may_manage && h("div", { class: "row alert-actions" }, buttons);
   // The key lets a live update keep the focus on the same button.
@@ -80,14 +76,12 @@ export function alerts(page: Page) {
 
   function firingRow(alert: Alert) {
     const { since, acknowledgedBy, silencedBy, silencedUntil } = alert;
-    const value = valueText(alert, rules!.find(each => each.rule === alert.rule)?.condition);
     return h("li", {},
-      h("div", { class: "alert-name" }, sensorLink(alert),
+      h("div", { class: "alert-name" }, sensorLink(alert), deviceOf(alert) && muted(alert.device),
         acknowledgedBy !== undefined && muted(`Acknowledged by ${acknowledgedBy}`),
         silencedBy !== undefined &&
           muted(`Silenced by ${silencedBy} until ${minute(silencedUntil!)}`)),
-      muted("began ", since === undefined ? "at an unknown time" : when(since),
-        value && [" with ", h("strong", {}, value)]),
+      muted("began ", since === undefined ? "at an unknown time" : when(since)),
       quieten(selectionOf(alert), "", [alert]));
   }
 
@@ -176,7 +170,8 @@ export function alerts(page: Page) {
   }
 
   const endedRow = (alert: Alert) => h("li", {},
-    h("div", { class: "alert-name" }, sensorLink(alert), muted(alert.rule)),
+    h("div", { class: "alert-name" }, sensorLink(alert),
+      muted([alert.rule, deviceOf(alert)].filter(Boolean).join(" · "))),
     muted(alert.since && alert.until ? `lasted ${duration(alert.until - alert.since)}` : ""),
     alert.until ? muted("ended ", when(alert.until)) : muted("ended"));
 

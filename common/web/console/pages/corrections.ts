@@ -1,10 +1,10 @@
-// Dialogs that delete values and rename a sensor. Each previews its effect, and offers an undo.
-import { Field, Value, anySql, isTag, quoted, send, streams } from "../api";
-import { ask, field, notify, select } from "../dialog";
-import { Child, h, muted, table, update } from "../dom";
+// The dialog that deletes values. It previews its effect, and offers an undo.
+import { Field, Value, anySql, quoted, send, streams } from "../api";
+import { ask, field, notify } from "../dialog";
+import { h, muted, table, update } from "../dom";
 import { nameOf } from "../fleet";
 import { count, moment, number } from "../format";
-import { Condition, Tags, parseTags, tagsId } from "../tags";
+import { Condition, parseTags } from "../tags";
 import "./corrections.css";
 
 interface Effect {
@@ -26,7 +26,7 @@ function amount({ readings, rolled_up_hours: hours, counted_all }: Effect, noun:
 
 // Corrections name their columns in SQL, which ignores case and has columns of its own. Throws if
 // a name could select another column than the one that the user sees.
-function checkColumn(columns: Field[], name: string, reserved: string[] = []) {
+function checkColumn(columns: Field[], name: string, reserved: string[]) {
   const lower = name.toLowerCase();
   const alike = columns.filter(each => each.name.toLowerCase() === lower);
   if (alike.length < 2 && !reserved.includes(lower)) return;
@@ -35,13 +35,12 @@ function checkColumn(columns: Field[], name: string, reserved: string[] = []) {
 }
 
 // Makes a correction and shows a notice with Undo. Calls `changed` after each of the two.
-async function correct(body: object, done: (effect: Effect) => string,
-  changed?: (undone: boolean) => unknown) {
+async function correct(body: object, done: (effect: Effect) => string, changed?: () => unknown) {
   const effect = await send<Effect>("POST", "v1/corrections", body);
-  changed?.(false);
+  changed?.();
   notify(done(effect) + (effect.warning ? ` ${effect.warning}` : ""), async () => {
     await send("POST", "v1/corrections/undo", { id: effect.id, reason: "undone in the console" });
-    changed?.(true);
+    changed?.();
   });
 }
 
@@ -125,101 +124,4 @@ export function deleteReadings(deletion: Deletion, changed?: () => unknown) {
     preview.append(await examplesOf(deletion).catch(failure));
     if (effect.readings > EXAMPLES) preview.append(muted(`These are ${EXAMPLES} of them.`));
   }, error => update(preview, failure(error)));
-}
-
-// The tag `key` has changed its value. Without a key, a stream has changed its name.
-export interface Renamed { key?: string; from: string; to: string }
-
-// Asks for a new value of one of a sensor's tags, or for a new name of a stream without tags.
-// `tags` are all tags of the series, and `key` is the one to offer first. Needs
-// `session.may_manage`. Calls `changed` after the rename, and again after its undo.
-export function renameSensor(
-  { stream, node, tags, key }: { stream: string; node: string; tags: Tags; key?: string },
-  changed?: (renamed: Renamed) => unknown,
-) {
-  const keys = Object.keys(tags).filter(each => each !== "_db" && tags[each]);
-  const tag = select(keys.map(each => [each, `${each} (${tags[each]})`]), key);
-  const scope = select([["one", "Only this sensor"], ["all", "Every sensor with this value"]]);
-  const oldName = () => (keys.length ? tags[tag.value] : stream);
-  const name = h("input", { required: true, value: oldName(), autocomplete: "off" });
-  const newName = () => name.value.trim();
-  const reason = h("input", { maxlength: 250 });
-  const preview = h("div", { class: "correction", role: "status" });
-  const schema = streams();
-
-  async function request() {
-    if (!keys.length) return { action: "rename_stream", streams: [stream], new_name: newName() };
-    for (const [each, columns] of await schema) {
-      if (each === stream || scope.value === "all") checkColumn(columns, tag.value);
-    }
-    const rename =
-      { action: "rename_tag", set: { [tag.value]: `'${newName().replaceAll("'", "''")}'` } };
-    if (scope.value === "all") {
-      return { ...rename, streams: ["*"], tags: { [tag.value]: [oldName()] } };
-    }
-    // Name the tags that this series lacks too, or series with further tags would match.
-    const all = ((await schema).get(stream) ?? []).filter(isTag).map(each => each.name);
-    return { ...rename, streams: [stream], devices: [node], tags: Object.fromEntries(
-      [...all, ...Object.keys(tags)].map(each => [each, [tags[each] ?? ""]])) };
-  }
-
-  // Returns whether a renamed series would get the name of one that exists.
-  async function joins() {
-    if (!keys.length) return (await schema).has(newName());
-    const everywhere = scope.value === "all";
-    const { rows } = await anySql<string[]>(
-      "SELECT DISTINCT stream, node, tags FROM latest(?, '*', 'stored')",
-      [everywhere ? "*" : stream], { limit: 100_000 });
-    const all = rows.map(([stream, node, json]) => ({ stream, node, tags: parseTags(json) }));
-    const present = new Set(all.map(each => each.node + tagsId(each.tags) + each.stream));
-    return (everywhere ? all : [{ stream, node, tags }]).some(each =>
-      each.tags[tag.value] === oldName() &&
-      present.has(each.node + tagsId({ ...each.tags, [tag.value]: newName() }) + each.stream));
-  }
-
-  async function effectOfRename(): Promise<Child> {
-    const [effect, joined] = await Promise.all([request().then(dryRun), joins()]);
-    return [
-      h("p", {}, h("b", {}, `This renames ${amount(effect, "reading")}`),
-        keys.length ? "." : ", those of all devices in this stream."),
-      joined && h("p", { class: "warning joins" },
-        `“${newName()}” exists already. Both histories become one.`),
-    ];
-  }
-
-  let timer = 0, turn = 0;
-  function showPreview() {
-    const mine = ++turn, differs = newName() !== "" && newName() !== oldName();
-    clearTimeout(timer);
-    confirm.disabled = true;
-    update(preview, muted(differs ? "Counting the readings…" : "Enter the new name."));
-    if (!differs) return;
-    timer = setTimeout(() => effectOfRename().then(effect => {
-      if (mine !== turn) return;
-      update(preview, effect);
-      confirm.disabled = false;
-    }, error => mine === turn && update(preview, failure(error))), 200);
-  }
-
-  tag.addEventListener("input", () => (name.value = oldName()));
-  const { confirm } = ask({
-    title: keys.length ? "Rename a sensor" : "Rename a stream", action: "Rename",
-    subject: [stream, node, tagsId(tags)],
-    body: [
-      keys.length > 1 && field("Tag", tag),
-      field("New name", name, "The sensor may go on sending the old name; its readings get the " +
-        "new one. Change rules and dashboards that use the old name yourself."),
-      keys.length > 0 && field("Applies to", scope), field("Reason (optional)", reason), preview,
-    ],
-    submit: async () => {
-      const done = `Renamed “${oldName()}” to “${newName()}”.`;
-      const key = keys.length ? tag.value : undefined, from = oldName(), to = newName();
-      await correct({ ...await request(), reason: reason.value }, () => done,
-        undone => changed?.(undone ? { key, from: to, to: from } : { key, from, to }));
-    },
-  });
-  for (const control of [tag, name, scope]) control.addEventListener("input", showPreview);
-  showPreview();
-  name.focus();
-  name.select();
 }

@@ -2,6 +2,7 @@
 import { Field, Value, anySql, sql } from "../api";
 import { mayBeCorrected, optionsOf, subjectsOf } from "../chart_query";
 import { axisOf, disputeWarning, fieldByNode, fieldsOf, withNames } from "../chart_sources";
+import { labelsOfNode, loadGroups } from "../device_groups";
 import { button, h, muted, placeholder, update } from "../dom";
 import { ago, now } from "../fleet";
 import { HOUR, SECOND, measuredAll, number, withLocalTimes } from "../format";
@@ -24,7 +25,7 @@ function textsOf(all: { value: Value; field: Field }[]) {
 }
 
 function latestValues(life: Page, params: URLSearchParams, title: Node) {
-  const [subject] = subjectsOf(params), { nodes, where } = optionsOf(params);
+  const [subject] = subjectsOf(params), { nodes, labels, where } = optionsOf(params);
   const list = h("ul", { class: "pinned-values", tabindex: 0 }), note = muted();
 
   async function seriesOf(field: Field, notes: Set<string>) {
@@ -34,10 +35,12 @@ function latestValues(life: Page, params: URLSearchParams, title: Node) {
       [field.stream, field.name, ...(nodes.length === 1 ? nodes : [])],
       { limit: 100_000, signal: life.signal });
     if (truncated) throw new Error("The stream has too many series for a panel of values.");
+    if (labels.length) await loadGroups();
     if (completeness) notes.add(withLocalTimes(completeness.note));
     const own = await fieldByNode(field, rows.map(([node]) => node));
     return rows.map(([node, tags, value, time]) => ({ node, tags: parseTags(tags), value, time }))
       .filter(({ node, tags }) => meets(tags, where) && (!nodes.length || nodes.includes(node)))
+      .filter(({ node }) => !labels.length || labelsOfNode(node).some(each => labels.includes(each)))
       .map(each => ({ ...each, field: describe(field.stream, each.node, each.tags, own(each.node)) }));
   }
 

@@ -1,8 +1,9 @@
 // Dashboards: named pages of pinned charts, values and results of queries.
 import { session, sql } from "../api";
 import { mayBeCorrected } from "../chart_query";
+import { allLabels, changesLabels, loadGroups } from "../device_groups";
 import { ask, field, notify } from "../dialog";
-import { button, fill, h, heading, placeholder, toggle, update } from "../dom";
+import { button, fill, h, heading, muted, placeholder, toggle, update } from "../dom";
 import { isGateway, now } from "../fleet";
 import { DAY, SECOND, count, moment } from "../format";
 import { Page } from "../page";
@@ -73,6 +74,14 @@ function editDashboard(name: string, all: Pinned[]) {
   });
 }
 
+// Returns whether a label can select the devices of a panel. A query decides for itself, and so
+// does a panel that names devices or labels.
+const followsLabel = ({ kind, query }: Pinned) =>
+  !kind.startsWith("sql") && !["node", "label"].some(name => new URLSearchParams(query).has(name));
+
+const forLabel = (panel: Pinned, label: string) => (label && followsLabel(panel)
+  ? { ...panel, query: `${panel.query}&${new URLSearchParams({ label })}` } : panel);
+
 // Returns the number of columns with which `amount` panels come closest to a shape of 3 to 2.
 const columnsFor = (amount: number) => Math.min(amount,
   Math.max(1, Math.round(Math.sqrt(amount * innerWidth / innerHeight * 2 / 3))));
@@ -80,7 +89,7 @@ const columnsFor = (amount: number) => Math.min(amount,
 export function dashboards(page: Page) {
   if (!isGateway()) {
     return fill(page.root, heading("Dashboards"),
-      placeholder("An agent has no dashboards", "Open the console of a gateway."));
+      placeholder("Only a gateway has dashboards", "Open the console of a gateway."));
   }
   const title = h("h1"), tabs = h("nav", { class: "row tabs", "aria-label": "Dashboards" });
   const actions = h("div", { class: "row" }), times = h("div", { class: "row dashboard-times" });
@@ -88,6 +97,12 @@ export function dashboards(page: Page) {
   const cells = new Map<string, { element: HTMLElement; tools: HTMLElement; life: Page }>();
   let name = page.params.get("name") ?? "", all: Pinned[] = [];
   let renames: Awaited<ReturnType<typeof allRenames>> = [];
+  let label = page.params.get("label") ?? "";
+  const labels: HTMLSelectElement = h("select", { "aria-label": "Label", hidden: true, onchange() {
+    label = labels.value;
+    remember();
+    show();
+  } });
   let editing = false, wall = page.params.has("wall");
   let awake: Promise<{ release(): void } | undefined> | undefined;
 
@@ -97,7 +112,8 @@ export function dashboards(page: Page) {
     remember();
     show();
   });
-  const remember = () => page.remember([["name", name], ...window.params, ...(wall ? [["wall", ""]] : [])]);
+  const remember = () => page.remember([["name", name], ...label ? [["label", label]] : [],
+    ...window.params, ...(wall ? [["wall", ""]] : [])]);
   const change = (work: () => Promise<unknown>) => () =>
     page.attempt("change", () => work().finally(load.now));
   const panels = () => all.filter(each => each.dashboard === name);
@@ -152,6 +168,8 @@ export function dashboards(page: Page) {
       if (element.contains(focused)) focused.focus();  // moving an element takes its focus
       const renamed = renameWarning(panel, renames);
       update(tools, renamed && h("span", { class: "warning" }, renamed),
+        label && !followsLabel(all.find(each => each.id === panel.id)!) &&
+          muted(`This panel does not follow the label ${label}.`),
         editing && toolsOf(panel, index, shown.length));
     });
     grid.style.setProperty("--columns", String(columnsFor(shown.length)));
@@ -159,7 +177,12 @@ export function dashboards(page: Page) {
 
   function show() {
     const own = panels(), names = namesOf(all);
-    update(title, own.length ? name : "Dashboards");
+    update(title, own.length ? [name, label && muted(` label ${label}`)] : "Dashboards");
+    const offered = new Set(["", ...allLabels(), label]);
+    labels.hidden = wall || offered.size < 2 || !own.some(followsLabel);
+    update(labels, [...offered].map(value =>
+      h("option", { value }, value ? `Label ${value}` : "All devices")));
+    labels.value = label;
     tabs.hidden = names.length < (own.length ? 2 : 1);
     update(tabs, names.map(each =>
       h("a", { href: addressOf(each), "aria-current": each === name && "page" }, each)));
@@ -174,7 +197,7 @@ export function dashboards(page: Page) {
           show();
         }),
         button("Wall screen", () => setWall(true))]);
-    showPanels(own.slice(0, PANELS_SHOWN));
+    showPanels(own.slice(0, PANELS_SHOWN).map(panel => forLabel(panel, label)));
     update(rest, own.length > PANELS_SHOWN &&
       placeholder(`A dashboard shows ${PANELS_SHOWN} panels`, `This one has ${own.length}.`),
     !own.length && placeholder(name ? `There is no dashboard ${name}` : "No dashboards yet",
@@ -183,7 +206,7 @@ export function dashboards(page: Page) {
   }
 
   const load = page.task(async () => {
-    [all, renames] = await Promise.all([allPinned(), allRenames()]);
+    [all, renames] = await Promise.all([allPinned(), allRenames(), loadGroups()]);
     if (page.signal.aborted) return;
     const last = localStorage.getItem("dashboard") ?? "";
     name ||= namesOf(all).includes(last) ? last : all[0]?.dashboard ?? "";
@@ -191,7 +214,8 @@ export function dashboards(page: Page) {
     show();
   });
 
-  fill(page.root, h("div", { class: "row spread" }, title, actions), tabs, times, grid, rest);
+  fill(page.root, h("div", { class: "row spread" }, title, h("div", { class: "row" }, labels, actions)),
+    tabs, times, grid, rest);
   update(title, name || "Dashboards");
   showWall(wall);
   const { signal } = page;
@@ -199,7 +223,8 @@ export function dashboards(page: Page) {
   addEventListener("resize", show, { signal });
   page.every(10 * SECOND, () => wall && show());
   page.on("tables", tables =>
-    (mayBeCorrected(tables) || tables.includes("fleet_dashboards")) && load.soon());
+    (mayBeCorrected(tables) || changesLabels(tables) || tables.includes("fleet_dashboards")) &&
+      load.soon());
   signal.addEventListener("abort", () => {
     showWall(false);
     showPanels([]);

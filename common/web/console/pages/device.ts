@@ -1,7 +1,8 @@
 // A device: its problems and facts, and tabs for its sensors, settings and commands.
-import { request } from "../api";
-import { notify } from "../dialog";
-import { Child, badge, button, fill, h, muted, placeholder, update } from "../dom";
+import { request, send, session } from "../api";
+import { hasCells, hasClasses, loadGroups } from "../device_groups";
+import { ask, field, hyphenate, notify } from "../dialog";
+import { Child, badge, button, fill, h, muted, pencil, placeholder, update } from "../dom";
 import { CONDITIONS, Status, isAlone, isGateway, members, nameOf, status } from "../fleet";
 import { SECOND, count, duration, moment, number } from "../format";
 import { Page } from "../page";
@@ -10,7 +11,7 @@ import { sensorCards } from "../sensors";
 import { commandsTab } from "./device_commands";
 import { wholeConfiguration } from "./device_configuration";
 import {
-  Device, diskOf, isMicro, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
+  Device, diskOf, isMicro, labelsOf, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
 } from "./device_data";
 import { inputList } from "./device_inputs";
 import { changeLabels, labelLinks } from "./device_labels";
@@ -98,6 +99,24 @@ function tabsOf(id: string, known: () => Device, system: SystemWatch) {
   return tabs;
 }
 
+// The gateway keeps the name, so the device need not be online.
+function rename(node: string) {
+  const former = nameOf(node);
+  const name = h("input", { value: former, required: true, autocapitalize: "none",
+    autocomplete: "off", spellcheck: "false", oninput: hyphenate });
+  ask({
+    title: `Rename ${former}`, action: "Rename", subject: node,
+    body: field("Name", name, "Its readings, settings, rules and panels stay with it. " +
+      "No other device can get the former name."),
+    async submit() {
+      if (name.value === former) return;
+      await send("POST", "v1/names", { node, name: name.value });
+      notify(`${former} is now ${name.value}.`);
+    },
+  });
+  name.select();
+}
+
 export function device(page: Page) {
   const id = page.params.get("id") ?? "";
   if (!members.has(id)) {
@@ -109,7 +128,7 @@ export function device(page: Page) {
     });
     return fill(page.root, h("h1", {}, "Unknown device"),
       placeholder("No device with this id is known here",
-        isAlone() ? "" : "It may have been replaced, or belong to the cell of another gateway."));
+        isAlone() ? "" : "It may have been replaced, or report to another gateway."));
   }
   const title = h("div", { class: "row device-title" }), problems = h("section");
   const details = h("dl", { class: "device-facts" }), content = h("div");
@@ -153,10 +172,15 @@ export function device(page: Page) {
 
   function showTitle() {
     const { condition, role, cell } = members.get(id)!;
-    update(title, h("h1", {}, nameOf(id)), badge(condition, CONDITIONS[condition]),
-      muted(isAlone() ? id === status.self && "this machine" : [role, cell && ` in cell ${cell}`],
-        known?.class && `, class ${known.class}`),
-      labelLinks(known), mayOrder() && takesOrders(members.get(id)!) &&
+    const about = isAlone() ? [id === status.self && "this machine"]
+      : [role !== "agent" && role, hasCells() && cell && `cell ${cell}`];
+    document.title = `${nameOf(id)} · Dunlin`;
+    update(title, h("h1", {}, nameOf(id)),
+      session.may_admin && isGateway() && condition !== "revoked" &&
+        pencil("Rename the device", () => rename(id)),
+      badge(condition, CONDITIONS[condition]),
+      muted([...about, hasClasses() && known?.class && `class ${known.class}`].filter(Boolean).join(", ")),
+      labelLinks(labelsOf(known)), mayOrder() && takesOrders(members.get(id)!) &&
         button("Labels", () => page.attempt("labels", () => changeLabels([id]))));
   }
 
@@ -164,7 +188,7 @@ export function device(page: Page) {
     const [rows, { nodes }, { problems: listed }] = await Promise.all([loadDevices(id),
       request<{ nodes: Report[] }>("GET", `v1/nodes?node=${id}`),
       status.problems.length === status.problems_total ? status
-        : request<Status>("GET", `v1/status?node=${id}`)]);
+        : request<Status>("GET", `v1/status?node=${id}`), loadGroups()]);
     if (!rows.has(id) || !members.has(id)) throw new Error("This device is no longer in service.");
     const before = known;
     known = rows.get(id)!;
@@ -187,7 +211,6 @@ export function device(page: Page) {
     else showLinks();
   }, SECOND);
 
-  document.title = `${nameOf(id)} · Dunlin`;
   showTitle();
   fill(page.root,
     h("div", { class: "row spread heading" }, title,

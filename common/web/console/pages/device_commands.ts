@@ -13,13 +13,13 @@ import {
 // The key "" stands for a program that the device's configuration names.
 const COMMANDS = new Map([
   ["diagnose", { label: "Diagnose", risky: false,
-    effect: "The agent reports its version, connection, storage, inputs and recent log." }],
+    effect: "The device reports its version, connection, storage, inputs and recent log." }],
   ["flush", { label: "Flush", risky: false,
-    effect: "The agent writes all readings to the disk, and sends them." }],
+    effect: "The device writes all readings to the disk, and sends them." }],
   ["restart-input", { label: "Restart an input", risky: false,
     effect: "The input stops and starts again. It can miss what a sensor sends in that moment." }],
-  ["restart", { label: "Restart the agent", risky: true,
-    effect: "The agent saves its readings and starts anew. It records nothing for some seconds." }],
+  ["restart", { label: "Restart Dunlin", risky: true,
+    effect: "Dunlin saves its readings and starts anew. It records nothing for some seconds." }],
   ["reboot", { label: "Reboot", risky: true,
     effect: "The whole device reboots, and records nothing until it is up again. This needs a " +
       "Dunlin image, or a [[program]] with the name reboot." }],

@@ -105,7 +105,7 @@ export function inputList(
       described && !all.length && placeholder("No inputs",
         "An input reads a sensor. Programs can also post readings."),
       !described && !all.length && placeholder("This device has not listed its inputs",
-        "Only an agent with `[manage]` enabled lists them, while it is connected here. " +
+        "Only a device with `[manage]` enabled lists them, while it is connected here. " +
         "A failing input still shows among the device's problems."),
       all.length > 0 && member()?.condition === "offline" &&
         muted("The device is offline, so this is its last known state."));

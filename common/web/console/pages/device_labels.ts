@@ -4,7 +4,7 @@ import { h } from "../dom";
 import { Device, labelsOf, loadDevices } from "./device_data";
 import { namesOf, writeInBatches } from "./device_scopes";
 
-export const labelLinks = (device?: Device) => labelsOf(device).map(label => [" ",
+export const labelLinks = (labels: string[]) => labels.map(label => [" ",
   h("a", { class: "device-label", href: `#/devices?${new URLSearchParams({ q: `label:${label}` })}` },
     label)]);
 

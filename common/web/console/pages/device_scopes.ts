@@ -1,5 +1,6 @@
 // Chooses which devices get a setting or a command, and writes to many of them.
 import { Refusal } from "../api";
+import { classesOf, isOffered } from "../device_groups";
 import { byName, members, nameOf } from "../fleet";
 import { count, number } from "../format";
 import { Device, isMicro, labelsOf, takesOrders } from "./device_data";
@@ -35,7 +36,8 @@ export function targetsFor(ids: string[], known: Map<string, Device>): Target[] 
   const chosen = agents.filter(({ node }) => wanted.has(node));
   if (!chosen.length) throw new Error("None of these devices is still in service.");
   const within = (scope: string) => (device: Device) => scopesOf(device).includes(scope);
-  const wider = scopesOf(chosen[0]).reverse()
+  const classes = classesOf(agents);
+  const wider = scopesOf(chosen[0]).reverse().filter(scope => isOffered(scope, classes))
     .filter(scope => !scope.startsWith("device:") && chosen.every(within(scope)));
   return [{
     value: "",

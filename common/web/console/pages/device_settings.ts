@@ -144,7 +144,7 @@ export async function changeSetting(
   const { form, confirm } = ask({
     title: "Change a setting", action: "Set", subject: ids, submit,
     body: [
-      field("Key", key, "The path in agent.toml, such as log.level. The tab Sensors changes inputs."),
+      field("Key", key, "The path in the configuration, such as log.level. The tab Sensors changes inputs."),
       h("datalist", { id: "setting-keys" }, [...keys].sort().map(value => h("option", { value }))),
       field("Value", value, "Every gateway can read it, so enter no secrets."),
       field("Scope", scope),

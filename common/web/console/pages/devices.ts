@@ -1,4 +1,5 @@
 // The table of all nodes. It paints from the status at once, and adds the other columns later.
+import { hasCells } from "../device_groups";
 import { Child, badge, button, fill, h, heading, muted, placeholder, toggle, update } from "../dom";
 import {
   CONDITIONS, Condition, Member, isAlone, linkTo, members, nameOf, status,
@@ -36,7 +37,7 @@ interface Column {
 const COLUMNS = new Map(Object.entries<Column>({
   name: { title: "Name", key: ({ name }) => natural(name),
     show: ({ id, role }, device) => [linkTo(id), isAlone() ? id === status.self && muted(" this machine")
-      : role !== "agent" && muted(` (${role})`), labelLinks(device)] },
+      : role !== "agent" && muted(` (${role})`), labelLinks(labelsOf(device))] },
   state: { title: "State", key: ({ condition }) => URGENCY.indexOf(condition),
     show: ({ condition }) => badge(condition, CONDITIONS[condition]) },
   cell: { title: "Cell", fleetOnly: true, key: ({ cell }) => natural(cell),
@@ -64,7 +65,8 @@ function compare(a: Key, b: Key, sign: number) {
 }
 
 class DeviceTable {
-  private readonly columns = [...COLUMNS].filter(([, column]) => !column.fleetOnly || !isAlone());
+  private readonly columns = [...COLUMNS].filter(([name, column]) =>
+    (!column.fleetOnly || !isAlone()) && (name !== "cell" || hasCells()));
   private readonly selects = mayOrder() && !isAlone();
   private readonly search = h("input", { type: "search", placeholder: "Find a device",
     "aria-label": "Find a device", oninput: () => this.filter() });
@@ -217,7 +219,7 @@ class DeviceTable {
     const cells = new Set([chosen, ...[...members.values()].map(({ cell }) => cell)]);
     cells.delete("");
     this.cell.hidden = isAlone() || (cells.size < 2 && !chosen);
-    update(this.cell, !isAlone() && ["", ...[...cells].sort(inOrder)]
+    update(this.cell, !this.cell.hidden && ["", ...[...cells].sort(inOrder)]
       .map(cell => h("option", { value: cell }, cell || "All cells")));
     this.cell.value = chosen;
   }

@@ -16,7 +16,7 @@ const FILTERS: [name: string, label: string, kinds: string[]][] = [
   ["alerts", "Alerts", ["alert"]],
   ["problems", "Problems", ["problem"]],
   ["devices", "Devices", ["device", "member", "label", "replacement", "revocation"]],
-  ["access", "Users and tokens", ["user", "token", "join_token"]],
+  ["access", "Access", ["user", "token", "join_token"]],
   ["settings", "Settings", ["setting"]],
   ["rules", "Rules and silences", ["rule", "silence", "channel"]],
   ["commands", "Commands", ["command"]],

@@ -40,7 +40,7 @@ async function quarantine(onChange: () => unknown) {
       button("Discard", discard, { class: "danger", "aria-label": `Discard segment ${id}` }));
   };
   return part("Quarantine",
-    "Segments of logs that this node refused. Release a segment to have it checked again.",
+    "Segments of logs that this machine refused. Release a segment to have it checked again.",
     ["Last received", "Sender", "Reason", "Times", "Size", "SHA-256", "Action"],
     rows.map(([id, peer, reason, detail, at, times, size, digest, released]) => [
       at ? moment(at) : "unknown", linkTo(peer),
@@ -52,8 +52,8 @@ async function quarantine(onChange: () => unknown) {
 }
 
 function clones() {
-  return part("Clones", "Nodes whose key is in use on two machines.",
-    ["Node", "Evidence", "What to do"],
+  return part("Clones", "Devices whose key is in use on two machines.",
+    ["Device", "Evidence", "What to do"],
     status.problems.filter(problem => problem.code === "cloned").map(problem => [
       linkTo(problem.node),
       h("p", { class: "wrap" }, "Two running programs took turns to sign with the key."),
@@ -68,7 +68,7 @@ async function forks() {
     FROM forks JOIN logs ON logs.id = log ORDER BY 1, 2, 3 LIMIT ${ROWS_MAX}`);
   return part("Forks",
     "Logs with two histories, as after a restored backup. The losing branch is kept as evidence.",
-    ["Node", "Epoch and track", "From entry", "Hash of the branch", "Size"],
+    ["Device", "Epoch and track", "From entry", "Hash of the branch", "Size"],
     rows.map(([node, log, entry, digest, size]) =>
       [linkTo(node), h("code", {}, log), String(entry), hash(digest), bytes(size)]), rows[0]?.[5]);
 }

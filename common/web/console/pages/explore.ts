@@ -15,7 +15,6 @@ import { Page } from "../page";
 import { Panel } from "../panel";
 import { Point } from "../series";
 import { Condition } from "../tags";
-import { Renamed } from "./corrections";
 import { chartWithActions } from "./explore_actions";
 import { SeriesIndex, findFields, findFilters } from "./explore_search";
 import { TimeWindow } from "./time_window";
@@ -97,10 +96,11 @@ class Explorer {
     const finder = new Combobox("Find a field",
       words => findFields(this.known, everything, words, (subject, tag) => this.add(subject, tag)),
       () => Promise.all([everything.load(["*"]), catalog(1).then(known => (this.known = known))]));
-    const filter = new Combobox("Filter by tag or device",
+    const filter = new Combobox("Filter by tag, device or label",
       (words, text) => findFilters(ofCharts, words, text,
         tag => this.set({ where: including(this.options.where, tag) }),
-        node => this.set({ nodes: including(this.options.nodes, node) })),
+        node => this.set({ nodes: including(this.options.nodes, node) }),
+        label => this.set({ labels: including(this.options.labels, label) })),
       () => ofCharts.load(this.streams));
     this.aggregate.setAttribute("aria-label", "Aggregate");
     this.period.setAttribute("aria-label", "Period");
@@ -202,19 +202,6 @@ class Explorer {
     });
   }
 
-  // Keeps a sensor in view after its rename.
-  private follow({ key, from, to }: Renamed) {
-    const renamed = (name: string) => (name === from ? to : name);
-    if (key === undefined) {
-      this.subjects = this.subjects.map(each =>
-        ({ ...each, stream: renamed(each.stream),
-          others: each.others.map(other => ({ ...other, stream: renamed(other.stream) })) }));
-    }
-    this.options.where =
-      this.options.where.map(tag => (tag[0] === key ? [key, renamed(tag[1])] : tag));
-    this.changed(false);
-  }
-
   private async copyLink() {
     this.remember(false);
     const done = await navigator.clipboard?.writeText(location.href).then(() => true, () => false);
@@ -245,8 +232,7 @@ class Explorer {
         this.changed();
       };
       return [`${params}`, former.get(`${params}`) ??
-        chartWithActions(this.page, params, this.window, remove, onAxis,
-          renamed => this.follow(renamed))];
+        chartWithActions(this.page, params, this.window, { onRemove: remove, onAxis })];
     }));
     former.forEach((panel, key) => this.panels.has(key) || panel.destroy());
     if (!this.panels.size) {
@@ -261,7 +247,7 @@ class Explorer {
 
   private show() {
     if (this.page.signal.aborted) return;
-    const { nodes, where, group, byDevice, aggregate, period } = this.options;
+    const { nodes, labels, where, group, byDevice, aggregate, period } = this.options;
     this.tools.hidden = !this.known.size;
     this.exports.hidden = !this.subjects.length;
     update(this.aggregate, [...new Set(["", ...this.aggregates.keys(), aggregate])].map(value =>
@@ -279,6 +265,7 @@ class Explorer {
       where.map(tag => chip(tagLabels(this.streams, tag[0]).get(tag[1]) ||
         `${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
       nodes.map(node => chip(nameOf(node), () => ({ nodes: without(nodes, node) }))),
+      labels.map(label => chip(`label ${label}`, () => ({ labels: without(labels, label) }))),
       group.map(key =>
         chip(key ? `by ${key}` : "all joined", () => ({ group: without(group, key) }))),
       byDevice && chip("by device", () => ({ byDevice: false })));

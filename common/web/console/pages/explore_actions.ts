@@ -2,12 +2,13 @@
 import { session } from "../api";
 import { axisOf } from "../chart_sources";
 import { button, h, icon } from "../dom";
+import { sensorPage } from "../firing";
 import { isAlone, isGateway, nameOf } from "../fleet";
 import { sensorLabel } from "../metadata";
 import { Page } from "../page";
-import { Panel } from "../panel";
+import { Panel, PanelOptions } from "../panel";
 import { editField } from "../sensor_editor";
-import { Renamed, renameSensor } from "./corrections";
+import { keyOf } from "../sensor_list";
 import { pin } from "./pin";
 import { editRule } from "./rule_editor";
 import { SpikeSelector } from "./spike";
@@ -16,22 +17,23 @@ import { TimeWindow } from "./time_window";
 const action = (name: string, path: string, onclick: () => unknown) =>
   button([icon(path), h("span", {}, name)], onclick, { "aria-label": name, title: name });
 
-// Returns a panel with the actions that the user may take.
+// Returns a panel with the actions that the user may take. With `onRemove`, the chart is one of
+// Explore. Without it, the chart is on the page of its sensor.
 export function chartWithActions(page: Page, params: URLSearchParams, window: TimeWindow,
-  onRemove: () => void, onAxis: (axis: string) => void, onRename: (renamed: Renamed) => void) {
+  { onRemove, ...extras }: Pick<PanelOptions, "onAxis" | "limits"> & { onRemove?: () => void }) {
   let selector: SpikeSelector | undefined;
   const isOneSensor = (): boolean => panel.lines.length === 1 && !panel.joins;
 
   const rule = action("Make a rule", "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4", () => {
-    const { subject: { stream, field }, options: { where, nodes } } = panel;
-    editRule({ stream, field, tags: where, nodes });
+    const { subject: { stream, field }, options: { where, nodes, labels } } = panel;
+    editRule({ stream, field, tags: where, nodes, label: labels.length === 1 ? labels[0] : undefined });
   });
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
-    const { lines, shown, options: { where, nodes } } = panel;
+    const { lines, shown, options: { where, nodes, labels } } = panel;
     const label = lines.length === 1 && sensorLabel(lines[0].stream, lines[0].node, lines[0].tags);
     const names = label ? [label]
       : [...where.filter(([key]) => key !== "_db").map(([, value]) => value),
-        ...(isAlone() ? [] : nodes.map(nameOf))];
+        ...(isAlone() ? [] : nodes.map(nameOf)), ...labels];
     const query = new URLSearchParams(params);
     // A guessed counter must stay one, also in a range of time that does not show it.
     if (shown?.aggregate === "increase" && !panel.field!.kind) query.set("aggregate", "increase");
@@ -43,17 +45,12 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     const title = [panel.title, ...names].filter(Boolean).join(", ");
     pin({ kind: "chart", title, query: `${query}` }, window);
   });
-  const rename = action("Rename", "M3 3h8l10 10-8 8L3 11zM7.5 7.5h.1", () => {
-    const [{ stream, node, tags }] = panel.lines;
-    const key = panel.options.where.map(([each]) => each).reverse()
-      .find(each => each !== "_db" && tags[each]);
-    renameSensor({ stream, node, tags, key }, onRename);
+  const open = action("Open the sensor", "M14 4h6v6M20 4l-9 9M18 14v6H4V6h6", () => {
+    location.hash = sensorPage(panel.lines[0], window.span, window.live ? undefined : window.range[1]);
   });
   const edit = action("Edit the field", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
     if (!isOneSensor()) return editField(panel.field!);
-    const [{ stream, node, tags, field }] = panel.lines;
-    editField(field, { stream, device: nameOf(node),
-      tags: Object.fromEntries(Object.entries(tags).filter(([, value]) => value)) });
+    editField(panel.lines[0].field, keyOf(panel.lines[0]));
   });
   const deletion = action("Delete values", "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13", () => {
     if (selector) return selector.close();
@@ -64,22 +61,25 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
       deletion.focus();
     });
   });
-  const remove = button(icon("M6 6l12 12M18 6L6 18"), onRemove,
+  const remove = onRemove && button(icon("M6 6l12 12M18 6L6 18"), onRemove,
     { class: "explore-remove", "aria-label": "Remove the chart", title: "Remove the chart" });
 
   function onDraw() {
     const { lines, field, axes, subject } = panel;
-    rename.hidden = !isOneSensor();
+    open.hidden = !isOneSensor();
     edit.hidden = !isOneSensor() && (!field!.type || subject.others.length > 0 || axes.length > 1);
-    deletion.hidden = !selector && (!lines.length || ["text", "bool"].includes(field!.type));
+    // A deletion cannot select by label, so it would reach devices that the chart does not show.
+    deletion.hidden = !selector &&
+      (!lines.length || ["text", "bool"].includes(field!.type) || panel.options.labels.length > 0);
     rule.hidden = subject.others.length > 0;  // a rule watches one stream
     selector?.onDraw();
   }
 
   for (const each of [rule, pinning]) each.classList.add("labelled");
-  edit.hidden = rename.hidden = deletion.hidden = true;
-  const panel: Panel = new Panel(page, params, window, { onDraw, onAxis, buttons: [
-    session.may_manage && [isGateway() && edit, rename, deletion, rule],
+  edit.hidden = open.hidden = deletion.hidden = true;
+  const panel: Panel = new Panel(page, params, window, { ...extras, onDraw, buttons: [
+    onRemove && open,
+    session.may_manage && [isGateway() && edit, deletion, rule],
     session.may_write && isGateway() && pinning, remove] });
   return panel;
 }

@@ -1,8 +1,9 @@
-// Finds fields, values of tags and devices for the two text boxes of Explore.
+// Finds fields, values of tags, devices and labels for the two text boxes of Explore.
 import { Field, anySql, isTag } from "../api";
 import { Catalog, Subject } from "../chart_query";
 import { axisOf } from "../chart_sources";
 import { Choice, Offer } from "../combobox";
+import { allLabels, loadGroups } from "../device_groups";
 import { byName, nameOf } from "../fleet";
 import { symbol } from "../format";
 import { describe, fieldLabel, loadMetadata, sensorLabel } from "../metadata";
@@ -37,7 +38,7 @@ export class SeriesIndex {
   }
 
   private async request(streams: string[]) {
-    await loadMetadata();
+    await Promise.all([loadMetadata(), loadGroups()]);
     const answers = await Promise.all(streams.map(stream => anySql<string[]>(
       "SELECT stream, node, tags, json_group_array(field) FROM latest(?, '*', 'stored')" +
       " GROUP BY 1, 2, 3",
@@ -138,9 +139,11 @@ export function findFields(catalog: Catalog, index: SeriesIndex, words: string[]
 
 // `typed` is the text as the user wrote it.
 export function findFilters(index: SeriesIndex, words: string[], typed: string,
-  byTag: (condition: Condition) => void, byNode: (node: string) => void): Offer {
+  byTag: (condition: Condition) => void, byNode: (node: string) => void,
+  byLabel: (label: string) => void): Offer {
   const tags = new Map(index.tags.map(each => [JSON.stringify(each.condition), each]));
   const choices = matching([
+    ...allLabels(index.nodes).map(label => ({ label, detail: "label", choose: () => byLabel(label) })),
     ...[...tags.values()].map(({ condition, label }) =>
       ({ label: condition.join("="), detail: label || "tag", choose: () => byTag(condition) })),
     ...index.nodes.map(node =>

@@ -5,6 +5,9 @@ import { Child, button, fill, h, muted, prose, update } from "../dom";
 import { isAlone, members, nameOf } from "../fleet";
 import { SECOND, count } from "../format";
 import { Definition, KEYS, KINDS, Kind, keysOf, kindOf } from "../input_kinds";
+import { setRetired } from "../sensor_editor";
+import { inputsOf } from "../sensor_inputs";
+import { Sensor, loadSensors, titleOf } from "../sensor_list";
 import { Device, loadDevices, loadInputs } from "./device_data";
 import { Target, delaysOf, namesOf, obstacleOf, scopeText, targetsFor } from "./device_scopes";
 import { isMetered, loadSystem } from "./device_system";
@@ -84,6 +87,25 @@ function furtherKeys(kind: Kind) {
       h("dt", {}, h("code", {}, `${key.section}.${key.name}`.replace("input.", "")), " ",
         prose(key.range!), key.default !== undefined && `; default ${JSON.stringify(key.default)}`),
       h("dd", {}, prose(key.meaning!))])));
+}
+
+const DEVICES_ASKED_MAX = 50;
+
+// Returns the sensors that the input `name` may read on these devices. With `scope`, it leaves out
+// the devices whose input of that name has another origin.
+async function sensorsOfInput(name: string, devices: Device[], scope: string) {
+  const found: { sensor: Sensor; certain: boolean }[] = [];
+  for (const { node } of devices.slice(0, DEVICES_ASKED_MAX)) {
+    const [{ inputs: all }, sensors] = await Promise.all(
+      [loadDefinitions(`device:${node}`), loadSensors({ node }, new AbortController().signal)]);
+    for (const sensor of sensors.filter(each => !each.retired)) {
+      const { inputs, certain } = inputsOf(sensor, all);
+      if (inputs.some(each => each.name === name && (!scope || each.scope === scope))) {
+        found.push({ sensor, certain });
+      }
+    }
+  }
+  return found;
 }
 
 class InputDialog {
@@ -347,14 +369,39 @@ class InputDialog {
     // A wider scope can only remove an input that was saved for it.
     const targets = this.targets.filter(each => !each.value || each.value === scope);
     const from = select(targets.map(each => [each.value, each.label]), this.scope.value);
+    const offer = h("div", { class: "field" });
+    let boxes = new Map<HTMLInputElement, Sensor>();
+    const showSensors = async () => {
+      const { devices, value } = targets[from.selectedIndex];
+      boxes = new Map();
+      fill(offer, muted("Looking for its sensors…"));
+      const found = await sensorsOfInput(name, devices, value);
+      if (value !== from.value) return;
+      boxes = new Map(found.map(({ sensor, certain }) =>
+        [h("input", { type: "checkbox", checked: certain }), sensor]));
+      fill(offer, found.length > 0 && [
+        muted("A sensor that is not retired shows as silent, and its rules go on."),
+        h("div", { class: "sensor-choices" }, [...boxes].map(([box, sensor]) =>
+          h("label", { class: "row" }, box, h("span", {}, `Retire ${titleOf(sensor)}`,
+            devices.length > 1 && muted(` ${nameOf(sensor.node)}`)))))],
+      devices.length > DEVICES_ASKED_MAX &&
+        muted(`This list covers the first ${DEVICES_ASKED_MAX} devices.`));
+    };
+    const look = () => showSensors().catch(error => fill(offer, h("p", { class: "error" }, error.message)));
+    from.onchange = look;
+    look();
     ask({
       title: `Remove ${name}`, action: "Remove the input", danger: true, secret: true,
-      body: [h("p", {}, "The sensor is no longer read. Its readings stay."),
-        targets.length > 1 && field("From", from)],
+      body: [h("p", {}, "Its sensors are no longer read. Their readings stay."),
+        targets.length > 1 && field("From", from), offer],
       submit: async () => {
+        // Only the sensors that the user has seen in the list may retire.
+        const retiring = [...boxes].filter(([box]) => box.checked).map(([, sensor]) => sensor);
         const warnings = await this.post("v1/inputs/remove", targets[from.selectedIndex].scopes, { name });
+        await setRetired(retiring, true);
         this.dialog.close();
-        this.done(`${name} is removed.`, warnings);
+        this.done(`${name} is removed.` +
+          (retiring.length ? ` ${count(retiring.length, "sensor is", "sensors are")} retired.` : ""), warnings);
       },
     });
   }

@@ -89,7 +89,7 @@ function copyActions({ node, name, original }: Refused, done: () => void) {
     submit: () => decide({ as: "replacement" }, `${former} returns at its next attempt.`) });
   const dismiss = () => ask({
     title: `Dismiss ${name}`, subject: node, action: "Dismiss the copy",
-    body: h("p", {}, "The copy leaves this list, and then needs a join token. ", original!.revoked
+    body: h("p", {}, "The copy leaves this list, and then needs a join code. ", original!.revoked
       ? "So do all other copies of this card."
       : `If a stranger has the card, also revoke ${former}, because the card has its key.`),
     submit: () => decide({ as: "dismissed" }, `${name} is dismissed.`) });

@@ -35,8 +35,8 @@ export function editRow(table: string, columns: Column[], row?: string[]) {
 
   async function write(statement: string) {
     if ((await sql(statement)).changed) return;
-    throw new Error("Nothing was saved. Somebody has changed the row meanwhile, or its merge " +
-      "rule keeps the old value. Open the row again.");
+    throw new Error("Nothing was saved. Somebody has changed the row meanwhile, or the way " +
+      "in which the column merges keeps the old value. Open the row again.");
   }
 
   // Writes only the edited columns, and only if nobody else has changed them meanwhile.

@@ -1,6 +1,7 @@
 // The dialogs that add, change and delete a rule.
 import "./rule_editor.css";
 import { isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
+import { isOffered, loadGroups } from "../device_groups";
 import { ask, field, hyphenate, notify, select } from "../dialog";
 import { button, h, muted } from "../dom";
 import { byName, isAlone, members, nameOf } from "../fleet";
@@ -18,7 +19,7 @@ interface Rule { condition: string; scope: string; notify: string; switch: strin
 
 // With `name`, the editor changes that rule. The other members suggest a new one.
 export interface Suggestion {
-  name?: string; stream?: string; field?: string; tags?: Condition[]; nodes?: string[];
+  name?: string; stream?: string; field?: string; tags?: Condition[]; nodes?: string[]; label?: string;
   threshold?: number;
 }
 
@@ -45,6 +46,7 @@ async function storedRules() {
 async function scopes() {
   const found = new Map<string, string[]>();
   if (isAlone()) return found;
+  await loadGroups();
   for (const [node, device] of [...await loadDevices()].sort(([a], [b]) => byName(a, b))) {
     const member = members.get(node);
     if (!member || member.condition === "revoked") continue;
@@ -58,7 +60,7 @@ async function scopes() {
 }
 
 function scopePicker(nodesIn: Map<string, string[]>, chosen: string) {
-  const groups = [...nodesIn.keys()].filter(scope => /^(cell|class|label):./.test(scope)).sort();
+  const groups = [...nodesIn.keys()].filter(scope => /^(cell|class|label):./.test(scope)).filter(each => isOffered(each)).sort();
   const singles = [...nodesIn.keys()].filter(scope => members.has(scope.replace("device:", "")));
   return select([...new Set(["fleet", ...groups, ...singles, chosen])].map(scope => {
     const devices = nodesIn.get(scope)?.length ?? 0;
@@ -100,7 +102,7 @@ async function openEditor(given: Suggestion) {
     oninput: hyphenate,
   });
   const only = given.nodes?.length === 1 && !isAlone() && `device:${given.nodes[0]}`;
-  const scope = scopePicker(nodesIn, edited?.scope ?? (only || "fleet"));
+  const scope = scopePicker(nodesIn, edited?.scope ?? (only || (given.label ? `label:${given.label}` : "fleet")));
   const chosen = channelsIn(edited?.notify ?? "");
   const channelBox = (value: string, checked: boolean) =>
     h("label", {}, h("input", { type: "checkbox", value, checked }), value);

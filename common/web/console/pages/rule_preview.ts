@@ -1,13 +1,11 @@
 // Shows when a condition would have fired in the past month, from GET /v1/episodes.
 import { Refusal, Rows, records, request } from "../api";
 import { Child, fill, h, muted, svg } from "../dom";
-import { loadWords, readingText, sensorText, seriesOf } from "../firing";
 import { nameOf, now } from "../fleet";
 import { DAY, SECOND, count, duration, moment } from "../format";
 
 interface Episode {
-  time: number; state: string; value: string; seconds: number | null; node: string; tags: string;
-  subjects: string;
+  time: number; state: string; summary: string; seconds: number | null; node: string; tags: string;
 }
 
 type Tested = { condition: string; rule?: string };
@@ -31,19 +29,14 @@ function timeline(episodes: Episode[]) {
     h("div", { class: "row spread" }, muted("30 days ago"), muted("now")));
 }
 
-function line(episode: Episode, condition: string) {
-  const { time, state, seconds } = episode, series = seriesOf(episode), sensor = sensorText(series);
-  const value = readingText(episode.value, series.fields, condition);
+function line({ time, state, seconds, summary: text }: Episode) {
   const length = state === "firing" ? "still firing"
     : seconds ? `for ${duration(seconds * SECOND)}` : "for a moment";
   return h("li", {}, h("span", {}, moment(time / 1000).slice(0, -3)),
-    h("span", { title: sensor }, sensor),
-    muted([value, length].filter(Boolean).join(", ")));
+    h("span", { title: text }, text), muted(length));
 }
 
-function summary(
-  rows: Episode[], truncated: boolean, listed: number, condition: string, note = "",
-): Child {
+function summary(rows: Episode[], truncated: boolean, listed: number, note = ""): Child {
   const episodes = rows.filter(each => each.state !== "no limit").reverse();
   const series = new Set(episodes.map(each => each.node + each.tags)).size;
   const times = (truncated ? "at least " : "") + count(episodes.length, "time");
@@ -57,7 +50,7 @@ function summary(
     unlimited > 0 && muted(`The table has no limit for ${count(unlimited, "sensor")}.`),
     note !== "" && muted(note),
     timeline(episodes),
-    episodes.length > 0 && h("ul", {}, episodes.slice(0, listed).map(each => line(each, condition))),
+    episodes.length > 0 && h("ul", {}, episodes.slice(0, listed).map(line)),
     more > 0 && muted(`and ${count(more, "earlier alert")}`),
   ];
 }
@@ -101,8 +94,7 @@ export class RulePreview {
         "GET", `v1/episodes?${query}`, undefined, signal);
       const wanted = nodes && new Set(nodes);
       const rows = records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true);
-      await loadWords(rows);
-      result = summary(rows, answer.truncated, this.listed, condition, answer.completeness?.note);
+      result = summary(rows, answer.truncated, this.listed, answer.completeness?.note);
     } catch (error) {
       const { status, message } = error as Refusal;
       result = h("p", { role: "status", class: status === 400 ? "error" : "rule-warning" },

@@ -142,7 +142,7 @@ export function sinks(page: Page) {
   const list = h("div", { class: "page" }), cards = new Map<string, ReturnType<typeof card>>();
   fill(page.root, heading("Sinks"), list);
   if (!isGateway()) {
-    return fill(list, placeholder("An agent has no sinks", "Open the console of a gateway."));
+    return fill(list, placeholder("Only a gateway has sinks", "Open the console of a gateway."));
   }
   let shown: string | undefined;
   const load = page.task(async () => {

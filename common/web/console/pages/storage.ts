@@ -1,4 +1,4 @@
-// Shows the size of each stream, and changes the rules of retention.
+// Shows the size of each stream, and changes the policies of retention.
 import { Rows, records, request, requestHeaders, send, session } from "../api";
 import { ask, copyable, field, notify } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
@@ -8,7 +8,7 @@ import { Page } from "../page";
 import { restart, saveFile } from "./joining";
 import { shortLists } from "./short_list";
 
-interface Rule {
+interface Policy {
   streams: string; database: string; raw: string; hourly: string; strict: number; source: string;
 }
 interface Stream {
@@ -26,7 +26,7 @@ function describe(preview: Preview): Child {
   return [
     preview.warning && h("p", { class: "error" }, preview.warning),
     all.length > 0 && [
-      h("p", {}, `This affects ${count(all.length, "stream")}. Older than the rules allow: about ` +
+      h("p", {}, `This affects ${count(all.length, "stream")}. Older than the policies allow: about ` +
         `${count(sum("old_readings"), "raw reading")}, whose expiry frees about ` +
         `${bytes(sum("freed_bytes"))}. They expire once they have also been stored that long. ` +
         "Nobody can undo that."),
@@ -48,14 +48,14 @@ async function confirmChange(path: string, body: object, action: string, changed
   });
 }
 
-function editRule(changed: () => unknown, rule?: Rule) {
-  const streams = h("input", { value: rule?.streams ?? "*", required: true, readonly: !!rule });
-  const database = h("input", { value: rule?.database ?? "", readonly: !!rule });
-  const raw = h("input", { value: rule?.raw ?? "90d", required: true });
-  const hourly = h("input", { value: rule?.hourly ?? "forever", required: true });
-  const strict = h("input", { type: "checkbox", checked: !!rule?.strict });
+function editPolicy(changed: () => unknown, policy?: Policy) {
+  const streams = h("input", { value: policy?.streams ?? "*", required: true, readonly: !!policy });
+  const database = h("input", { value: policy?.database ?? "", readonly: !!policy });
+  const raw = h("input", { value: policy?.raw ?? "90d", required: true });
+  const hourly = h("input", { value: policy?.hourly ?? "forever", required: true });
+  const strict = h("input", { type: "checkbox", checked: !!policy?.strict });
   ask({
-    title: rule ? "Change a rule" : "Add a rule", action: "Show the effect",
+    title: policy ? "Change a retention policy" : "Add a retention policy", action: "Show the effect",
     body: [
       field("Streams", streams, "A name, or a pattern such as volt*; * means all"),
       field("Database", database, "Optional: only the points of this InfluxDB database"),
@@ -65,7 +65,7 @@ function editRule(changed: () => unknown, rule?: Rule) {
     submit: () => confirmChange("v1/retention", {
       streams: streams.value.trim(), database: database.value.trim(), raw: raw.value.trim(),
       hourly: hourly.value.trim(), strict: strict.checked,
-    }, "Set the rule", changed),
+    }, "Set the policy", changed),
   });
 }
 
@@ -96,12 +96,12 @@ async function backupState(): Promise<Child> {
 export function storage(page: Page) {
   if (!isGateway()) {
     return fill(page.root, heading("Storage"),
-      placeholder("An agent has no rules of retention", "Open the console of a gateway."));
+      placeholder("Only a gateway has retention policies", "Open the console of a gateway."));
   }
   const content = h("div", { class: "page" }), short = shortLists(show);
-  let rules: Rule[] = [], streams: Stream[] = [], partial = false, backup: Child;
+  let policies: Policy[] = [], streams: Stream[] = [], partial = false, backup: Child;
   const load = page.task(async () => {
-    rules = records(await request<Rows>("GET", "v1/retention"));
+    policies = records(await request<Rows>("GET", "v1/retention"));
     const sizes = await request<Rows>("GET", "v1/streams");
     partial = sizes.truncated;
     streams = records<Stream>(sizes)
@@ -112,21 +112,21 @@ export function storage(page: Page) {
     show();
   });
 
-  function controls(rule: Rule): Child {
-    if (rule.source !== "fleet") return `${rule.source} in the configuration`;
+  function controls(policy: Policy): Child {
+    if (policy.source !== "fleet") return `${policy.source} in the configuration`;
     const remove = () => confirmChange("v1/retention/remove",
-      { streams: rule.streams, database: rule.database }, "Remove the rule", load.now)
+      { streams: policy.streams, database: policy.database }, "Remove the policy", load.now)
       .catch(error => notify(error.message));
     return session.may_manage && h("div", { class: "row" },
-      button("Change", () => editRule(load.now, rule)), button("Remove", remove));
+      button("Change", () => editPolicy(load.now, policy)), button("Remove", remove));
   }
 
   function show() {
     update(content, forecast(), quota(), h("h2", {}, "Retention"),
-      rules.length ? table("Rules of retention", ["Streams", "Database", "Raw", "Hourly", "Edit"],
-        rules.map(rule => [rule.streams, rule.database || "all",
-          rule.raw + (rule.strict ? " (strict)" : ""), rule.hourly, controls(rule)]))
-        : placeholder("There are no rules", "No reading expires by age."),
+      policies.length ? table("Retention policies", ["Streams", "Database", "Raw", "Hourly", "Edit"],
+        policies.map(policy => [policy.streams, policy.database || "all",
+          policy.raw + (policy.strict ? " (strict)" : ""), policy.hourly, controls(policy)]))
+        : placeholder("There are no retention policies", "No reading expires by age."),
       backup, h("h2", {}, "Streams"),
       partial && muted("The sizes leave out some readings that arrived in the last day."),
       short("streams", streams, 50, shown => table("Sizes of streams",
@@ -136,7 +136,7 @@ export function storage(page: Page) {
   }
 
   fill(page.root, heading("Storage",
-    session.may_manage && button("Add a rule", () => editRule(load.now), { class: "primary" })), content);
+    session.may_manage && button("Add a policy", () => editPolicy(load.now), { class: "primary" })), content);
   page.on("tables", tables => (!tables.length || tables.includes("fleet_retention")) && load.soon());
   page.every(60_000, load.soon);
 }

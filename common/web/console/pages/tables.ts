@@ -27,7 +27,7 @@ async function conflictsOf(name: string) {
   return rows.length > 0 && [
     h("h2", {}, "Conflicts ",
       muted(rows[0][0] > rows.length && `the newest ${rows.length} of `, number(rows[0][0]))),
-    muted("Two nodes changed these values without seeing each other's change."),
+    muted("Two devices changed these values without seeing each other's change."),
     table("Conflicts", ["Row", "Column", "Kept", "Lost"], rows.map(row => [row[1], row[2],
       side("kept", row.slice(3, 6) as Side), side("lost", row.slice(6) as Side)])),
   ];
@@ -71,7 +71,7 @@ export function browse(page: Page) {
       h("a", { href: `#/tables?table=${each}`, "aria-current": each === name && "page" }, each)));
     if (!columns.length) {
       return update(list, all.size ? placeholder(`There is no table ${name}`)
-        : placeholder("This node keeps no tables", "Add `[tables]` to the agent's configuration."));
+        : placeholder("This device keeps no tables", "Add `[tables]` to its configuration."));
     }
     const { rows, total } = await rowsOf(name, columns, search.value, offset);
     if (!rows.length && offset) return turnTo(0);

@@ -1,5 +1,6 @@
 // Turns the rows of GET /v1/timeline into sentences, by day.
 import { session } from "../api";
+import { hasCells } from "../device_groups";
 import { Child, button, h, icon, muted, prose } from "../dom";
 import { isAlone, members, nameOf, now } from "../fleet";
 import { DAY, count, moment, withLocalTimes } from "../format";
@@ -95,12 +96,12 @@ function sentence(entry: Entry, many?: string): Child {
     case "metadata set": return [user, " described ", code(subject), scope("on")];
     case "metadata removed": return [user, " reset the description of ", code(subject), scope("on")];
     case "retention set": return [user, " set the retention of ", code(subject)];
-    case "retention removed": return [user, " removed the rule of retention for ", code(subject)];
+    case "retention removed": return [user, " removed the retention policy for ", code(subject)];
     case "revocation revoked":
       return [entry.requested_by ? user : "The fleet's authority", " revoked ", device];
     case "label added": return [user, " gave the label ", code(subject), " to ", device];
     case "label removed": return [user, " took the label ", code(subject), " from ", device];
-    case "member joined": return [device, " joined", entry.requested_by && [" with a token of ", user]];
+    case "member joined": return [device, " joined", entry.requested_by && [" with a join code of ", user]];
     case "member replaced": return [user, " began to replace ", device];
     case "member approved": return [user, " approved ", device];
     case "member dismissed": return [user, " dismissed a copy of ", device];
@@ -119,7 +120,7 @@ function sentence(entry: Entry, many?: string): Child {
   }
   if (kind === "channel") return [user, ` ${action} the channel `, h("b", {}, subject)];
   if (kind === "user") return [user, ` ${action} the user `, h("b", {}, subject)];
-  if (kind.endsWith("token")) return [user, ` ${action} the ${kind.replace("_", " ")} `, code(subject)];
+  if (kind.endsWith("token")) return [user, ` ${action} the ${kind === "token" ? kind : "join code"} `, code(subject)];
   if (kind !== "rollout") return [`${kind} ${action} ${subject}`];
   if (action === "stopped" && !entry.requested_by) return [rollout("A rollout"), " stopped"];
   return [user, ` ${action} `, rollout("a rollout"), scope("to")];
@@ -128,7 +129,7 @@ function sentence(entry: Entry, many?: string): Child {
 // Returns the second line of an entry.
 function detailOf({ kind, action, detail }: Entry): Child {
   if (["setting set", "command sent", "replacement made"].includes(`${kind} ${action}`)) return "";
-  if (kind === "device") return detail && !isAlone() && `in the cell ${detail}`;
+  if (kind === "device") return detail && hasCells() && `in the cell ${detail}`;
   if (kind === "correction") {
     return withLocalTimes(detail).replace(/\b[\da-f]{32}\b/g, id => (members.has(id) ? nameOf(id) : id));
   }

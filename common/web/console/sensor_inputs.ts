@@ -1,0 +1,21 @@
+// Finds the inputs that read a sensor. A reading does not name its input, so its stream decides.
+import { Definition, KEYS } from "./input_kinds";
+import { Sensor } from "./sensor_list";
+
+// Returns the stream that an input writes. Each "{…}" stands for a part that its messages choose.
+function streamOf({ type, preset, format, stream, name }: Definition) {
+  if (type === "line_protocol" || format === "line_protocol" || name) return "{any}";
+  return String(stream ?? preset ?? KEYS[`${type}.stream`]?.default ?? type);
+}
+
+const escaped = (text: string) => text.replace(/[^\w]/g, "\\$&");
+const fits = (pattern: string, stream: string) =>
+  new RegExp(`^${pattern.split(/\{\w+\}/).map(escaped).join(".*")}$`).test(stream);
+
+// Returns those inputs of the sensor's device that may read it. The answer is `certain` if exactly
+// one input names the sensor's stream.
+export function inputsOf<Input extends { input: Definition }>({ stream }: Sensor, all: Input[]) {
+  const naming = all.filter(each => streamOf(each.input) === stream);
+  return { certain: naming.length === 1,
+    inputs: naming.length ? naming : all.filter(each => fits(streamOf(each.input), stream)) };
+}
