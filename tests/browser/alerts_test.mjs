@@ -60,12 +60,11 @@ scenario('a user makes a rule, silences its alert and deletes it', async (fleet,
   assert.deepEqual(await gateway.sql('SELECT name, condition, scope, notify FROM fleet_rules'),
     [['t-high', 'deep.freezer.t >= -14', 'fleet', 'ops']]);
 
-  await shows(page, '.alert-group li a', [unit]);
-  await shows(page, '.alert-group li strong', ['-9']);
+  await shows(page, '.alert-group li a', /it's <b>, left.* −9/);
   const address = await page.locator('.alert-group li a').getAttribute('href');
   const chart = new URLSearchParams(address.split('?')[1]);
-  assert.deepEqual(['stream', 'field', 'node', 'tag.unit'].map((key) => chart.get(key)),
-    ['deep.freezer', 't', gateway.id, unit]);
+  assert.deepEqual(['stream', 'node', 'tag.unit'].map((key) => chart.get(key)),
+    ['deep.freezer', gateway.id, unit]);
   assert(Number(chart.get('span')) > 4 * HOUR);
 
   await click(page, 'Acknowledge');
@@ -110,19 +109,19 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
   await click(page, 'Acknowledge all');
   await confirm(page, 'Acknowledge 1,100 alerts');
   await page.getByRole('searchbox').fill('r1199');
-  await shows(page, '.alert-group li a', ['gateway · r1199']);
+  await shows(page, '.alert-group .alert-name > *', /^[^\n]*r1199[^\n]*\ngateway\nAcknowledged by \w+$/);
 
   await page.goto(`${gateway.url}#/alerts?rule=dry`);
-  await shows(page, '.alert-group li a', ['pond · water']);
+  await shows(page, '.alert-group .alert-name > *', /^[^\n]*water[^\n]*\npond$/i);
   await click(page, 'Acknowledge');
   await confirm(page, 'Acknowledge 1 alert');
   await shows(page, '.alert-group li', /Acknowledged by/);
   await click(page, 'Edit');
-  await control(page, 'Applies to').selectOption({ label: 'cell default (1 device)' });
+  await control(page, 'Applies to').selectOption({ label: 'pond' });
   await confirm(page, 'Save rule');
   assert.deepEqual(
     await gateway.sql("SELECT condition, scope, notify, switch FROM fleet_rules WHERE name='dry'"),
-    [['*.level < 5 until > 6', 'cell:default', 'gone', 'pump']]);
+    [['*.level < 5 until > 6', `device:${pond.id}`, 'gone', 'pump']]);
   await click(page, 'New rule');
   await control(page, 'Name').fill('hot');
   for (const [limit, error] of [['2,5', /without a comma/], ['2.5', /Another rule has this name/]]) {

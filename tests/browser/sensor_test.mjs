@@ -22,7 +22,7 @@ async function look(page, name) {
   for (const [screen, width, height] of [['phone', 375, 760], ['desktop', 1280, 800]]) {
     await page.setViewportSize({ width, height });
     await eventually(() => isAccessible(page));
-    await page.screenshot({ path: `shots/sensor-${name}-${screen}.png` });
+    await page.screenshot({ path: `shots/sensor-page-${name}-${screen}.png` });
   }
   await shows(page, '[role=alert] .error', []);
 }

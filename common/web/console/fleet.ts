@@ -84,6 +84,7 @@ function emit<Name extends keyof Events>(name: Name, detail: Events[Name]) {
 function onNodes(update: Status) {
   status = update;
   clockOffset = update.time_us / 1000 - Date.now();
+  const renames = update.nodes.some(([id, name]) => (members.get(id)?.name ?? name) !== name);
   if (update.complete) members.clear();
   for (const [id, name, cell, role, condition, lag, seconds] of update.nodes) {
     members.set(id, { id, name, cell, role, condition, lag, silence: (seconds ?? 0) * SECOND });
@@ -92,6 +93,8 @@ function onNodes(update: Status) {
     emit("readings", { "*": 0 });
     emit("tables", []);
     emit("connected", true);
+  } else if (renames) {
+    emit("tables", []);  // rows such as those of metadata now have the new name
   }
   emit("nodes", update);
 }
