@@ -29,7 +29,7 @@ export class Refusal extends Error {
 // `may_admin` covers people, tokens and the members of the fleet.
 const NOBODY = { signed_in: false, name: "", role: "", has_users: false,
   may_read: false, may_write: false, may_manage: false, may_admin: false,
-  labels: undefined as string[] | null | undefined };
+  labels: undefined as string[] | undefined };
 export const session = { ...NOBODY };
 
 // Returns whether the user sees only the devices with some labels. Most routes are closed then.

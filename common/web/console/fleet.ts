@@ -1,5 +1,5 @@
 // Keeps the state of the fleet up to date, over one connection to GET /v1/stream.
-import { requestHeaders } from "./api";
+import { isLimited, requestHeaders } from "./api";
 import { h } from "./dom";
 import { DAY, MINUTE, SECOND, duration } from "./format";
 
@@ -47,7 +47,8 @@ export const now = () => Date.now() + clockOffset;
 
 // Returns whether this node works without a broker. Pages then avoid the words of a fleet.
 export const isAlone = () => !status.has_broker;
-export const isGateway = () => members.get(status.self)?.role === "gateway";
+// Only a gateway has limited users, and it does not show itself to them.
+export const isGateway = () => isLimited() || members.get(status.self)?.role === "gateway";
 
 // Rewords a message of the node for a user with one machine. Leaves commands as they are.
 export const localWords = (text: string) =>
@@ -64,7 +65,7 @@ export function ago(time: number) {
 
 export const nameOf = (id: string) => members.get(id)?.name || id.slice(0, 8);
 export const linkTo = (id: string) =>
-  (members.has(id) ? h("a", { href: `#/device?id=${id}` }, nameOf(id)) : id);
+  (!members.has(id) ? id : isLimited() ? nameOf(id) : h("a", { href: `#/device?id=${id}` }, nameOf(id)));
 
 const collator = new Intl.Collator("en", { numeric: true });
 export const byName = (a: string, b: string) => collator.compare(nameOf(a), nameOf(b));

@@ -4,7 +4,7 @@ import { refreshSession, request, session, setToken } from "./api";
 import { inform, suspendDialogs } from "./dialog";
 import { button, fill, h, muted, prose, update } from "./dom";
 import { connect, disconnect, listen } from "./fleet";
-import { PAGES, showLinks } from "./navigation";
+import { PAGES, hasPage, showLinks } from "./navigation";
 import { Page } from "./page";
 import { changePassword, signInPage } from "./sign_in";
 import "./pages/pages.css";
@@ -20,7 +20,7 @@ let shown = "/";  // the path of the present page
 
 function showPage() {
   const [named, ...params] = (location.hash.slice(1) || "/").split("?");
-  shown = PAGES.has(named) ? named : "/";
+  shown = hasPage(named) ? named : "/";
   const { title, show } = PAGES.get(shown)!;
   page?.leave();
   page = new Page(shown, new URLSearchParams(params.join("?")));

@@ -1,5 +1,5 @@
 // The list of pages, and the links to them.
-import { session } from "./api";
+import { isLimited, session } from "./api";
 import { button, h, icon, update } from "./dom";
 import { isAlone, isGateway, status } from "./fleet";
 import { Page } from "./page";
@@ -53,6 +53,10 @@ export const PAGES = new Map<string, Entry>([
     icon: "M5 11h14v9H5zM8 11V8a4 4 0 018 0v3" }],
 ]);
 
+// Returns whether the user has the page at `path`.
+export const hasPage = (path: string) =>
+  (isLimited() ? ["/", "/sensor", "/explore", "/alerts"].includes(path) : PAGES.has(path));
+
 const bar = document.querySelector<HTMLElement>("#pages")!;
 
 // Phones show the first links, and the others after a press on this button.
@@ -71,9 +75,11 @@ function expand(open: boolean) {
 export function showLinks(path?: string) {
   bar.hidden = path === undefined;
   if (path === undefined) return;
+  more.hidden = isLimited();
   const current = PAGES.get(path)?.under ?? path;
   const firing = status.problems.some(problem => problem.code === "rule_firing");
-  update(links, [...PAGES].map(([each, entry]) => entry.icon && (entry.offered?.() ?? true) &&
+  update(links, [...PAGES].map(([each, entry]) =>
+    entry.icon && hasPage(each) && (entry.offered?.() ?? true) &&
     h("a", { href: `#${each}`, "aria-current": each === current && "page" },
       icon(entry.icon), entry.title,
       each === "/alerts" && firing && h("i", { class: "dot", title: "A rule is firing" }))));

@@ -1,4 +1,5 @@
 // Lists the problems of the status. Each links to the place of its cause.
+import { isLimited } from "./api";
 import { Child, button, foreignProse, h, muted, prose, update } from "./dom";
 import { Problem, ago, isAlone, isGateway, linkTo, members, nameOf, status } from "./fleet";
 import { number, withLocalTimes } from "./format";
@@ -32,7 +33,7 @@ const causeOf = ({ cause }: Problem) => foreignProse(withLocalTimes(cause));
 export function problemList(problems: Problem[], named = !isAlone()) {
   return problems.length > 0 && h("ul", { class: "card problems" }, problems.map(problem => {
     const [href, place] = placeOf(problem);
-    const isHere = location.hash.startsWith(href);
+    const isHere = isLimited() || location.hash.startsWith(href);
     return h("li", {}, level(problem),
       h("p", {}, named && [linkTo(problem.node), " "], causeOf(problem), since(problem),
         muted(prose(problem.advice))),
@@ -58,7 +59,7 @@ function lineOf(alike: Problem[], unfold: () => void) {
   if (alike.length === 1) {
     return h("li", {}, level(first),
       h("p", {}, !isAlone() && [h("b", {}, nameOf(first.node)), " "], causeOf(first), since(first)),
-      h("a", { class: "problem-place whole", href }, place));
+      !isLimited() && h("a", { class: "problem-place whole", href }, place));
   }
   // The status lists only the most urgent problems, but the state of every device.
   const { problems, problems_total } = status, offline = first.code === "offline";
@@ -86,7 +87,7 @@ function folded(problems: Problem[]) {
     byCode.set(key, [...byCode.get(key) ?? [], each]);
   }
   return [...byCode.values()].flatMap(alike =>
-    (alike.length >= FOLD_FROM ? [alike] : alike.map(each => [each])));
+    (alike.length >= FOLD_FROM && !isLimited() ? [alike] : alike.map(each => [each])));
 }
 
 // The most urgent problems of the status in a few lines. A button shows all, with their advice.

@@ -1,4 +1,5 @@
 // The cards of all sensors, or of one device's, with a search, filters, groups and pages.
+import { isLimited } from "./api";
 import { mayBeCorrected } from "./chart_query";
 import { changesLabels, labelsOfNode } from "./device_groups";
 import { Child, button, fill, h, muted, placeholder, toggle, update } from "./dom";
@@ -104,6 +105,7 @@ class Board {
         if (trend && nodes[sensor.node] / 1000 < trend.to - HOUR) trend.loaded = 0;
       }
       if (!node || node in nodes || "*" in nodes) this.latest.soon();
+      if (isLimited()) firing.soon();  // the status of such a user does not tell of alerts
     });
     page.on("tables", tables => {
       if (mayBeCorrected(tables)) this.reload();
@@ -113,7 +115,7 @@ class Board {
     page.on("nodes", firing.soon);
     page.every(15 * SECOND, () => {
       // The status names only a rule's first series, so further ones begin without an event.
-      if (status.problems_total > 0) firing.soon();
+      if (status.problems_total > 0 || isLimited()) firing.soon();
       rhythms.soon();
       this.show();
     });

@@ -1,5 +1,6 @@
 // The administrator's page: people, the access tokens of programs, and the join tokens of devices.
 import { Rows, request, send, session } from "../api";
+import { allLabels, loadGroups } from "../device_groups";
 import { ask, copyable, field, inform, notify, select } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
 import { SECOND, number, withLocalTimes } from "../format";
@@ -7,7 +8,7 @@ import { Page } from "../page";
 import { PASSWORD_HINT, nameInput, passwordInput } from "../sign_in";
 import { hasAuthority } from "./membership";
 
-interface User { name: string; role: string; created: string }
+interface User { name: string; role: string; created: string; labels: string[] }
 interface JoinToken {
   id: string; role: string; name: string; cell: string; uses: number; used: number;
   expires: string; by: string;
@@ -26,20 +27,47 @@ function removal(action: string, name: string, effect: string, path: string, don
     submit: () => request("DELETE", path).then(done) }), { class: "danger", "aria-label": title });
 }
 
+// Returns the part of a form that limits a viewer or a token to labels. It shows while `control` has
+// the value `reads`, in a fleet with labels. `chosen()` throws if the limit names no label.
+function labelChoice(control: HTMLSelectElement, reads: string, present: string[] = []) {
+  const sees = select([["all", "All devices"], ["some", "Only the devices with some labels"]],
+    present.length ? "some" : "all");
+  const boxes = [...new Set([...allLabels(), ...present])]
+    .map(value => h("input", { type: "checkbox", value, checked: present.includes(value) }));
+  const list = h("div", { class: "row", role: "group", "aria-label": "Labels" },
+    boxes.map(box => h("label", { class: "row" }, box, box.value)));
+  const element = h("div", { class: "field" }, field("Sees", sees), list);
+  const show = () => {
+    element.hidden = control.value !== reads || !boxes.length;
+    list.hidden = sees.value === "all";
+  };
+  for (const each of [control, sees]) each.addEventListener("change", show);
+  show();
+  return { element, chosen() {
+    if (element.hidden || list.hidden) return [];
+    const labels = boxes.filter(box => box.checked).map(box => box.value);
+    if (!labels.length) throw new Error("Choose at least one label.");
+    return labels;
+  } };
+}
+
 // Without `user`, the form adds a person.
 function editPerson(done: () => unknown, user?: User) {
   const name = nameInput({ value: user?.name, readonly: Boolean(user), autocomplete: "off" });
   const role = select(ROLES, user?.role), password = passwordInput("new", !user);
+  const limit = labelChoice(role, "viewer", user?.labels);
   ask({
     title: user ? `Edit ${user.name}` : "Add a user", action: user ? "Save" : "Add",
     body: [field("Name", name),
       field("Role", role, user?.role === "administrator" &&
         "A lower role revokes the tokens that the user has made."),
+      limit.element,
       field("Password", password, user
         ? "Leave it empty to keep the password. A new one signs the user out."
         : `${PASSWORD_HINT} The user can change it.`)],
     async submit() {
       await send("POST", user ? pathOf("users", user.name) : "v1/users", { role: role.value,
+        labels: limit.chosen(),
         password: password.value || undefined, name: user ? undefined : name.value.trim() });
       notify(`The user ${name.value} is saved.`);
       done();
@@ -51,11 +79,13 @@ function editPerson(done: () => unknown, user?: User) {
 export function addToken(made: (secret: string) => unknown, suggestedName = "") {
   const name = h("input", { value: suggestedName, required: true, autocapitalize: "none" });
   const rights = select([["write", "Write readings"], ["read", "Read"], ["both", "Read and write"]]);
+  const limit = labelChoice(rights, "read");
   ask({
     title: "Add an access token", action: "Add",
-    body: [field("Name", name, "Name the program that will use it."), field("Rights", rights)],
-    submit: () => send<{ token: string }>("POST", "v1/tokens", { name: name.value.trim(),
-      read: rights.value !== "write", write: rights.value !== "read",
+    body: [field("Name", name, "Name the program that will use it."), field("Rights", rights),
+      limit.element],
+    submit: async () => send<{ token: string }>("POST", "v1/tokens", { name: name.value.trim(),
+      read: rights.value !== "write", write: rights.value !== "read", labels: limit.chosen(),
     }).then(({ token }) => made(token)),
   });
 }
@@ -81,6 +111,7 @@ function listing(page: Page, title: string, about: string, columns: string[],
   const content = h("div", { class: "stacked" });
   const load = page.task(async () => {
     const rows = await rowsOf(load.now);
+    await loadGroups();  // the forms offer the labels
     update(content, rows.length ? table(title, [...columns, "Actions"], rows)
       : h("p", { class: "card none" }, muted("There are none.")));
   });
@@ -92,8 +123,9 @@ function listing(page: Page, title: string, about: string, columns: string[],
 const people = (page: Page) => listing(page, "Users", "Users sign in with a name and a password.",
   ["Name", "Role", "Added"], reload => button("Add a user", () => editPerson(reload)),
   async reload => (await request<{ users: User[] }>("GET", "v1/users")).users.map(user => {
-    const { name, role, created } = user, own = name === session.name;
-    return [[name, own && muted(" (you)")], role, withLocalTimes(created),
+    const { name, role, created, labels } = user, own = name === session.name;
+    return [[name, own && muted(" (you)")],
+      [role, labels.length > 0 && ` of ${labels.join(", ")}`], withLocalTimes(created),
       !own && [button("Edit", () => editPerson(reload, user), { "aria-label": `Edit ${name}` }), " ",
         removal("Remove", name, "This deletes the user, and revokes the tokens that they have made.",
           pathOf("users", name), reload)]];
@@ -108,7 +140,8 @@ const accessTokens = (page: Page) => listing(page, "Access tokens",
       inform("Copy the token", h("p", {}, "You cannot see it again later."), copyable(secret));
     }))),
   async reload => (await request<Rows<string[]>>("GET", "v1/tokens")).rows.map(
-    ([name, rights, created, by, needs]) => [name, rights.replace(",", " and "),
+    ([name, rights, created, by, needs, labels]) => [name,
+      [rights.replace(",", " and "), labels && ` only ${labels.replaceAll(",", ", ")}`],
       withLocalTimes(created), by, needs,
       removal("Revoke", name, "Programs with this token lose their access at once.",
         pathOf("tokens", name), reload)]));

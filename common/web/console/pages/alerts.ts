@@ -1,6 +1,6 @@
 // Shows what fires and what has fired, the silences, the rules and the channels.
 import "./alerts.css";
-import { Rows, records, request, session } from "../api";
+import { Rows, isLimited, records, request, session } from "../api";
 import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
 import { Alert, chartOf, listAlerts } from "../firing";
 import { ago, isAlone, isGateway } from "../fleet";
@@ -89,7 +89,7 @@ export function alerts(page: Page) {
     const condition = rules!.find(each => each.rule === name)?.condition;
     return h("div", { class: `card alert-group ${all.every(isHandled) ? "notice" : "critical"}` },
       h("div", { class: "row spread" },
-        h("div", { class: "row" }, h("h3", {}, ruleLink(name)), h("code", {}, condition),
+        h("div", { class: "row" }, h("h3", {}, ruleLink(name)), condition && h("code", {}, condition),
           all.length > 1 && badge("", count(all.length, "sensor"))),
         all.length > 1 && !search.value && quieten(wholeRule(name), " all", all)),
       short(`firing ${name}`, all, only ? 20 : 5,
@@ -182,7 +182,7 @@ export function alerts(page: Page) {
   function show() {
     if (!rules) return;
     search.hidden = !search.value && firing.length + ended.length + rules.length <= 10;
-    update(firingPart, rules.length ? firingList()
+    update(firingPart, rules.length || isLimited() ? firingList()
       : only ? placeholder(`No rule is called ${only}`, "Somebody may have deleted it.")
         : placeholder("There are no rules yet", "A rule tells you when a value passes a limit, " +
           "or when a sensor falls silent. " + (session.may_manage
@@ -195,7 +195,7 @@ export function alerts(page: Page) {
       part("Channels", channels.filter(each => matches(each.channel)), 10, channelRow));
     update(endedPart, part("Ended", found(ended), 10, endedRow), found(ended).length > 0 &&
       muted(ended.truncated ? `These are the newest ${count(ended.length, "alert")}. ` : "",
-        "Each sensor shows only its last alert. Open a rule to see its past month."));
+        "Each sensor shows only its last alert.", !isLimited() && " Open a rule to see its past month."));
   }
 
   // Replays the readings only when the rule has changed, because that can take seconds.
@@ -208,6 +208,11 @@ export function alerts(page: Page) {
   }
 
   const load = page.task(async () => {
+    if (isLimited()) {
+      [firing, ended] = await Promise.all([listAlerts("firing", only), listAlerts("ended", only)]);
+      rules = [];
+      return show();
+    }
     // This request makes the gateway read its rules again, so it comes first.
     allRules = records<Rule>(await request<Rows>("GET", "v1/rules"));
     [firing, ended, silences, channels] = await Promise.all(

@@ -1,5 +1,6 @@
 // The Overview page: the overall health, what needs attention, and a card for each sensor.
-import { Child, fill, h, icon, muted, update } from "../dom";
+import { isLimited } from "../api";
+import { Child, fill, h, icon, muted, placeholder, update } from "../dom";
 import { CONDITIONS, Condition, isAlone, isGateway, members, nameOf, status } from "../fleet";
 import { SECOND, count, number } from "../format";
 import { Page } from "../page";
@@ -24,7 +25,7 @@ function devicesByState() {
 function headline(tally?: Tally) {
   const { devices, reporting, attention, problems, problems_total } = status;
   const { all = 0, firing = 0, silent = 0 } = tally ?? {};
-  if (isAlone() || !isGateway() || (!devices && all > 0)) {
+  if (isAlone() || isLimited() || !isGateway() || (!devices && all > 0)) {
     if (!tally) return "Overview";
     const others = problems.filter(({ code }) => !(firing && code === "rule_firing")).length;
     const troubles = [firing && count(firing, "alarm"), silent && `${number(silent)} silent`,
@@ -43,7 +44,7 @@ function headline(tally?: Tally) {
 
 function fleetLine(): Child {
   const amounts = devicesByState();
-  return members.size > 1 && [
+  return members.size > 1 && !isLimited() && [
     (Object.keys(CONDITIONS) as Condition[]).filter(state => amounts.has(state)).map(state =>
       h("a", { class: state, href: `#/devices?state=${state}` },
         `${CONDITIONS[state]} `, h("b", {}, number(amounts.get(state)!)))),
@@ -51,6 +52,7 @@ function fleetLine(): Child {
 }
 
 function welcome() {
+  if (isLimited()) return placeholder("No sensor reports yet", "Each of your sensors gets a card here.");
   const waits = isAlone() || status.devices > 0 || !isGateway();
   const agents = [...members.values()].filter(takesOrders);
   const owner = isAlone() ? status.self : agents.length === 1 && agents[0].id;
@@ -72,7 +74,7 @@ export function overview(page: Page) {
   function show() {
     const calm = tally?.silent ? "warning"
       : tally && (tally.all || status.devices) ? "ok" : "notice";
-    const state = status.attention ? status.problems[0].severity : calm;
+    const state = tally?.firing ? "critical" : status.attention ? status.problems[0].severity : calm;
     sign.className = state;
     update(sign, icon(SIGNS[state === "ok" || state === "notice" ? state : "trouble"]));
     update(title, headline(tally));
