@@ -151,8 +151,31 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
   return kOk;
 }
 
-Result<int> run_sql(const NodeArguments& args) {
-  DUNLIN_ASSIGN(const std::string sql, text_or_input(args));
+struct SqlRange {
+  std::string from, to;
+};
+
+Result<std::string> with_range(const std::string& sql, const SqlRange& range) {
+  std::optional<UtcMicros> from, to;
+  if (!range.from.empty()) {
+    DUNLIN_ASSIGN(from, time_from(range.from));
+  }
+  if (!range.to.empty()) {
+    DUNLIN_ASSIGN(to, time_from(range.to));
+  }
+  const bool reads = query::kind_of_statement(sql) == query::StatementKind::reads;
+  std::string bound = reads ? query::with_time_range(sql, from, to) : sql;
+  // An option that has no effect would make the answer look like that of the range.
+  if ((from && bound == query::with_time_range(sql, {}, to)) ||
+      (to && bound == query::with_time_range(sql, from, {})) || (!reads && (from || to)))
+    return {Errc::invalid_argument,
+            "--from and --to need a SELECT with :from and :to, as in WHERE time >= :from"};
+  return bound;
+}
+
+Result<int> run_sql(const SqlRange& range, const NodeArguments& args) {
+  DUNLIN_ASSIGN(const std::string written, text_or_input(args));
+  DUNLIN_ASSIGN(const std::string sql, with_range(written, range));
   DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   warn_of_pitfalls(sql);
   const Result<int> code = run_statement(args, *tables, sql);
@@ -219,7 +242,9 @@ Result<int> print_events(const NodeArguments& args) {
 }  // namespace
 
 void add_table_commands(CLI::App& app, Command& chosen) {
-  NodeCommand sql(app, chosen, "sql", "Query or change readings and tables", run_sql);
+  const auto range = std::make_shared<SqlRange>();
+  NodeCommand sql(app, chosen, "sql", "Query or change readings and tables",
+                  [range](const NodeArguments& args) { return run_sql(*range, args); });
   sql.with_text("statement", "SQL (default: standard input)")
       .with("--as-of", &NodeArguments::as_of,
             "Read the tables as they were at this time in UTC, such as '2026-11-22 10:30'")
@@ -227,6 +252,9 @@ void add_table_commands(CLI::App& app, Command& chosen) {
       .with_original()
       .with_format()
       .with_wait();
+  sql.app->add_option("--from", range->from, "Value of :from, such as 2026-11-22 or 7d")
+      ->type_name("TIME");
+  sql.app->add_option("--to", range->to, "Value of :to")->type_name("TIME");
   add_wait_complete(sql);
   sql.app->add_flag("--dry-run", sql.arguments->dry_run,
                     "Show what would change, and write nothing");

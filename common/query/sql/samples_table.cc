@@ -123,6 +123,15 @@ struct BucketRows {
   std::optional<Tags> tags = {};  // those of `series`, once a statement has read one
 };
 
+// The rows of some buckets in a row. A join asks for one bucket after the other, and a scan for
+// each would take a hundred times as long.
+struct BucketWindow {
+  using Rows = std::multimap<UtcMicros, std::vector<Value>>;  // the values are by Key
+  TimeSpan times = {};
+  std::int64_t buckets = 0;  // how many the last scan has read
+  Rows rows = {};
+};
+
 struct ReadingsCursor : sqlite3_vtab_cursor {
   explicit ReadingsCursor(Snapshot& context) : scan(context), by_time(context) {}
 
@@ -130,6 +139,10 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   SegmentScan scan;
   TimeScan by_time;
   std::optional<BucketRows> buckets;
+  std::map<std::string, BucketWindow> windows;  // by all of a question but its time
+  std::size_t window_values = 0;                // about how many values they hold
+  // The remaining rows, if a window answers the question.
+  std::optional<std::pair<BucketWindow::Rows::iterator, BucketWindow::Rows::iterator>> from_window;
   bool ordered = false;  // whether to return the readings in time order
   bool newest_first = false;
   bool as_stored = false;
@@ -375,9 +388,12 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
   bool has_argument = false;
   for (int i = 0; i < info->nConstraint; ++i) {
     const auto& constraint = info->aConstraint[i];
-    const char op = operator_of(constraint.op);
+    // `tag IS 'x'` selects like `=`. constrain() ignores it for NULL.
+    const bool is = constraint.op == SQLITE_INDEX_CONSTRAINT_IS;
+    const char op = is ? '=' : operator_of(constraint.op);
     if (op == 0) continue;
     const int key = table.key_of(constraint.iColumn);
+    if (is && key < kOfStream) continue;
     const bool argument = (key == kBucket || key == kAggregate) && op == '=';
     // Reject a join order in which the table that supplies an argument is read later.
     if (argument && !constraint.usable) return SQLITE_CONSTRAINT;
@@ -389,7 +405,7 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
       continue;
     rows *= left;
     has_argument = has_argument || argument;
-    plan += ' ' + std::to_string(key) + op;
+    plan += ' ' + std::to_string(key) + (is ? 'i' : op);
     info->aConstraintUsage[i].argvIndex = ++arguments;
     info->aConstraintUsage[i].omit = argument ? 1 : 0;
   }
@@ -426,7 +442,7 @@ void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* valu
     out.options.push_back(text_of(value));
   } else if (key >= kOfStream) {
     std::optional<std::string> tag;
-    possible = equal_text(tag, value);
+    possible = equal_text(tag, value) || op == 'i';
     const auto& column = table.columns().columns[static_cast<std::size_t>(key - kOfStream)];
     if (tag) filter.tags.push_back({column.declared, {*tag}});
   } else if (key == kSeq) {
@@ -554,7 +570,8 @@ Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
   return next_bucket(cursor);
 }
 
-Result<void> show_bucket(ReadingsCursor& cursor, int key, const ShowValue& out) {
+// Passes the value of a column to `out`, unless it is NULL.
+Result<void> show_bucket(ReadingsCursor& cursor, int key, const auto& out) {
   BucketRows& rows = *cursor.buckets;
   const GroupBuckets& series = *rows.series;
   if ((key == kNode || key == kName) && series.log != nullptr)
@@ -594,6 +611,75 @@ Result<void> show_bucket(ReadingsCursor& cursor, int key, const ShowValue& out) 
         rows.fields.stream->columns[index].declared);
   }
   return {};
+}
+
+// Fills a window with the rows of its times. Leaves it without times if they are too many.
+Result<void> read_window(ReadingsCursor& cursor, Question question, BucketWindow& window) {
+  constexpr std::size_t kRowsMax = 16'000;
+  question.filter.time_min = window.times.first;
+  question.filter.time_max = window.times.last;
+  const auto width = static_cast<std::size_t>(
+      std::find(question.used.rbegin(), question.used.rend(), true).base() - question.used.begin());
+  DUNLIN_TRY(start_buckets(cursor, question));
+  while (!cursor.at_end && window.rows.size() < kRowsMax) {
+    std::vector<Value> row(width);
+    for (std::size_t key = 0; key < width; ++key) {
+      if (!question.used[key]) continue;
+      DUNLIN_TRY(
+          show_bucket(cursor, static_cast<int>(key), [&](const auto& value) { row[key] = value; }));
+    }
+    window.rows.emplace(cursor.buckets->bucket->first, std::move(row));
+    cursor.window_values += width;
+    DUNLIN_TRY(next_bucket(cursor));
+  }
+  if (!cursor.at_end) window = {};
+  cursor.at_end = true;
+  cursor.buckets.reset();
+  return {};
+}
+
+// Answers a question for one bucket from a window, which grows while the times move forward.
+// Returns false if the question needs a scan of its own.
+Result<bool> start_from_window(ReadingsCursor& cursor, const Question& question) {
+  constexpr std::size_t kValuesMax = 200'000, kFewRows = 500;
+  constexpr std::int64_t kNearBuckets = 64, kBucketsMax = 4096;
+  const UtcMicros time = question.filter.time_min;
+  if (!question.possible || time != question.filter.time_max || is_open_end(time)) return false;
+  std::string key;
+  const auto add = [&key](const std::optional<std::string>& text) {
+    key += text ? std::to_string(text->size()) + ":" + *text : "-";
+  };
+  for (const auto* const text : {&question.bucket, &question.node, &question.name}) add(*text);
+  for (const std::string& option : question.options) add(option);
+  for (const TagCondition& tag : question.filter.tags) {
+    add(tag.key);
+    add(tag.values[0]);
+  }
+  for (const bool used : question.used) key += used ? '+' : '-';
+  if (cursor.window_values > kValuesMax) {
+    cursor.windows.clear();
+    cursor.window_values = 0;
+  }
+  const auto [entry, is_new] = cursor.windows.try_emplace(key);
+  if (is_new) cursor.window_values += key.size();
+  BucketWindow& window = entry->second;
+  if (window.buckets < 2 || !window.times.contains(time)) {
+    DUNLIN_ASSIGN(const SeriesRequest request, request_of(cursor.table(), question));
+    if (request.bucket == 0 || request.bucket > kTimeLimit / kBucketsMax) return false;
+    const bool follows = window.buckets > 0 && time > window.times.last &&
+                         time - window.times.last <= kNearBuckets * request.bucket;
+    const std::int64_t growth = window.rows.size() < kFewRows ? 4 : 1;
+    const std::int64_t buckets = follows ? std::min(window.buckets * growth, kBucketsMax) : 1;
+    if (!window.rows.empty())
+      cursor.window_values -= window.rows.size() * window.rows.begin()->second.size();
+    window = {{time, time + (buckets - 1) * request.bucket}, buckets};
+    if (follows) DUNLIN_TRY(read_window(cursor, question, window));
+    if (window.buckets < 2) return false;
+  }
+  const auto [begin, end] = window.rows.equal_range(time);
+  cursor.from_window.emplace(begin, end);
+  cursor.at_end = begin == end;
+  return true;
 }
 
 // ---- Cursors ----
@@ -713,7 +799,10 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   if (cursor.as_stored) question.bucket.reset();
   if (question.bucket && cursor.table().is_samples())
     return {Errc::invalid_argument, "the only argument of samples is 'stored'"};
-  if (question.bucket || !question.options.empty()) return start_buckets(cursor, question);
+  if (question.bucket || !question.options.empty()) {
+    DUNLIN_ASSIGN(const bool started, start_from_window(cursor, question));
+    return started ? Result<void>() : start_buckets(cursor, question);
+  }
   if (!question.possible) return {};
   ScanFilter& filter = question.filter;
   const auto listed = [](const std::optional<std::string>& name) {
@@ -763,12 +852,18 @@ int filter(sqlite3_vtab_cursor* base, int order, const char* plan, int, sqlite3_
   cursor.reading = {};
   cursor.quick_end = 0;
   cursor.buckets.reset();
+  cursor.from_window.reset();
   return code_of(cursor, start(cursor, order, question_of(cursor.table(), plan, values)));
 }
 
 int next(sqlite3_vtab_cursor* base) {
   auto& cursor = *static_cast<ReadingsCursor*>(base);
   if (cursor.buckets) return code_of(cursor, next_bucket(cursor));
+  if (cursor.from_window) {
+    ++cursor.from_window->first;
+    cursor.at_end = cursor.from_window->first == cursor.from_window->second;
+    return SQLITE_OK;
+  }
   if (cursor.table().is_samples()) {
     cursor.field += 1;
     if (finds_field(cursor)) return SQLITE_OK;
@@ -789,7 +884,7 @@ int at_end(sqlite3_vtab_cursor* base) {
 int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* out) {
   const auto& cursor = *static_cast<ReadingsCursor*>(base);
   *out = 0;
-  if (cursor.buckets) return SQLITE_OK;
+  if (cursor.buckets || cursor.from_window) return SQLITE_OK;
   const SegmentRows::Part& part = *cursor.reading.part;
   const std::uint64_t cell = part.cells +
                              (cursor.reading.at - part.begin) * (part.columns->fields.size() + 1) +
@@ -849,6 +944,11 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
   auto& cursor = *static_cast<ReadingsCursor*>(base);
   const int key = cursor.table().key_of(number);
   if (cursor.buckets) return code_of(cursor, show_bucket(cursor, key, ShowValue{out}));
+  if (cursor.from_window) {
+    const std::vector<Value>& row = cursor.from_window->first->second;
+    if (key < std::ssize(row)) std::visit(ShowValue{out}, row[static_cast<std::size_t>(key)]);
+    return SQLITE_OK;
+  }
   const ReadingPlace& reading = cursor.reading;
   const SegmentRows::Part& part = *reading.part;
   const SegmentRows::Columns& columns = *part.columns;

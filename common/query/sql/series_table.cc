@@ -110,10 +110,11 @@ Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest re
 // ---- The function ----
 
 // Parses the arguments and WHERE constraints of series(). Returns nothing if no row can match.
-Result<std::optional<SeriesRequest>> query_of(const char* plan, sqlite3_value** values) {
+Result<std::optional<SeriesRequest>> query_of(const Catalog& catalog, const char* plan,
+                                              sqlite3_value** values) {
   SeriesRequest query;
   bool possible = true;
-  std::optional<std::string> node, name;
+  std::optional<std::string> node, name, tags;
   std::string bucket;
   std::vector<std::string> options;
   for (; *plan != 0; plan += 2, ++values) {
@@ -122,6 +123,8 @@ Result<std::optional<SeriesRequest>> query_of(const char* plan, sqlite3_value** 
       possible = narrow(query.time_min, query.time_max, plan[1], *values) && possible;
     } else if (column == kSeriesNode || column == kSeriesName) {
       possible = equal_text(column == kSeriesNode ? node : name, *values) && possible;
+    } else if (column == kSeriesTags) {
+      possible = equal_text(tags, *values) && possible;
     } else if (column == kFieldsArgument) {
       query.fields = field_names(text_of(*values));
     } else if (column >= kFirstOption) {
@@ -133,6 +136,15 @@ Result<std::optional<SeriesRequest>> query_of(const char* plan, sqlite3_value** 
   DUNLIN_TRY(read_arguments(bucket, options, query));
   if (node) query.nodes = {*node};
   if (name) query.names = {*name};
+  if (const auto stream = catalog.streams().find(query.stream);
+      tags && !query.group_by && stream != catalog.streams().end()) {
+    const Result<Tags> wanted = tags_from_json(*tags);
+    for (const auto& [key, value] : wanted.ok() ? *wanted : Tags()) {
+      const auto& columns = stream->second.columns;
+      const auto column = std::ranges::find(columns, key, &Catalog::Column::name);
+      if (column != columns.end() && column->is_tag) query.where.push_back({key, {value}});
+    }
+  }
   query.by_device = node || name;  // SQLite tests the condition again, so the rows need the device
   if (!possible || !select_buckets(query)) return {std::nullopt};
   return {std::move(query)};
@@ -147,7 +159,8 @@ struct SeriesFunction {
                                     .node = kSeriesNode,
                                     .name = kSeriesName,
                                     .time = kBucketTime,
-                                    .after_arguments = kSeriesValue};
+                                    .after_arguments = kSeriesValue,
+                                    .tags = kSeriesTags};
 
   static std::string declaration() {
     std::string sql =
@@ -165,7 +178,7 @@ struct SeriesFunction {
 
   static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t used, const char* plan,
                                          sqlite3_value** values) {
-    DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
+    DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(*context.catalog, plan, values));
     if (!query) return std::vector<Line>();
     const bool has_aggregate = !query->aggregates.empty();
     query->default_to_auto();

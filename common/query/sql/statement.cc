@@ -4,6 +4,7 @@
 #include <cctype>
 
 #include "common/base/text.h"
+#include "common/series/selector.h"
 #include "common/storage/sql_words.h"
 
 namespace dunlin::query {
@@ -69,6 +70,27 @@ std::optional<std::string> from_both_ends(
          "(SELECT (SELECT time FROM all_times WHERE time >= -9223372036854775807 ORDER BY time "
          "LIMIT 1) AS time"
          " UNION ALL SELECT max(time) FROM all_times)";
+}
+
+// Literals skip data wherever SQLite can move a condition, and need no place among `?`.
+std::string with_time_range(std::string_view sql, std::optional<std::int64_t> from,
+                            std::optional<std::int64_t> to) {
+  if (sql.find(':') == sql.npos) return std::string(sql);
+  std::string bound;
+  std::size_t copied = 0;
+  std::optional<storage::Word> before;
+  for (auto word = storage::next_word(sql); word; word = storage::next_word(sql, *before)) {
+    if (before && !before->quoted && before->text == ":" && before->end == word->begin &&
+        !word->quoted && (word->text == "from" || word->text == "to")) {
+      const std::int64_t time = word->text == "to" ? to.value_or(series::kAnyDistance)
+                                                   : from.value_or(-series::kAnyDistance);
+      bound += sql.substr(copied, before->begin - copied);
+      bound += "(" + std::to_string(time) + ")";
+      copied = word->end;
+    }
+    before = word;
+  }
+  return bound += sql.substr(copied);
 }
 
 std::string name_in(const std::string& sql, const storage::Word& word) {

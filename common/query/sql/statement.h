@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
@@ -27,6 +28,10 @@ StatementKind kind_of_statement(std::string_view sql);
 // valid, does not match this pattern.
 std::optional<std::string> from_both_ends(
     std::string_view sql, const std::function<bool(const std::string& table)>& has_readings);
+
+// Replaces the parameters :from and :to with these microseconds. An absent one is an open end.
+std::string with_time_range(std::string_view sql, std::optional<std::int64_t> from,
+                            std::optional<std::int64_t> to);
 
 // The tokens of a statement or an expression, for what SQLite cannot tell us about it.
 struct SqlOutline {

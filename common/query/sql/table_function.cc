@@ -15,7 +15,8 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
     const auto& constraint = info->aConstraint[i];
     const int column = constraint.iColumn;
     const char op = operator_of(constraint.op);
-    const bool text = column == shape.node || column == shape.name;
+    const bool text =
+        column == shape.node || column == shape.name || (column >= 0 && column == shape.tags);
     const bool argument = column >= shape.first_argument && column < shape.after_arguments;
     const bool useful =
         argument || text ? op == '=' : column >= 0 && column == shape.time && op != 0;

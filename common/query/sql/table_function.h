@@ -18,6 +18,7 @@ struct CallShape {
   int node, name;            // text columns that the function can filter by equality
   int time = -1;             // column that sorts the rows and can be filtered by range; -1: none
   int after_arguments = 64;  // hidden columns from this one on are results
+  int tags = -1;             // a further text column that the function can filter by equality
 };
 int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& shape);
 

@@ -33,6 +33,12 @@ std::string exact_answer(const SharedTables::Written& written) {
                   {"truncated", false}});
 }
 
+Result<UtcMicros> time_in(const nlohmann::json& value) {
+  if (value.is_string()) return parse_time_argument(value.get<std::string>());
+  if (value.is_number() && std::abs(value.get<double>()) < 0x1p62) return value.get<UtcMicros>();
+  return {Errc::invalid_argument, "from and to are microseconds, or texts such as 2026-11-22"};
+}
+
 std::string server_sent(const Event& event) {
   return "data: " +
          line_of({{"kind", to_string(event.kind)},
@@ -55,8 +61,12 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
     return Error{Errc::invalid_argument, "only a statement that reads may run here", "writes"};
   out.dry_run = request.parameter("dry_run").value_or("false") != "false";
   out.reason = request.parameter("reason").value_or("");
+  std::optional<UtcMicros> from, to;
   for (const auto& [name, value] : body.items()) {
-    if (name == "params") {
+    if ((name == "from" || name == "to") && !out.writes) {
+      if (value.is_null()) continue;
+      DUNLIN_ASSIGN((name == "to" ? to : from), time_in(value));
+    } else if (name == "params") {
       if (!value.is_array()) return {Errc::invalid_argument, "params must be an array"};
       for (const nlohmann::json& each : value) {
         DUNLIN_ASSIGN(out.values.emplace_back(), value_in(each));
@@ -74,6 +84,9 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
           "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"};
     }
   }
+  // Without a range, `params` may give values to parameters of these names.
+  if (!out.writes && (from || to || out.values.empty()))
+    out.sql = query::with_time_range(out.sql, from, to);
   return out;
 }
 
