@@ -15,3 +15,9 @@ dunlin_library(query CORE
     sql/time_rewrite.cc
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
+
+# Only charts, exports and rules take a view for a stream.
+dunlin_library(query_views
+  SOURCES views.cc
+  DEPS dunlin::query
+  PRIVATE_DEPS nlohmann_json::nlohmann_json)

@@ -2,4 +2,4 @@
 dunlin_library(export
   SOURCES export.cc
   DEPS dunlin::query nlohmann_json::nlohmann_json
-  PRIVATE_DEPS dunlin::config dunlin::export_format)
+  PRIVATE_DEPS dunlin::config dunlin::export_format dunlin::query_views)

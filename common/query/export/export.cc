@@ -8,6 +8,7 @@
 #include "common/core/log/points.h"
 #include "common/query/aggregate_scan.h"
 #include "common/query/output/export_format.h"
+#include "common/query/views.h"
 #include "common/query/warnings_json.h"
 #include "common/series/metadata.h"
 
@@ -98,6 +99,10 @@ struct ExportPage {
   Result<void> add_newest(Snapshot& snapshot);
   Result<void> add_readings(Snapshot& snapshot, Selector& window);
   Result<void> add_buckets(Snapshot& snapshot, const SeriesRequest& window);
+  Result<void> add_stream(Reader& reader);
+  Result<void> add_view(Reader& reader, const View& view);
+  Result<void> add_view_rows(Reader& reader, const View& view);
+  Result<void> add_view_buckets(Reader& reader, const View& view);
 
   std::size_t page_bytes = 0;
   SeriesRequest request;
@@ -444,6 +449,102 @@ Result<void> ExportPage::add_buckets(Snapshot& snapshot, const SeriesRequest& wi
   return {};
 }
 
+Result<void> ExportPage::add_stream(Reader& reader) {
+  if (is_first) {
+    DUNLIN_ASSIGN(const auto span, reader.span_of(request.stream));
+    if (span) std::tie(at.first, at.last) = std::pair(span->first, span->last);
+    at.width = request.bucket > 0 ? kAnyDistance : kHourMicros;
+  }
+  for (UtcMicros* const time : {&at.first, &at.last})
+    *time = std::clamp(*time, -kTimeLimit, kTimeLimit);
+  at.width = std::clamp<std::int64_t>(at.width, 1, kAnyDistance);
+  reader.read_set() = {};
+  return reader.scan(kPageTimeMax, [this](Snapshot& snapshot) -> Result<void> {
+    DUNLIN_TRY(open(snapshot));
+    DUNLIN_TRY(newest ? add_newest(snapshot) : add_windows(snapshot));
+    // A unit may change between two pages, where no cursor sees it.
+    for (const Catalog::Shape* const shape : shapes) {
+      for (std::size_t i = 0; i < shape->fields.size() && !is_last; ++i)
+        snapshot.note_unit(*shape, i);
+    }
+    return {};
+  });
+}
+
+Result<void> ExportPage::add_view(Reader& reader, const View& view) {
+  std::vector<Field> columns;
+  for (const std::string& tag : view.tags) columns.push_back({tag, FieldType::tag, ""});
+  for (const std::string& field : view.fields) columns.push_back({field, FieldType::float64, ""});
+  const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(view.sql));
+  if (std::exchange(at.names, hash) != hash && !is_first)
+    return {Errc::closed, "the view has changed during the export; export it again"};
+  format.emplace(format_name, columns, zone);
+  if (is_first) text = format->header();
+  if (newest == 0) return {};
+  if (newest) return {Errc::invalid_argument, "a view has no last readings; name a time"};
+  for (const std::string& wanted : wanted_devices)
+    (NodeId::from_string(wanted).ok() ? request.nodes : request.names).push_back(wanted);
+  if (!request.nodes.empty() && !request.names.empty())
+    return {Errc::invalid_argument, "select the devices of a view all by name, or all by id"};
+  reader.read_set() = {};
+  return request.bucket > 0 ? add_view_buckets(reader, view) : add_view_rows(reader, view);
+}
+
+// SQLite sorts all that a page selects, so each page selects about the time that the last one held.
+Result<void> ExportPage::add_view_rows(Reader& reader, const View& view) {
+  Selector window = request;
+  window.time_min = std::clamp(std::max(at.time, request.time_min), -kAnyDistance, kAnyDistance);
+  at.width = std::clamp<std::int64_t>(at.width, 0, kAnyDistance / 8);
+  if (at.width > 0) window.time_max = std::min(window.time_max, window.time_min + at.width);
+  std::optional<TimeSpan> added;
+  bool is_full = false;
+  DUNLIN_TRY(read_view(reader, view, window, true, [&](const ViewRow& row) {
+    is_full = added && row.time > added->last && text.size() >= page_bytes;
+    if (is_full) return false;
+    added = TimeSpan{added ? added->first : row.time, row.time};
+    Reading reading{row.time, request.stream, row.node, row.device};
+    reading.tags = row.tags;
+    std::erase_if(reading.tags, [](const auto& tag) { return tag.first == "device"; });
+    for (std::size_t i = 0; i < row.fields.size(); ++i) {
+      if (row.fields[i].index() != 0) reading.fields.emplace_back(view.fields[i], row.fields[i]);
+    }
+    text += format->line(reading);
+    rows += 1;
+    return true;
+  }));
+  at.time = (is_full ? added->last : window.time_max) + 1;
+  at.width = is_full ? added->last - added->first + 1 : added ? 2 * at.width : 0;
+  is_last = at.time > request.time_max;
+  return {};
+}
+
+Result<void> ExportPage::add_view_buckets(Reader& reader, const View& view) {
+  SeriesRequest whole = request;
+  whole.time_min = request.start_of(request.time_min);
+  whole.time_max = request.bucket_at(request.time_max).last;
+  DUNLIN_ASSIGN(const Table table, series_of_view(reader, view, whole));
+  const auto text_at = [](const SqlValues& row, std::size_t column) {
+    return row[column].index() == 0 ? std::string() : std::get<std::string>(row[column]);
+  };
+  const auto key = [](const SqlValues& row) {
+    using Of = SeriesColumn;
+    return std::tie(row[Of::time], row[Of::node], row[Of::name], row[Of::tags]);
+  };
+  for (auto row = table.rows.begin(); row != table.rows.end(); ++rows) {
+    const SqlValues& first = *row;
+    Reading reading{first[SeriesColumn::time], request.stream, text_at(first, SeriesColumn::node),
+                    text_at(first, SeriesColumn::name)};
+    DUNLIN_ASSIGN(reading.tags, tags_from_json(text_at(first, SeriesColumn::tags)));
+    std::erase_if(reading.tags, [](const auto& tag) { return tag.first == "device"; });
+    for (; row != table.rows.end() && key(*row) == key(first); ++row) {
+      if (const Value& value = (*row)[SeriesColumn::values]; value.index() != 0)
+        reading.fields.emplace_back(text_at(*row, SeriesColumn::field), rounded(value));
+    }
+    text += format->line(reading);
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<std::string> export_page(Reader& reader, const json& request, std::size_t page_bytes) {
@@ -451,33 +552,14 @@ Result<std::string> export_page(Reader& reader, const json& request, std::size_t
   page.page_bytes = page_bytes;
   DUNLIN_TRY(page.parse(request));
   reader.show_originals(page.original);
-  Position& at = page.at;
-  if (page.is_first) {
-    DUNLIN_ASSIGN(const auto span, reader.span_of(page.request.stream));
-    if (span) std::tie(at.first, at.last) = std::pair(span->first, span->last);
-    at.width = page.request.bucket > 0 ? kAnyDistance : kHourMicros;
-  }
-  for (UtcMicros* const time : {&at.first, &at.last})
-    *time = std::clamp(*time, -kTimeLimit, kTimeLimit);
-  at.width = std::clamp<std::int64_t>(at.width, 1, kAnyDistance);
-  reader.read_set() = {};
-  const auto read = [&page](Snapshot& snapshot) -> Result<void> {
-    DUNLIN_TRY(page.open(snapshot));
-    DUNLIN_TRY(page.newest ? page.add_newest(snapshot) : page.add_windows(snapshot));
-    // A unit may change between two pages, where no cursor sees it.
-    for (const Catalog::Shape* const shape : page.shapes) {
-      for (std::size_t i = 0; i < shape->fields.size() && !page.is_last; ++i)
-        snapshot.note_unit(*shape, i);
-    }
-    return {};
-  };
-  DUNLIN_TRY(reader.scan(kPageTimeMax, read));
+  DUNLIN_ASSIGN(const std::optional<View> view, find_view(reader, page.request.stream));
+  DUNLIN_TRY(view ? page.add_view(reader, *view) : page.add_stream(reader));
   constexpr auto kReplace = json::error_handler_t::replace;
   const Warnings warnings = reader.read_set().warnings();
   json head{{"rows", page.rows},
             {"coded_warnings", coded_warnings_json(warnings)},
             {"warnings", warning_texts_json(warnings)}};
-  if (!page.is_last) head["next"] = json(at).dump(-1, ' ', false, kReplace);
+  if (!page.is_last) head["next"] = json(page.at).dump(-1, ' ', false, kReplace);
   return std::move(page.text.insert(0, head.dump(-1, ' ', false, kReplace) + '\n'));
 }
 

@@ -118,6 +118,13 @@ Result<std::string> database_of(const Statement& statement, const Session& sessi
   return invalid("database name required");
 }
 
+static bool is_shared_view(storage::Connection& db, const std::string& name) {
+  Result<storage::Statement> select =
+      db.prepare("SELECT 1 FROM tables.dunlin_views WHERE name = lower(?)", std::string_view(name));
+  const Result<bool> found = select.ok() ? select->step() : select.error();
+  return found.ok() && *found;
+}
+
 Result<std::vector<Measurement>> Measurement::find(const Statement& statement, Session& session) {
   const std::map<std::string, Catalog::Stream>& streams = session.context.catalog->streams();
   const bool selects = statement.kind == Statement::Kind::select;
@@ -147,6 +154,10 @@ Result<std::vector<Measurement>> Measurement::find(const Statement& statement, S
           continue;
       }
       if (stream != streams.end()) DUNLIN_TRY(add(stream->second, source.name));
+      if (stream == streams.end() && selects && is_shared_view(*session.context.db, source.name))
+        return invalid(formats::excerpt(source.name) +
+                       " is a view, which InfluxQL cannot read; use GET /v1/series?stream=NAME, or "
+                       "SQL at POST /v1/sql");
       continue;
     }
     for (const auto& [name, stream] : streams) {

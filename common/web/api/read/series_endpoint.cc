@@ -6,6 +6,7 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/sql/column_types.h"
+#include "common/query/views.h"
 
 namespace dunlin::api {
 
@@ -42,11 +43,15 @@ Result<UtcMicros> time_in_zone(const std::string& text, const TimeZone& zone) {
 // Returns the range of time that a request asks for. An end that the request leaves open is that of
 // the stored readings if `narrow` is set, and else far away.
 Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request& request,
-                                     bool narrow, const TimeZone& zone) {
+                                     const std::optional<query::View>& view, bool narrow,
+                                     const TimeZone& zone) {
   const auto from = request.parameter("from"), to = request.parameter("to");
   query::Reader::Span range{-kFarthest, kFarthest};
   if (narrow && (!from || !to)) {
-    DUNLIN_ASSIGN(const auto all, reader.span_of(*request.parameter("stream")));
+    // Only all rows of a view tell its span, so a range that has a start ends now.
+    DUNLIN_ASSIGN(const auto all, !view  ? reader.span_of(*request.parameter("stream"))
+                                  : from ? Result(std::optional<query::Reader::Span>())
+                                         : span_of_view(reader, *view));
     range = all.value_or(query::Reader::Span{0, from ? utc_now() : 0});
   }
   if (from) {
@@ -92,7 +97,8 @@ Result<std::vector<std::size_t>> ask_for(const std::vector<std::string>& values,
   return columns;
 }
 
-Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& request) {
+Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& request,
+                                  const std::optional<query::View>& view) {
   const auto bucket = request.parameter("bucket"), points = request.parameter("points");
   SeriesRequest question{{.nodes = parameters_named(request, "node"),
                           .names = parameters_named(request, "device"),
@@ -125,7 +131,7 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
     zone = *named;
   }
   DUNLIN_ASSIGN(const query::Reader::Span range,
-                range_of(reader, request, points.has_value(), zone.value_or(TimeZone())));
+                range_of(reader, request, view, points.has_value(), zone.value_or(TimeZone())));
   DUNLIN_ASSIGN(const std::int64_t fitting, points ? bucket_for(*points, range) : std::int64_t{0});
   DUNLIN_TRY(question.set_buckets(
       points ? std::to_string(fitting / 1000) + "ms" : bucket.value_or("1h"), zone));
@@ -183,6 +189,11 @@ class SeriesAnswer {
     return send(half);
   }
 
+  Result<void> send(const query::View& view, const SeriesRequest& question) {
+    DUNLIN_ASSIGN(query::Table table, series_of_view(reader_, view, question));
+    return send_rows(table);
+  }
+
  private:
   // Returns the start of a bucket that divides a range of several buckets. Prefers the middle of
   // the stored readings, because the range may be open.
@@ -234,7 +245,8 @@ std::vector<series::TagCondition> tag_conditions_of(const http::Request& request
 Result<void> send_series(const http::Request& request, query::Reader& reader,
 
                          ResultStream& out, std::size_t rows_in_memory) {
-  DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request));
+  DUNLIN_ASSIGN(const auto view, find_view(reader, request.parameter("stream").value_or("")));
+  DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request, view));
   std::vector<std::string> names =
       items_of(request.parameter("values").value_or("count,mean,min,max"));
   DUNLIN_ASSIGN(const std::vector<std::size_t> columns, ask_for(names, question));
@@ -243,7 +255,8 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
   if (question.has_auto()) names.emplace_back("aggregate");
   out.rows().describe(types_of(reader, question, request.parameter("timezone").value_or("")));
   out.rows().begin(names);
-  return SeriesAnswer(reader, columns, out, rows_in_memory).send(question);
+  SeriesAnswer answer(reader, columns, out, rows_in_memory);
+  return view ? answer.send(*view, question) : answer.send(question);
 }
 
 }  // namespace dunlin::api
