@@ -45,6 +45,7 @@ dunlin retention set '*' --database telegraf --raw 7d --hourly 365d --dry-run
 dunlin retention remove 'volt*'
 dunlin sql "UPDATE air SET temperature = temperature - 0.5 WHERE room = 'hall'" --reason offset
 dunlin sql "SELECT device, temperature FROM air('latest')"
+dunlin sql "SELECT time, temperature FROM air('1h') WHERE time >= :from" --from 7d
 dunlin sql --wait-complete --format csv < report.sql
 dunlin table history stock fuse
 dunlin table outbox
@@ -76,6 +77,7 @@ dunlin rule add warm "freezer.temperature > -15 for 10m" --notify ops --switch s
 dunlin rule add left "freezer.temperature{unit=left} > -15" --notify ops
 dunlin rule add silent "freezer missing for 10m" --notify ops,mail --cell north
 dunlin rule add battery "*.battery < 20 until > 30" --notify ops
+dunlin rule add leak "increase(water.total, 1h) > 300" --notify ops
 dunlin rule test "freezer.temperature > -15 for 10m" --from 7d
 dunlin rule ack warm --tag unit=left
 dunlin rule silence warm --for 2h --device pond --reason defrosting

@@ -73,7 +73,6 @@ void explain_change(const nlohmann::json& before, const std::string& condition) 
 Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
   std::string notify;
   for (const std::string& channel : given.channels) notify += (notify.empty() ? "" : ",") + channel;
-  DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(given.condition));
   std::string scope = given.scope.of_options();
   if (given.device.find(',') != std::string::npos)
     return {Errc::invalid_argument,
@@ -94,11 +93,12 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
                 call_gateway(args, "PUT", "/v1/rules/" + client::escaped(given.name), rule));
   if (!given.scope.label.empty()) note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
-  if (!answer.at("replaced").is_null()) explain_change(answer["replaced"], given.condition);
+  const std::string saved = answer.value("condition", given.condition);
+  if (!answer.at("replaced").is_null()) explain_change(answer["replaced"], saved);
   if (notify.empty() && given.output.empty())
     std::puts(
         "Without --notify or --switch, only that list and the status show when the rule fires.");
-  check_names(args, condition);
+  if (const auto plain = rules::Condition::parse(saved); plain.ok()) check_names(args, *plain);
   return kOk;
 }
 
@@ -129,6 +129,7 @@ Result<int> list_rules(const NodeArguments& args) {
         }
       }
       row.resize(8);
+      row[1] = rules::title_of(query::plain_text(row[1]));
     }
   }
   DUNLIN_TRY(print_devices(std::move(table), args.format));
@@ -149,12 +150,14 @@ Result<int> test_rule(const NodeArguments& args, const RuleArguments& given) {
     path += name + std::to_string(time);
   }
   DUNLIN_ASSIGN(nlohmann::json answer, call_gateway(args, "GET", path));
+  const bool is_query = answer.value("now", false);
   DUNLIN_ASSIGN(SqlResult table, rows_in(answer));
+  if (is_query) std::fputs("A formula or query is tested only for the present time.\n", stderr);
   std::ranges::for_each(table.warnings, query::print_warning);
   if (table.truncated) std::fputs("These are only the newest episodes.\n", stderr);
   if (args.format == "text") {
     if (table.rows.empty()) {
-      std::puts("The rule would not have fired.");
+      std::puts(is_query ? "The rule would not fire now." : "The rule would not have fired.");
       return kOk;
     }
     table.columns.resize(5);

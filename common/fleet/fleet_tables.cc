@@ -66,6 +66,14 @@ std::string text_in(const SqlValue& cell) {
   return text != nullptr ? *text : "";
 }
 
+// The scope of a query and the states of its alerts are stored with this prefix. A gateway of 0.3.0
+// then neither sends the rule to devices, nor withdraws the alerts that it does not understand.
+constexpr std::string_view kQueryMark = "query:";
+
+std::string marked_for(const std::string& condition, const std::string& text) {
+  return rules::is_query(condition) ? std::string(kQueryMark) + text : text;
+}
+
 Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const std::string& name) {
   DUNLIN_ASSIGN(
       const SqlResult found,
@@ -73,8 +81,9 @@ Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const st
                    {name}));
   std::optional<Plan::ScopedRule> rule;
   for (const SqlValues& row : found.rows)
-    rule = Plan::ScopedRule{
-        {name, text_in(row[0]), text_in(row[1])}, text_in(row[2]), text_in(row[3])};
+    rule = Plan::ScopedRule{{name, text_in(row[0]), text_in(row[1])},
+                            without_query_mark(text_in(row[2])),
+                            text_in(row[3])};
   return rule;
 }
 
@@ -106,8 +115,10 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
   DUNLIN_TRY(for_each_row(
       db, "SELECT name, condition, switch, scope, notify, time FROM fleet_rules",
       [&](const PlanRow& row) {
-        plan.rules.push_back(
-            {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
+        plan.rules.push_back({{row.text(0), row.text(1), row.text(2)},
+                              without_query_mark(row.text(3)),
+                              row.text(4),
+                              row.time(5)});
         const Result<rules::Condition> condition = rules::Condition::parse(row.text(1));
         plan.rules.back().has_limits = condition.ok() && condition->has_limits();
       }));
@@ -146,6 +157,10 @@ Result<std::vector<Label>> read_labels(const std::string& data_dir) {
   return labels_in(db);
 }
 
+std::string without_query_mark(const std::string& text) {
+  return text.substr(text.starts_with(kQueryMark) ? kQueryMark.size() : 0);
+}
+
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
   NotifiedAlerts notified;
@@ -158,7 +173,7 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
         const std::string node = row.text(2);
         const std::size_t tags = std::min(node.find('{'), node.size());
         notified[{row.text(0), row.text(1), node.substr(0, tags), node.substr(tags)}] = {
-            rules::state_from(row.text(3)),
+            rules::state_from(without_query_mark(row.text(3))),
             row.text(4),
             row.text(5),
             {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
@@ -191,9 +206,10 @@ Result<void> record_alert(SharedTables& tables, const AlertKey& key, const rules
   DUNLIN_TRY(tables.write(
       "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, evaluator, episode, count,"
       " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      {key.channel, key.rule, key.node + key.series, rules::state_name(alert.state),
-       alert.condition, alert.evaluator, episode.id, episode.count, episode.began, episode.ended,
-       alert.value, gateway, alert.recorded}));
+      {key.channel, key.rule, key.node + key.series,
+       marked_for(alert.condition, rules::state_name(alert.state)), alert.condition,
+       alert.evaluator, episode.id, episode.count, episode.began, episode.ended, alert.value,
+       gateway, alert.recorded}));
   return {};
 }
 
@@ -332,7 +348,8 @@ Result<std::optional<Plan::ScopedRule>> PlanWriter::put_rule(const Plan::ScopedR
       user,
       "REPLACE INTO fleet_rules(name, condition, scope, notify, switch, time)"
       " VALUES(?, ?, ?, ?, ?, ?)",
-      {rule.rule.name, rule.rule.condition, rule.scope, rule.notify, rule.rule.output, now}));
+      {rule.rule.name, rule.rule.condition, marked_for(rule.rule.condition, rule.scope),
+       rule.notify, rule.rule.output, now}));
   return before;
 }
 

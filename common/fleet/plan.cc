@@ -1,5 +1,7 @@
 #include "common/fleet/plan.h"
 
+#include "common/rules/condition.h"
+
 #include <algorithm>
 
 #include "common/base/config/definition.h"
@@ -204,6 +206,7 @@ bool Device::is_in(const std::string& scope) const {
 }
 
 std::string Plan::ScopedRule::obstacle() const {
+  if (rules::is_query(rule.condition)) return "only gateways run a rule that is a query";
   if (has_limits) return "only gateways take limits from tables";
   if (renamed) return "a correction renames what the condition names, and devices do not know it";
   return "";

@@ -1,7 +1,9 @@
 #include "common/fleet/problems.h"
 
 #include <algorithm>
+
 #include "common/base/problem_table.h"
+#include "common/rules/condition.h"
 
 namespace dunlin::fleet {
 
@@ -60,7 +62,8 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
   if (count > kShownSeriesMax)
     names += " and " + std::to_string(count - kShownSeriesMax) + " more series";
   if (count == 1 && words.name.empty()) names.clear();
-  std::string cause = "The rule " + rule + " fires" + names + ": " + first->condition + ".";
+  std::string cause =
+      "The rule " + rule + " fires" + names + ": " + rules::title_of(first->condition) + ".";
   if (count == 1 && !first->value.empty())
     cause += " The value was " + foreign_text(words.value, kShownDetailBytesMax) + ".";
   return make_problem("rule_firing", std::move(cause), {.since = since});

@@ -1,5 +1,5 @@
 dunlin_library(rules COLD
-  SOURCES alert_state.cc condition.cc condition_parser.cc silence.cc
+  SOURCES alert_state.cc condition.cc condition_parser.cc query_rule.cc silence.cc
   DEPS dunlin::config dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
@@ -7,3 +7,8 @@ dunlin_library(rules COLD
 dunlin_library(rule_engine COLD
   SOURCES catch_up.cc engine.cc state_file.cc stored_samples.cc
   DEPS dunlin::codec dunlin::rules dunlin::query dunlin::security)
+
+# Only the HTTP API translates formulas.
+dunlin_library(formula COLD
+  SOURCES formula.cc formula_parser.cc
+  DEPS dunlin::rules dunlin::query_views)

@@ -40,6 +40,12 @@ enum class Verdict {
   no_limit,  // a table has no usable limit for the series
 };
 
+// Returns whether the condition of a rule is SQL (query_rule.h). Condition::parse() refuses it.
+bool is_query(std::string_view condition);
+// Returns a condition as lists and messages show it. That of a query is its first comment, or else
+// its beginning on one line.
+std::string title_of(std::string_view condition);
+
 // The condition of a rule (docs/internals/rules.md, "Conditions").
 struct Condition {
   enum class Test { less, less_or_equal, greater, greater_or_equal, equal, unequal, missing };
@@ -67,12 +73,17 @@ struct Condition {
   // dots, so a subject is never split. No subject occurs twice.
   std::vector<std::string> subjects;
   bool any_stream = false;  // STREAM is "*" in all subjects
+  // The subjects with signs of arithmetic outside of quotes, which may be meant as formulas.
+  std::vector<std::size_t> like_formulas;
   std::vector<Comparison> comparisons;
   Formula fires, until;  // `until` is empty without hysteresis
   Duration hold{};       // the rule fires when the condition has been met for this long
 
   // Returns `invalid_argument` with advice if the text is not a condition.
   static Result<Condition> parse(std::string_view text);
+
+  // Reads tests such as `unit=left, floor!="1 a"}` at the start of `rest`, and removes them.
+  static Result<std::vector<TagTest>> parse_selector(std::string_view& rest);
 
   bool is_missing() const { return comparisons.empty() || comparisons[0].test == Test::missing; }
   bool has_limits() const;

@@ -66,9 +66,9 @@ Result<Duration> parse_hold(std::string_view text) {
   return bad_condition("write the duration like 30s, 10m, 2h or 1d, and at most 366d");
 }
 
-// Reads tests such as `unit=left, floor!="1 a"}` at the start of `rest`, and removes them from
-// there.
-Result<std::vector<Condition::TagTest>> parse_selector(std::string_view& rest) {
+}  // namespace
+
+Result<std::vector<Condition::TagTest>> Condition::parse_selector(std::string_view& rest) {
   std::vector<Condition::TagTest> tests;
   while (true) {
     const std::size_t sign = rest.find_first_of("<>=!,}");
@@ -96,6 +96,8 @@ Result<std::vector<Condition::TagTest>> parse_selector(std::string_view& rest) {
     if (last) return tests;
   }
 }
+
+namespace {
 
 class ConditionParser {
  public:
@@ -188,6 +190,7 @@ class ConditionParser {
   // Reads STREAM.FIELD or STREAM, and removes the quotes around each name.
   Result<std::string> subject() {
     std::string name;
+    like_formula_ = false;
     while (!rest_.empty() && rest_.find_first_of(kSigns) != 0 && !at_selector() && !at_missing()) {
       if (starts_with_quote(rest_) && (name.empty() || name.ends_with('.'))) {
         DUNLIN_ASSIGN(const std::string quoted, parse_quoted(rest_));
@@ -198,6 +201,11 @@ class ConditionParser {
         return bad_condition(
             "each side of \"and\" and \"or\" is a whole comparison; put a name with these words "
             "in quotes");
+      like_formula_ = like_formula_ || rest_.find_first_of("()+") == 0 ||
+                      (rest_[0] == '*' && !name.empty()) || rest_.starts_with(" -") ||
+                      rest_.starts_with(" /") || rest_.starts_with("- ") ||
+                      rest_.starts_with("/ ") || rest_.starts_with(" unchanged") ||
+                      (rest_[0] == '-' && name.empty());
       name += rest_[0];
       rest_.remove_prefix(1);
     }
@@ -224,8 +232,9 @@ class ConditionParser {
     made.subject =
         static_cast<std::size_t>(std::ranges::find(out_.subjects, name) - out_.subjects.begin());
     if (made.subject == out_.subjects.size()) out_.subjects.push_back(name);
+    if (like_formula_) out_.like_formulas.push_back(made.subject);
     if (take('{')) {
-      DUNLIN_ASSIGN(made.selector, parse_selector(rest_));
+      DUNLIN_ASSIGN(made.selector, Condition::parse_selector(rest_));
     }
     rest_ = without_spaces(rest_);
     if (take_word("missing")) return made;
@@ -315,12 +324,13 @@ class ConditionParser {
   std::string_view rest_;
   Condition out_;
   std::size_t depth_ = 0;
-  bool had_parentheses_ = false, in_until_ = false;
+  bool had_parentheses_ = false, in_until_ = false, like_formula_ = false;
 };
 
 }  // namespace
 
 Result<Condition> Condition::parse(std::string_view text) {
+  if (is_query(text)) return bad_condition("only gateways run a rule that is a query");
   const auto is_unfit = [](unsigned char c) { return c < ' ' || c == 0x7f; };
   if (text.size() > kConditionBytesMax || !is_utf8(text) || std::ranges::any_of(text, is_unfit))
     return bad_condition("a condition is one line of at most 512 bytes of UTF-8");

@@ -146,6 +146,18 @@ void Engine::apply(const std::string& key, const Sample& sample, UtcMicros now) 
   take(*entry, sample, now);
 }
 
+void Engine::test_result(const std::string& key, FieldValues values, UtcMicros time) {
+  Entry* const entry = admit(key, {time, values}, time);
+  if (entry == nullptr) return;
+  Series& series = entry->second;
+  const bool was_met = series.met_since.has_value();
+  series.values = std::move(values);
+  high_watermark_ = std::max(high_watermark_, time);
+  test(*entry, std::max(time, series.tested_at.value_or(time)));
+  // No stored reading tells a restarted host when a duration began.
+  if (series.met_since.has_value() != was_met) change_ = Change::alerts;
+}
+
 void Engine::push(Entry& entry, Sample sample, UtcMicros now) {
   std::map<UtcMicros, Sample>& queue = entry.second.queue;
   const UtcMicros time = sample.time;

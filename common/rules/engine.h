@@ -83,6 +83,8 @@ class Engine {
   void enqueue(const std::string& key, Sample sample, UtcMicros now);
   // Tests a sample at once, after the queued ones of its series that are older.
   void apply(const std::string& key, const Sample& sample, UtcMicros now);
+  // Tests values that the host has computed at `time`. Earlier values do not hold until then.
+  void test_result(const std::string& key, FieldValues values, UtcMicros time);
 
   struct Delivery {
     Duration delay{};  // a reading may take this long to arrive, and still end a silence

@@ -442,7 +442,11 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     }
     const NodeStatus* const status = nodes[*node];
     if (!in_force || rule->second.excluded.contains(*node) || (status && status->revoked))
-      add(key, status ? manager_.name_of(*status) : key.node, *alert, &notified);
+      add(key,
+          status               ? manager_.name_of(*status)
+          : *node == kNoDevice ? ""
+                               : key.node,
+          *alert, &notified);
   }
   return notifications;
 }
@@ -450,10 +454,11 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
 std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   if (!rule.condition.ok()) return {rule.condition.error().context};
   std::vector<std::string> problems;
-  if (rule.instances.empty() && !rule.may_run_elsewhere)
+  if (rule.query ? rule.row.scope != "fleet" && rule.devices.empty()
+                 : rule.instances.empty() && !rule.may_run_elsewhere)
     problems.push_back("no device is in the scope " + rule.row.scope);
   std::vector<std::string> without_limit;
-  bool matches = rule.instances.empty();
+  bool matches = rule.instances.empty() || rule.query;
   for (const auto& [node, each] : rule.instances) {
     for (const auto& [series, state] : each.series) {
       matches = matches || state.state != rules::State::waiting;
@@ -482,7 +487,9 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
     if (!each.problem().empty()) devices[each.problem()].push_back(each.device);
   }
   for (const auto& [problem, names] : devices) {
-    if (problems.size() < kNamesMax) problems.push_back(some_of(names) + ": " + problem);
+    const std::string where = some_of(names);
+    if (problems.size() < kNamesMax)
+      problems.push_back(where + (where.empty() ? "" : ": ") + problem);
   }
   std::erase(problems, "");
   return problems;
@@ -506,7 +513,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
       };
       std::optional<Problem> firing = fleet::firing_problem(name, each.series, words);
       if (!firing) continue;
-      firing->node = node;
+      if (node != kNoDevice) firing->node = node;
       bool notifies = false;
       for (const auto& [series, state] : each.series) {
         if (notifies || state.state != rules::State::firing) continue;
@@ -541,15 +548,19 @@ SqlValues Alerts::row_of(const ManagedRule& rule) const {
       const Watched one{rule, node, each, series};
       const rules::Silence* const acknowledgement = acknowledgement_of(one, alert_state.episode);
       acknowledgements.insert(acknowledgement);
-      firing.push_back(query::printable(wording_.sensor(one.named())) +
+      const std::string sensor = wording_.sensor(one.named());
+      firing.push_back(query::printable(sensor.empty() ? rule.name() : sensor) +
                        (acknowledgement != nullptr        ? " [acknowledged]"
                         : silence_of(one, now) != nullptr ? " [silenced]"
                                                           : ""));
     }
     if (any) ++watched;
   }
+  // A query watches its whole scope at once.
+  if (rule.query && watched > 0) watched = std::max<std::int64_t>(std::ssize(rule.devices), 1);
   const char* const state = !rule.condition.ok() ? "broken"
                             : !firing.empty()    ? "firing"
+                            : rule.failed        ? "broken"
                             : watched > 0        ? "ok"
                                                  : "waiting";
   std::string problems, silences;

@@ -37,7 +37,7 @@ std::string listed(const std::vector<std::string>& texts, const char* separator)
 }
 
 std::string heading_of(const std::string& state, const std::string& rule) {
-  return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule + " on ";
+  return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule;
 }
 
 std::string meaning_of(const std::string& state, bool repeat) {
@@ -70,7 +70,7 @@ std::string details_of(const rules::Alert& alert, std::int64_t unnotified, const
   std::string text;
   if (episode.began != 0) text += " It began at " + local_minute(episode.began, zone) + ".";
   if (episode.ended != 0) text += " It ended at " + local_minute(episode.ended, zone) + ".";
-  if (!alert.value.empty()) text += " The condition is " + alert.condition + ".";
+  if (!alert.value.empty()) text += " The condition is " + rules::title_of(alert.condition) + ".";
   if (unnotified > 0)
     text += " Earlier episodes without a message: " + std::to_string(unnotified) + ".";
   return text;
@@ -122,8 +122,8 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
   nlohmann::json facts = shared_facts(objects, list);
   const nlohmann::json& first = alerts.at(0);
   const std::string state = first.value("state", "");
-  const std::string title =
-      heading_of(state, first.value("rule", "")) + std::to_string(alerts.size()) + " sensors";
+  const std::string title = heading_of(state, first.value("rule", "")) + " on " +
+                            std::to_string(alerts.size()) + " sensors";
   const std::string change = state == "ok" ? "ended" : "began";
   const nlohmann::json* earliest = nullptr;
   for (const nlohmann::json* each : objects) {
@@ -193,11 +193,12 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
   const std::string sensor = subject.sensor.empty() ? subject.device : subject.sensor;
   const std::string reading = subject.reading.empty() ? alert.value : subject.reading;
   const bool is_old = repeat || alert.state == rules::State::withdrawn;
-  const std::string news =
-      reading.empty() ? alert.condition : reading + (is_old ? " when it fired" : "");
+  const std::string news = reading.empty() ? rules::title_of(alert.condition)
+                                           : reading + (is_old ? " when it fired" : "");
   const UtcMicros changed =
       alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
-  const std::string title = heading_of(rules::state_name(alert.state), subject.rule) + sensor;
+  const std::string title = heading_of(rules::state_name(alert.state), subject.rule) +
+                            (sensor.empty() ? "" : " on " + sensor);
   Message message{episode + "-" + rules::state_name(alert.state),
                   query::printable(title + ": " + news + "." +
                                    meaning_of(rules::state_name(alert.state), repeat) +
@@ -221,7 +222,7 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
                  {"text", message.text},
                  {"fleet", subject.fleet},
                  {"rule", subject.rule},
-                 {"condition", alert.condition},
+                 {"condition", rules::title_of(alert.condition)},
                  {"sensor", sensor},
                  {"device", subject.device},
                  {"node", subject.node},

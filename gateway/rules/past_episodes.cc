@@ -4,8 +4,10 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
+#include "common/rules/formula.h"
 #include "common/web/api/read/result_stream.h"
 #include "gateway/rules/backtest.h"
+#include "gateway/rules/query_rules.h"
 #include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
@@ -59,11 +61,47 @@ void keep_newest(SqlResult& table) {
   table.truncated = true;
 }
 
-Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
-                              const LimitTables& limits, const Wording& wording) {
-  SqlResult table{
+SqlResult no_episodes() {
+  return {
       {"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags", "subjects"},
       {}};
+}
+
+// A query reads what it likes, so only its present rows are known.
+Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
+                                 const http::Request& request, const Wording& wording) {
+  DUNLIN_ASSIGN(const auto parsed, rules::QueryRule::parse(rule.condition));
+  reader.read_set() = {};
+  DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, parsed.sql));
+  const auto [first, last] = request.query.equal_range("device");
+  const rules::Condition none;
+  SqlResult table = no_episodes();
+  for (const auto& [id, values] : rows.values) {
+    const std::string node = id.first.to_string(), &device = rows.names[id.first];
+    const auto is_it = [&](const auto& each) {
+      return each.second == device || each.second == node;
+    };
+    if ((!rule.nodes.empty() && std::ranges::count(rule.nodes, node) == 0) ||
+        (first != last && std::none_of(first, last, is_it)))
+      continue;
+    table.rows.push_back({utc_now(),
+                          wording.sensor({none, node, device, id.second}),
+                          "firing",
+                          values,
+                          {},
+                          {},
+                          {},
+                          node,
+                          id.second.empty() ? "{}" : id.second,
+                          "[]"});
+    table.rows.back().resize(table.columns.size());
+  }
+  return table;
+}
+
+Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
+                              const LimitTables& limits, const Wording& wording) {
+  SqlResult table = no_episodes();
   const auto add = [&](const rules::SeriesId& series, const std::string& device,
                        const PastEpisode& episode) {
     const std::string& key = series.key;
@@ -105,7 +143,8 @@ http::Response PastEpisodes::answer(const http::Request& request) {
   const auto work = [this, request](query::Reader& reader, http::Deferred& out,
                                     const std::stop_token& stop) {
     const node::AssessAnswer assess = queries_.begin_assessment(reader);
-    const Result<SqlResult> table = find(reader, request);
+    bool is_query = false;
+    const Result<SqlResult> table = find(reader, request, is_query);
     if (!table.ok()) {
       Error error = table.error();
       // The condition may match nothing because the readings are withheld or have expired.
@@ -113,6 +152,15 @@ http::Response PastEpisodes::answer(const http::Request& request) {
         if (const auto completeness = assess()) error.context += ". " + completeness->note();
       }
       return out.fail(http::problem(error));
+    }
+    if (is_query) {
+      std::string body = query::format_json(*table);
+      const auto completeness = assess();
+      body.insert(
+          body.rfind('}'),
+          ",\"now\":true" + (completeness ? ",\"completeness\":" + completeness->to_json() : ""));
+      out.begin({});
+      return out.end(body + "\n");
     }
     api::ResultStream result(query::RowWriter::Format::json, out, stop);
     result.set_completeness(assess);
@@ -122,14 +170,21 @@ http::Response PastEpisodes::answer(const http::Request& request) {
   return queries_.submit(api::QueryPool::Kind::other, work);
 }
 
-Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request& request) const {
+Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request& request,
+                                     bool& is_query) const {
   const std::optional<std::string> name = request.parameter("rule");
   if (name.has_value() == request.parameter("condition").has_value())
     return {Errc::invalid_argument, "name either a condition or a rule"};
   TestedRule rule{request.parameter("condition").value_or("")};
   if (name) {
     DUNLIN_ASSIGN(rule, stored_rule(controller_, *name));
+  } else {
+    DUNLIN_ASSIGN(rule.condition, rules::condition_to_save(reader, rule.condition));
   }
+  Wording wording(log_file_in(data_dir_), false);
+  DUNLIN_TRY(wording.read_metadata());
+  is_query = rules::is_query(rule.condition);
+  if (is_query) return present_alerts(reader, rule, request, wording);
   DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(rule.condition));
   const LimitTables limits = LimitTables::read(data_dir_, condition);
   if (!limits.error().empty()) return {Errc::invalid_argument, limits.error()};
@@ -142,8 +197,6 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   if (selection.from >= selection.to) return {Errc::invalid_argument, "from must be before to"};
   for (auto [each, end] = request.query.equal_range("device"); each != end; ++each)
     selection.names.push_back(each->second);
-  Wording wording(log_file_in(data_dir_), false);
-  DUNLIN_TRY(wording.read_metadata());
   return episodes_of(reader, selection, limits, wording);
 }
 

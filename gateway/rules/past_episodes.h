@@ -17,7 +17,8 @@ class PastEpisodes {
   http::Response answer(const http::Request& request);
 
  private:
-  Result<SqlResult> find(query::Reader& reader, const http::Request& request) const;
+  // Sets `is_query` if the rows are those that a query returns now.
+  Result<SqlResult> find(query::Reader& reader, const http::Request& request, bool& is_query) const;
 
   const std::string data_dir_;
   Controller& controller_;

@@ -40,6 +40,17 @@ std::vector<std::string> channels_in(const std::string& notify) {
   return names;
 }
 
+ManagedRule managed_rule_of(const fleet::Plan::ScopedRule& row) {
+  ManagedRule rule{row, rules::Condition::parse(row.rule.condition), channels_in(row.notify)};
+  if (rules::is_query(row.rule.condition)) {
+    const Result<rules::QueryRule> query = rules::QueryRule::parse(row.rule.condition);
+    rule.condition = query.ok() ? Result(rules::Condition()) : query.error();
+    if (query.ok()) rule.condition->hold = rule.query.emplace(*query).hold;
+  }
+  if (!rule.query || row.scope != "fleet") rule.excluded.insert(kNoDevice);
+  return rule;
+}
+
 // Returns nothing if the rule does not apply to the device. Leaves a gateway's alert state open.
 std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet::Device& device) {
   const fleet::Rule& rule = managed.row.rule;
@@ -130,6 +141,7 @@ RuleManager::RuleManager(Database& database, node::NodeView& node, Controller& c
       controller_(controller),
       options_(options),
       own_inputs_(std::move(own_inputs)),
+      queries_(node, database.path(), options.data_dir),
       unclaimed_(rules::read_state_file(options.data_dir)),
       saved_count_(unclaimed_.ok() ? unclaimed_->size() : 0),
       started_at_(steady_now()),
@@ -146,10 +158,8 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   rules_.clear();
   view_version_ = view.version;
   replacements_ = view.replacements;
-  for (const fleet::Plan::ScopedRule& each : view.plan.rules) {
-    rules_.emplace(each.rule.name, ManagedRule{each, rules::Condition::parse(each.rule.condition),
-                                               channels_in(each.notify)});
-  }
+  for (const fleet::Plan::ScopedRule& each : view.plan.rules)
+    rules_.emplace(each.rule.name, managed_rule_of(each));
   std::erase_if(evaluators_, [&](const auto& each) {
     return !view.devices.contains(each.first) && !view.gateways.contains(each.first);
   });
@@ -161,8 +171,12 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
     const std::string_view reported = report == nullptr ? std::string_view() : report->report.data;
     const std::string_view inputs = node == self ? own : reported;
     for (auto& [name, rule] : rules_) {
+      if (rule.query && device.is_in(rule.row.scope)) {
+        rule.devices.emplace(node, device.name);
+        continue;
+      }
       std::optional<AlertInstance> found =
-          rule.condition.ok() ? instance_of(rule, device) : std::nullopt;
+          rule.condition.ok() && !rule.query ? instance_of(rule, device) : std::nullopt;
       if (!found && (device.replaced || !device.version.empty())) rule.excluded.insert(node);
       if (!found && !rule.excluded.contains(node) && rule.condition.ok() &&
           !rule.row.scope.starts_with("device:")) {
@@ -323,7 +337,7 @@ std::string RuleManager::name_of(const replication::NodeStatus& board) const {
 bool RuleManager::is_current() {
   bool same = false;
   const auto compare = [&](const FleetView& view) { same = view.version == view_version_; };
-  return evaluators_.empty() &&
+  return evaluators_.empty() && queries_.empty() &&
          steady_now() < nodes_.now.mono + 2 * node::routine_pause(nodes_.nodes.size()) &&
          controller_.read_view(compare).ok() && same;
 }
@@ -347,6 +361,7 @@ Result<void> RuleManager::update(bool fresh) {
   if (rules_.empty()) {
     readings_.reset();
     observe_broker();
+    update_queries();
     return {};
   }
   if (const Result<void> evaluated = queued.ok() ? evaluate(now) : queued.error();
@@ -375,8 +390,14 @@ Result<void> RuleManager::update(bool fresh) {
     }
   }
   report_missed(now.utc);
+  update_queries();
   if (now.mono >= check_at_) check_at_ = now.mono + kCheckVoidEvery;
   return {};
+}
+
+void RuleManager::update_queries() {
+  rules::SavedStates none;
+  queries_.update(rules_, nodes_, unclaimed_.ok() ? *unclaimed_ : none);
 }
 
 Result<void> RuleManager::evaluate(const Moment& now) {
@@ -613,6 +634,7 @@ void RuleManager::save(bool at_once) {
                                    kSaveValuesEvery);
     }
   }
+  unsaved_ = std::max(unsaved_, queries_.take_change());
   if (std::exchange(saved_count_, count) != count) unsaved_ = Change::alerts;
   const Instant due = save_at_ + (unsaved_ == Change::alerts ? Duration() : pause);
   if (unsaved_ == Change::none || (!at_once && steady_now() < due)) return;
@@ -623,6 +645,7 @@ void RuleManager::save(bool at_once) {
       if (hosted.engine.seeded()) states[node.to_string() + keys.at(text)] = evaluator.save(text);
     }
   }
+  queries_.save(states);
   const Result<std::size_t> size = rules::write_state_file(options_.data_dir, std::move(states));
   if (!size.ok() && last_save_.ok())
     telemetry::warn("alert_states_not_stored", {{"error", size.error().message()}});

@@ -5,6 +5,7 @@
 #include "common/series/follow/tail.h"
 #include "gateway/manage/controller.h"
 #include "gateway/rules/device_rules.h"
+#include "gateway/rules/query_rules.h"
 
 namespace dunlin::gateway {
 
@@ -30,7 +31,15 @@ struct ManagedRule {
   std::set<NodeId> excluded = {};          // devices to which the rule certainly does not apply
   std::vector<std::string> problems = {};  // with the tables and fields that the condition names
   bool may_run_elsewhere = false;  // another gateway may evaluate it for devices that only it hears
+  // These members are for a query, whose `condition` has only the duration.
+  std::optional<rules::QueryRule> query = {};
+  std::map<NodeId, std::string> devices = {};  // the names of those in the scope
+  bool failed = false;                         // the last run has given no result
 
+  // Returns whether the rows of a device, or those of kNoDevice, count for a query.
+  bool selects(const NodeId& node) const {
+    return !excluded.contains(node) && (row.scope == "fleet" || devices.contains(node));
+  }
   const std::string& name() const { return row.rule.name; }
   const std::string& condition_text() const { return row.rule.condition; }
 };
@@ -97,6 +106,7 @@ class RuleManager {
   std::map<std::string, std::string> saved_keys() const;
   void restore(const Moment& now);
   void limit_series();
+  void update_queries();
   Result<void> evaluate(const Moment& now);
 
   Database& database_;
@@ -109,6 +119,7 @@ class RuleManager {
   node::NodeReport nodes_;
   series::Replacements replacements_;
   std::map<NodeId, DeviceRules> evaluators_;
+  QueryRules queries_;
   // The saved engines whose devices the gateway has not listed since its start.
   Result<rules::SavedStates> unclaimed_;
   rules::Engine::Change unsaved_ = rules::Engine::Change::none;

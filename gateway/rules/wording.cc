@@ -163,7 +163,9 @@ std::string Wording::label(const Series& series) const {
 
 std::string Wording::sensor(const Series& series) const {
   const std::string name = label(series);
-  return name.empty() ? series.device : alone_ ? name : series.device + " (" + name + ")";
+  return name.empty()                      ? series.device
+         : alone_ || series.device.empty() ? name
+                                           : series.device + " (" + name + ")";
 }
 
 std::string Wording::reading(const Series& series, const std::string& values) const {

@@ -3,9 +3,11 @@
 #include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
+#include "common/rules/condition.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/retention.h"
 #include "common/tables/access.h"
@@ -116,7 +118,9 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.kind = "rule";
     out.action = row.deleted ? "removed" : "set";
     out.subject = row.text("name");
-    out.detail = row.text("condition") + prefixed("; notifies ", row.text("notify")) +
+    out.scope = fleet::without_query_mark(out.scope);
+    out.detail = rules::title_of(row.text("condition")) +
+                 prefixed("; notifies ", row.text("notify")) +
                  prefixed("; switches ", row.text("switch"));
   } else if (name == "fleet_commands") {
     out.kind = "command";

@@ -187,17 +187,18 @@ void HappeningRecorder::note_alert(const ManagedRule& managed, const NodeId& nod
   const auto detail = [&](const std::string& value) {
     const Wording::Series named{*managed.condition, id, managed.instances.at(node).device, series};
     const std::string label = alerts_.wording().label(named);
-    return state.condition + (label.empty() ? "" : " (" + label + ")") +
+    return rules::title_of(state.condition) + (label.empty() ? "" : " (" + label + ")") +
            (value.empty() ? "" : "; " + alerts_.wording().reading(named, value));
   };
+  const std::string device = node == kNoDevice ? "" : id;
   if (!is_same || (fires && !was_firing)) {
     const bool has_time = episode.began != 0 && managed.condition.ok();
     const UtcMicros fired = has_time ? episode.began + managed.condition->hold.count() : 0;
-    store_.add({fired, "alert", "fired", "critical", id, "", rule, detail(fires ? state.value : ""),
-                "", identity});
+    store_.add({fired, "alert", "fired", "critical", device, "", rule,
+                detail(fires ? state.value : ""), "", identity});
   }
   if (!fires && (!is_same || was_firing)) {
-    store_.add({episode.ended, "alert", "ended", "", id, "", rule, detail(state.value), "",
+    store_.add({episode.ended, "alert", "ended", "", device, "", rule, detail(state.value), "",
                 identity + " ended"});
   }
   store_.set(key, {number, fires ? detail("") : ""});
@@ -216,8 +217,8 @@ std::size_t HappeningRecorder::note_alerts() {
     const std::string id = key.substr(kAlertKey.size(), kNodeDigits);
     const std::string rest = key.substr(kAlertKey.size() + id.size());
     if (!state.text.empty())
-      store_.add(
-          {0, "alert", "withdrawn", "", id, "", rest.substr(0, rest.find('\n')), state.text});
+      store_.add({0, "alert", "withdrawn", "", id == kNoDevice.to_string() ? "" : id, "",
+                  rest.substr(0, rest.find('\n')), state.text});
     store_.erase(key);
   }
   return count;

@@ -1,6 +1,8 @@
 // Parses the condition of a rule, a saved engine, and a device's report of its alert state.
 #include "common/fleet/alert_report.h"
 #include "common/rules/engine.h"
+#include "common/rules/formula_parser.h"
+#include "common/rules/query_rule.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {
@@ -15,6 +17,11 @@ void take(ByteView input) {
     engine.advance(condition->hold.count());
     DUNLIN_CHECK(engine.series().at("").firing() || !condition->is_missing());
   }
+  DUNLIN_CHECK(rules::is_query(text) || !rules::QueryRule::parse(text).ok());
+  DUNLIN_CHECK(rules::is_query(text) || rules::title_of(text) == text);
+  const auto exists = [](const std::string& name) { return name.size() % 2 == 0; };
+  if (const auto formula = rules::ParsedFormula::parse(text, exists); formula.ok())
+    DUNLIN_CHECK(!formula->operands.empty() && formula->sql.find("--") == std::string::npos);
   rules::Engine restored(rules::Condition::parse("a.x > 1 and a.y > 1 for 1s").value(), 0, {});
   if (CborReader reader(input); restored.restore(reader).ok()) {
     restored.evaluate(kUtcDay, {});

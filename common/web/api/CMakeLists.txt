@@ -14,7 +14,7 @@ dunlin_library(api COLD
   DEPS dunlin::completeness dunlin::feature dunlin::http dunlin::input_streams dunlin::replication
   PRIVATE_DEPS dunlin::formats dunlin::fleet dunlin::security dunlin::query dunlin::table_reading
     dunlin::gunzip dunlin::influxql dunlin_console dunlin_mbedcrypto nlohmann_json::nlohmann_json
-    dunlin::export OpenSSL::Crypto prometheus-cpp::core)
+    dunlin::export dunlin::formula OpenSSL::Crypto prometheus-cpp::core)
 dunlin_hot_sources(write/posted_body.cc)
 # Compiled alone, so that a change of the console takes seconds to build.
 set_source_files_properties(console.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -1,4 +1,7 @@
 #include "common/web/api/endpoints.h"
+#include "common/query/views.h"
+#include "common/rules/formula.h"
+#include "common/web/api/request_body.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -246,6 +249,23 @@ Result<void> settle(const std::string& database, const http::Request& request) {
   return {Errc::not_found, "this segment is not in the quarantine"};
 }
 
+http::Response translate(const std::shared_ptr<Queries>& queries, const http::Request& request) {
+  Body body(request);
+  const auto formula = body.get<std::string>("formula"),
+             zone = body.get<std::string>("timezone", "");
+  if (const Result<void> valid = body.check(); !valid.ok()) return http::problem(valid.error());
+  const auto work = [formula, zone](query::Reader& reader, http::Deferred& out, const auto&) {
+    using nlohmann::json;
+    const Result<rules::Translation> made = rules::translate_formula(reader, formula, zone);
+    if (!made.ok()) return out.fail(http::problem(made.error()));
+    const json answer = made->condition.empty() ? json{{"sql", made->sql}, {"view", made->view}}
+                                                : json{{"condition", made->condition}};
+    out.begin({});
+    out.end(answer.dump(-1, ' ', false, json::error_handler_t::replace) + "\n");
+  };
+  return queries->submit(QueryPool::Kind::other, work);
+}
+
 constexpr const char* kOverview = R"text(This is a node of Dunlin.
 Open this address in a browser to see its console. Programs use these endpoints:
 
@@ -313,6 +333,8 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
   get("/v1/aggregates", list_aggregates);
   get("/v1/fields", std::bind_front(&Queries::fields, queries));
+  get("/v1/views", [queries](const Request&) { return queries->answer(query::list_views); });
+  routes.push_back({"POST", "/v1/formula", Permission::read, std::bind_front(translate, queries)});
   get("/v1/metadata", std::bind_front(&Queries::metadata, queries));
   routes.push_back(
       {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {

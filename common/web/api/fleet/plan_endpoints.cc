@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/fleet/fleet_tables.h"
@@ -11,6 +12,8 @@
 #include "common/fleet/link_commands.h"
 #include "common/fleet/micro_devices.h"
 #include "common/rules/condition.h"
+#include "common/rules/formula.h"
+#include "common/rules/query_rule.h"
 #include "common/security/keys.h"
 #include "common/series/corrections/replacements.h"
 #include "common/tables/access.h"
@@ -207,25 +210,44 @@ Result<json> post_metadata(const feature::Context& context, const PlanWriter& pl
   return json::object();
 }
 
+Result<void> check_query_rule(query::Reader& reader, const fleet::Plan::ScopedRule& row) {
+  if (!row.rule.output.empty())
+    return {Errc::invalid_argument,
+            "only gateways run formulas and queries, so this rule cannot switch an output"};
+  DUNLIN_ASSIGN(const auto rule, rules::QueryRule::parse(row.rule.condition));
+  const auto columns = rules::result_columns(reader, rule.sql);
+  const auto names_device = [](const std::string& column) {
+    return lower(column) == "device" || lower(column) == "node";
+  };
+  if (row.scope == "fleet" || !columns.ok() || std::ranges::any_of(*columns, names_device))
+    return {};
+  return {Errc::invalid_argument,
+          "a scope selects rows by their column device, which this query or view lacks"};
+}
+
 Result<json> put_rule(const feature::Context& context, const PlanWriter& plan,
                       const http::Request& request) {
   Body body(request);
-  const fleet::Plan::ScopedRule row{
+  fleet::Plan::ScopedRule row{
       {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
       body.scope(),
       body.get<std::string>("notify", "")};
   body.require(is_name_in_plan(row.rule.name),
                "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const auto condition, rules::Condition::parse(row.rule.condition));
-  if (condition.has_limits() && !row.rule.output.empty())
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+  DUNLIN_ASSIGN(row.rule.condition, rules::condition_to_save(reader, row.rule.condition));
+  if (rules::is_query(row.rule.condition)) DUNLIN_TRY(check_query_rule(reader, row));
+  const Result<rules::Condition> plain = rules::Condition::parse(row.rule.condition);
+  if (plain.ok() && plain->has_limits() && !row.rule.output.empty())
     return {Errc::invalid_argument,
             "only gateways take limits from tables, so this rule cannot switch an output; write "
             "the limit into the condition"};
   if (!row.rule.output.empty())
     DUNLIN_TRY(check_supported(context, {row.scope}, "rules that switch an output"));
   DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
-  return json{{"replaced", before ? describe_rule(*before) : json()}};
+  return json{{"condition", row.rule.condition},
+              {"replaced", before ? describe_rule(*before) : json()}};
 }
 
 Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {

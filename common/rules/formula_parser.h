@@ -1,0 +1,38 @@
+#pragma once
+
+#include "common/rules/condition.h"
+
+namespace dunlin::rules {
+
+// A formula as an expression of SQL, in which mark_of() stands for each operand.
+struct ParsedFormula {
+  struct Operand {
+    enum class Kind { value, increase, unchanged };
+    std::string name;  // STREAM.FIELD, without quotes
+    std::vector<Condition::TagTest> selector = {};
+    Kind kind = Kind::value;
+    std::string length = {};  // the duration of `increase` or `unchanged`, as it was written
+    bool in_celsius = false;  // the formula takes it for a temperature in °C
+    std::size_t side = 0;     // operands of one side of a comparison have the same number
+  };
+  struct Side {
+    std::string text, sql;
+  };
+  std::vector<Operand> operands;
+  std::string sql;
+  bool is_condition = false;
+  std::vector<Side> sides;  // the compared values that have operands
+  std::string hold;         // the duration after `for`, or ""
+
+  // Returns the mark of an operand's value, or with `test` that of its test `unchanged`.
+  static std::string mark_of(std::size_t operand, bool test = false) {
+    return (test ? "\2" : "\1") + std::to_string(operand) + "\3";
+  }
+
+  // Names may contain - and /, so an operand is the longest name that `exists` knows. If it knows
+  // none, the operand gets the longest one. Returns `invalid_argument` with advice.
+  using Exists = std::function<bool(const std::string& name)>;
+  static Result<ParsedFormula> parse(std::string_view text, const Exists& exists);
+};
+
+}  // namespace dunlin::rules

@@ -1,0 +1,81 @@
+#include "common/rules/query_rule.h"
+
+#include <algorithm>
+
+#include "common/base/units.h"
+#include "common/base/utf8.h"
+#include "common/rules/condition.h"
+#include "common/storage/sql_words.h"
+
+namespace dunlin::rules {
+
+namespace {
+
+constexpr std::size_t kQueryBytesMax = 12 << 10, kTitleBytesMax = 512;
+constexpr char kBlanks[] = " \t\r\n";
+
+// The parts of `[every DURATION] [for DURATION] SELECT ...`.
+struct QueryParts {
+  std::string_view every, hold, sql;
+};
+
+std::optional<QueryParts> parts_of_query(std::string_view text) {
+  QueryParts parts;
+  for (auto word = storage::next_word(text); word && !word->quoted;) {
+    // Without a blank after it, the word begins the name of a stream.
+    const std::size_t next = text.find_first_not_of(kBlanks, word->end);
+    if (next == text.npos || (next == word->end && text[next] != '*' && text[next] != '(')) break;
+    if (word->text == "select" || word->text == "with") {
+      parts.sql = text.substr(word->begin);
+      return parts;
+    }
+    std::string_view& duration = word->text == "every" ? parts.every : parts.hold;
+    if ((word->text != "every" && word->text != "for") || !duration.empty()) break;
+    duration = text.substr(next, text.find_first_of(kBlanks, next) - next);
+    word = storage::next_word(text, {.text = {}, .end = next + duration.size()});
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+bool is_query(std::string_view condition) {
+  return parts_of_query(condition).has_value();
+}
+
+std::string title_of(std::string_view condition) {
+  if (!is_query(condition)) return std::string(condition);
+  condition.remove_prefix(condition.find_first_not_of(kBlanks));
+  if (condition.starts_with("--")) condition = condition.substr(2, condition.find('\n') - 2);
+  std::string title;
+  for (const char c : condition) {
+    const bool blank = static_cast<unsigned char>(c) <= ' ';
+    if (title.size() >= kTitleBytesMax && (c & 0xc0) != 0x80) return title + "...";
+    if (!blank || (!title.empty() && title.back() != ' ')) title += blank ? ' ' : c;
+  }
+  if (title.ends_with(' ')) title.pop_back();
+  return title;
+}
+
+Result<QueryRule> QueryRule::parse(std::string_view text) {
+  const std::optional<QueryParts> parts = parts_of_query(text);
+  if (!parts || text.size() > kQueryBytesMax || !is_utf8(text))
+    return {Errc::invalid_argument, "a rule's query is a SELECT of at most 12 KiB of UTF-8"};
+  const Result<Duration> every = parse_duration(parts->every.empty() ? "1m" : parts->every);
+  if (!every.ok() || *every < std::chrono::seconds(1) || *every > std::chrono::days(1))
+    return {Errc::invalid_argument, "write the interval like \"every 5m\", from 1s to 1d"};
+  const Result<Duration> hold = parse_duration(parts->hold.empty() ? "0" : parts->hold);
+  if (!hold.ok() || *hold < Duration() || *hold > std::chrono::days(366))
+    return {Errc::invalid_argument, "write the duration like \"for 10m\", and at most 366d"};
+  const std::vector<storage::Word> words = storage::words_of(parts->sql);
+  for (std::size_t i = 0; i < words.size(); ++i) {
+    if (storage::is(words, i, ";") || words[i].depth < 0)
+      return {Errc::invalid_argument, "a rule has one statement, with balanced parentheses"};
+    if (storage::is(words, i, ":") || storage::is(words, i, "?"))
+      return {Errc::invalid_argument,
+              "a rule has no parameters such as :from; write time > now() - hours(1)"};
+  }
+  return QueryRule{std::string(parts->sql.substr(0, words.back().end)), *every, *hold};
+}
+
+}  // namespace dunlin::rules

@@ -1,0 +1,22 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "common/base/time.h"
+#include "dunlin/result.h"
+
+namespace dunlin::rules {
+
+// The condition of a rule that is a query (docs/internals/rules.md, "Queries").
+struct QueryRule {
+  std::string sql;  // one statement, without a final semicolon or comment
+  Duration every = std::chrono::minutes(1);
+  Duration hold{};  // a row fires once the query has returned it for this long
+
+  // Takes a text for which is_query() is true. Returns `invalid_argument` with advice. It does not
+  // compile the SQL.
+  static Result<QueryRule> parse(std::string_view text);
+};
+
+}  // namespace dunlin::rules

@@ -1,0 +1,347 @@
+#include "gateway/rules/query_rules.h"
+
+#include <cmath>
+#include <nlohmann/json.hpp>
+
+#include "common/base/text.h"
+#include "common/node/completeness.h"
+#include "common/series/snapshot.h"
+#include "gateway/rules/rule_manager.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr std::size_t kQueryRowsMax = 1000, kQueryEngineBytesMax = 2 << 20;
+// A run that has taken this long is slow, and lets further ones start.
+constexpr Duration kSlowRun = std::chrono::milliseconds(200);
+constexpr std::size_t kQuickRunsMax = 4, kRunsMax = 32;
+// An alert waits at most this long for late readings, unless its own device is offline.
+constexpr Duration kHoldBackMax = std::chrono::minutes(10);
+constexpr Duration kHoldBackShown = std::chrono::minutes(2);
+constexpr std::size_t kNodeIdDigits = 32;
+constexpr char kNoRow[] = "no row";
+
+std::string saved_key_of(const std::string& rule, const std::string& condition) {
+  return " query " + rule + " " + condition;
+}
+
+// Gives six digits, and all of the whole part.
+std::string short_number(double number) {
+  char text[32];
+  std::snprintf(text, sizeof text, "%.6g", number);
+  return rules::value_text(std::abs(number) >= 1e5 ? std::round(number) : std::atof(text));
+}
+
+// One row of a query, sorted by the meaning of its columns.
+struct AlertRow {
+  std::string node, device, values;
+  std::map<std::string, std::string> tags;
+  SqlValue time;
+
+  void add(const std::string& name, const query::ColumnType& type, const SqlValue& cell) {
+    const std::string role = lower(name);
+    const auto* const whole = std::get_if<std::int64_t>(&cell);
+    const auto* const real = std::get_if<double>(&cell);
+    if (role == "time") {
+      time = cell;
+    } else if (const auto* const text = std::get_if<std::string>(&cell)) {
+      if (role == "tags" && add_tags(*text)) return;
+      (role == "node" ? node : role == "device" ? device : tags[name]) = *text;
+    } else if (whole != nullptr || real != nullptr) {
+      values +=
+          (values.empty() ? "" : ", ") + (role == "value" ? "" : name + " = ") +
+          (real != nullptr       ? short_number(*real)
+           : type.name == "time" ? utc_second_text(std::clamp<UtcMicros>(*whole, 0, kLatestUtc))
+                                 : std::to_string(*whole));
+    }
+  }
+  // Takes the column `tags` of latest(), series() and samples.
+  bool add_tags(const std::string& text) {
+    if (text.size() > rules::kSeriesKeyBytesMax) return false;
+    const auto object = nlohmann::json::parse(text, nullptr, false);
+    if (!object.is_object()) return false;
+    for (const auto& [key, value] : object.items()) {
+      if (value.is_string()) tags[key] = value.get<std::string>();
+    }
+    return true;
+  }
+};
+
+template <typename Value>
+bool has_arrived(const std::future<Value>& future) {
+  return future.valid() && future.wait_for(Duration()) == std::future_status::ready;
+}
+
+}  // namespace
+
+Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql) {
+  DUNLIN_ASSIGN(const query::Table table, reader.query(sql, {}, {.rows_max = kQueryRowsMax}));
+  if (table.truncated)
+    return {Errc::too_large, "it returns over 1,000 rows; return one row for each alert"};
+  const query::ColumnTypes types = reader.column_types();
+  AlertRows rows;
+  std::map<std::string, NodeId> nodes;  // by name and by id
+  const auto read_names = [&](series::Snapshot& snapshot) -> Result<void> {
+    for (const series::Catalog::Log& log : snapshot.catalog->logs()) {
+      DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(log.node));
+      nodes.insert({{log.node, node}, {log.name, node}});
+      rows.names[node] = log.name;
+    }
+    return {};
+  };
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, read_names));
+  std::map<Id, SqlValue> times;
+  for (const SqlValues& cells : table.rows) {
+    AlertRow row;
+    for (std::size_t i = 0; i < cells.size(); ++i) row.add(table.columns[i], types[i], cells[i]);
+    const auto device = nodes.find(nodes.contains(row.node) ? row.node : row.device);
+    const bool has_device = device != nodes.end() && !device->first.empty();
+    if (!has_device) row.tags.insert({{"device", row.device}, {"node", row.node}});
+    std::erase_if(row.tags, [](const auto& tag) { return tag.second.empty(); });
+    const Id id{has_device ? device->second : kNoDevice,
+                rules::series_key(Tags(row.tags.begin(), row.tags.end()))};
+    if (id.second.size() > rules::kSeriesKeyBytesMax)
+      return {Errc::too_large, "the texts of a row take over 4,096 bytes"};
+    // Of the rows of one alert, the newest gives the values.
+    const auto [newest, is_new] = times.try_emplace(id, row.time);
+    if (!is_new && row.time <= newest->second) continue;
+    newest->second = row.time;
+    rows.values[id] = row.values;
+  }
+  return rows;
+}
+
+QueryRules::QueryRules(node::NodeView& node, std::string log_path, std::string data_dir)
+    : log_path_(std::move(log_path)),
+      data_dir_(std::move(data_dir)),
+      missing_(node, log_path_, Role::gateway) {}
+
+QueryRules::~QueryRules() {
+  for (auto& [name, hosted] : hosted_) hosted.stop.request_stop();
+}
+
+void QueryRules::retire(Hosted& hosted) {
+  hosted.stop.request_stop();
+  if (hosted.running.valid()) stopped_.push_back(std::move(hosted.running));
+  removed_ = true;
+}
+
+// The engine tests the text of a row's values, or kNoRow.
+rules::Engine& QueryRules::engine_of(Hosted& hosted, const NodeId& node, UtcMicros now) {
+  if (const auto found = hosted.engines.find(node); found != hosted.engines.end())
+    return found->second;
+  rules::Condition condition;
+  condition.subjects = {"row"};
+  condition.comparisons = {{.test = rules::Condition::Test::unequal, .value = std::string(kNoRow)}};
+  condition.fires = {0};
+  condition.hold = hosted.query.hold;
+  return hosted.engines
+      .try_emplace(node, condition, now, rules::Engine::Options{.bytes_max = kQueryEngineBytesMax})
+      .first->second;
+}
+
+QueryRules::Hosted& QueryRules::host(const ManagedRule& rule, rules::SavedStates& saved,
+                                     UtcMicros now) {
+  const auto [entry, is_new] =
+      hosted_.try_emplace(rule.name(), Hosted{rule.condition_text(), *rule.query});
+  Hosted& hosted = entry->second;
+  if (!is_new) return hosted;
+  const std::string key = saved_key_of(rule.name(), hosted.condition);
+  std::erase_if(saved, [&](const auto& each) {
+    const Result<NodeId> node = NodeId::from_string(each.first.substr(0, kNodeIdDigits));
+    if (!node.ok() || each.first.substr(kNodeIdDigits) != key) return false;
+    CborReader reader(each.second);
+    rules::Engine& engine = engine_of(hosted, *node, now);
+    if (!engine.restore(reader).ok()) engine.warn(rules::kStateFileLost, now);
+    return true;
+  });
+  return hosted;
+}
+
+void QueryRules::update(std::map<std::string, ManagedRule>& rules, const node::NodeReport& nodes,
+                        rules::SavedStates& saved) {
+  const Moment& now = nodes.now;
+  std::erase_if(stopped_, has_arrived<Run>);
+  for (auto each = hosted_.begin(); each != hosted_.end();) {
+    const auto rule = rules.find(each->first);
+    const bool stays =
+        rule != rules.end() && rule->second.condition_text() == each->second.condition;
+    if (!stays) retire(each->second);
+    each = stays ? std::next(each) : hosted_.erase(each);
+  }
+  for (auto& [name, rule] : rules) {
+    if (!rule.query) continue;
+    if (!now.plausible()) {
+      rule.problems.emplace_back("this machine cannot evaluate the rule until its clock is set");
+      continue;
+    }
+    Hosted& hosted = host(rule, saved, now.utc);
+    for (const replication::NodeStatus& node : nodes.nodes) {
+      if (node.revoked) rule.excluded.insert(node.node);
+    }
+    // An engine begins anew if the clock has jumped back.
+    const auto is_void = [&, &excluded = rule.excluded](const auto& each) {
+      return excluded.contains(each.first) ||
+             each.second.high_watermark() > now.utc + Duration(std::chrono::minutes(1)).count();
+    };
+    if (std::erase_if(hosted.engines, is_void) > 0) removed_ = true;
+    if (has_arrived(hosted.running)) take(hosted, rule, hosted.running.get(), nodes);
+    show(hosted, rule, now);
+  }
+  if (now.plausible()) start_due(rules, now);
+}
+
+// All gateways date a run to the same multiple of its interval. So a gateway that runs a moment
+// later, or lacks the newest reading, does not contradict the alert of another.
+void QueryRules::start_due(const std::map<std::string, ManagedRule>& rules, const Moment& now) {
+  std::size_t all = stopped_.size(), quick = 0;
+  std::multimap<Instant, const ManagedRule*> idle;  // the longest wait comes first
+  for (const auto& [name, hosted] : hosted_) {
+    if (!hosted.running.valid()) idle.emplace(hosted.started, &rules.at(name));
+    if (hosted.running.valid()) ++all;
+    if (hosted.running.valid() && now.mono < hosted.started + kSlowRun) ++quick;
+  }
+  for (const auto& [started, rule] : idle) {
+    Hosted& hosted = hosted_.at(rule->name());
+    UtcMicros time = now.utc - now.utc % hosted.query.every.count();
+    if (rule->row.time <= now.utc) time = std::max(time, rule->row.time);
+    if (time == hosted.time || quick >= kQuickRunsMax || all >= kRunsMax) continue;
+    ++quick;
+    ++all;
+    hosted.time = time;
+    hosted.started = now.mono;
+    hosted.running = std::async(std::launch::async, &QueryRules::run, this, rule->name(),
+                                hosted.query.sql, !rule->channels.empty(), hosted.stop.get_token());
+  }
+}
+
+QueryRules::Run QueryRules::run(const std::string& rule, const std::string& sql, bool notifies,
+                                std::stop_token stop) {
+  using Gap = node::MissingReadings::Gap;
+  node::MissingReadings missing = *missing_.get();
+  Result<query::Reader> reader = query::Reader::open(log_path_);
+  if (!reader.ok()) return {reader.error()};
+  reader->stop_at(std::move(stop));
+  Run done{AlertRows::read(*reader, sql)};
+  if (!done.rows.ok()) return done;
+  const series::ReadSet& asked = reader->read_set();
+  std::erase_if(missing.gaps, [&](const Gap& gap) {
+    return (gap.kind != Gap::Kind::behind && gap.kind != Gap::Kind::silent) ||
+           gap.after >= asked.time_max ||
+           (gap.before <= asked.time_min && gap.before != node::MissingReadings::kOpen);
+  });
+  for (const Gap& gap : missing.gaps) {
+    if (const Result<NodeId> node = NodeId::from_string(gap.node); node.ok())
+      (gap.kind == Gap::Kind::silent ? done.silent : done.behind).insert(*node);
+  }
+  done.in_doubt = !asked.empty() && !missing.doubt.empty();
+  done.incomplete = !node::Completeness(missing, reader->catalog(), asked).lateness().empty();
+  if (!notifies) return done;
+  const Result<fleet::NotifiedAlerts> notified = fleet::read_notified_alerts(data_dir_);
+  if (!notified.ok()) return {notified.error()};
+  for (const auto& [key, alert] : *notified) {
+    const Result<NodeId> node = NodeId::from_string(key.node);
+    if (key.rule == rule && alert.state == rules::State::firing && node.ok())
+      done.notified.emplace(*node, key.series);
+  }
+  return done;
+}
+
+void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
+                      const node::NodeReport& nodes) {
+  hosted.failure = run.rows.ok() ? std::nullopt : std::optional(run.rows.error());
+  if (hosted.failure) return;
+  hosted.has_run = true;
+  hosted.names = run.rows->names;
+  // Test each alert that the rows, an engine or a channel knows.
+  std::set<AlertRows::Id> ids = run.notified, active;
+  for (const auto& [id, values] : run.rows->values) ids.insert(id);
+  for (auto& [node, engine] : hosted.engines) {
+    for (auto& [key, series] : engine.series()) {
+      series.unreported = false;
+      if (series.met_since) active.emplace(node, key);
+    }
+  }
+  ids.insert(active.begin(), active.end());
+  const auto held_before = std::exchange(hosted.held_since, {});
+  for (const AlertRows::Id& id : ids) {
+    const auto& [node, key] = id;
+    if (!rule.selects(node)) continue;
+    const auto row = run.rows->values.find(id);
+    const bool is_met = row != run.rows->values.end();
+    rules::Engine& engine = engine_of(hosted, node, hosted.time);
+    const bool fires = engine.series().contains(key) && engine.series().at(key).firing();
+    const bool is_late = node == kNoDevice
+                             ? run.incomplete
+                             : run.silent.contains(node) || run.behind.contains(node) ||
+                                   (run.in_doubt && node != nodes.self);
+    const bool changes = is_met ? !fires : fires || run.notified.contains(id);
+    if (is_late && changes) {
+      const Instant since = held_before.contains(id) ? held_before.at(id) : nodes.now.mono;
+      hosted.held_since[id] = since;
+      if (run.silent.contains(node) || nodes.now.mono < since + kHoldBackMax) continue;
+    }
+    engine.test_result(key, {rules::TimedValue{hosted.time, is_met ? row->second : kNoRow}},
+                       hosted.time);
+  }
+  for (auto& [node, engine] : hosted.engines) engine.sweep(hosted.time);
+}
+
+void QueryRules::show(const Hosted& hosted, ManagedRule& rule, const Moment& now) {
+  const auto instance_of = [&](const NodeId& node) -> AlertInstance& {
+    const auto name = hosted.names.find(node);
+    AlertInstance& instance = rule.instances[node];
+    instance.device = rule.devices.contains(node)  ? rule.devices.at(node)
+                      : name != hosted.names.end() ? name->second
+                                                   : "";
+    instance.evaluator = "gateway";
+    instance.heard = true;
+    instance.series[""].condition = hosted.condition;
+    return instance;
+  };
+  for (const auto& [node, engine] : hosted.engines) {
+    if (!rule.selects(node)) continue;
+    AlertInstance& instance = instance_of(node);
+    for (const auto& [key, series] : engine.series()) {
+      if (series.alert.state == rules::State::removed) continue;
+      rules::AlertState& state = instance.series[key] = series.alert;
+      state.condition = hosted.condition;
+      if (!series.firing()) state.value.clear();
+    }
+    instance.problem() = engine.problem();
+  }
+  rules::State& whole = instance_of(kNoDevice).series[""].state;
+  if (hosted.has_run && whole == rules::State::waiting) whole = rules::State::ok;
+  if (hosted.failure) {
+    const std::string& reason = hosted.failure->reason;
+    const bool waits = reason == query::kNoSuchTable || reason == series::kNoSuchStream;
+    rule.failed = hosted.has_run || !waits;
+    rule.problems.push_back((rule.failed ? "the query fails: " : "the query waits: ") +
+                            hosted.failure->context);
+  }
+  for (const auto& [id, since] : hosted.held_since) {
+    if (now.mono < since + kHoldBackShown || !rule.instances.contains(id.first)) continue;
+    rule.instances.at(id.first).problem() = "readings have yet to arrive, so an alert may be late";
+  }
+}
+
+rules::Engine::Change QueryRules::take_change() {
+  using Change = rules::Engine::Change;
+  Change change = std::exchange(removed_, false) ? Change::alerts : Change::none;
+  for (auto& [name, hosted] : hosted_) {
+    for (auto& [node, engine] : hosted.engines) change = std::max(change, engine.take_change());
+  }
+  return change;
+}
+
+void QueryRules::save(rules::SavedStates& states) const {
+  for (const auto& [name, hosted] : hosted_) {
+    for (const auto& [node, engine] : hosted.engines) {
+      CborWriter writer(states[node.to_string() + saved_key_of(name, hosted.condition)] = {});
+      engine.save(writer);
+    }
+  }
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,83 @@
+#pragma once
+
+#include <future>
+
+#include "common/fleet/fleet_tables.h"
+#include "common/node/missing_readings.h"
+#include "common/query/query.h"
+#include "common/rules/engine.h"
+#include "common/rules/query_rule.h"
+#include "common/rules/state_file.h"
+
+namespace dunlin::gateway {
+
+struct ManagedRule;
+
+// Alerts of rows that name no device belong to this id, so that all gateways agree on them.
+inline constexpr NodeId kNoDevice{};
+
+// The rows of a rule's query, each of which is an alert.
+struct AlertRows {
+  using Id = std::pair<NodeId, std::string>;  // the device or kNoDevice, and rules::series_key()
+  std::map<Id, std::string> values;           // such as "litres = 600"
+  std::map<NodeId, std::string> names;        // of the devices with readings
+
+  // Runs a query. Has the errors of Reader::query(), and `too_large` for over 1,000 rows.
+  static Result<AlertRows> read(query::Reader& reader, const std::string& sql);
+};
+
+// Runs the rules that are queries, each on a thread of its own, and passes their rows to engines
+// (docs/internals/rules.md, "Queries"). Not thread-safe.
+class QueryRules {
+ public:
+  // `node` must outlive this object.
+  QueryRules(node::NodeView& node, std::string log_path, std::string data_dir);
+  ~QueryRules();  // stops the running queries
+
+  // Takes the results that have come, starts the queries that are due, and gives each query of
+  // `rules` its instances and problems. New queries take their engines out of `saved`.
+  void update(std::map<std::string, ManagedRule>& rules, const node::NodeReport& nodes,
+              rules::SavedStates& saved);
+  bool empty() const { return hosted_.empty(); }
+  // Returns the most important change since the last call.
+  rules::Engine::Change take_change();
+  void save(rules::SavedStates& states) const;
+
+ private:
+  struct Run {
+    Result<AlertRows> rows;
+    std::set<AlertRows::Id> notified = {};      // channels know that these alerts fire
+    std::set<NodeId> silent = {}, behind = {};  // some of their readings have yet to arrive
+    bool in_doubt = false;                      // that may be so for any other node
+    bool incomplete = false;                    // the query has asked for such readings
+  };
+  struct Hosted {
+    std::string condition;
+    rules::QueryRule query;
+    std::map<NodeId, rules::Engine> engines = {};
+    std::map<NodeId, std::string> names = {};
+    std::map<AlertRows::Id, Instant> held_since = {};  // the changes that wait for readings
+    std::optional<Error> failure = {};                 // of the last run
+    bool has_run = false;                              // without an error, and since the start
+    UtcMicros time = 0;                                // for which the last run was due
+    Instant started{};
+    std::stop_source stop = {};
+    std::future<Run> running = {};
+  };
+
+  Hosted& host(const ManagedRule& rule, rules::SavedStates& saved, UtcMicros now);
+  void retire(Hosted& hosted);
+  void start_due(const std::map<std::string, ManagedRule>& rules, const Moment& now);
+  Run run(const std::string& rule, const std::string& sql, bool notifies, std::stop_token stop);
+  void take(Hosted& hosted, const ManagedRule& rule, const Run& run, const node::NodeReport& nodes);
+  static rules::Engine& engine_of(Hosted& hosted, const NodeId& node, UtcMicros now);
+  static void show(const Hosted& hosted, ManagedRule& rule, const Moment& now);
+
+  const std::string log_path_, data_dir_;
+  node::MissingReadingsWatch missing_;
+  std::map<std::string, Hosted> hosted_;   // by the rule's name
+  std::vector<std::future<Run>> stopped_;  // the runs of removed rules, until they have ended
+  bool removed_ = false;                   // an engine is gone since take_change()
+};
+
+}  // namespace dunlin::gateway
