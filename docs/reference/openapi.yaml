@@ -158,6 +158,39 @@ paths:
         "200": {$ref: "#/components/responses/Rows"}
         default: {$ref: "#/components/responses/Problem"}
 
+  /v1/views:
+    get:
+      operationId: listViews
+      tags: [readings]
+      summary: Lists the views that work as streams, with their SQL, fields and tags.
+      responses: *rows
+
+  /v1/formula:
+    post:
+      operationId: translateFormula
+      tags: [sql]
+      summary: Translates a formula into SQL, and stores nothing.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [formula]
+              properties:
+                formula: {type: string}
+                timezone: {type: string}
+            example: {formula: freezer.temperature > -15}
+      responses:
+        "200":
+          description: A value has `sql` and `view`, and a comparison has `condition`.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties: {sql: {type: string}, view: {type: string}, condition: {type: string}}
+        default: {$ref: "#/components/responses/Problem"}
+
   /v1/aggregates:
     get:
       operationId: listAggregates
@@ -280,6 +313,8 @@ paths:
               properties:
                 sql: {type: string}
                 params: {type: array, items: {}}
+                from: {description: "The value of :from.", oneOf: [{type: integer}, {type: string}]}
+                to: {description: "The value of :to.", oneOf: [{type: integer}, {type: string}]}
                 dry_run: {type: boolean}
                 wait_gateways: {type: integer}
                 current: {type: boolean}
