@@ -39,7 +39,10 @@ Result<bool> read_view_columns(Reader& reader, View& view) {
   // Only its values tell the type of some expression. Without any, it counts as a number.
   if (std::ranges::count(types, "", &ColumnType::name) > 0) {
     const ReadSet asked = reader.read_set();
-    const Result<Table> sample = reader.query(all + " LIMIT 20", {}, {.time_max = kViewSampleTime});
+    const QueryLimits limits{.time_max = kViewSampleTime};
+    // Without a range, the first row may need a scan of all time.
+    Result<Table> sample = reader.query(all + " WHERE time > now() - days(1) LIMIT 20", {}, limits);
+    if (sample.ok() && sample->rows.empty()) sample = reader.query(all + " LIMIT 20", {}, limits);
     reader.read_set() = asked;
     for (std::size_t row = 0; sample.ok() && row < sample->rows.size(); ++row) {
       for (std::size_t i = 0; i < std::min(types.size(), sample->rows[row].size()); ++i) {

@@ -610,7 +610,13 @@ Result<std::string> condition_to_save(query::Reader& reader, const std::string& 
   const Result<std::string> made =
       formula.ok() ? query_of_formula(reader, schema, text, *formula) : formula.error();
   if (made.ok()) return made;
-  if (meaning == Meaning::either) return text;  // the rule waits for its stream
+  // A name such as `a.x-b.y` that begins with a known field is arithmetic. Any other may yet come.
+  const auto is_split = [&](const std::string& subject) {
+    return formula.ok() && std::ranges::count(formula->operands, subject, &Operand::name) == 0 &&
+           schema.find(subject).relation == nullptr;
+  };
+  if (meaning == Meaning::either)
+    return std::ranges::any_of(plain->subjects, is_split) ? made : Result(text);
   if (!plain.ok()) {
     const bool is_meant = (formula.ok() && formula->is_condition) || has_signs_of_formula(text);
     return is_meant ? made.error() : plain.error();

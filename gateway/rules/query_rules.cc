@@ -3,6 +3,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/base/request_budget.h"
 #include "common/base/text.h"
 #include "common/node/completeness.h"
 #include "common/series/snapshot.h"
@@ -198,7 +199,8 @@ void QueryRules::start_due(const std::map<std::string, ManagedRule>& rules, cons
   std::size_t all = stopped_.size(), quick = 0;
   std::multimap<Instant, const ManagedRule*> idle;  // the longest wait comes first
   for (const auto& [name, hosted] : hosted_) {
-    if (!hosted.running.valid()) idle.emplace(hosted.started, &rules.at(name));
+    if (!hosted.running.valid() && now.mono >= hosted.rests_until)
+      idle.emplace(hosted.started, &rules.at(name));
     if (hosted.running.valid()) ++all;
     if (hosted.running.valid() && now.mono < hosted.started + kSlowRun) ++quick;
   }
@@ -224,6 +226,7 @@ QueryRules::Run QueryRules::run(const std::string& rule, const std::string& sql,
   if (!reader.ok()) return {reader.error()};
   reader->stop_at(std::move(stop));
   Run done{AlertRows::read(*reader, sql)};
+  done.took = std::chrono::duration_cast<Duration>(thread_processor_time());
   if (!done.rows.ok()) return done;
   const series::ReadSet& asked = reader->read_set();
   std::erase_if(missing.gaps, [&](const Gap& gap) {
@@ -250,6 +253,8 @@ QueryRules::Run QueryRules::run(const std::string& rule, const std::string& sql,
 
 void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
                       const node::NodeReport& nodes) {
+  // A slow query leaves most of the time to other work.
+  hosted.rests_until = hosted.started + 4 * run.took;
   hosted.failure = run.rows.ok() ? std::nullopt : std::optional(run.rows.error());
   if (hosted.failure) return;
   hosted.has_run = true;

@@ -50,6 +50,7 @@ class QueryRules {
     std::set<NodeId> silent = {}, behind = {};  // some of their readings have yet to arrive
     bool in_doubt = false;                      // that may be so for any other node
     bool incomplete = false;                    // the query has asked for such readings
+    Duration took{};                            // processor time
   };
   struct Hosted {
     std::string condition;
@@ -60,7 +61,7 @@ class QueryRules {
     std::optional<Error> failure = {};                 // of the last run
     bool has_run = false;                              // without an error, and since the start
     UtcMicros time = 0;                                // for which the last run was due
-    Instant started{};
+    Instant started{}, rests_until{};
     std::stop_source stop = {};
     std::future<Run> running = {};
   };

@@ -236,6 +236,22 @@ def test_values_agree_with_the_reference(fleet):
               for (n, m), each in meters.items()}, 0.02)
 
 
+def test_a_join_has_the_buckets_of_a_scan(fleet):
+    rng, gate, begin = random.Random(SEED), fleet.gate, now() - 3 * DAY
+    readings = {series: random_counter(rng, begin, begin + DAY, 4 * MINUTE) for series in ("ticks,m=a", "ticks")}
+    for series, values in readings.items():
+        write(gate, series, "n", values)
+    fleet.await_count("ticks", sum(map(len, readings.values())))
+    span = f"a.time BETWEEN {begin} AND {begin + DAY}"
+    for arguments in ["'5m'", "'5m', 'increase'", "'5m', 'increase', 'linear'", "'7m', 'max', 'previous'",
+                      "'2m', 'integral', 'hold=3m'", "'2h', 'median', 'Asia/Kolkata'", "'5m', 'sum', 'by='"]:
+        scan = gate.sql(f"SELECT time, m, round(n, 6) FROM ticks({arguments}) a WHERE {span} ORDER BY 1, 2")
+        expect(scan, arguments)
+        same(arguments, gate.sql(
+            f"SELECT b.time, b.m, round(b.n, 6) FROM ticks({arguments}) a CROSS JOIN ticks({arguments}) b"
+            f" ON b.time = a.time AND b.m IS a.m WHERE {span} ORDER BY 1, 2"), scan)
+
+
 def test_silence_and_forecasts_raise_no_false_alarm(fleet):
     gate, last = fleet.gate, now() - MINUTE
     write(gate, "tap,m=gap", "total", [(last - 2 * DAY, 100), (last, 580)])
@@ -262,7 +278,7 @@ def test_nonsense_is_no_name(fleet):
     for condition, advice in [
         ("increase(x > 1", "needs a number"), ("a.b + c.d > 1", "no stream or view has the field a.b"),
         ("odd.a + odd.bb > 1", "did you mean"), ("avg(odd.a) > 1", "no function avg"),
-        ("odd.a + odd.b", "compare the value"), ("increase(odd.a, 1d) * odd.b > 1", "may change within"),
+        ("odd.a/odd.typo > 1", "has the field odd.typo"), ("odd.a + odd.b", "compare the value"), ("increase(odd.a, 1d) * odd.b > 1", "may change within"),
         ("odd.a{x=1} * 2 > 1", "no tag x"), ("odd.a > 1 for 5x", "write the duration"),
         ("SELECT nope FROM odd", "no such column"), ("SELECT FROM", "syntax error"),
         ("WITH x AS (SELECT 1) DELETE FROM odd", "only read"), ("SELECT 1; DROP TABLE x", "one statement"),
@@ -287,6 +303,9 @@ def test_a_query_alerts_once_and_a_failure_resolves_nothing(fleet):
     text = fleet.await_messages("low", ["firing"])[0]["text"]
     expect(all(part in text for part in ("low", "fuse", "amount = 2", "Stock is low")), text)
     fleet.await_rule("low", "firing")
+    # A gateway of 0.3.0 would send a rule of the scope "fleet" to devices, and withdraw what is "firing".
+    fleet.rig.eventually(lambda: same("stored", gate.sql(
+        "SELECT scope, state FROM fleet_rules JOIN fleet_alerts ON rule = name"), [["query:fleet", "query:firing"]]))
     gate.dunlin("rule", "ack", "low", "--tag", "item=fuse")
     alerts = gate.records("/v1/alerts?rule=low")
     expect(alerts[0]["acknowledged_by"], alerts)
