@@ -337,6 +337,7 @@ Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
 
 Result<void> Fleet::check_free(const Member& member, const NodeId& node) {
   DUNLIN_ASSIGN(const std::optional<Certificate> other, holder(member));
+  DUNLIN_TRY(members_.check_not_given(member.name));
   if (!other || other->node() == node) return {};
   return {Errc::exists, "cell " + member.cell + " already has a member " + member.name};
 }

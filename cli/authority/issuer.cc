@@ -132,6 +132,7 @@ Result<void> check_unrevoked(Fleet& fleet, const NodeId& node) {
 // Settings and queries go by name. So a name that a device has `chosen` must also differ from those
 // of revoked members, and from those that tokens have reserved.
 Result<void> check_newcomer(Fleet& fleet, const std::string& name, bool chosen, UtcMicros now) {
+  DUNLIN_TRY(fleet.members().check_not_given(name));
   DUNLIN_ASSIGN(const auto namesakes, fleet.members().alike(name));
   DUNLIN_ASSIGN(const auto present, fleet.unrevoked(namesakes));
   DUNLIN_ASSIGN(const auto tokens, fleet.members().tokens_for(name));
@@ -411,6 +412,17 @@ Result<json> take_back_log(Fleet& fleet, const json& body, UtcMicros now) {
   return json{{"news", news}};
 }
 
+Result<json> take_names(Fleet& fleet, const json& body) {
+  std::vector<MemberStore::GivenName> names;
+  for (const json& each : body.at("names")) {
+    // `dunlin fleet show` prints these names, and a gateway may be hostile.
+    if (check_chosen_name(each.at("name")).ok())
+      names.push_back({each.at("name"), each.at("node"), each.at("shown")});
+  }
+  DUNLIN_TRY(fleet.members().put_names(names));
+  return json::object();
+}
+
 // Prevents the revocation of a device whose successor could not get the name.
 Result<void> check_name_can_pass(Fleet& fleet, const Certificate& old) {
   DUNLIN_ASSIGN(const auto namesakes, fleet.unrevoked(fleet.members().alike(old.member()->name)));
@@ -544,6 +556,7 @@ Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMic
     const json body = json::parse(request.body);
     if (last == "join-tokens") return add_join_token(fleet, body, now);
     if (last == "log") return take_back_log(fleet, body, now);
+    if (last == "names") return take_names(fleet, body);
     if (last == "approve") return decide_on_copy(fleet, body, now, days);
     if (last == "readmit") return readmit_device(fleet, body, now, days);
     return revoke_or_replace(fleet, last == "replace", body, now);

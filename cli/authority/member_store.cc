@@ -32,6 +32,7 @@ Result<MemberStore> MemberStore::create(const std::string& folder) {
       " PRIMARY KEY(token, node)) WITHOUT ROWID;"
       " CREATE TABLE IF NOT EXISTS dismissed(node TEXT UNIQUE);"
       " CREATE TABLE IF NOT EXISTS copies(node TEXT PRIMARY KEY, replaces TEXT, serial TEXT);"
+      " CREATE TABLE IF NOT EXISTS names(name TEXT PRIMARY KEY, node TEXT, shown INT);"
       " CREATE TABLE IF NOT EXISTS micros(node TEXT PRIMARY KEY, broker TEXT, gateways BLOB);"
       " CREATE INDEX IF NOT EXISTS by_spelling ON members(" +
       folded("name") +
@@ -89,6 +90,39 @@ Result<std::set<std::string>> MemberStore::cells() {
 
 Result<MemberStore::Certificates> MemberStore::alike(const std::string& name) {
   return select(folded("name") + " = " + folded("?1") + " AND ?1 != ''", name);
+}
+
+Result<void> MemberStore::put_names(std::span<const GivenName> names) {
+  if (names.size() > kGivenNamesMax) return {Errc::too_large, "the fleet has too many names"};
+  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db_));
+  DUNLIN_TRY(db_.run("DELETE FROM names"));
+  DUNLIN_ASSIGN(auto insert,
+                db_.prepare("REPLACE INTO names SELECT ?, node, ? FROM members WHERE node = ?"));
+  for (const GivenName& each : names)
+    DUNLIN_TRY(insert.run(each.name, std::int64_t{each.shown ? 1 : 0}, each.node));
+  return transaction.commit();
+}
+
+Result<void> MemberStore::check_not_given(const std::string& name) {
+  DUNLIN_ASSIGN(auto rows,
+                db_.prepare("SELECT 1 FROM names WHERE " + folded("name") + " = " + folded("?1") +
+                                " AND NOT EXISTS (SELECT 1 FROM members WHERE name = ?1)",
+                            name));
+  DUNLIN_ASSIGN(const bool given, rows.step());
+  if (!given) return {};
+  return Error{Errc::exists,
+               "the name " + name +
+                   " belongs to a renamed device; choose another one, or replace that device",
+               "name_taken"};
+}
+
+Result<std::map<std::string, std::string>> MemberStore::shown_names() {
+  DUNLIN_ASSIGN(auto rows, db_.prepare("SELECT node, name FROM names WHERE shown"));
+  std::map<std::string, std::string> all;
+  DUNLIN_FOR_EACH_ROW(rows) {
+    all[std::string(rows.text(0))] = rows.text(1);
+  }
+  return all;
 }
 
 Result<void> MemberStore::add_token(const JoinToken& token, UtcMicros now) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <set>
 #include <span>
 
@@ -44,6 +45,13 @@ class MemberStore {
   Result<Certificates> all() { return select("?1 = ''", ""); }
   Result<Certificates> with_id(const std::string& node) { return select("node = ?1", node); }
   Result<Certificates> named(const std::string& name) { return select("name = ?1", name); }
+  // Like named(), but a renamed member goes by its given names, the present and the former ones.
+  Result<Certificates> called(const std::string& name) {
+    return select(
+        "name = ?1 AND node NOT IN (SELECT node FROM names) OR node IN (SELECT node FROM names "
+        "WHERE name = ?1)",
+        name);
+  }
   Result<Certificates> gateways_and_mirrors() {
     return select("role IN ('gateway', ?1)", security::kMirrorRole);
   }
@@ -51,6 +59,19 @@ class MemberStore {
   Result<std::int64_t> count() { return db_.query_integer("SELECT count(*) FROM members"); }
   // Like named(), but ignores case, and treats '-', '_', '.' and a blank as the same.
   Result<Certificates> alike(const std::string& name);
+
+  // A present or former name of a renamed member. The certificate keeps its name.
+  struct GivenName {
+    std::string name, node;
+    bool shown = false;  // it is the present one
+  };
+  static constexpr std::size_t kGivenNamesMax = 100'000;
+  // Replaces all given names. Ignores those of nodes that are no members.
+  Result<void> put_names(std::span<const GivenName> names);
+  // Returns `exists` if a rename has reserved the name. Compares as alike() does. The names in
+  // certificates have rules of their own, so that a replacement can inherit one.
+  Result<void> check_not_given(const std::string& name);
+  Result<std::map<std::string, std::string>> shown_names();  // by node
 
   // Invalid tokens stay for a year after their expiry, so that a late device learns the reason. Of
   // the tokens from gateways, the store keeps kGatewayTokensMax. It returns `too_large` if all of

@@ -142,8 +142,9 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
   };
   server.route("GET", "/v1/join-tokens", administer);
   server.route("DELETE", "/v1/join-tokens/*", administer);
-  for (const char* path : {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace",
-                           "/v1/members/readmit", "/v1/members/approve", "/v1/members/log"})
+  for (const char* path :
+       {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace", "/v1/members/readmit",
+        "/v1/members/approve", "/v1/members/log", "/v1/members/names"})
     server.route("POST", path, administer);
   server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
   telemetry::info("started", {{"fleet", name}, {"socket", socket}});

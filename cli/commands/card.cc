@@ -90,7 +90,8 @@ card::Facts facts_of_device(const card::Folders& folders) {
                       content(folders.data + "/waiting");
     else if (!wanted.empty() && wanted != facts.name && !facts.has_token)
       facts.problems += "The name " + wanted +
-                        " has no effect, because a device keeps the name that it joined with.\n";
+                        " has no effect, because a device keeps the name that it joined with. "
+                        "Rename it in the console.\n";
   }
   if (const auto health = daemon::ask_health(folders.data); health.ok()) facts.health = *health;
   facts.inputs = content(folders.data + "/inputs");

@@ -61,7 +61,7 @@ Result<security::Certificate> find_member(const DeviceOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_ASSIGN(auto members, fleet.members().with_id(args.name));
   if (members.empty()) {
-    DUNLIN_ASSIGN(members, fleet.members().named(args.name));
+    DUNLIN_ASSIGN(members, fleet.members().called(args.name));
   }
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   std::vector<security::Certificate> found, former;
@@ -145,7 +145,8 @@ Error ambiguous_name(const std::string& name, const Namesakes& boards) {
   return {Errc::invalid_argument, "several devices are called " + name + "; use an id:" + ids};
 }
 
-// Returns the refused devices of this name that have a certificate, but are no listed members.
+// Returns the devices of this name that only the gateway knows: renamed ones, and refused ones that
+// have a certificate, but are no listed members.
 Result<Namesakes> forgotten_members(const Result<Target>& gateway, const std::string& name) {
   if (!gateway.ok()) return gateway.error();
   DUNLIN_ASSIGN(const auto client, open_node(*gateway));
@@ -155,13 +156,18 @@ Result<Namesakes> forgotten_members(const Result<Target>& gateway, const std::st
     if (text_of(each, "name") == name && text_of(each, "reason") == "unknown")
       found.emplace(text_of(each, "node"), "refused");
   }
+  DUNLIN_ASSIGN(nlohmann::json report, client->ask("/v1/nodes"));
+  for (const nlohmann::json& each : report["nodes"]) {
+    if (is_called(each, name) && each.value("renamed", false))
+      found.emplace(text_of(each, "node"), "renamed");
+  }
   return found;
 }
 
 // Returns all nodes whose certificates have the name of the arguments, even revoked ones.
 Result<std::set<NodeId>> certified_as(const DeviceOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
-  DUNLIN_ASSIGN(const auto members, fleet.members().named(args.name));
+  DUNLIN_ASSIGN(const auto members, fleet.members().called(args.name));
   std::set<NodeId> nodes;
   for (const security::Certificate& each : members) {
     if (args.cell.empty() || each.member()->cell == args.cell) nodes.insert(each.node());
@@ -180,6 +186,13 @@ Result<void> check_no_successor(Fleet& fleet, const std::string& name, const Nod
     const auto next = NodeId::from_string(text_of(each, "replaced_by"));
     if (old.ok() && next.ok() && named.contains(*old) && !gone.contains(*next))
       boards.emplace(next->to_string(), "new board");
+    // A certificate may have a name under which the gateway shows another device.
+    const bool differs = each.value("renamed", false) ||
+                         text_of(each, "name") == name + "-" + node.to_string().substr(0, 4);
+    if (old.ok() && *old == node && name != node.to_string() && differs && !is_called(each, name))
+      return {Errc::invalid_argument, "the gateway calls the member " + name + " " +
+                                          query::printable(text_of(each, "name")) +
+                                          "; use an id from `dunlin device list`"};
   }
   if (boards.size() > 1) return ambiguous_name(name, boards);
   return {};
@@ -196,7 +209,11 @@ Result<std::pair<NodeId, security::Member>> find_revocable(const DeviceOptions& 
     const Result<Namesakes> forgotten = forgotten_members(gateway_for(args), args.name);
     if (!forgotten.ok() || forgotten->empty()) return listed.error();
     if (forgotten->size() > 1) return ambiguous_name(args.name, *forgotten);
-    id = NodeId::from_string(forgotten->begin()->first);
+    DeviceOptions by_id = args;
+    by_id.name = forgotten->begin()->first;
+    if (const auto renamed = find_member(by_id); renamed.ok())
+      return std::pair(renamed->node(), *renamed->member());
+    id = NodeId::from_string(by_id.name);
   }
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto me, read_certificate(args.folder + "/operator.crt"));
@@ -482,6 +499,7 @@ struct ReplaceArguments {
 struct Board {
   std::string node, name, cell, replaced_by;
   bool up = false, revoked = false;
+  nlohmann::json listed = {};  // its item of GET /v1/nodes
 };
 
 Result<std::vector<Board>> boards_of(const NodeArguments& args) {
@@ -493,7 +511,7 @@ Result<std::vector<Board>> boards_of(const NodeArguments& args) {
     const nlohmann::json successor = each.value("replaced_by", nlohmann::json());
     boards.push_back(
         {each.at("node"), each.at("name"), each.at("cell"), successor.is_null() ? "" : successor,
-         each.at("state") == "up" || each.at("state") == "asleep", each.at("revoked")});
+         each.at("state") == "up" || each.at("state") == "asleep", each.at("revoked"), each});
   }
   return boards;
 }
@@ -505,7 +523,7 @@ Result<Board> find_board(const std::vector<Board>& boards, const std::string& wo
   std::string ids;
   for (const Board& board : boards) {
     names.push_back(board.name);
-    if (board.node != word && board.name != word) continue;
+    if (board.node != word && !is_called(board.listed, word)) continue;
     found.push_back(board);
     ids += "\n  " + board.node + (board.revoked ? " revoked" : board.up ? " up" : " down");
   }
@@ -578,7 +596,7 @@ Result<std::string> find_listed(const nlohmann::json& list, const DeviceOptions&
   for (const nlohmann::json& each : list) {
     // A replaced board still has the name in its certificate.
     const bool replaced = !text_of(each, "replaced_by").empty();
-    if (text_of(each, "name") != args.name + (replaced ? " (replaced)" : "") ||
+    if (!is_called(each, args.name + (replaced ? " (replaced)" : "")) ||
         (!args.cell.empty() && each.value("cell", args.cell) != args.cell))
       continue;
     (second(each) ? others : found)
@@ -596,8 +614,9 @@ Result<int> revoke_through_gateway(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const nlohmann::json report, call_gateway(gateway, "GET", "/v1/nodes"));
   nlohmann::json known = report.at("nodes");
   DUNLIN_ASSIGN(const auto forgotten, forgotten_members(gateway.node, args.name));
-  for (const auto& [id, state] : forgotten)
-    known.push_back({{"node", id}, {"name", args.name}, {"state", state}});
+  for (const auto& [id, state] : forgotten) {
+    if (state != "renamed") known.push_back({{"node", id}, {"name", args.name}, {"state", state}});
+  }
   const auto is_revoked = [](const nlohmann::json& each) { return each.value("revoked", false); };
   DUNLIN_ASSIGN(const std::string node, find_listed(known, args, is_revoked));
   DUNLIN_ASSIGN(const nlohmann::json done,
@@ -636,7 +655,7 @@ Result<int> readmit(const DeviceOptions& args) {
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
     const bool is_id = NodeId::from_string(args.name).ok();
     DUNLIN_ASSIGN(auto expired, fleet.unrevoked(is_id ? fleet.members().with_id(args.name)
-                                                      : fleet.members().named(args.name)));
+                                                      : fleet.members().called(args.name)));
     std::erase_if(expired, [](const auto& each) { return each.validity().until >= utc_now(); });
     if (expired.size() > 1)
       return {Errc::invalid_argument, "several members are named " + args.name + "; give the id"};
@@ -757,6 +776,31 @@ void add_gateway_route(CLI::App& command, Command& chosen,
   });
 }
 
+Result<int> rename_device(const NodeArguments& args, const std::string& device,
+                          const std::string& name) {
+  DUNLIN_ASSIGN(const auto found, find_devices(args, device, true));
+  if (found.size() != 1) return {Errc::invalid_argument, "name one device"};
+  DUNLIN_ASSIGN(const nlohmann::json done,
+                call_gateway(args, "POST", "/v1/names", {{"node", found[0].node}, {"name", name}}));
+  std::puts(query::printable(text_of(done, "former") + " is now called " + name +
+                             ", and keeps its readings, settings and rules.")
+                .c_str());
+  return kOk;
+}
+
+// Adds `device rename` (docs/guides/manage.md, "Rename a device").
+void add_device_rename(CLI::App& device, Command& chosen) {
+  const auto given = std::make_shared<std::pair<std::string, std::string>>();
+  const NodeCommand rename(
+      device, chosen, "rename", "Give a device or gateway another name, also while it is offline",
+      [given](const NodeArguments& args) {
+        return rename_device(args, given->first, given->second);
+      },
+      Needs::gateway);
+  rename.app->add_option("old", given->first, "Name or id of the device")->required();
+  rename.app->add_option("new", given->second, "Its new name")->required();
+}
+
 // Adds `device replace` (docs/guides/manage.md, "Replace a broken board").
 void add_replace_command(CLI::App& device, Command& chosen) {
   const auto given = std::make_shared<ReplaceArguments>();
@@ -847,6 +891,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   add_gateway_route(*command, chosen, args, readmit, readmit_through_gateway);
 
   add_approve_command(*device, chosen);
+  add_device_rename(*device, chosen);
   add_replace_command(*device, chosen);
 }
 

@@ -122,6 +122,7 @@ dunlin device revoke greenhouse-7
 dunlin device readmit greenhouse-7
 dunlin device approve greenhouse-7 --replacement
 dunlin device approve greenhouse-7 --new --name greenhouse-8
+dunlin device rename raspberrypi pond
 dunlin device replace greenhouse-7 spare-3
 dunlin device replace greenhouse-7 --undo
 dunlin join TOKEN

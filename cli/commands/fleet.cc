@@ -57,7 +57,7 @@ Result<int> init(const FleetOptions& args) {
 }
 
 void print_json(const Fleet& fleet, const std::vector<security::Certificate>& members,
-                const std::map<NodeId, Revoke>& revoked) {
+                const std::map<NodeId, Revoke>& revoked, std::map<std::string, std::string> shown) {
   nlohmann::json out{{"fleet", fleet.name()},
                      {"authority", fleet.authority().node().to_string()},
                      {"valid_until_us", fleet.authority().validity().until},
@@ -66,13 +66,15 @@ void print_json(const Fleet& fleet, const std::vector<security::Certificate>& me
                      {"members", nlohmann::json::array()}};
   for (const security::Certificate& each : members) {
     const security::Member& member = *each.member();
-    out["members"].push_back({{"node", each.node().to_string()},
-                              {"name", member.name},
-                              {"cell", member.cell},
-                              {"role", member.role},
-                              {"manages", member.may_manage()},
-                              {"valid_until_us", each.validity().until},
-                              {"revoked", revoked.contains(each.node())}});
+    out["members"].push_back(
+        {{"node", each.node().to_string()},
+         {"name", shown.try_emplace(each.node().to_string(), member.name).first->second},
+         {"certified_name", member.name},
+         {"cell", member.cell},
+         {"role", member.role},
+         {"manages", member.may_manage()},
+         {"valid_until_us", each.validity().until},
+         {"revoked", revoked.contains(each.node())}});
   }
   std::printf("%s\n", out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace).c_str());
 }
@@ -81,8 +83,9 @@ Result<int> show(const FleetOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto members, fleet.members().all());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
+  DUNLIN_ASSIGN(const auto shown, fleet.members().shown_names());
   if (args.json) {
-    print_json(fleet, members, revoked);
+    print_json(fleet, members, revoked, shown);
     return kOk;
   }
   const security::Certificate& authority = fleet.authority();
@@ -92,10 +95,14 @@ Result<int> show(const FleetOptions& args) {
   std::printf("%-32s  %-8s %-12s %-10s %s\n", "node", "role", "cell", "until", "name");
   for (const security::Certificate& each : members) {
     const security::Member& member = *each.member();
+    const auto given = shown.find(each.node().to_string());
+    const std::string name = given == shown.end() || given->second == member.name
+                                 ? member.name
+                                 : given->second + " (joined as " + member.name + ")";
     std::printf("%-32s  %-8s %-12s %-10s %s\n", each.node().to_string().c_str(),
                 member.role.c_str(), member.cell.c_str(),
                 revoked.contains(each.node()) ? "revoked" : day_of(each.validity().until).c_str(),
-                (member.name + (member.manages ? " (manages devices)" : "")).c_str());
+                (name + (member.manages ? " (manages devices)" : "")).c_str());
   }
   std::fputs(credentials_advice(fleet).c_str(), stdout);
   return kOk;

@@ -105,7 +105,8 @@ class Joining {
                   as_owner_of(data_dir_, std::bind_front(&Joining::become_member, this)));
     if (!still_waits_) print_membership(membership.certificate);
     if (!args_.name.empty() && args_.name != membership.certificate.member()->name)
-      say("--name has no effect, because the token or an earlier join has chosen the name.");
+      say("--name has no effect, because the token or an earlier join has chosen the name. "
+          "To rename the device, run `dunlin device rename` at the server.");
     if (membership.certificate.validity().until < utc_now())
       say("That day has passed by this machine's clock, which says " + day_of(utc_now()) + ".");
     if (config_.empty()) return kOk;

@@ -65,6 +65,12 @@ void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
   std::fprintf(stderr, "%s\n", query::printable(note).c_str());
 }
 
+bool is_called(const nlohmann::json& node, const std::string& name) {
+  const nlohmann::json former = node.value("former_names", nlohmann::json::array());
+  return node.value("name", nlohmann::json()) == name ||
+         std::find(former.begin(), former.end(), name) != former.end();
+}
+
 Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names,
                                               bool or_gateways) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
@@ -78,12 +84,13 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const s
     const std::size_t before = found.size();
     for (const nlohmann::json& each : report.at("nodes")) {
       if (each.at("revoked") == true) continue;
-      const bool named = each.at("node") == name || each.at("name") == name;
-      if (named && each.at("role") == "gateway") gateways.push_back({name, each.at("node")});
+      const bool named = each.at("node") == name || is_called(each, name);
+      const std::string shown = each.at("node") == name ? name : each.value("name", name);
+      if (named && each.at("role") == "gateway") gateways.push_back({shown, each.at("node")});
       if (each.at("role") != "agent") continue;
       if (each.at("cell") == name) hint = "; for the cell, write --cell " + name;
       known.push_back(each.at("name"));
-      if (named) found.push_back({name, each.at("node")});
+      if (named) found.push_back({shown, each.at("node")});
     }
     if (or_gateways && found.size() == before)
       found.insert(found.end(), gateways.begin(), gateways.end());

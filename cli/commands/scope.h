@@ -32,6 +32,9 @@ struct NamedDevice {
 Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names,
                                               bool or_gateways = false);
 
+// Returns whether an item of GET /v1/nodes has this name, or has had it before a rename.
+bool is_called(const nlohmann::json& node, const std::string& name);
+
 // Sends a request that only a gateway answers, and explains it if the node is no gateway.
 Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string& method,
                                     const std::string& path, const nlohmann::json& body = {});

@@ -143,11 +143,12 @@ void check_name(const NodeConfig& config, ProblemList& problems) {
   if (board.waits) return;
   problems.set(
       "name",
-      notice_unless(board.formers.empty(),
-                    make_problem("bad_configuration",
-                                 "The configured name " + foreign_text(config.configured_name) +
-                                     " has no effect, because the certificate says " +
-                                     config.database.name + ".")));
+      notice_unless(
+          board.formers.empty(),
+          make_problem("bad_configuration",
+                       "The configured name " + foreign_text(config.configured_name) +
+                           " has no effect, because the certificate says " + config.database.name +
+                           ". Remove it, and use `dunlin device rename`.")));
 }
 
 // Reports the mistakes that an image has found on its card. Those in sensors come last.

@@ -7,6 +7,7 @@
 #include "common/base/data_files.h"
 #include "common/fleet/input_settings.h"
 #include "common/rules/condition.h"
+#include "common/series/corrections/replacements.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::fleet {
@@ -26,6 +27,13 @@ constexpr char kHasStopped[] =
 constexpr char kNextSettingTime[] =
     "max(?1, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings),"
     " (SELECT ifnull(max(time), 0) + 1 FROM fleet_labels))";
+
+// The time of a new name or replacement, at least ?1. It grows even if this machine's clock is
+// behind, because the newest row counts, and because earlier corrections see the earlier name.
+constexpr char kNextNameTime[] =
+    "max(?1, (SELECT ifnull(max(time), 0) + 2 FROM fleet_names),"
+    " (SELECT ifnull(max(time), 0) + 1 FROM fleet_replacements),"
+    " (SELECT ifnull(max(time), 0) + 1 FROM fleet_corrections))";
 
 // One row of a query. Users may write these tables with SQL, so any cell may be NULL or absurd.
 struct PlanRow {
@@ -59,6 +67,10 @@ Result<std::vector<Label>> labels_in(storage::Connection& db) {
         labels.push_back({row.text(0), row.text(1), row.select.integer(2) != 0, row.time(3)});
       }));
   return labels;
+}
+
+std::string json_names(const std::vector<std::string>& names) {
+  return nlohmann::json(names).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
 std::string text_in(const SqlValue& cell) {
@@ -170,6 +182,7 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
 
 Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  DUNLIN_ASSIGN(const auto devices, series::Replacements::read(db, "main"));
   std::vector<rules::Silence> silences;
   DUNLIN_TRY(for_each_row(
       db,
@@ -179,8 +192,9 @@ Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir) {
         Tags tags = rules::tags_of_series(row.text(3));
         // Damaged tags must not silence all series.
         if (tags.empty() && !row.text(3).empty()) return;
-        silences.push_back({row.text(0) != "silence", row.text(1), row.text(2), std::move(tags),
-                            row.time(4), row.text(5), row.text(6), row.time(7)});
+        silences.push_back({row.text(0) != "silence", row.text(1),
+                            devices.present_name(row.text(2)), std::move(tags), row.time(4),
+                            row.text(5), row.text(6), row.time(7)});
       }));
   return silences;
 }
@@ -354,14 +368,18 @@ Result<void> PlanWriter::put_silence(const rules::Silence& silence) const {
   return {};
 }
 
-Result<std::size_t> PlanWriter::end_silences(const rules::Silence& selection) const {
+Result<std::size_t> PlanWriter::end_silences(const rules::Silence& selection,
+                                             std::vector<std::string> former_names) const {
+  former_names.push_back(selection.device);
   DUNLIN_ASSIGN(
       const SharedTables::Written written,
       tables.write_as(user,
                       "UPDATE fleet_silences SET expires = ?4 WHERE rule = ?1"
-                      " AND (?2 || ?3 = '' OR (device = ?2 AND tags = ?3))"
+                      " AND (?2 || ?3 = '' OR"
+                      " (device IN (SELECT value FROM json_each(?5)) AND tags = ?3))"
                       " AND ifnull(expires > ?4, kind = 'acknowledgement')",
-                      {selection.rule, selection.device, rules::series_key(selection.tags), now}));
+                      {selection.rule, selection.device, rules::series_key(selection.tags), now,
+                       json_names(former_names)}));
   if (written.rows > 0) return written.rows;
   return {Errc::not_found,
           "there is no such silence or acknowledgement; `dunlin rule list` shows all"};
@@ -422,12 +440,19 @@ Result<void> PlanWriter::pause_rollout(const std::string& id, bool paused) const
 
 Result<void> PlanWriter::replace_board(const NodeId& old_node, const NodeId& new_node,
                                        const std::string& name) const {
-  // The time grows even if this machine's clock is behind, because the newest row counts.
-  DUNLIN_TRY(tables.write_as(
-      user,
-      "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
-      " SELECT ?1, ?2, ?3, max(?4, ifnull(max(time), 0) + 1) FROM fleet_replacements",
-      {old_node.to_string(), new_node.to_string(), name, now}));
+  DUNLIN_TRY(tables.write_as(user,
+                             "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
+                             " SELECT ?2, ?3, ?4, " +
+                                 std::string(kNextNameTime),
+                             {now, old_node.to_string(), new_node.to_string(), name}));
+  return {};
+}
+
+Result<void> PlanWriter::rename(const NodeId& node, const std::vector<std::string>& names) const {
+  DUNLIN_TRY(tables.write_as(user,
+                             "INSERT INTO fleet_names(node, name, time) SELECT ?2, value, key + " +
+                                 std::string(kNextNameTime) + " FROM json_each(?3)",
+                             {now, node.to_string(), json_names(names)}));
   return {};
 }
 

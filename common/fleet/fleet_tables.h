@@ -9,7 +9,8 @@
 #include "dunlin/tables.h"
 
 // Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
-// queries read fleet_replacements (series::Replacements) and fleet_metadata (series::Metadata).
+// queries read fleet_replacements and fleet_names (series::Replacements), and fleet_metadata
+// (series::Metadata).
 
 namespace dunlin::fleet {
 
@@ -29,7 +30,8 @@ struct AlertKey {
 using NotifiedAlerts = std::map<AlertKey, rules::Alert>;
 // Reads the table fleet_alerts. Call it only after read_plan() has succeeded.
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir);
-// Reads the table fleet_silences, including the silences that have expired.
+// Reads the table fleet_silences, including the silences that have expired. Devices have their
+// present names.
 Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir);
 
 // Records that `gateway` has delivered an alert.
@@ -72,7 +74,9 @@ struct PlanWriter {
   Result<void> put_silence(const rules::Silence& silence) const;
   // Ends the silences of a rule, and takes back its acknowledgements. Ends only those with the
   // same device and tags if `selection` has any. Returns how many there were, or `not_found`.
-  Result<std::size_t> end_silences(const rules::Silence& selection) const;
+  // `former_names` are those of its device.
+  Result<std::size_t> end_silences(const rules::Silence& selection,
+                                   std::vector<std::string> former_names = {}) const;
   Result<void> add_command(const std::vector<std::string>& scopes, const Command& command) const;
   // With `dry_run`, only checks that this node may write the row.
   Result<void> add_rollout(const Plan::Rollout& rollout, bool dry_run) const;
@@ -81,6 +85,8 @@ struct PlanWriter {
   Result<void> pause_rollout(const std::string& id, bool paused) const;
   Result<void> replace_board(const NodeId& old_node, const NodeId& new_node,
                              const std::string& name) const;
+  // Gives a node these names, one after the other. The last one is shown.
+  Result<void> rename(const NodeId& node, const std::vector<std::string>& names) const;
   // Takes back the newest replacement in which a board took part. Returns the id of the board that
   // was replaced, or `not_found`.
   Result<std::string> undo_replacement(const NodeId& board) const;

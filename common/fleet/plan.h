@@ -38,7 +38,7 @@ struct Device {
   Duration silence_max{};  // how long it may be silent by its schedule
 
   bool replaced = false;  // other hardware has replaced this one, so no scope includes it
-  // The scopes "device:ID" of the earlier hardware (boards) that this device replaces.
+  // The scopes of its former names, and of the earlier hardware (boards) that it replaces.
   std::vector<std::string> inherited = {};
 
   // Only the device says that it has `device_class`. That tells which release fits its hardware,

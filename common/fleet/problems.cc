@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include "common/base/problem_table.h"
+#include "common/base/text.h"
 
 namespace dunlin::fleet {
 
 namespace {
 
 constexpr std::size_t kShownDetailBytesMax = 300, kShownSeriesMax = 5;
+constexpr std::size_t kPlainSentenceBytesMax = 120;
 
 std::string shown_detail(const std::string& detail) {
   return foreign_text(detail, kShownDetailBytesMax);
@@ -41,8 +43,7 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
                                       const FindWords& find_words) {
   const rules::AlertState* first = nullptr;
   std::size_t count = 0;
-  std::string names;
-  SeriesWords words;
+  std::string names, tags;
   UtcMicros since = 0;
   for (const auto& [key, state] : series) {
     if (state.state != rules::State::firing) continue;
@@ -50,19 +51,31 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
     const UtcMicros began = state.episode.began;
     if (began != 0 && (since == 0 || began < since)) since = began;
     if (++count > kShownSeriesMax) continue;
+    if (find_words) {
+      // A device chooses parts of the sentence. Quote one that has room to pose as our advice.
+      const std::string sentence = find_words(key, state.value);
+      const bool plain =
+          sentence.size() <= kPlainSentenceBytesMax && sentence.find('`') == sentence.npos;
+      names += (plain ? sentence : shown_detail(sentence)) + " ";
+      continue;
+    }
+    tags = tags_text(rules::tags_of_series(key));
     names += count == 1 ? " for " : ", ";
-    words = find_words ? find_words(key, state.value)
-                       : SeriesWords{tags_text(rules::tags_of_series(key)), state.value};
-    names += words.name.empty() ? "the readings without tags"
-                                : foreign_text(words.name, kShownDetailBytesMax);
+    names += tags.empty() ? "the readings without tags" : foreign_text(tags, kShownDetailBytesMax);
   }
   if (first == nullptr) return std::nullopt;
+  if (find_words) {
+    names += "The rule " + rule + " fires";
+    if (count > kShownSeriesMax)
+      names += ", also for " + count_of(count - kShownSeriesMax, "more sensor");
+    return make_problem("rule_firing", names + ".", {.since = since});
+  }
   if (count > kShownSeriesMax)
     names += " and " + std::to_string(count - kShownSeriesMax) + " more series";
-  if (count == 1 && words.name.empty()) names.clear();
+  if (count == 1 && tags.empty()) names.clear();
   std::string cause = "The rule " + rule + " fires" + names + ": " + first->condition + ".";
   if (count == 1 && !first->value.empty())
-    cause += " The value was " + foreign_text(words.value, kShownDetailBytesMax) + ".";
+    cause += " The value was " + foreign_text(first->value, kShownDetailBytesMax) + ".";
   return make_problem("rule_firing", std::move(cause), {.since = since});
 }
 

@@ -14,13 +14,10 @@ namespace dunlin::fleet {
 std::optional<Problem> settings_problem(const std::string& state, const std::string& detail);
 // Returns the problem of a device whose desired state has a revoked signer.
 Problem signer_problem();
-// What people call a series and its value. The name is "" if the series has none.
-struct SeriesWords {
-  std::string name, value;
-};
-using FindWords = std::function<SeriesWords(const std::string& series, const std::string& value)>;
-// Returns a problem if the rule fires for any series of a device. It names the first few, without
-// `find_words` by their tags.
+// Returns a sentence for people about the alert of a series.
+using FindWords = std::function<std::string(const std::string& series, const std::string& value)>;
+// Returns a problem if the rule fires for any series of a device. It describes the first few,
+// without `find_words` by their tags.
 std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series,
                                       const FindWords& find_words = {});
 // Returns a warning if the rollout has stopped after failures, or a notice if it has stopped

@@ -192,7 +192,10 @@ Result<void> visit_rollups(
 class Planner {
  public:
   Planner(Reader& reader, CorrectionRequest request)
-      : reader_(reader), out_(std::move(request.correction)), prefixed_(request.prefixed) {}
+      : reader_(reader),
+        out_(std::move(request.correction)),
+        prefixed_(request.prefixed),
+        new_fields_(std::move(request.new_fields)) {}
 
   Result<Preview> run() {
     DUNLIN_TRY(reader_.scan(kCountTimeMax, std::bind_front(&Planner::read_names, this)));
@@ -201,6 +204,7 @@ class Planner {
     DUNLIN_TRY(split_condition());
     DUNLIN_TRY(resolve_assignments());
     DUNLIN_TRY(use_columns(out_.condition));
+    DUNLIN_TRY(refuse_former_devices());
     Preview preview;
     const auto count_all = [&](Snapshot& context) -> Result<void> {
       // The catalog's cache must not see a correction that ends before the catalog does.
@@ -261,6 +265,11 @@ class Planner {
     for (const Catalog::Log& log : context.catalog->logs()) {
       for (const std::string& name : {log.name, log.node, log.log.node.to_string()})
         devices_[name].insert(log.log.node.to_string());
+      for (const series::DeviceName& each : log.names) {
+        if (context.catalog->present_name(each.name) != log.name) continue;
+        devices_[each.name].insert(log.log.node.to_string());
+        if (each.name != log.name) former_devices_[each.name] = log.name;
+      }
       present_nodes_.insert(log.node);
       for (const auto& [id, shape] : *log.definitions) {
         if (!found.contains(shape->stream->name) || !tables.insert(shape->table).second) continue;
@@ -513,6 +522,17 @@ class Planner {
     return {};
   }
 
+  // Queries take a former name for the device. A stored condition does not, so `device <> 'old'`
+  // would select more than the same query.
+  Result<void> refuse_former_devices() const {
+    if (std::ranges::count(out_.columns, SqlColumn::Kind::device, &SqlColumn::kind) == 0) return {};
+    for (const auto& [former, present] : former_devices_) {
+      if (out_.condition.find("'" + former + "'") != std::string::npos)
+        return refusal("the device " + former + " is called " + present + " now; use that name");
+    }
+    return {};
+  }
+
   Result<void> use(const TableColumn& column) {
     if (!column.one_name) {
       return refusal("the column " + column.name +
@@ -542,8 +562,12 @@ class Planner {
       if (stored == nullptr) return wrong_case(each.column, {column->name});
       column = stored;
     }
-    const TableColumn fresh{{each.column, SqlColumn::Kind::tag, each.column, "TEXT"}};
-    if (column == nullptr && out_.action == Correction::Action::rename_tag && !find(each.column)) {
+    const TableColumn* const like =
+        new_fields_.contains(each.column) ? find_stored(new_fields_.at(each.column)) : nullptr;
+    const TableColumn fresh{{each.column, like ? SqlColumn::Kind::field : SqlColumn::Kind::tag,
+                             each.column, like ? like->type : "TEXT"}};
+    if (column == nullptr && (like || out_.action == Correction::Action::rename_tag) &&
+        !find(each.column)) {
       DUNLIN_TRY(check_name(each.column));
       column = &fresh;
     }
@@ -931,9 +955,11 @@ class Planner {
   TimeSpan point_times_;            // covers them
   std::vector<ScanFilter> joined_;  // the streams in which the correction may join series
   const bool prefixed_;
+  const std::map<std::string, std::string> new_fields_;
   std::vector<Catalog::Stream> tables_;
   std::map<std::string, TableColumn> columns_;            // by their names in lower case
   std::map<std::string, std::set<std::string>> devices_;  // the authors for each name and id
+  std::map<std::string, std::string> former_devices_;     // the present name for each former one
   std::set<std::string> present_nodes_;                   // the values of the column `node`
 };
 
@@ -1107,9 +1133,10 @@ const Correction* dependent_of(const Correction& correction, const Corrections& 
        later != all.end() && ++later != all.end();) {
     const auto is_ours = [&streams](const std::string& stream) { return streams.contains(stream); };
     if (later->undone || std::ranges::none_of(later->streams, is_ours)) continue;
-    if (correction.action == Correction::Action::rename_stream ||
-        (selects_by(*later, correction, columns) &&
-         may_share_readings(correction, *later, columns)))
+    if (!later->belongs_with(correction) &&
+        (correction.action == Correction::Action::rename_stream ||
+         (selects_by(*later, correction, columns) &&
+          may_share_readings(correction, *later, columns))))
       newest = &*later;
     if (later->action == Correction::Action::rename_stream) streams.insert(later->new_name);
     if (columns.contains(later->old_name)) columns.insert(later->new_name);

@@ -18,6 +18,8 @@ bool may_correct(std::string_view sql);
 struct CorrectionRequest {
   Correction correction;
   bool prefixed = false;  // the SQL has the column names of the table stream_<name>
+  // The fields that an update may add to the stream, each with the field whose type it takes.
+  std::map<std::string, std::string> new_fields = {};
 };
 
 // Translates one such statement, with its parameters. Returns nothing unless it names the table of

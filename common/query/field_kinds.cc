@@ -60,13 +60,14 @@ std::set<FieldKind> FieldKinds::possible(const Selector& selector) {
     return listed.empty() || name.empty() ||
            std::find(listed.begin(), listed.end(), name) != listed.end();
   };
+  std::vector<std::string> devices;
+  for (const std::string& name : selector.names) devices.emplace_back(catalog_.present_name(name));
   if (stream_->kind_sources.empty()) {
     declared_by("");
   } else {
     for (const auto& [begin, end] : stream_->logs) {
       for (const Catalog::Log& log : std::span(catalog_.logs()).subspan(begin, end - begin)) {
-        if (allows(selector.nodes, log.node) && allows(selector.names, log.name))
-          declared_by(log.node);
+        if (allows(selector.nodes, log.node) && allows(devices, log.name)) declared_by(log.node);
       }
     }
   }
@@ -77,8 +78,7 @@ std::set<FieldKind> FieldKinds::possible(const Selector& selector) {
       const auto passes = [&](const TagCondition& test) {
         return allows(test.values, tag_value(row->first.tags, test.key));
       };
-      if (!allows(selector.names, row->first.device) ||
-          !std::ranges::all_of(selector.where, passes))
+      if (!allows(devices, row->first.device) || !std::ranges::all_of(selector.where, passes))
         continue;
       if (row->second.kind || (row->second.unit && names_a_direction(names_[i])))
         kinds.insert(kind_in(row->first.device, row->first.tags, Field{names_[i]}));

@@ -108,11 +108,21 @@ Result<bool> StreamsLeft::has_indexed(const Catalog::Stream& stream) {
 }
 
 Result<Table> inspect_metadata(Reader& reader) {
-  Table out{{"stream", "device", "tags", "field", "label", "unit", "kind", "states", "position"},
+  Table out{{"stream", "device", "tags", "field", "label", "unit", "kind", "states", "position",
+             "room", "retired"},
             {}};
   DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
     for (const auto& [key, row] : context.metadata->rows()) {
-      if (!row.empty()) out.rows.push_back(Metadata::cells_of(key, row));
+      if (row.empty()) continue;
+      Metadata::Row of_field = row;
+      SqlValues of_sensor(2);
+      if (key.field.empty()) {
+        if (row.unit) of_sensor[0] = *row.unit;
+        if (row.states) of_sensor[1] = std::int64_t{Metadata::is_retired(*row.states) ? 1 : 0};
+        of_field = {.label = row.label, .position = row.position};
+      }
+      SqlValues& cells = out.rows.emplace_back(Metadata::cells_of(key, of_field));
+      cells.insert(cells.end(), of_sensor.begin(), of_sensor.end());
     }
     return {};
   }));

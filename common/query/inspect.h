@@ -22,7 +22,7 @@ Result<Table> inspect_streams(const std::string& path);
 // Does the same with an open database. A non-empty `node`, an id in hex, selects one node.
 Result<Table> inspect_streams(Reader& reader, const std::string& node);
 
-// Lists the rows of Metadata, in the first nine columns of the table fleet_metadata.
+// Lists the rows of Metadata, as GET /v1/metadata shows them.
 Result<Table> inspect_metadata(Reader& reader);
 
 // Returns whether a correction deletes readings of a schema, so that none may be left.

@@ -22,6 +22,7 @@
 #include "common/query/sql/series_functions.h"
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
+#include "common/query/sql/table_function.h"
 #include "common/query/sql/time_rewrite.h"
 #include "common/series/scan/scan_cache.h"
 #include "common/series/shared_for_file.h"
@@ -297,6 +298,7 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   context.db = &db;
   context.metadata = &metadata;
   context.expired = [this] { return expired(); };
+  DUNLIN_TRY(register_device_collation(context));
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
@@ -466,8 +468,8 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
   return prepared;
 }
 
-// Makes the next transaction reload the catalog if a device was replaced since the last query.
-// Also reads the metadata.
+// Makes the next transaction reload the catalog if a device was replaced or renamed since the last
+// query. Also reads the metadata.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
   if (!select_tables_version.prepared()) {

@@ -198,6 +198,12 @@ Result<void> with_boards_apart(series::Snapshot& context,
     if (log.node != log.log.node.to_string()) only_names.names[log.node] = log.name;
   }
   if (only_names.names.empty()) return read(context);
+  // Corrections may test the names that devices had when they were made.
+  for (const series::Catalog::Log& log : context.catalog->logs()) {
+    if (log.names.empty()) continue;
+    only_names.names[log.node] = log.name;
+    only_names.renamed[log.node].assign(log.names.begin() + 1, log.names.end());
+  }
   const auto corrections = std::make_shared<series::Corrections>(context.catalog->corrections());
   DUNLIN_ASSIGN(const auto catalog, series::Catalog::load(*context.db, only_names, corrections));
   series::Snapshot apart = context;

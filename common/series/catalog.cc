@@ -410,6 +410,18 @@ std::unique_ptr<const Catalog> Catalog::share() const {
   return std::unique_ptr<const Catalog>(new Catalog(data_));
 }
 
+const std::string& Catalog::Log::name_at(UtcMicros time) const {
+  if (names.empty()) return name;
+  return std::prev(std::find_if(names.begin() + 1, names.end(),
+                                [time](const DeviceName& each) { return each.since > time; }))
+      ->name;
+}
+
+std::string_view Catalog::present_name(std::string_view name) const {
+  const auto found = data_->present_names.find(name);
+  return found == data_->present_names.end() ? name : found->second;
+}
+
 CorrectionCache& Catalog::correction_cache() const {
   if (!correction_cache_) correction_cache_ = std::make_unique<CorrectionCache>();
   return *correction_cache_;
@@ -620,6 +632,10 @@ class Catalog::Builder {
       log.log.track.value = static_cast<std::uint64_t>(select.integer(3));
       log.node = replaced.present(log.log.node.to_string());
       log.name = replaced.name_of(log.node, names_of_nodes_[log.node]);
+      if (const auto all = replaced.renamed.find(log.node); all != replaced.renamed.end()) {
+        log.names = all->second;
+        log.names.insert(log.names.begin(), DeviceName{names_of_nodes_[log.node]});
+      }
       log.epoch = epoch_text(log.log.epoch);
       log.last = last_that_counts(log.log);
       if (log.last > 0 && !holds_tables(log.log.track))
@@ -627,6 +643,10 @@ class Catalog::Builder {
       if (log.last < kSeqMax || log.node != log.log.node.to_string())
         stamps[log.node] += xxh64(as_bytes(log.log.to_string()), log.last);
       catalog_.logs.push_back(std::move(log));
+    }
+    for (const Log& log : catalog_.logs) {
+      for (const std::string& former : replaced.former_names(log.name))
+        catalog_.present_names[former] = log.name;
     }
     for (Log& log : catalog_.logs) log.stamp = stamps.contains(log.node) ? stamps[log.node] : 0;
     return {};

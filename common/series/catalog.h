@@ -205,6 +205,10 @@ class Catalog {
     bool purged = false;      // purged definitions of the epoch are left out
     bool corrected = false;   // some of the definitions have `steps`
     std::uint64_t stamp = 0;  // a hash of the device's revocations and replacements; 0 without any
+    // All names of a renamed device, the oldest first. The first is the node's own. Else empty.
+    std::vector<DeviceName> names = {};
+
+    const std::string& name_at(UtcMicros time) const;
   };
 
   // The most columns of a stream or table. Beyond it, the nodes with the most fields lose columns.
@@ -234,6 +238,10 @@ class Catalog {
   // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
   const std::vector<Log>& logs() const { return data_->logs; }
   std::span<const Log> logs_of(const NodeId& author) const;
+  // Returns the present name of the device that has had `name`. Any other name stays as it is. The
+  // result lives as long as `name` and the catalog.
+  std::string_view present_name(std::string_view name) const;
+  bool has_former_names() const { return !data_->present_names.empty(); }
   // Returns one of these logs, or null. O(log n).
   const Log* find(const LogId& log) const;
   // Returns any log and schema in which a node has written a stream, or nulls.
@@ -272,6 +280,7 @@ class Catalog {
     std::map<Origin, Definitions> definitions;
     std::map<Origin, Boots> boots;
     std::vector<Log> logs;
+    std::map<std::string, std::string, std::less<>> present_names;  // by former name
     std::vector<std::size_t> with_estimates;
     std::shared_ptr<const Corrections> corrections;
   };

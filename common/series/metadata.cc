@@ -10,6 +10,7 @@
 #include "common/base/text.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
+#include "common/series/corrections/replacements.h"
 
 namespace dunlin::series {
 
@@ -113,7 +114,7 @@ std::set<Metadata::Key> keys_after_undoing(std::span<const Correction> earlier,
   std::set<Metadata::Key> keys{key};
   for (std::size_t i = undone_at.empty() ? 0 : earlier.size(); i-- > 0;) {
     const Correction& rename = earlier[i];
-    if (!rename.undone || !rename.is_standing()) continue;
+    if (!rename.undone || !rename.is_standing() || rename.attaches()) continue;
     const auto undone = undone_at.find(rename.id);
     if (undone == undone_at.end() || undone->second < time) continue;
     std::set<std::string> streams(rename.streams.begin(), rename.streams.end());
@@ -152,6 +153,7 @@ Result<Metadata> Metadata::read(storage::Connection& db, const std::string& sche
                  " iif(typeof(time) = 'integer', time, 1 << 62) FROM " +
                  schema + ".fleet_metadata ORDER BY 10, 1, 2, 3, 4"));
   Corrections corrections;
+  Replacements devices;
   std::size_t followed = 0, count = 0;
   std::map<std::string, UtcMicros> undone_at;
   // An edit returns to the former name when a rename is undone. It also stays behind, because the
@@ -165,6 +167,7 @@ Result<Metadata> Metadata::read(storage::Connection& db, const std::string& sche
   DUNLIN_FOR_EACH_ROW(select) {
     if (++count == 1) {
       DUNLIN_ASSIGN(corrections, read_corrections(db, schema));
+      DUNLIN_ASSIGN(devices, Replacements::read(db, schema));
       if (!corrections.empty()) {
         DUNLIN_ASSIGN(storage::Statement undo,
                       db.prepare("SELECT details, time FROM " + schema +
@@ -183,8 +186,9 @@ Result<Metadata> Metadata::read(storage::Connection& db, const std::string& sche
       continue;
     }
     const Key key{std::string(select.text(0)), std::string(select.text(1)),
-                  std::string(select.text(2)), *tags};
+                  devices.present_name(std::string(select.text(2))), *tags};
     Row row{.stored = key, .hides = out.rows_.contains(key)};
+    row.stored.device = select.text(2);
     if (!read_metadata_cells(select, row)) out.invalid_ += 1;
     const std::set<Key> keys =
         keys_after_undoing({corrections.data(), followed}, undone_at, key, select.integer(9));
@@ -234,9 +238,10 @@ SqlValues Metadata::cells_of(const Key& key, const Row& row) {
           cell(row.position)};
 }
 
-// Where a rename joins two rows, the one that had the name before wins.
+// Where a rename joins two rows, the one that had the name before wins. An attached history gives
+// its sensor nothing but readings, and least of all its retirement.
 void Metadata::follow(const Correction& rename) {
-  if (rename.undone || !rename.is_standing()) return;
+  if (rename.undone || !rename.is_standing() || rename.attaches()) return;
   std::vector<std::pair<Key, Row>> moved;
   for (const std::string& stream : rename.streams) {
     for (auto at = rows_.lower_bound(Key{stream});
@@ -293,9 +298,18 @@ Field Metadata::describe(const std::string& stream, const std::string& device, c
   return field;
 }
 
-std::string Metadata::sensor_label(const std::string& stream, const std::string& device,
-                                   const Tags& tags) const {
-  return describe(stream, device, tags, Field()).label;
+Metadata::Sensor Metadata::sensor(const std::string& stream, const std::string& device,
+                                  const Tags& tags) const {
+  const Field said = describe(stream, device, tags, Field());
+  return {said.label, said.unit, is_retired(said.states)};
+}
+
+std::vector<StateName> Metadata::states_for(bool retired) {
+  return {{"retired", retired ? "true" : "false"}};
+}
+
+bool Metadata::is_retired(const std::vector<StateName>& states) {
+  return states == states_for(true);
 }
 
 bool names_a_direction(std::string_view field) {

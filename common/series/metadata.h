@@ -19,7 +19,7 @@ class Metadata {
   struct Key {
     std::string stream = {};
     std::string field = {};   // "" stands for the sensor itself
-    std::string device = {};  // a name; "" stands for all devices
+    std::string device = {};  // a present name; "" stands for all devices
     Tags tags = {};           // sorted; a series must have all of them
 
     bool operator==(const Key&) const = default;
@@ -49,9 +49,16 @@ class Metadata {
   // `device` and `tags`, returns what holds for the whole stream.
   Field describe(const std::string& stream, const std::string& device, const Tags& tags,
                  const Field& declared) const;
-  // Returns the label of a sensor, or "" if it has none.
-  std::string sensor_label(const std::string& stream, const std::string& device,
-                           const Tags& tags) const;
+  // What people say about a sensor itself. Its row has the room in `unit`, and its retirement in
+  // `states`, because the table's definition cannot change.
+  struct Sensor {
+    std::string label, room;  // "" if it has none
+    bool retired = false;
+  };
+  Sensor sensor(const std::string& stream, const std::string& device, const Tags& tags) const;
+  // Convert between a sensor's retirement and the `states` of its row.
+  static std::vector<StateName> states_for(bool retired);
+  static bool is_retired(const std::vector<StateName>& states);
 
   // Returns the first nine columns of a row of the table.
   static SqlValues cells_of(const Key& key, const Row& row);

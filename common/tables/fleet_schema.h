@@ -43,6 +43,10 @@ inline constexpr FleetTable kFleetTables[] = {
      .definition = "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT,"
                    " name TEXT, requested_by TEXT, time INTEGER) WRITERS operator",
      .reaches_devices = true},
+    {.name = "fleet_names",
+     .definition = "CREATE TABLE fleet_names(node TEXT, time INTEGER, name TEXT,"
+                   " requested_by TEXT, PRIMARY KEY(node, time)) WRITERS operator",
+     .reaches_devices = true},
     {.name = "fleet_corrections",
      .definition = "CREATE TABLE fleet_corrections(id TEXT PRIMARY KEY, time INTEGER, action TEXT,"
                    " streams TEXT, details TEXT, reason TEXT, readings INTEGER, requested_by TEXT)"

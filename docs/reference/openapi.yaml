@@ -749,6 +749,34 @@ paths:
                 kind: {type: string, nullable: true, enum: [measurement, counter, direction, state, null]}
                 states: {type: object, nullable: true, additionalProperties: {type: string}}
                 position: {type: integer, nullable: true, minimum: 0, maximum: 10000}
+                room: {type: string, nullable: true}
+                retired: {type: boolean, nullable: true}
+      responses: *object
+  /v1/sensors/attach:
+    post:
+      operationId: attachHistory
+      tags: [readings]
+      summary: Makes the readings of an imported or former sensor part of another sensor.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [sensor, history]
+              properties:
+                sensor: &sensor
+                  type: object
+                  required: [stream, device]
+                  properties:
+                    stream: {type: string}
+                    device: {type: string}
+                    tags: {type: object, additionalProperties: {type: string}}
+                history: *sensor
+                fields: {type: object, additionalProperties: {type: string}}
+                whole_stream: {type: boolean}
+                reason: {type: string}
+                dry_run: {type: boolean}
       responses: *object
   /v1/rules:
     get: {operationId: listRules, tags: [management, gateway], summary: Lists the rules and their states., responses: *rows}
@@ -1159,6 +1187,20 @@ paths:
       summary: Appends to a file of a release, and answers with `complete` and `received`.
       parameters: [{name: size, in: query, required: true, schema: {type: integer}}]
       requestBody: *bytes
+      responses: *object
+  /v1/names:
+    post:
+      operationId: renameDevice
+      tags: [management]
+      summary: Gives a device or gateway another name. Needs an administrator.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [node, name]
+              properties: {node: {type: string}, name: {type: string}}
       responses: *object
   /v1/replacements/{node}:
     parameters: [{name: node, in: path, required: true, schema: {type: string}}]

@@ -50,11 +50,19 @@ json nodes_for_revocation(const node::NodeReport& report, const NodeId& device) 
   return nodes;
 }
 
-std::optional<RefusedDevice::Original> original_in(const json& device, const char* key) {
+// Returns the name of a renamed device, and else the one that the authority knows.
+std::string given_name(const series::Replacements& devices, const NodeId& node,
+                       const std::string& certified) {
+  const std::string present = devices.present(node.to_string());
+  return devices.renamed.contains(present) ? devices.names.at(present) : certified;
+}
+
+std::optional<RefusedDevice::Original> original_in(const json& device, const char* key,
+                                                   const series::Replacements& devices) {
   const json original = device.value(key, json());
   const Result<NodeId> node = NodeId::from_string(text_of(original, "node"));
   if (!node.ok()) return std::nullopt;
-  return RefusedDevice::Original{*node, text_of(original, "name"),
+  return RefusedDevice::Original{*node, given_name(devices, *node, text_of(original, "name")),
                                  original.value("revoked", false)};
 }
 
@@ -151,6 +159,7 @@ http::Response AuthorityLink::enrol(const http::Request& request) {
 }
 
 http::Response AuthorityLink::relay(const std::string& body, const std::string& sender) {
+  (void)send_names("");  // watch() reports an authority that does not answer
   Result<client::Answer> answer = send({"POST", "/v1/enrol", body, {{"Dunlin-Client", sender}}});
   if (!answer.ok())
     return http::problem(503, answer.error().reason, "No issuer", answer.error().context);
@@ -165,11 +174,12 @@ http::Response AuthorityLink::relay(const std::string& body, const std::string& 
   if (text_of(parsed, "code") == "dismissed") {
     refused_.remove(*node);
   } else if (response.status != 200) {
-    refused_.add({*node, text_of(device, "name"), text_of(parsed, "code"),
-                  text_of(parsed, "detail"), text_of(device, "token"),
+    const series::Replacements devices = api::replacements_of(context_.log_path());
+    refused_.add({*node, given_name(devices, *node, text_of(device, "name")),
+                  text_of(parsed, "code"), text_of(parsed, "detail"), text_of(device, "token"),
                   device.value("may_readmit", false), body, utc_now(),
-                  original_in(device, "original"), text_of(device, "serial"),
-                  original_in(device, "board_of")});
+                  original_in(device, "original", devices), text_of(device, "serial"),
+                  original_in(device, "board_of", devices)});
   } else if (const Result<void> done = welcome(*node, device); !done.ok()) {
     // The device asks again, so it never runs without the history that it should continue.
     return http::problem(
@@ -212,6 +222,7 @@ AuthorityLink::Answer AuthorityLink::add_token(const http::Request& request) {
   const auto expires = body.get<std::string>("expires", "24h");
   DUNLIN_TRY(body.check());
   const auto count = static_cast<std::int64_t>(uses);
+  DUNLIN_TRY(send_names(""));
   DUNLIN_ASSIGN(
       json made,
       call(request, {{"name", name}, {"cell", cell}, {"uses", count}, {"expires", expires}}));
@@ -260,7 +271,9 @@ AuthorityLink::Answer AuthorityLink::revoke(const http::Request& request) {
                                {"evidence", evidence},
                                {"invalidate_all", invalidates},
                                {"nodes", nodes_for_revocation(context_.node().report(), node)}}));
-  const std::string name = text_of(done, "name");
+  const std::string name =
+      given_name(api::replacements_of(context_.log_path()), node, text_of(done, "name"));
+  done["name"] = name;
   api::record_change(context_, {"revocation", "revoked", name, "", id, request.user});
   if (replaces) api::record_change(context_, {"member", "replaced", name, "", id, request.user});
   return done;
@@ -325,9 +338,9 @@ AuthorityLink::Answer AuthorityLink::admit_copy(const http::Request& request,
   const bool replaces = name.empty();
   if (replaces && membership_ && !membership_->certificate.member()->may_manage())
     return may_not_replace();
-  const std::string id = copy.node.to_string(), &former = replaced.name;
-  const std::string board =
-      api::replacements_of(context_.log_path()).present(replaced.node.to_string());
+  const series::Replacements devices = api::replacements_of(context_.log_path());
+  const std::string id = copy.node.to_string(), board = devices.present(replaced.node.to_string());
+  const std::string former = given_name(devices, replaced.node, replaced.name);
   DUNLIN_ASSIGN(const NodeId old, NodeId::from_string(board));
   const node::NodeReport report = context_.node().report();
   std::string warnings;
@@ -424,7 +437,7 @@ void AuthorityLink::note_broker_refusal(const std::string& report) {
   const bool revoked = context_.node().revoked(shown->node());
   refused_.add(
       {.node = shown->node(),
-       .name = member.name,
+       .name = given_name(api::replacements_of(context_.log_path()), shown->node(), member.name),
        .reason = revoked                           ? "revoked"
                  : report.starts_with("expired\n") ? "expired"
                                                    : "unknown",
@@ -462,6 +475,22 @@ Result<void> AuthorityLink::return_log(const std::string& run) {
   return {};
 }
 
+Result<void> AuthorityLink::send_names(const std::string& run) {
+  const std::lock_guard lock(names_mutex_);
+  // A gateway that builds its tables anew must not take the authority's names away.
+  const series::Replacements devices = api::replacements_of(context_.log_path());
+  if (devices.owners.empty()) return {};
+  json names = json::array();
+  for (const auto& [name, node] : devices.owners)
+    names.push_back({{"name", name}, {"node", node}, {"shown", devices.names.at(node) == name}});
+  const std::string state =
+      to_hex(sha256(as_bytes(names.dump(-1, ' ', false, json::error_handler_t::replace))));
+  if (names_sent_.starts_with(state) && names_sent_.ends_with(run)) return {};
+  DUNLIN_TRY(call({.method = "POST", .path = "/v1/members/names"}, {{"names", names}}));
+  names_sent_ = state + run;
+  return {};
+}
+
 void AuthorityLink::watch() {
   constexpr int kFailuresTolerated = 5;  // the authority may start after the gateway
   std::condition_variable_any never;
@@ -483,8 +512,9 @@ void AuthorityLink::watch() {
     if (context_.config().issuer.empty()) continue;
     const Answer alive = call({.method = "GET", .path = "/healthz"});
     if (alive.ok()) show_backup(text_of(*alive, "backup"));
-    const Result<void> health =
+    Result<void> health =
         alive.ok() ? return_log(text_of(*alive, "run")) : Result<void>(alive.error());
+    if (health.ok()) health = send_names(text_of(*alive, "run"));
     failures = health.ok() ? 0 : failures + 1;
     if (health.ok()) context_.problems().clear("authority");
     if (failures <= kFailuresTolerated) continue;

@@ -53,6 +53,8 @@ class AuthorityLink {
   Answer dismiss_copy(const http::Request& request, const RefusedDevice& copy);
   void note_broker_refusal(const std::string& report);
   // Sends the authority our copy of its logs, if that or the authority's `run` has changed.
+  // Tells the authority the names of renamed devices, unless it has them since its start `run`.
+  Result<void> send_names(const std::string& run);
   Result<void> return_log(const std::string& run);
   void watch();
   void show_refusals();
@@ -62,8 +64,10 @@ class AuthorityLink {
   const std::optional<security::Membership> membership_;
   const std::string own_url_;
   std::atomic<bool> expects_backup_ = false;
-  std::string topic_;     // on which the broker reports refusals
-  std::string returned_;  // describes what return_log() has sent
+  std::string topic_;       // on which the broker reports refusals
+  std::string returned_;    // describes what return_log() has sent
+  std::mutex names_mutex_;  // guards `names_sent_`
+  std::string names_sent_;  // describes what send_names() has sent
   RefusedDevices refused_;
   std::mutex mutex_;  // guards `reports_`, and orders the changes of the status
   std::vector<std::string> reports_;

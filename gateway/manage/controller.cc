@@ -64,13 +64,15 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
 }
 
 // Marks the devices whose hardware was replaced, and gives their names and scopes to the
-// successors.
+// successors. A renamed device stays in the scopes of its former names.
 void hand_over(const series::Replacements& replacements, std::map<NodeId, fleet::Device>& devices) {
-  if (replacements.successors.empty()) return;
+  if (replacements.names.empty() && replacements.successors.empty()) return;
   for (auto& [node, device] : devices) {
     const std::string id = node.to_string();
     device.replaced = replacements.successors.contains(id);
     device.name = replacements.name_of(id, device.name);
+    for (const std::string& former : replacements.former_names(device.name))
+      device.inherited.push_back("device:" + former);
   }
   for (const auto& [former, present] : replacements.successors) {
     const Result<NodeId> node = NodeId::from_string(present);
@@ -306,6 +308,7 @@ void Controller::read_nodes(const Moment& now) {
     }
   }
   hand_over(view_.replacements, view_.devices);
+  hand_over(view_.replacements, view_.gateways);
   for (auto& [id, labels] :
        fleet::labels_by_node(view_.plan.labels, view_.replacements.successors)) {
     const Result<NodeId> node = NodeId::from_string(id);

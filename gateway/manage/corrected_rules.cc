@@ -100,7 +100,8 @@ void mark_renamed_rules(const series::Corrections& corrections, fleet::Plan& pla
   for (fleet::Plan::ScopedRule& rule : plan.rules) {
     const Result<rules::Condition> condition = rules::Condition::parse(rule.rule.condition);
     for (const series::Correction& each : corrections) {
-      if (!condition.ok() || each.undone || !each.is_standing() ||
+      // An attached history changes nothing about the readings that a sensor takes from now on.
+      if (!condition.ok() || each.undone || !each.is_standing() || each.attaches() ||
           each.action == CorrectionAction::unknown || !concerns(*condition, each))
         continue;
       rule.renamed = rule.renamed || changes_results(*condition, each);

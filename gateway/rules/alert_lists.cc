@@ -31,7 +31,9 @@ SqlValues Alerts::row_of(const Watched& watched, const rules::AlertState& state)
           time_or_null(state.episode.ended),
           acknowledged != nullptr ? SqlValue(acknowledged->requested_by) : SqlValue(),
           silenced != nullptr ? SqlValue(silenced->requested_by) : SqlValue(),
-          time_or_null(silenced != nullptr ? silenced->until : 0)};
+          time_or_null(silenced != nullptr ? silenced->until : 0),
+          wording_.summary(watched.named(), state.value,
+                           fires ? Wording::Tense::fires : Wording::Tense::ended)};
 }
 
 Result<SqlResult> Alerts::list_series(const http::Request& request) {
@@ -69,7 +71,7 @@ Result<SqlResult> Alerts::list_series(const http::Request& request) {
   };
   std::ranges::stable_sort(found, std::greater<>(), changed_at);
   SqlResult out{{"rule", "device", "node", "subjects", "tags", "value", "began", "ended",
-                 "acknowledged_by", "silenced_by", "silenced_until"},
+                 "acknowledged_by", "silenced_by", "silenced_until", "summary"},
                 {}};
   const std::size_t rows_max = firing ? kFiringRowsMax : kEndedAlertRowsMax;
   out.truncated = found.size() > rows_max;

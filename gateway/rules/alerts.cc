@@ -172,19 +172,21 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   const auto has = [&](const char* table) {
     return changed.contains("") || changed.contains(table);
   };
-  const bool rules_changed = has("fleet_rules") || has("fleet_replacements");
+  const bool rules_changed = has("fleet_rules") || has("fleet_replacements") || has("fleet_names");
   for (const std::string& table : changed) manager_.note_changed_table(table);
   // Go on even if the deliveries cannot be recorded, because a full disk must not stop alerts.
   const Result<void> recorded = record(steady_now());
   DUNLIN_TRY(manager_.update(rules_changed));
   manager_.save(false);
-  metadata_changed_ = metadata_changed_ || has("fleet_metadata") || has("fleet_corrections");
+  metadata_changed_ =
+      metadata_changed_ || has("fleet_metadata") || has("fleet_corrections") || rules_changed;
   reread_wording();
+  withdraw_retired();
   const node::NodeReport& report = manager_.nodes();
   const Instant now = report.now.mono;
   horizon_ = horizon_of(report);
   if (has("fleet_alerts")) DUNLIN_TRY(reread_notified(now));
-  if (has("fleet_silences")) {
+  if (has("fleet_silences") || rules_changed) {
     DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   }
   for (const auto& [name, rule] : manager_.rules()) {
@@ -243,6 +245,10 @@ void Alerts::reread_wording() {
   // The catalog of a large fleet is slow to read, so it gets a twentieth of the time.
   const Duration took = steady_now() - began;
   worded_at_ = began + (took < kPassEvery / 5 ? Duration() : 20 * took);
+}
+
+void Alerts::withdraw_retired() {
+  if (wording_.has_retired()) manager_.withdraw(std::bind_front(&Wording::is_retired, &wording_));
 }
 
 Result<void> Alerts::reread_notified(Instant now) {
@@ -385,7 +391,8 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
                           device,
                           key.series,
                           wording_.sensor(named),
-                          wording_.reading(named, alert.value)};
+                          wording_.reading(named, alert.value),
+                          wording_.summary(named, alert.value, Wording::tense_of(alert, notified))};
     notifications[key] = {alert, message_of(subject, alert, notified, notifier.channel().audience)};
   };
   const auto notifies = [&](const ManagedRule& rule) {
@@ -457,7 +464,8 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   for (const auto& [node, each] : rule.instances) {
     for (const auto& [series, state] : each.series) {
       matches = matches || state.state != rules::State::waiting;
-      if (state.state == rules::State::withdrawn && rule.condition->has_limits())
+      if (state.state == rules::State::withdrawn && rule.condition->has_limits() &&
+          !wording_.is_retired(Watched{rule, node, each, series}.named()))
         without_limit.push_back(wording_.sensor(Watched{rule, node, each, series}.named()));
     }
   }
@@ -501,8 +509,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
     for (const auto& [node, each] : rule.instances) {
       const auto words = [this, &managed = rule, &id = node, &instance = each](
                              const std::string& series, const std::string& value) {
-        const Wording::Series named = Watched{managed, id, instance, series}.named();
-        return fleet::SeriesWords{wording_.label(named), wording_.reading(named, value)};
+        return wording_.summary(Watched{managed, id, instance, series}.named(), value);
       };
       std::optional<Problem> firing = fleet::firing_problem(name, each.series, words);
       if (!firing) continue;
@@ -569,7 +576,9 @@ Result<SqlResult> Alerts::list() {
   manager_.note_changed_table("");
   DUNLIN_TRY(manager_.update(true));
   manager_.save(false);
+  metadata_changed_ = true;  // a client that has just retired a sensor must see that
   reread_wording();
+  withdraw_retired();
   DUNLIN_ASSIGN(silences_, fleet::read_silences(options_.data_dir));
   SqlResult out{{"rule", "condition", "scope", "notify", "switch", "state", "devices", "firing",
                  "problems", "silences"},

@@ -41,6 +41,7 @@ class Alerts {
   Result<void> pass(const std::set<std::string>& changed);
   // Brings `wording_` up to date. Its errors stop no alert, and show in the status.
   void reread_wording();
+  void withdraw_retired();
   Result<void> reread_notified(Instant now);
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);

@@ -1,5 +1,7 @@
 #include "gateway/rules/limit_tables.h"
 
+#include <algorithm>
+
 #include "common/base/data_files.h"
 #include "common/storage/sqlite.h"
 
@@ -51,6 +53,10 @@ Result<LimitTables::Column> LimitTables::read_column(const std::string& data_dir
 
 LimitTables LimitTables::read(const std::string& data_dir, const rules::Condition& condition) {
   LimitTables tables;
+  if (!condition.has_limits()) return tables;
+  Result<series::Replacements> devices = series::Replacements::beside(log_file_in(data_dir));
+  if (devices.ok()) tables.devices_ = *std::move(devices);
+  if (!devices.ok()) tables.error_ = devices.error().context;
   for (const rules::Condition::Comparison& each : condition.comparisons) {
     if (!each.limit || tables.columns_.contains({each.limit->table, each.limit->column})) continue;
     Result<Column> column = read_column(data_dir, *each.limit);
@@ -61,17 +67,24 @@ LimitTables LimitTables::read(const std::string& data_dir, const rules::Conditio
 }
 
 rules::Condition::FindLimit LimitTables::for_device(std::string device) const {
-  return [this, device = std::move(device)](const rules::Condition::Limit& limit,
-                                            const Tags& tags) -> const SqlValue* {
+  device = devices_.present_name(device);
+  std::vector<std::string> names = devices_.former_names(device);
+  names.push_back(std::move(device));
+  std::ranges::reverse(names);
+  return [this, names = std::move(names)](const rules::Condition::Limit& limit,
+                                          const Tags& tags) -> const SqlValue* {
     const auto column = columns_.find({limit.table, limit.column});
     if (column == columns_.end()) return nullptr;
-    std::vector<std::string> key;
-    for (const std::string& name : column->second.key) {
-      const std::string_view tag = tag_value(tags, name);
-      key.emplace_back(tag.empty() && name == "device" ? std::string_view(device) : tag);
+    for (const std::string_view device_name : names) {
+      std::vector<std::string> key;
+      for (const std::string& name : column->second.key) {
+        const std::string_view tag = tag_value(tags, name);
+        key.emplace_back(tag.empty() && name == "device" ? device_name : tag);
+      }
+      const auto row = column->second.rows.find(key);
+      if (row != column->second.rows.end()) return &row->second;
     }
-    const auto row = column->second.rows.find(key);
-    return row == column->second.rows.end() ? nullptr : &row->second;
+    return nullptr;
   };
 }
 

@@ -3,11 +3,13 @@
 #include <map>
 
 #include "common/rules/condition.h"
+#include "common/series/corrections/replacements.h"
 
 namespace dunlin::gateway {
 
 // A copy of the columns of shared tables from which one condition takes its limits. The key columns
 // of a table are named after tags, and `device` is the device's name unless a series has that tag.
+// A row with a former name counts, unless a later name has one.
 class LimitTables {
  public:
   static constexpr std::int64_t kRowsMax = 100'000;
@@ -30,6 +32,7 @@ class LimitTables {
                                     const rules::Condition::Limit& limit);
 
   std::map<std::pair<std::string, std::string>, Column> columns_;  // by table and column
+  series::Replacements devices_;
   std::string error_;
 };
 

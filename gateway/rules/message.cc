@@ -37,7 +37,7 @@ std::string listed(const std::vector<std::string>& texts, const char* separator)
 }
 
 std::string heading_of(const std::string& state, const std::string& rule) {
-  return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule + " on ";
+  return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule;
 }
 
 std::string meaning_of(const std::string& state, bool repeat) {
@@ -122,8 +122,8 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
   nlohmann::json facts = shared_facts(objects, list);
   const nlohmann::json& first = alerts.at(0);
   const std::string state = first.value("state", "");
-  const std::string title =
-      heading_of(state, first.value("rule", "")) + std::to_string(alerts.size()) + " sensors";
+  const std::string title = heading_of(state, first.value("rule", "")) + " on " +
+                            std::to_string(alerts.size()) + " sensors";
   const std::string change = state == "ok" ? "ended" : "began";
   const nlohmann::json* earliest = nullptr;
   for (const nlohmann::json* each : objects) {
@@ -170,7 +170,8 @@ std::optional<TextTemplate> template_in(config::Table& table, const std::string&
                                                "tags",       "text",
                                                "title",      "unnotified_episodes",
                                                "value",      "reading",
-                                               "local_time", "link"};
+                                               "local_time", "link",
+                                               "summary"};
   Result<TextTemplate> parsed = TextTemplate::parse(text, kNames);
   if (parsed.ok()) return *std::move(parsed);
   table.add_error(key, parsed.error().context);
@@ -192,18 +193,19 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
                       alert.state == rules::State::firing;
   const std::string sensor = subject.sensor.empty() ? subject.device : subject.sensor;
   const std::string reading = subject.reading.empty() ? alert.value : subject.reading;
-  const bool is_old = repeat || alert.state == rules::State::withdrawn;
-  const std::string news =
-      reading.empty() ? alert.condition : reading + (is_old ? " when it fired" : "");
+  const std::string summary =
+      !subject.summary.empty()
+          ? subject.summary
+          : sensor + ": " + (reading.empty() ? alert.condition : reading) + ".";
   const UtcMicros changed =
       alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
-  const std::string title = heading_of(rules::state_name(alert.state), subject.rule) + sensor;
+  const std::string heading = heading_of(rules::state_name(alert.state), subject.rule);
   Message message{episode + "-" + rules::state_name(alert.state),
-                  query::printable(title + ": " + news + "." +
+                  query::printable(heading + ": " + summary +
                                    meaning_of(rules::state_name(alert.state), repeat) +
                                    details_of(alert, unnotified, audience.zone)),
                   {},
-                  query::printable(title)};
+                  query::printable(heading + " on " + sensor)};
   // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
   // outdated message of another gateway. The time of the previous message tells them apart.
   if (notified != nullptr) message.id += "-" + std::to_string(notified->recorded);
@@ -222,6 +224,7 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
                  {"fleet", subject.fleet},
                  {"rule", subject.rule},
                  {"condition", alert.condition},
+                 {"summary", summary},
                  {"sensor", sensor},
                  {"device", subject.device},
                  {"node", subject.node},
@@ -249,6 +252,7 @@ Message test_message(const std::string& fleet, const std::string& channel,
   facts["title"] = message.title = "TEST of the channel " + channel;
   facts["text"] = message.text = message.title + ": Dunlin can reach you. The time is " +
                                  local_minute(now, audience.zone) + ".";
+  facts["summary"] = "Dunlin can reach you.";
   facts["link"] = link_to_alerts(audience, "");
   message.json = json_line(facts);
   return message;

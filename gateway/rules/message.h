@@ -29,6 +29,7 @@ struct Subject {
   std::string series = {};  // see rules::series_key()
   // Wording gives these texts. They default to the device and to the plain value.
   std::string sensor = {}, reading = {};
+  std::string summary = {};  // one sentence; it defaults to one of the sensor and the reading
 };
 // Where the readers of a channel are.
 struct Audience {

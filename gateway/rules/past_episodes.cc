@@ -59,11 +59,35 @@ void keep_newest(SqlResult& table) {
   table.truncated = true;
 }
 
+// Replaces the name of the device in the last column by the sentence about the episode.
+Result<void> summarise(SqlResult& table, const rules::Condition& condition, Wording& wording) {
+  const auto text = [&table](const SqlValues& row, const char* column) {
+    const auto place =
+        std::ranges::find(table.columns, std::string(column)) - table.columns.begin();
+    return std::get<std::string>(row[static_cast<std::size_t>(place)]);
+  };
+  std::set<Wording::NodeSubject> wanted;
+  for (const SqlValues& row : table.rows) {
+    for (const std::string& subject : subjects_of(condition, text(row, "tags")))
+      wanted.emplace(text(row, "node"), subject);
+  }
+  DUNLIN_TRY(wording.read_fields(wanted));
+  for (SqlValues& row : table.rows) {
+    const std::string state = text(row, "state");
+    const Wording::Series series{condition, text(row, "node"), text(row, "summary"),
+                                 text(row, "tags")};
+    const auto tense = state == "firing" ? Wording::Tense::fires : Wording::Tense::fired;
+    row.back() =
+        state == "no limit" ? SqlValue() : wording.summary(series, text(row, "value"), tense);
+  }
+  return {};
+}
+
 Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
-                              const LimitTables& limits, const Wording& wording) {
-  SqlResult table{
-      {"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags", "subjects"},
-      {}};
+                              const LimitTables& limits, Wording& wording) {
+  SqlResult table{{"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags",
+                   "subjects", "summary"},
+                  {}};
   const auto add = [&](const rules::SeriesId& series, const std::string& device,
                        const PastEpisode& episode) {
     const std::string& key = series.key;
@@ -77,7 +101,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
          episode.value,
          episode.began == 0 ? SqlValue() : SqlValue((end - episode.fired) / 1'000'000),
          known(episode.began), known(episode.ended), series.node, key.empty() ? "{}" : key,
-         subjects_json(selection.condition, key)});
+         subjects_json(selection.condition, key), device});
     if (table.rows.size() > 2 * kEpisodeRowsMax) keep_newest(table);
   };
   const Result<bool> done = backtest(reader, selection, limits, add);
@@ -88,6 +112,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
     return {Errc::not_found,
             "the condition matches no reading of that time; check its streams, fields and tags"};
   keep_newest(table);
+  DUNLIN_TRY(summarise(table, selection.condition, wording));
   return table;
 }
 

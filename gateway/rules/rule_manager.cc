@@ -145,6 +145,7 @@ void RuleManager::note_changed_table(const std::string& table) {
 void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   rules_.clear();
   view_version_ = view.version;
+  if (replacements_ != view.replacements) note_changed_table("");  // limits go by name
   replacements_ = view.replacements;
   for (const fleet::Plan::ScopedRule& each : view.plan.rules) {
     rules_.emplace(each.rule.name, ManagedRule{each, rules::Condition::parse(each.rule.condition),
@@ -262,6 +263,19 @@ void RuleManager::check_reported_episodes(ManagedRule& rule, const Moment& now) 
       rule.instances.at(id.first).series.at(id.second).state = rules::State::withdrawn;
   }
   checked_[rule.name()] = std::move(suspects);
+}
+
+void RuleManager::withdraw(const std::function<bool(const Wording::Series&)>& ends) {
+  for (auto& [name, rule] : rules_) {
+    for (auto& [node, each] : rule.instances) {
+      for (auto& [series, state] : each.series) {
+        // An episode that has come and gone must send no message either.
+        if ((state.state == rules::State::firing || state.episode.count > 0) &&
+            ends({*rule.condition, node.to_string(), each.device, series}))
+          state.state = rules::State::withdrawn;
+      }
+    }
+  }
 }
 
 UtcMicros RuleManager::end_logged(const ManagedRule& rule, const NodeId& node,

@@ -5,6 +5,7 @@
 #include "common/series/follow/tail.h"
 #include "gateway/manage/controller.h"
 #include "gateway/rules/device_rules.h"
+#include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
 
@@ -63,6 +64,8 @@ class RuleManager {
   // changed. last_save() has the outcome.
   void save(bool at_once);
   const Result<void>& last_save() const { return last_save_; }
+  // Withdraws the episodes of some series until the next update().
+  void withdraw(const std::function<bool(const Wording::Series&)>& ends);
   // See DeviceRules::end_logged().
   UtcMicros end_logged(const ManagedRule& rule, const NodeId& node,
                        const std::string& series) const;

@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
+#include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/rules/alert_state.h"
 #include "common/series/snapshot.h"
@@ -20,6 +21,11 @@ constexpr std::size_t kSensorLabelBytesMax = 120, kUnitSymbolBytesMax = 32;
 // Condition::values_text() ends at this size, even inside a number.
 constexpr std::size_t kCutValuesBytes = 80;
 constexpr std::size_t kDeclaredSubjectsMax = 50'000;
+
+constexpr std::size_t kSummaryBytesMax = 400;
+// The tags that say where a sensor is, the best first. console/sensor_list.ts has the same list.
+constexpr std::string_view kPlaceTags[] = {"room", "area", "location", "place",
+                                           "zone", "site", "building", "floor"};
 
 // console/format.ts has the same symbols.
 std::string symbol_of_unit(const std::string& unit) {
@@ -47,6 +53,38 @@ std::string rounded_beside_limits(double number, const rules::Condition& conditi
   return rules::value_text(number);
 }
 
+std::string with_minus(const std::string& number) {
+  return number.starts_with('-') ? "−" + number.substr(1) : number;
+}
+
+// Returns a text such as "10 minutes", in the largest unit that is exact.
+std::string spelt_length(Duration length) {
+  constexpr std::pair<std::int64_t, const char*> kUnits[] = {{86'400'000'000, "day"},
+                                                             {3'600'000'000, "hour"},
+                                                             {60'000'000, "minute"},
+                                                             {1'000'000, "second"}};
+  for (const auto& [micros, unit] : kUnits) {
+    if (length.count() % micros == 0) return count_of(length.count() / micros, unit);
+  }
+  return rules::value_text(static_cast<double>(length.count()) / 1e6) + " seconds";
+}
+
+// Returns null for a test that has no side.
+const char* side_of(rules::Condition::Test test) {
+  using Test = rules::Condition::Test;
+  return test == Test::less               ? "below"
+         : test == Test::greater          ? "above"
+         : test == Test::less_or_equal    ? "at or below"
+         : test == Test::greater_or_equal ? "at or above"
+                                          : nullptr;
+}
+
+bool passes(double number, rules::Condition::Test test, double limit) {
+  using Test = rules::Condition::Test;
+  if (number == limit) return test == Test::less_or_equal || test == Test::greater_or_equal;
+  return (number < limit) == (test == Test::less || test == Test::less_or_equal);
+}
+
 std::string worded_value(const std::string& value, const Field& field,
                          const rules::Condition& condition) {
   const std::string truth = value == "1" ? "true" : value == "0" ? "false" : value;
@@ -58,7 +96,8 @@ std::string worded_value(const std::string& value, const Field& field,
   const std::optional<double> number = number_from<double>(value);
   if (field.type == FieldType::text || !number || !std::isfinite(*number)) return value;
   const std::string symbol = symbol_of_unit(field.unit);
-  return rounded_beside_limits(*number, condition) + (symbol.empty() ? "" : " " + symbol);
+  return with_minus(rounded_beside_limits(*number, condition)) +
+         (symbol.empty() ? "" : " " + symbol);
 }
 
 }  // namespace
@@ -85,6 +124,9 @@ std::string subjects_json(const rules::Condition& condition, const std::string& 
 
 Result<void> Wording::read_metadata() {
   DUNLIN_ASSIGN(metadata_, series::Metadata::beside(log_path_));
+  has_retired_ = std::ranges::any_of(metadata_.rows(), [](const auto& each) {
+    return each.second.states && series::Metadata::is_retired(*each.second.states);
+  });
   return {};
 }
 
@@ -144,26 +186,115 @@ Wording::Declared Wording::declared(const Series& series, const std::string& sub
   return {subject.substr(0, dot), {subject.substr(dot + 1), FieldType::float64, ""}};
 }
 
-std::string Wording::label(const Series& series) const {
+series::Metadata::Sensor Wording::described(const Series& series, const std::string& device) const {
   const Tags tags = rules::tags_of_series(series.key);
+  series::Metadata::Sensor all;
   for (const std::string& subject : subjects_of(series.condition, series.key)) {
-    std::string given =
-        metadata_.sensor_label(declared(series, subject).stream, series.device, tags);
-    if (!given.empty()) return given;
+    const auto said = metadata_.sensor(declared(series, subject).stream, device, tags);
+    if (all.label.empty()) all.label = said.label;
+    if (all.room.empty()) all.room = said.room;
   }
-  std::string values;
-  for (const auto& [key, value] : tags) {
-    if (key != rules::kStreamTag && key != kDatabaseTag)
-      values += (values.empty() ? "" : ", ") + value;
-  }
-  const std::string stream(tag_value(tags, rules::kStreamTag));
-  return cut_to(stream + (stream.empty() || values.empty() ? "" : ": ") + values,
-                kSensorLabelBytesMax);
+  return all;
+}
+
+bool Wording::is_retired(const Series& series) const {
+  const Tags tags = rules::tags_of_series(series.key);
+  const std::vector<std::string> subjects = subjects_of(series.condition, series.key);
+  return !subjects.empty() && std::ranges::all_of(subjects, [&](const std::string& subject) {
+    return metadata_.sensor(declared(series, subject).stream, series.device, tags).retired;
+  });
 }
 
 std::string Wording::sensor(const Series& series) const {
-  const std::string name = label(series);
-  return name.empty() ? series.device : alone_ ? name : series.device + " (" + name + ")";
+  const Tags tags = rules::tags_of_series(series.key);
+  const series::Metadata::Sensor said = described(series, series.device);
+  std::string_view place_key;
+  for (const std::string_view key : kPlaceTags) {
+    if (place_key.empty() && !tag_value(tags, key).empty()) place_key = key;
+  }
+  std::string name = said.label, room = said.room;
+  if (room.empty()) room = cut_to(std::string(tag_value(tags, place_key)), kSensorLabelBytesMax);
+  if (name.empty()) {
+    for (const auto& [key, value] : tags) {
+      if (key != rules::kStreamTag && key != kDatabaseTag && key != place_key)
+        name += (name.empty() ? "" : ", ") + value;
+    }
+    // A sensor that has only a room goes by that.
+    if (name.empty()) name = std::exchange(room, "");
+    const std::string stream(tag_value(tags, rules::kStreamTag));
+    name =
+        cut_to(stream + (stream.empty() || name.empty() ? "" : ": ") + name, kSensorLabelBytesMax);
+  }
+  if (name.empty()) return series.device;
+  if (room.empty()) return alone_ ? name : series.device + " (" + name + ")";
+  // Each shop of a chain may have a "Freezer (Kitchen)", unless somebody has named this very one.
+  const series::Metadata::Sensor of_all = described(series, "");
+  const bool is_unique = alone_ || of_all.label != said.label || of_all.room != said.room;
+  return name + " (" + room + (is_unique ? "" : ", " + series.device) + ")";
+}
+
+Wording::Tense Wording::tense_of(const rules::Alert& alert, const rules::Alert* notified) {
+  if (alert.state == rules::State::ok) return Tense::ended;
+  const bool repeats = notified != nullptr && notified->state == rules::State::firing &&
+                       notified->episode.id == alert.episode.id;
+  return repeats || alert.state != rules::State::firing ? Tense::fired : Tense::fires;
+}
+
+std::string Wording::predicate(const Series& series, const std::string& values, Tense tense) const {
+  const rules::Condition& condition = series.condition;
+  const bool past = tense == Tense::fired;
+  const std::string hold = condition.hold > Duration() && tense != Tense::ended
+                               ? " for " + spelt_length(condition.hold)
+                               : "";
+  const std::vector<std::string> subjects = subjects_of(condition, series.key);
+  if (subjects.empty()) return values.empty() ? "" : ": " + values;
+  const Declared source = declared(series, subjects[0]);
+  const Field field = metadata_.describe(source.stream, series.device,
+                                         rules::tags_of_series(series.key), source.field);
+  const std::string what = field.label.empty() ? field.name : field.label;
+  if (condition.is_missing()) {
+    const std::string of = source.stream == subjects[0] ? source.stream : what;
+    if (tense == Tense::ended) return " sends " + of + " again";
+    return (past ? " had sent no " : " has sent no ") + of +
+           (source.stream == subjects[0] ? " readings" : "") + hold;
+  }
+  if (values.empty())
+    return tense == Tense::ended ? " no longer meets the condition"
+           : past                ? " met the condition"
+                                 : " meets the condition";
+  if (subjects.size() > 1) return (past ? " had " : " has ") + reading(series, values) + hold;
+  const std::string value = worded_value(values, field, condition),
+                    symbol = symbol_of_unit(field.unit);
+  const std::optional<double> number = number_from<double>(values);
+  const bool measures = number && field.states.empty() && field.type != FieldType::boolean &&
+                        field.type != FieldType::text;
+  // The unit says what a temperature is. A percentage could be many things.
+  const bool is_plain =
+      measures && (symbol == "°C" || symbol == "°F") && lower(what) == "temperature";
+  const std::string text =
+      (is_plain ? "" : ": " + what) + (past ? " was " : " is ") + (measures ? "at " : "") + value;
+  // Of several limits, such as those of a band, name the first that the value has passed.
+  for (const int item : condition.fires) {
+    if (item < 0 || !measures || tense == Tense::ended) continue;
+    const rules::Condition::Comparison& test =
+        condition.comparisons[static_cast<std::size_t>(item)];
+    const double* const limit = std::get_if<double>(&test.value);
+    const char* const side = side_of(test.test);
+    if (side == nullptr || (test.limit && condition.fires.size() > 1)) continue;
+    if (test.limit) return text + ", " + side + " its limit" + hold;
+    if (limit == nullptr || (!test.selector.empty() && condition.fires.size() > 1) ||
+        !passes(*number, test.test, *limit))
+      continue;
+    return text + ", " + side + " " + with_minus(rules::value_text(*limit)) +
+           (symbol.empty() ? "" : " " + symbol) + hold;
+  }
+  return text + hold;
+}
+
+std::string Wording::summary(const Series& series, const std::string& values, Tense tense) const {
+  return query::printable(
+             cut_to(sensor(series) + predicate(series, values, tense), kSummaryBytesMax)) +
+         ".";
 }
 
 std::string Wording::reading(const Series& series, const std::string& values) const {

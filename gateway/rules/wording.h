@@ -4,6 +4,7 @@
 #include <set>
 #include <string>
 
+#include "common/rules/alert_state.h"
 #include "common/rules/condition.h"
 #include "common/series/metadata.h"
 
@@ -27,12 +28,20 @@ class Wording {
   Result<void> read_metadata();
   Result<void> read_fields(const std::set<NodeSubject>& wanted);
 
-  // Returns the label of a sensor, or else the values of its tags, or "". Shortens long names.
-  std::string label(const Series& series) const;
-  // Returns "pond", "pond (Freezer)", or just "Freezer" on a gateway that runs alone.
+  bool has_retired() const { return has_retired_; }
+  bool is_retired(const Series& series) const;
+  // Returns "Freezer (Bakery)" for a sensor with a room. Else returns "pond", "pond (Freezer)", or
+  // just "Freezer" on a gateway that runs alone.
   std::string sensor(const Series& series) const;
-  // Turns Condition::values_text() into a text such as "Temperature -9.2 °C, Door Open".
+  // Turns Condition::values_text() into a text such as "Temperature −9.2 °C, Door Open".
   std::string reading(const Series& series, const std::string& values) const;
+  // Says to which moment of an episode the values of an alert belong.
+  enum class Tense { fires, fired, ended };
+  static Tense tense_of(const rules::Alert& alert, const rules::Alert* notified);
+  // Returns one printable sentence, such as "Freezer (Bakery) is at −9 °C, above −12 °C for 10
+  // minutes."
+  std::string summary(const Series& series, const std::string& values,
+                      Tense tense = Tense::fires) const;
 
  private:
   struct Declared {
@@ -41,10 +50,15 @@ class Wording {
     bool several_units = false;  // an alert does not say which of them its value has
   };
   Declared declared(const Series& series, const std::string& subject) const;
+  // Returns what people have said about the sensor on this device; "": on all devices.
+  series::Metadata::Sensor described(const Series& series, const std::string& device) const;
+  // Returns what follows the sensor's name in summary().
+  std::string predicate(const Series& series, const std::string& values, Tense tense) const;
 
   const std::string log_path_;
   const bool alone_;
   series::Metadata metadata_;
+  bool has_retired_ = false;
   std::map<NodeSubject, Declared> declared_;
 };
 

@@ -568,7 +568,7 @@ void Sink::point_rewritten(const series::Rewrite& rewrite) {
     return;
   std::string stream(rewrite.stream);
   if (!config_.filter.takes_stream(stream) ||
-      !config_.filter.devices.matches(std::string(rewrite.device)))
+      !config_.filter.devices.matches(std::string(rewrite.device), rewrite.names))
     return;
   const std::lock_guard lock(mutex_);
   if (backlog_ && backlog_->skips(rewrite.log, rewrite.seq)) return;

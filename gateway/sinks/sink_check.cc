@@ -62,7 +62,8 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
   std::map<LogId, std::int64_t> expected;
   for (const StoredLog& log : stored) {
     const LogId& id = log.log;
-    if (!sink.config().filter.devices.matches(logs->name_of(id.node))) continue;
+    if (!sink.config().filter.devices.matches(logs->name_of(id.node), logs->names_of(id.node)))
+      continue;
     const Progress& progress = all[id];
     const IntervalSet held = both(log.held, recent[id]);
     IntervalSet waiting = progress.undelivered(held), skipped = both(held, progress.skipped);

@@ -42,11 +42,15 @@ Quota::Limits read_limits(config::Table& table) {
 
 }  // namespace
 
-bool Patterns::matches(const std::string& name) const {
+bool Patterns::matches(const std::string& name, std::span<const series::DeviceName> names) const {
   bool selected = false;
   for (const std::string& pattern : patterns) {
     const bool excludes = pattern.starts_with('!');
-    if (::fnmatch(pattern.c_str() + excludes, name.c_str(), 0) == 0) selected = !excludes;
+    const auto fits = [&](const std::string& each) {
+      return ::fnmatch(pattern.c_str() + excludes, each.c_str(), 0) == 0;
+    };
+    if (fits(name) || std::ranges::any_of(names, fits, &series::DeviceName::name))
+      selected = !excludes;
   }
   return selected;
 }

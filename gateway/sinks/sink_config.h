@@ -9,7 +9,8 @@ namespace dunlin::gateway {
 // names. The last pattern that matches decides.
 struct Patterns {
   std::vector<std::string> patterns = {"*"};
-  bool matches(const std::string& name) const;
+  // A pattern matches a renamed device by any of its `names` (series::Catalog::Log).
+  bool matches(const std::string& name, std::span<const series::DeviceName> names = {}) const;
 };
 
 struct SinkFilter {

@@ -78,6 +78,12 @@ std::string StoredLogs::name_of(const NodeId& node) const {
   return found != catalog_->logs().end() && found->log.node == node ? found->name : "";
 }
 
+std::span<const series::DeviceName> StoredLogs::names_of(const NodeId& node) const {
+  const std::span<const series::Catalog::Log> logs = catalog_->logs_of(node);
+  if (logs.empty()) return {};
+  return logs.front().names;
+}
+
 Result<bool> StoredLogs::awaits_anchors(const LogId& log, Instant now) {
   const LogId control{log.node, log.epoch, kControlTrack};
   DUNLIN_ASSIGN(storage::Statement rows, follower_.db().cached(R"sql(
@@ -153,20 +159,27 @@ Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
   // Limit how often the catalog is loaded. Loading is slow in a large fleet, and any device can
   // make the catalog stale at any time.
   const Instant began = steady_now();
-  if (corrections_changed_ || all ||
+  bool renamed = false;
+  if (all || (!logs.empty() && began >= next_names_)) {
+    // A sink goes on with the former names while tables.db cannot be read.
+    Result<series::Replacements> read = series::Replacements::beside(path_);
+    if (!read.ok() && corrections_ != nullptr && !corrections_->empty()) return read.error();
+    renamed = read.ok() && read->renamed != replaced_.renamed;
+    if (read.ok()) replaced_ = *std::move(read);
+    next_names_ = began + std::chrono::seconds(1);
+  }
+  if (corrections_changed_ || all || renamed ||
       (catalog_version_ != follower_.catalog_version() && began >= next_load_)) {
-    DUNLIN_ASSIGN(catalog_, follower_.catalog({}, corrections_));
+    DUNLIN_ASSIGN(catalog_, follower_.catalog(replaced_.with_boards_apart(), corrections_));
     corrections_changed_ = false;
     next_load_ = began + kCatalogRest * (steady_now() - began);
     catalog_version_ = follower_.catalog_version();
   }
-  if (all && corrections_ != nullptr && !corrections_->empty()) {
-    DUNLIN_ASSIGN(replaced_, series::Replacements::beside(path_));
-  }
   std::vector<StoredLog> out;
   for (series::FollowedLog& log : logs) {
     const series::Catalog::Log* const known = catalog_->find(log.log);
-    out.push_back({std::move(log), known != nullptr && !filter_.devices.matches(known->name)});
+    out.push_back(
+        {std::move(log), known != nullptr && !filter_.devices.matches(known->name, known->names)});
   }
   return out;
 }
@@ -196,7 +209,7 @@ Result<std::vector<series::SegmentRows::Part>> StoredLogs::decode(
 std::optional<std::size_t> StoredLogs::add(const series::FollowedSegment& segment,
                                            const Request& request, Batch& batch, Collected& out) {
   const series::Catalog::Log* const log = catalog_->find(request.log.log);
-  if (log != nullptr && !filter_.devices.matches(log->name)) return kSegmentWeight;
+  if (log != nullptr && !filter_.devices.matches(log->name, log->names)) return kSegmentWeight;
   auto rows = std::make_unique<series::SegmentRows>();
   std::vector<series::SegmentRows::Part> written;
   if (log != nullptr) {
@@ -339,7 +352,8 @@ Result<void> StoredLogs::find_rewrites(UtcMicros time, const series::OnRewrite& 
     const series::Catalog::Shape* const shape =
         catalog_->definition(chunk.log.node, chunk.log.epoch, chunk.definition);
     if (shape != nullptr && shape->has_points())
-      tell({shape->stream->name, name_of(chunk.log.node), chunk.log, chunk.entries.last, true});
+      tell({shape->stream->name, name_of(chunk.log.node), chunk.log, chunk.entries.last, true,
+            names_of(chunk.log.node)});
     return {};
   };
   using State = storage::ChunkInfo::State;

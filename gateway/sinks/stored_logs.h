@@ -38,6 +38,7 @@ class StoredLogs {
   // Counts how often streams, clocks or names of devices have changed.
   std::uint64_t catalog_version() const { return catalog_version_; }
   std::string name_of(const NodeId& node) const;
+  std::span<const series::DeviceName> names_of(const NodeId& node) const;  // see Catalog::Log
 
   // Returns whether a time anchor of a log may still arrive, because it has provisional times, or
   // its control log has a gap or dates only earlier boots. That may stay so, and counts for a day
@@ -97,7 +98,8 @@ class StoredLogs {
   std::shared_ptr<const series::Catalog> catalog_;
   std::shared_ptr<const series::Corrections> corrections_;
   bool corrections_changed_ = false;
-  series::Replacements replaced_;  // read only if there are corrections
+  series::Replacements replaced_;
+  Instant next_names_{};  // when to read `replaced_` again
   std::uint64_t catalog_version_ = 0;
   Instant next_load_{};
   struct ControlGap {

@@ -7,6 +7,7 @@
 #include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
 #include "common/series/corrections/correction.h"
+#include "common/series/metadata.h"
 #include "common/series/retention.h"
 #include "common/tables/access.h"
 #include "common/tables/change.h"
@@ -70,7 +71,13 @@ void describe_metadata(const WrittenRow& row, TimelineEntry& out) {
   out.scope = prefixed("device:", row.text("device"));
   for (const char* const column : {"label", "unit", "kind", "states", "position"}) {
     if (row.deleted || row.text(column).empty()) continue;
-    out.detail += (out.detail.empty() ? "" : "; ") + std::string(column) + " " + row.text(column);
+    std::string said = column + (" " + row.text(column));
+    if (row.text("field").empty() && said.starts_with("unit")) said = "room " + row.text(column);
+    if (row.text("field").empty() && said.starts_with("states")) {
+      const auto states = series::states_from_json(row.text(column));
+      said = states && series::Metadata::is_retired(*states) ? "retired" : "in service";
+    }
+    out.detail += (out.detail.empty() ? "" : "; ") + said;
   }
   out.action = out.detail.empty() ? "removed" : "set";
 }
@@ -255,8 +262,7 @@ Result<void> ChangeRecorder::read_rows() {
   DUNLIN_ASSIGN(auto db,
                 storage::Connection::open(tables_file_in(data_dir_), SQLITE_OPEN_READONLY));
   DUNLIN_ASSIGN(const series::Corrections all, series::read_corrections(db, "main"));
-  std::map<std::string, std::string> descriptions;
-  for (const series::Correction& each : all) descriptions[each.id] = each.describe();
+  std::map<std::string, std::string> descriptions = series::describe_all(all);
   DUNLIN_ASSIGN(auto select, db.prepare(R"sql(
 SELECT id, time, CASE action WHEN 'undo' THEN 'undone' WHEN 'purge' THEN 'purged' ELSE 'made' END,
   iif(action IN ('undo', 'purge'), details, id), reason, requested_by
@@ -264,6 +270,7 @@ FROM fleet_corrections ORDER BY time DESC LIMIT ?)sql",
                                         TimelineStore::kChangesMax));
   DUNLIN_FOR_EACH_ROW(select) {
     const std::string id(select.text(3));
+    if (id.find('.') != id.npos && !descriptions.contains(id)) continue;  // a further step
     store_.add({.time = select.integer(1),
                 .kind = "correction",
                 .action = std::string(select.text(2)),
@@ -273,7 +280,28 @@ FROM fleet_corrections ORDER BY time DESC LIMIT ?)sql",
                 .identity = "correction " + std::string(select.text(0)),
                 .is_change = true});
   }
+  DUNLIN_TRY(read_renames(db));
   return read_replacements(db);
+}
+
+// A node's first rename also writes its own name, one microsecond before the new one.
+Result<void> ChangeRecorder::read_renames(storage::Connection& db) {
+  DUNLIN_ASSIGN(auto select, db.prepare(R"sql(
+SELECT * FROM (SELECT node, time, name, requested_by, lag(name) OVER own, lead(time) OVER own AS next
+  FROM fleet_names WINDOW own AS (PARTITION BY node ORDER BY time)) WHERE next IS NOT time + 1)sql"));
+  DUNLIN_FOR_EACH_ROW(select) {
+    const std::string node(select.text(0));
+    store_.add({.time = select.integer(1),
+                .kind = "member",
+                .action = "renamed",
+                .node = node,
+                .subject = std::string(select.text(2)),
+                .detail = prefixed("from ", std::string(select.text(4))),
+                .requested_by = std::string(select.text(3)),
+                .identity = "name " + node + " " + std::to_string(select.integer(1)),
+                .is_change = true});
+  }
+  return {};
 }
 
 // The state of a replacement has the new node as its text, and the time as its number.

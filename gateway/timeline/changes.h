@@ -17,13 +17,14 @@ class ChangeRecorder {
   // Adds the entries for new changes of settings, rules, silences, commands and rollouts, and for
   // new revocations.
   Result<void> read_logs();
-  // Adds the entries for corrections and replacements. Their logs also hold the users' tables,
-  // which may be large, so this function reads the rows.
+  // Adds the entries for corrections, names and replacements. Their logs also hold the users'
+  // tables, which may be large, so this function reads the rows.
   Result<void> read_rows();
 
  private:
   Result<void> read_log(const series::FollowedLog& log, const tables::Author& author);
   Result<void> read_revocations(storage::Connection& db);
+  Result<void> read_renames(storage::Connection& db);
   Result<void> read_replacements(storage::Connection& db);
 
   TimelineStore& store_;

@@ -68,7 +68,7 @@ class FleetTimeline {
 
   void on_event(const Event& event) {
     if (event.kind == Event::Kind::schema || event.subject == "fleet_corrections" ||
-        event.subject == "fleet_replacements")
+        event.subject == "fleet_replacements" || event.subject == "fleet_names")
       rows_changed_ = true;
   }
 

@@ -37,7 +37,14 @@ bool has_own_kind(std::string_view code) {
 }  // namespace
 
 Result<Duration> HappeningRecorder::look() {
-  const node::NodeReport report = context_.node().report();
+  node::NodeReport report = context_.node().report();
+  DUNLIN_TRY(controller_.read_view([&report](const FleetView& view) {
+    for (replication::NodeStatus& node : report.nodes) {
+      if (view.replacements.renamed.empty()) return;
+      const std::string id = node.node.to_string();
+      if (view.replacements.present(id) == id) node.name = view.replacements.name_of(id, node.name);
+    }
+  }));
   now_ = report.now;
   // A new timeline does not know when the nodes of an older database appeared.
   if (!started_ && store_.states().empty()) {
@@ -183,12 +190,10 @@ void HappeningRecorder::note_alert(const ManagedRule& managed, const NodeId& nod
   const bool is_same = known != store_.states().end() &&
                        (known->second.number == number || (was_firing && is_first_look));
   const std::string identity = key + " " + std::to_string(number);
-  // Returns a text such as "air.t > 5 (Hall); Temperature 7 °C".
-  const auto detail = [&](const std::string& value) {
+  const auto detail = [&](const std::string& value, Wording::Tense tense = Wording::Tense::fires) {
     const Wording::Series named{*managed.condition, id, managed.instances.at(node).device, series};
-    const std::string label = alerts_.wording().label(named);
-    return state.condition + (label.empty() ? "" : " (" + label + ")") +
-           (value.empty() ? "" : "; " + alerts_.wording().reading(named, value));
+    return value.empty() ? alerts_.wording().sensor(named) + ": " + state.condition
+                         : alerts_.wording().summary(named, value, tense);
   };
   if (!is_same || (fires && !was_firing)) {
     const bool has_time = episode.began != 0 && managed.condition.ok();
@@ -197,8 +202,8 @@ void HappeningRecorder::note_alert(const ManagedRule& managed, const NodeId& nod
                 "", identity});
   }
   if (!fires && (!is_same || was_firing)) {
-    store_.add({episode.ended, "alert", "ended", "", id, "", rule, detail(state.value), "",
-                identity + " ended"});
+    store_.add({episode.ended, "alert", "ended", "", id, "", rule,
+                detail(state.value, Wording::Tense::ended), "", identity + " ended"});
   }
   store_.set(key, {number, fires ? detail("") : ""});
 }

@@ -178,18 +178,28 @@ def a_class_gets_certified(rig):
 @test
 def a_namesake_gets_another_name(rig):
     server = Server(rig).start()
-    gate = bundled(server, "gate", "--gateway", "--cell", "default,south", role="gateway").start()
+    gate = bundled(server, "gate", "--gateway", "--manage", "--cell", "default,south",
+                   role="gateway").start()
     delivers(joined(server, "pond"), gate)
     at_authority(server, "device", "add", "pond", "--cell", "south")
-    twin = delivers(member(rig, "twin", 'node.bundle = "pond.bundle"').start(), gate)
-    words = advised(gate, "name_shared", "device add", NAME="lake", CELL="south",
-                    **{"node.key": twin.data / "node.key"})
-    at_authority(server, *words)
-    twin.kill()
-    (rig.folder / "lake.bundle").rename(rig.folder / "pond.bundle")
-    delivers(twin.start(), gate)
+    delivers(member(rig, "twin", 'node.bundle = "pond.bundle"').start(), gate)
+    gate.dunlin(*advised(gate, "name_shared", "device rename", NAME="lake"))
     ends(gate, "name_shared")
-    same("name and cell", [gate.knows(twin)[key] for key in ("name", "cell")], ["lake", "south"])
+    shows(gate, "SELECT device, count(*) FROM air GROUP BY 1", [["lake", 1], ["pond", 1]])
+
+
+@test
+def a_configured_name_is_given(rig):
+    server = Server(rig).start()
+    pond = joined(server, "pond")
+    pond.kill()
+    pond.start(DUNLIN_BOARD_SERIAL="first", DUNLIN_NODE__NAME="lake")
+    cause = problem(pond, "bad_configuration", "has no effect")["cause"]
+    server.dunlin(*shlex.split(re.search("`dunlin (device rename[^`]*)`", cause)[1]), "pond", "lake")
+    pond.kill()
+    delivers(pond.start(DUNLIN_BOARD_SERIAL="first"), server)
+    shows(server, "SELECT device, count(*) FROM air GROUP BY 1", [["lake", 2]])
+    ends(pond, "bad_configuration")
 
 
 @test

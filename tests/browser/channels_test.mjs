@@ -98,11 +98,11 @@ scenario('a newcomer adds a channel in the rule editor', async (fleet, browser) 
 
   const message = await eventually(() => ntfy.got[0] ?? false);
   const local = new Date(began + 9 * 3_600_000).toISOString().slice(0, 16).replace('T', ' ');
-  assert.equal(message.body, 'FIRING t-high on Freezer: Temperature -9.2 °C. ' +
+  assert.equal(message.body, 'FIRING t-high: Freezer is at −9.2 °C, above −15 °C. ' +
     `It began at ${local} (UTC+9). The condition is cold.t > -15.`);
   assert.equal(decodeURI(message.click), `${gateway.url}#/alerts?rule=t-high`);
   await shows(page, '.alert-group li :is(a, strong)', ['Freezer', '-9.2 °C']);
-  assert.match(JSON.stringify(await gateway.get('v1/status')), /Freezer.*Temperature -9.2 °C/);
+  assert.match(JSON.stringify(await gateway.get('v1/status')), /Freezer is at −9.2 °C/);
 
   await click(page, 'Change');
   await click(page, 'Send a test');
@@ -150,7 +150,7 @@ test('a repaired channel sends what waits, and survives a restore', async () => 
     const text = decodeURIComponent(smtp.got[0].replace(/\?=\n =\?utf-8\?Q\?|(?<!\?)=\n/g, '')
       .replace(/boundary=.*/, '').replace(/=([\dA-F]{2})/g, '%$1'));
     assert.match(text, /^Subject: =\?utf-8\?Q\?FIRING ajar on east \(Küche\)\?=$/m);
-    assert.match(text, /: Door Open\. It began .*\n\nhttps:\/\/a.test\/#\/alerts\?rule=ajar\n/);
+    assert.match(text, /: Door is Open\. It began .*\n\nhttps:\/\/a.test\/#\/alerts\?rule=ajar\n/);
 
     east.dunlin('snapshot', 'save', 'saved');
     await east.stop();

@@ -85,7 +85,7 @@ TEST(Rules, NotifyByWebhookMailAndMqttDespiteASlowChannel) {
       [&] { return file_text(published).find(firing.value("id", "?")) != std::string::npos; }));
   ASSERT_TRUE(eventually([&] { return mail.dialogue().find("QUIT") != std::string::npos; }));
   for (const char* part : {"MAIL FROM:<dunlin@example.org>", "RCPT TO:<bo@example.org>",
-                           "\r\nSubject: FIRING warm on pond\r\n", "\r\n\r\nFIRING warm on pond: "})
+                           "\r\nSubject: FIRING warm on pond\r\n", "FIRING warm: pond"})
     EXPECT_THAT(mail.dialogue(), HasSubstr(part));
 
   ASSERT_EQ(agent.dunlin({"reading", "append", "freezer", "temperature=-18.5"}).code, 0);
@@ -108,7 +108,7 @@ TEST(Rules, WatchEachFreezerOnItsOwn) {
   ASSERT_TRUE(agent.say("freezer,unit=left t=-5\nfreezer,unit=right t=-20\n"));
   DUNLIN_HEARS(webhook, "warm firing on shop/left; ");
   EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,shop (left),"));
-  EXPECT_THAT(desk.gateway.dunlin({"status"}).text, HasSubstr("fires for \"left\""));
+  EXPECT_THAT(desk.gateway.dunlin({"status"}).text, HasSubstr("shop (left)"));
 
   // The left freezer has sent nothing since the gateway started, and since the rule exists.
   ASSERT_EQ(desk.gateway.stop(), 0);

@@ -198,7 +198,10 @@ Result<void> ExportPage::select_devices(Snapshot& snapshot) {
     authors.insert(log.log.node);
     if (!wanted_devices.empty()) {
       known.insert(known.end(), {log.name, log.node});
-      const auto is_it = [&](const auto& name) { return name == log.name || name == log.node; };
+      for (const series::DeviceName& each : log.names) known.push_back(each.name);
+      const auto is_it = [&](const auto& name) {
+        return snapshot.catalog->present_name(name) == log.name || name == log.node;
+      };
       if (std::ranges::none_of(wanted_devices, is_it)) continue;
       request.nodes.push_back(log.node);
     }

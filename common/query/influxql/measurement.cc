@@ -281,7 +281,14 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   const bool beside_string = std::ranges::any_of(expr.args, [](const Expr& arg) {
     return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
   });
+  // A former name stands for its device, unless the stream has a tag of its own by that key.
+  const bool tests_device = std::ranges::any_of(expr.args, [this](const Expr& arg) {
+    return arg.kind == Expr::Kind::name &&
+           (arg.text == kDeviceTag || (arg.text == device_key_ && !column_named(arg.text)));
+  });
   for (Expr& arg : expr.args) {
+    if (tests_device && arg.kind == Expr::Kind::text)
+      arg.text = std::string(session_->context.catalog->present_name(arg.text));
     if (arg.kind == Expr::Kind::name && arg.text == "_name" && beside_string &&
         !column_named(arg.text)) {
       arg = {.kind = Expr::Kind::text, .text = name_};

@@ -112,7 +112,8 @@ struct LatestFunction {
   using Line = LatestLine;
   static constexpr const char* kName = "latest";
   static std::string declaration() {
-    return "CREATE TABLE x(time INTEGER, node TEXT, device TEXT, field TEXT, value,"
+    return "CREATE TABLE x(time INTEGER, node TEXT, device TEXT COLLATE device_name, field TEXT, "
+           "value,"
            " stream TEXT, tags TEXT, streams HIDDEN, fields HIDDEN, form HIDDEN)";
   }
   static constexpr CallShape kShape{.usage = "use latest(stream [, fields [, 'stored']])",

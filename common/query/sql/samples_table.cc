@@ -59,6 +59,9 @@ struct ReadingsTable : sqlite3_vtab {
   void add(int key, const std::string& name, std::string_view type, bool hidden = false) {
     declaration += keys.empty() ? "CREATE TABLE x(" : ", ";
     declaration += double_quoted(name) + " " + std::string(type) + (hidden ? " HIDDEN" : "");
+    // SQLite sorts faster without a collation. It declares a stream's table anew after a rename.
+    if (key == kName && (!stream || context->catalog->has_former_names()))
+      declaration += std::string(" COLLATE ") + kDeviceCollation;
     keys.push_back(key);
     names.push_back(name);
   }
@@ -383,10 +386,7 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
     if (argument && !constraint.usable) return SQLITE_CONSTRAINT;
     const double left = constraint.usable ? share_left(table, key, op) : 0;
     if (left <= 0) continue;
-    // We compare text byte by byte, so SQLite has to apply any other collation.
-    if ((key <= kEpoch || key >= kOfStream) &&
-        std::strcmp(sqlite3_vtab_collation(info, i), "BINARY") != 0)
-      continue;
+    if ((key <= kEpoch || key >= kOfStream) && !compares_plainly(info, i, key == kName)) continue;
     rows *= left;
     has_argument = has_argument || argument;
     plan += ' ' + std::to_string(key) + op;
@@ -435,10 +435,14 @@ void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* valu
     filter.timed = true;
     if (out.valid.ok()) out.valid = check_time_bound(value);
     possible = narrow(filter.time_min, filter.time_max, op, value);
+  } else if (key == kName) {
+    std::optional<std::string> name;
+    possible = equal_text(name, value);
+    // SQLite tests each condition again, so one of several names is enough here.
+    if (name) out.name = table.context->catalog->present_name(*name);
   } else {
     possible = equal_text(key == kStream ? filter.wanted.stream
                           : key == kNode ? out.node
-                          : key == kName ? out.name
                                          : out.epoch,
                           value);
   }

@@ -324,7 +324,8 @@ struct GapsFunction {
   static constexpr const char* kName = "gaps";
   static std::string declaration() {
     return "CREATE TABLE x(time INTEGER, since INTEGER, seconds REAL, ongoing INTEGER, node TEXT,"
-           " device TEXT, tags TEXT, stream HIDDEN, fields HIDDEN, longer_than HIDDEN)";
+           " device TEXT COLLATE device_name, tags TEXT, stream HIDDEN, fields HIDDEN, longer_than "
+           "HIDDEN)";
   }
   static constexpr CallShape kShape{.usage = "use gaps(stream, fields, longer_than)",
                                     .first_argument = kGapStreamArgument,

@@ -151,7 +151,8 @@ struct SeriesFunction {
 
   static std::string declaration() {
     std::string sql =
-        "CREATE TABLE x(time INTEGER, node TEXT, device TEXT, field TEXT, count INTEGER, mean REAL,"
+        "CREATE TABLE x(time INTEGER, node TEXT, device TEXT COLLATE device_name, field TEXT, "
+        "count INTEGER, mean REAL,"
         " min REAL, max REAL, sum REAL, first, last, tags TEXT,"
         " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, option_2 HIDDEN, option_3 "
         "HIDDEN,"

@@ -8,6 +8,25 @@
 
 namespace dunlin::query {
 
+Result<void> register_device_collation(series::Snapshot& context) {
+  const auto compare = [](void* snapshot, int a_size, const void* a, int b_size, const void* b) {
+    const series::Catalog* const catalog = static_cast<series::Snapshot*>(snapshot)->catalog;
+    const std::string_view left(static_cast<const char*>(a), static_cast<std::size_t>(a_size)),
+        right(static_cast<const char*>(b), static_cast<std::size_t>(b_size));
+    if (catalog == nullptr || !catalog->has_former_names()) return left.compare(right);
+    return left == right ? 0 : catalog->present_name(left).compare(catalog->present_name(right));
+  };
+  if (sqlite3_create_collation(context.db->raw(), kDeviceCollation, SQLITE_UTF8, &context,
+                               compare) != SQLITE_OK)
+    return storage::sqlite_error(context.db->raw(), "cannot register a collation");
+  return {};
+}
+
+bool compares_plainly(sqlite3_index_info* info, int constraint, bool is_device) {
+  const std::string_view collation = sqlite3_vtab_collation(info, constraint);
+  return collation == "BINARY" || (is_device && collation == kDeviceCollation);
+}
+
 int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& shape) {
   std::string plan;
   int given = 0;  // one bit for each required argument that the call has
@@ -26,7 +45,7 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
       if (argument) return SQLITE_CONSTRAINT;
       continue;
     }
-    if (text && std::strcmp(sqlite3_vtab_collation(info, i), "BINARY") != 0) continue;
+    if (text && !compares_plainly(info, i, column == shape.name)) continue;
     if (argument && column < shape.first_argument + shape.arguments_needed)
       given |= 1 << (column - shape.first_argument);
     plan += static_cast<char>('A' + column);

@@ -21,6 +21,14 @@ struct CallShape {
 };
 int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& shape);
 
+// The collation of the column `device`. It makes a former name of a device equal to its present
+// one.
+inline constexpr char kDeviceCollation[] = "device_name";
+// `context` must outlive its connection.
+Result<void> register_device_collation(series::Snapshot& context);
+// Returns whether a scan can test a constraint on a text column. SQLite tests all others.
+bool compares_plainly(sqlite3_index_info* info, int constraint, bool is_device);
+
 // Passes a value to SQLite as the result of a column.
 struct ShowValue {
   sqlite3_context* out;

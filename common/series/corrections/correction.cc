@@ -205,6 +205,17 @@ std::string Correction::describe() const {
   return entries.empty() ? text : text + ", in the entries of one import";
 }
 
+std::map<std::string, std::string> describe_all(const Corrections& all) {
+  std::map<std::string, std::string> texts;
+  for (const Correction& each : all) {
+    const std::string first =
+        each.attaches() ? each.id.substr(0, each.id.find('.')) + ".1" : each.id;
+    std::string& text = texts[first];
+    text += (!text.empty() ? "; " : each.attaches() ? "attach a history: " : "") + each.describe();
+  }
+  return texts;
+}
+
 Result<Corrections> read_corrections(storage::Connection& db, const std::string& schema) {
   Corrections all;
   DUNLIN_ASSIGN(const std::int64_t exists,

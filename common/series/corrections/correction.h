@@ -72,6 +72,12 @@ struct Correction {
 
   // Returns whether the correction also covers readings that are written after it.
   bool is_standing() const { return action != Action::remove && action != Action::update; }
+  // Returns whether it is one of the steps that attach a history to a sensor. Their ids are "ID.1",
+  // "ID.2" and so on, and they are undone together.
+  bool attaches() const { return id.find('.') != std::string::npos; }
+  bool belongs_with(const Correction& other) const {
+    return id.substr(0, id.find('.')) == other.id.substr(0, other.id.find('.'));
+  }
   // Returns whether it deletes all that its streams had.
   bool drops_streams() const {
     return action == Action::remove && nodes.empty() && tags.empty() && !has_time_range() &&
@@ -92,6 +98,9 @@ struct Correction {
 
 // All corrections of a fleet in their order, also the undone ones.
 using Corrections = std::vector<Correction>;
+
+// Returns Correction::describe() for each id. An attached history has only its first step's id.
+std::map<std::string, std::string> describe_all(const Corrections& all);
 
 // Reads the table in the schema `schema`. A database without the table has no corrections.
 Result<Corrections> read_corrections(storage::Connection& db, const std::string& schema);

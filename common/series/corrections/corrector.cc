@@ -37,9 +37,11 @@ void set_tag(Tags& tags, const std::string& key, const std::string& value) {
   std::ranges::sort(tags);
 }
 
-// Returns a column that is the same for all readings of a log, or NULL for any other column.
-Value value_of_log(const Correction::Column& column, const Catalog::Log& log) {
-  if (column.kind == ColumnKind::device) return log.name;
+// Returns a column that is the same for all readings of a log, or NULL for any other column. A
+// later rename of the device must not change what the correction selects.
+Value value_of_log(const Correction& correction, const Correction::Column& column,
+                   const Catalog::Log& log) {
+  if (column.kind == ColumnKind::device) return log.name_at(correction.time);
   if (column.kind == ColumnKind::node) return log.node;
   return column.kind == ColumnKind::epoch ? Value(log.epoch) : Value();
 }
@@ -188,7 +190,8 @@ bool selects_author(const Correction& correction, const Catalog::Log& log) {
 
 void add_to_stamp(storage::Stamp& stamp, const Correction& correction, const Catalog::Log& log) {
   stamp = xxh64(as_bytes(correction.id), stamp + (correction.purged ? 1 : 0));
-  if (has_column(correction, ColumnKind::device)) stamp = xxh64(as_bytes(log.name), stamp);
+  if (has_column(correction, ColumnKind::device))
+    stamp = xxh64(as_bytes(log.name_at(correction.time)), stamp);
 }
 
 // Returns how many of the writes behind an hour a step covers. `in_log` is like reach_in_log().
@@ -542,7 +545,7 @@ Result<void> Corrector::select(const Step& step, const Catalog::Log& log,
     if (column.kind == ColumnKind::seq) return static_cast<std::int64_t>(part.seq_at(row));
     if (column.kind == ColumnKind::time) return part.time(row) ? Value(*part.time(row)) : Value();
     if (column.kind != ColumnKind::field && column.kind != ColumnKind::tag)
-      return value_of_log(column, log);
+      return value_of_log(correction, column, log);
     return as_shown(field_value(columns, step.fields[i], row), column.type);
   };
   const auto has_tags = [&] {
@@ -773,7 +776,7 @@ Result<bool> Corrector::selects_tags(const Correction& correction, const Catalog
     const Correction::Column& column = correction.columns[i];
     const std::string_view value = tag_value(tags, column.declared);
     return column.kind == ColumnKind::tag && !value.empty() ? Value(std::string(value))
-                                                            : value_of_log(column, log);
+                                                            : value_of_log(correction, column, log);
   });
   if (allowed.ok()) return allowed;
   // With `if_failed`, the caller goes on to the readings, which report the failure.

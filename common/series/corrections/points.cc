@@ -293,7 +293,8 @@ void PointReplay::merge_point(std::span<Write* const> writes, bool copy) {
         if (wins) {
           holder.last = std::move(value);
         } else {
-          on_rewrite_({shape.stream->name, log.name, log.log, write->seq(), value != holder.last});
+          on_rewrite_({shape.stream->name, log.name, log.log, write->seq(), value != holder.last,
+                       log.names});
         }
       }
       if (holder.write == write) continue;

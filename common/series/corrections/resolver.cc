@@ -400,7 +400,8 @@ Result<void> Resolver::drop_late(const Chunk& of_rollups, SegmentRows& rows, Sta
   if (!late.empty()) snapshot_.read_set.add_gap(gap, shape.stream->name, of_rollups.log->name);
   if (!late.empty() && on_rewrite_) {
     const Catalog::Log& log = *of_rollups.log;
-    on_rewrite_({shape.stream->name, log.name, log.log, of_rollups.info.entries.last, true});
+    on_rewrite_(
+        {shape.stream->name, log.name, log.log, of_rollups.info.entries.last, true, log.names});
   }
   rows.change(std::move(late));
   return {};

@@ -262,9 +262,10 @@ Result<std::shared_ptr<const Catalog>> Follower::catalog(
   if (replaced == Replacements() && (corrections == nullptr || corrections->empty()) &&
       sqlite3_txn_state(db_.raw(), nullptr) == SQLITE_TXN_NONE)
     return shared_->newer_than(outdated_loads_, db_);
-  if (catalog_ == nullptr || corrections != corrections_) {
+  if (catalog_ == nullptr || corrections != corrections_ || replaced != replaced_) {
     DUNLIN_ASSIGN(catalog_, Catalog::load(db_, replaced, corrections));
     corrections_ = corrections;
+    replaced_ = replaced;
   }
   return catalog_;
 }

@@ -153,6 +153,7 @@ class Follower {
   std::uint64_t outdated_loads_ = 0;        // so many loads of `shared_` may have missed a change
   std::shared_ptr<const Catalog> catalog_;  // the unshared one; null if it must be loaded
   std::shared_ptr<const Corrections> corrections_;  // those of `catalog_`
+  Replacements replaced_;                           // the same
   std::uint64_t catalog_version_ = 0;
 };
 

@@ -13,6 +13,11 @@ bool selects(const std::vector<std::string>& wanted, const std::string& name) {
   return wanted.empty() || std::ranges::count(wanted, name) > 0;
 }
 
+Selector with_present_names(Selector selector, const Catalog& catalog) {
+  for (std::string& name : selector.names) name = std::string(catalog.present_name(name));
+  return selector;
+}
+
 // Returns whether one pass over a log is likely to be faster than one for each stream. Without
 // history all segments are in the head, so that pass is long.
 bool has_many_streams(const Catalog& catalog, const Catalog::Log& log) {
@@ -81,7 +86,7 @@ Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& st
 
 SeriesSet::SeriesSet(Snapshot& context, Selector selector, ChosenFields fields, Options options)
     : context_(context),
-      selector_(std::move(selector)),
+      selector_(with_present_names(std::move(selector), *context.catalog)),
       fields_(std::move(fields)),
       options_(options),
       nanos_(nanos_column(*fields_.stream)),

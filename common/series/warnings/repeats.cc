@@ -67,7 +67,10 @@ Result<std::vector<std::string>> gateways_with(Snapshot& context, const Selector
     for (const Catalog::Log& log : std::span(context.catalog->logs()).subspan(begin, end - begin)) {
       if ((authors.empty() || authors.back()->node != log.node) &&
           (selector.nodes.empty() || std::ranges::count(selector.nodes, log.node) > 0) &&
-          (selector.names.empty() || std::ranges::count(selector.names, log.name) > 0))
+          (selector.names.empty() ||
+           std::ranges::any_of(selector.names, [&](const std::string& name) {
+             return context.catalog->present_name(name) == log.name;
+           })))
         authors.push_back(&log);
     }
   }

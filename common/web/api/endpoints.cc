@@ -103,6 +103,8 @@ http::Response nodes(NodeReport report, const OneNode& only, const std::string& 
     out.push_back(
         {{"node", id},
          {"name", replaced.name_of(id, node.name)},
+         {"renamed", replaced.renamed.contains(id)},
+         {"former_names", replaced.former_names(replaced.name_of(id, node.name))},
          {"replaced_by", replaced.present(id) == id ? json() : json(replaced.present(id))},
          {"cell", node.cell},
          {"class", class_of(node)},

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/fleet/fleet_tables.h"
@@ -113,11 +114,13 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
     body.require(!attached || is_name_in_plan(name),
                  "a label has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const auto replacements, series::Replacements::beside(context.log_path()));
   std::set<std::string> known;
   for (const replication::NodeStatus& each : context.node().gaps_report().nodes) {
     if (each.role == Role::agent) known.insert(each.node.to_string());
     if (each.revoked || !each.is_device()) continue;
-    for (const std::string& name : {each.name, each.node.to_string()}) {
+    const std::string id = each.node.to_string();
+    for (const std::string& name : {replacements.name_of(id, each.name), id}) {
       if (wanted.contains(name) && wanted.at(name))
         return {Errc::invalid_argument,
                 name +
@@ -125,7 +128,6 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
                     "as in `dunlin label add a,b,c south`"};
     }
   }
-  DUNLIN_ASSIGN(const auto replacements, series::Replacements::beside(context.log_path()));
   DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
   auto present = fleet::labels_by_node(rows, replacements.successors);
   std::vector<fleet::Label> changed;
@@ -168,11 +170,17 @@ void change_metadata(Body& body, series::Metadata::Row& row) {
     const bool flat = std::all_of(value.begin(), value.end(), std::mem_fn(&json::is_string));
     return series::states_from_json(flat ? value.dump() : "");
   };
+  const auto retired = [](const json& value) -> std::optional<std::vector<StateName>> {
+    if (!value.is_boolean()) return std::nullopt;
+    return series::Metadata::states_for(value.get<bool>());
+  };
   const auto position = [](const json& value) -> std::optional<std::int64_t> {
     if (!value.is_number_unsigned() || value.get<std::uint64_t>() > 10'000) return std::nullopt;
     return value.get<std::int64_t>();
   };
   change("label", row.label, line, "a label is one line of at most 64 bytes");
+  change("room", row.unit, line, "a room is one line of at most 64 bytes");
+  change("retired", row.states, retired, "retired is true, false or null");
   change("unit", row.unit, line, "a unit is one line of at most 64 bytes");
   change("kind", row.kind, kind, "kind is measurement, counter, direction or state");
   change("states", row.states, states, "states maps at most 16 values to names of 1 to 32 bytes");
@@ -194,6 +202,9 @@ Result<json> post_metadata(const feature::Context& context, const PlanWriter& pl
                "the names and tags have more than 2000 bytes");
   body.require(!key.field.empty() || !(body.has("unit") || body.has("kind") || body.has("states")),
                "only a field has a unit, a kind or states");
+  body.require(key.field.empty() || !(body.has("room") || body.has("retired")),
+               "only a sensor has a room or is retired; leave out the field");
+  key.device = replacements_of(context.log_path()).present_name(key.device);
   static std::mutex mutex;  // two requests may change different members of one row
   const std::lock_guard lock(mutex);
   DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
@@ -234,10 +245,10 @@ Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
 }
 
 // Reads the members that select the series of a silence or an acknowledgement.
-rules::Silence selection_in(Body& body) {
+rules::Silence selection_in(Body& body, const series::Replacements& devices) {
   using TagMap = std::map<std::string, std::string>;
   rules::Silence silence{.rule = body.get<std::string>("rule"),
-                         .device = body.get<std::string>("device", "")};
+                         .device = devices.present_name(body.get<std::string>("device", ""))};
   for (const auto& [key, value] : body.get<TagMap>("tags", TagMap())) {
     body.require(!key.empty() && !value.empty(), "a tag needs a name and a value");
     silence.tags.emplace_back(key, value);
@@ -245,9 +256,10 @@ rules::Silence selection_in(Body& body) {
   return silence;
 }
 
-Result<json> post_silence(const PlanWriter& plan, const http::Request& request) {
+Result<json> post_silence(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
   Body body(request);
-  rules::Silence silence = selection_in(body);
+  rules::Silence silence = selection_in(body, replacements_of(context.log_path()));
   silence.acknowledges = request.path == "/v1/acknowledgements";
   silence.reason = body.get<std::string>("reason", "");
   body.require(silence.reason.size() <= 500, "a reason has at most 500 bytes");
@@ -260,11 +272,14 @@ Result<json> post_silence(const PlanWriter& plan, const http::Request& request) 
   return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
 }
 
-Result<json> end_silences(const PlanWriter& plan, const http::Request& request) {
+Result<json> end_silences(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
   Body body(request);
-  const rules::Silence selection = selection_in(body);
+  const series::Replacements devices = replacements_of(context.log_path());
+  const rules::Silence selection = selection_in(body, devices);
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const std::size_t ended, plan.end_silences(selection));
+  DUNLIN_ASSIGN(const std::size_t ended,
+                plan.end_silences(selection, devices.former_names(selection.device)));
   return json{{"ended", ended}};
 }
 
@@ -340,6 +355,96 @@ Result<json> delete_replacement(const PlanWriter& plan, const http::Request& req
   return json{{"old_node", old_node}};
 }
 
+// Returns one text for the names that people take for the same, as the authority compares them.
+std::string folded_name(const std::string& name) {
+  std::string text = lower(name);
+  std::ranges::replace_if(
+      text, [](char c) { return c == '_' || c == '.' || c == ' '; }, '-');
+  return text;
+}
+
+// Checks a name that the node `id` has never had.
+Result<void> check_new_name(const feature::Context& context, const node::NodeReport& report,
+                            const series::Replacements& devices, const std::string& id,
+                            const std::string& name) {
+  if (!is_name_in_plan(name) || std::isalnum(static_cast<unsigned char>(name[0])) == 0)
+    return {
+        Errc::invalid_argument,
+        "a name has 1 to 64 letters, digits, '_', '.' or '-', and begins with a letter or digit"};
+  const std::string folded = folded_name(name);
+  if (NodeId::from_string(folded).ok() || folded == "operator" || folded == "broker")
+    return {Errc::invalid_argument, "the name " + name + " is reserved; choose another one"};
+  const auto taken_by = [&](const std::string& other) {
+    return Error{Errc::exists,
+                 "the name " + name + " belongs to the device " + other + "; choose another one",
+                 "name_taken"};
+  };
+  for (const auto& [had, owner] : devices.owners) {
+    if (owner != id && folded_name(had) == folded) return taken_by(devices.present_name(had));
+  }
+  for (const replication::NodeStatus& each : report.nodes) {
+    const std::string other = devices.present(each.node.to_string()),
+                      shown = devices.name_of(other, each.name);
+    // The authority still knows a board by the name in its certificate.
+    const bool certified = each.certified_until != 0 && folded_name(each.name) == folded;
+    if (other != id && (certified || folded_name(shown) == folded)) return taken_by(shown);
+  }
+  DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
+  for (const auto& [node, labels] : fleet::labels_by_node(rows, devices.successors)) {
+    if (labels.contains(name) && labels.at(name).attached)
+      return {Errc::exists, name + " is a label, so it cannot be the name of a device"};
+  }
+  return {};
+}
+
+// Gives a device its own copy of what people have said about a name that it has shared.
+Result<void> copy_metadata(const feature::Context& context, const PlanWriter& plan,
+                           const std::string& from, const std::string& to) {
+  DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
+  for (const auto& [key, row] : present.rows()) {
+    if (key.device != from) continue;
+    series::Metadata::Key copy = key;
+    copy.device = to;
+    DUNLIN_TRY(plan.put_metadata(present, copy, row));
+  }
+  return {};
+}
+
+Result<json> post_name(const feature::Context& context, const PlanWriter& plan,
+                       const http::Request& request) {
+  Body body(request);
+  const auto given = body.get<std::string>("node"), name = body.get<std::string>("name");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(given));
+  const std::string id = node.to_string();
+  static std::mutex mutex;  // two requests must not both find a name free
+  const std::lock_guard lock(mutex);
+  const node::NodeReport report = context.node().gaps_report();
+  DUNLIN_ASSIGN(const auto devices, series::Replacements::beside(context.log_path()));
+  const auto device = std::ranges::find(report.nodes, node, &replication::NodeStatus::node);
+  if (device == report.nodes.end() || device->authority)
+    return {Errc::not_found, "no device has the id " + id};
+  if (devices.present(id) != id)
+    return {Errc::invalid_argument, "this board was replaced; rename its successor"};
+  const std::string former = devices.name_of(id, device->name);
+  const json answer{{"name", name}, {"former", former}};
+  if (name == former) return answer;
+  if (!devices.owners.contains(name) || devices.owners.at(name) != id)
+    DUNLIN_TRY(check_new_name(context, report, devices, id, name));
+  // A name that two devices share stays with the other one.
+  const bool shared = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& each) {
+    return each.node != node && !each.revoked &&
+           devices.name_of(each.node.to_string(), each.name) == former;
+  });
+  // Only the node's own name is in no table yet.
+  std::vector<std::string> names{name};
+  if (!shared && !former.empty() && !devices.names.contains(id))
+    names.insert(names.begin(), former);
+  DUNLIN_TRY(plan.rename(node, names));
+  if (shared) DUNLIN_TRY(copy_metadata(context, plan, former, name));
+  return answer;
+}
+
 http::Response respond_to_write(const Result<json>& answer) {
   if (answer.ok())
     return {.body = answer->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
@@ -381,14 +486,16 @@ void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Cont
   writes("POST", "/v1/metadata", std::bind_front(post_metadata, std::cref(context)));
   writes("PUT", "/v1/rules/*", std::bind_front(put_rule, std::cref(context)));
   writes("DELETE", "/v1/rules/*", delete_rule);
-  writes("POST", "/v1/acknowledgements", post_silence);
-  writes("POST", "/v1/silences", post_silence);
-  writes("POST", "/v1/silences/end", end_silences);
+  writes("POST", "/v1/acknowledgements", std::bind_front(post_silence, std::cref(context)));
+  writes("POST", "/v1/silences", std::bind_front(post_silence, std::cref(context)));
+  writes("POST", "/v1/silences/end", std::bind_front(end_silences, std::cref(context)));
   writes("POST", "/v1/commands", std::bind_front(post_command, std::cref(context)));
   writes("POST", "/v1/rollouts", std::bind_front(post_rollout, std::cref(context)));
   writes("POST", "/v1/rollouts/pause", pause_rollout);
   writes("POST", "/v1/rollouts/resume", pause_rollout);
   writes("POST", "/v1/rollouts/stop", stop_rollout);
+  writes("POST", "/v1/names", std::bind_front(post_name, std::cref(context)),
+         feature::Permission::admin);
   writes("PUT", "/v1/replacements/*", put_replacement, feature::Permission::admin);
   writes("DELETE", "/v1/replacements/*", delete_replacement, feature::Permission::admin);
   const auto reads = [&](const char* path, auto list) {

@@ -5,10 +5,10 @@
 
 namespace dunlin::api {
 
-// Adds the endpoints that change settings, labels, rules, commands, rollouts and replacements, and
-// those that list commands (docs/reference/http.md, "Management"). They are not a feature of the
-// gateway, because the operator's agent writes the plan, too. `context` must have tables, and
-// outlive the routes.
+// Adds the endpoints that change settings, labels, rules, commands, rollouts, names and
+// replacements, and those that list commands (docs/reference/http.md, "Management"). They are not a
+// feature of the gateway, because the operator's agent writes the plan, too. `context` must have
+// tables, and outlive the routes.
 void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
                         const std::shared_ptr<Queries>& queries);
 

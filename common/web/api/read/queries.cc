@@ -127,9 +127,11 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     const Rights rights = guard.rights_of(request);
     const std::string user = rights.user;
     if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
-    // Only administrators replace devices and give addresses to inputs, and the timeline trusts the
-    // rows of corrections. SQL has no way to write to a table without spelling out its name.
-    for (const char* const name : {"fleet_replacements", "fleet_corrections", "fleet_settings"}) {
+    // Only administrators replace or rename devices and give addresses to inputs, and the timeline
+    // trusts the rows of corrections. SQL has no way to write to a table without spelling out its
+    // name.
+    for (const char* const name :
+         {"fleet_replacements", "fleet_names", "fleet_corrections", "fleet_settings"}) {
       if (!rights.admin && lower(sql->sql).find(name) != std::string::npos)
         return http::problem({Errc::untrusted, std::string("a write that names ") + name +
                                                    " needs an administrator"});

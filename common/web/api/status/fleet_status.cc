@@ -82,15 +82,13 @@ std::vector<Problem> shared_names(const node::NodeReport& report) {
       continue;
     const auto [holder, fresh] = first.try_emplace(node.name, &node);
     if (fresh || holder->second == nullptr || problems.size() == kNamesMax) continue;
-    problems.push_back(make_problem(
-        "name_shared",
-        "The devices " + holder->second->node.to_string() + " and " + node.node.to_string() +
-            " are both called " + foreign_text(node.name, 64) +
-            ", so queries by name mix their readings.",
-        {.advice = node.certified_class
-                       ? "Give one of them another name with `dunlin device add NAME --cell "
-                         "CELL --key node.key`, and restart it with the new bundle."
-                       : ""}));
+    problems.push_back(
+        make_problem("name_shared",
+                     "The devices " + holder->second->node.to_string() + " and " +
+                         node.node.to_string() + " are both called " + foreign_text(node.name, 64) +
+                         ", so queries by name mix their readings.",
+                     {.advice = "Give one of them another name with `dunlin device rename " +
+                                node.node.to_string() + " NAME`."}));
     holder->second = nullptr;
   }
   return problems;

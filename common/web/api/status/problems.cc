@@ -21,8 +21,6 @@ constexpr Duration kSkewMax = std::chrono::seconds(5);
 constexpr Duration kRenewAhead = std::chrono::days(21);
 constexpr std::uint64_t kFreeBytesMin = 64 << 20;
 
-constexpr std::uint64_t kSilentSecondsMax = 3600;
-
 // Returns the command that tells more about an agent from afar, or "" if it takes no commands.
 std::string diagnose_advice(const NodeStatus& node) {
   const bool managed = node.speaks && std::ranges::count(node.speaks->capabilities, "managed") > 0;

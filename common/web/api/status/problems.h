@@ -8,6 +8,9 @@
 
 namespace dunlin::api {
 
+// The status names a stream that has had no reading for longer.
+inline constexpr std::uint64_t kSilentSecondsMax = 3600;
+
 // Returns the problems of the node that made the report: with its broker, disk and quarantine.
 std::vector<Problem> own_problems(const node::NodeReport& report);
 

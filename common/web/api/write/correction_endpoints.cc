@@ -6,6 +6,7 @@
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
 #include "common/node/peer_state.h"
+#include "common/query/attachment.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/cursor.h"
 #include "common/web/api/fleet/plan_endpoints.h"
@@ -23,6 +24,14 @@ constexpr std::size_t kReasonBytesMax = 1000;
 constexpr const char* kInsertCorrection =
     "INSERT INTO fleet_corrections(id, time, action, streams, details, reason, readings)"
     " SELECT ?1, max(?2, ifnull(max(time), 0) + 1), ?3, ?4, ?5, ?6, ?7 FROM fleet_corrections";
+// Does the same for several rows in one transaction. Each is [id, action, streams, details,
+// readings].
+constexpr const char* kInsertCorrections =
+    "INSERT INTO fleet_corrections(id, time, action, streams, details, reason, readings)"
+    " SELECT json_extract(value, '$[0]'),"
+    " key + max(?1, (SELECT ifnull(max(time), 0) + 1 FROM fleet_corrections)),"
+    " json_extract(value, '$[1]'), json_extract(value, '$[2]'), json_extract(value, '$[3]'), ?2,"
+    " json_extract(value, '$[4]') FROM json_each(?3)";
 
 std::string json_text(const json& value) {
   return value.dump(-1, ' ', false, json::error_handler_t::replace);
@@ -233,6 +242,65 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   return describe(made.preview, warning);
 }
 
+query::SensorName sensor_in(Body& body, const std::string& member) {
+  using TagMap = std::map<std::string, std::string>;
+  Body named(http::Request{.body = json_text(body.take(member))});
+  query::SensorName out{named.get<std::string>("stream"), named.get<std::string>("device")};
+  for (const auto& [key, value] : named.get<TagMap>("tags", TagMap())) {
+    if (!value.empty()) out.tags.emplace_back(key, value);
+  }
+  body.require(named.check().ok(),
+               member + R"( is {"stream": text, "device": text, "tags": {...}})");
+  return out;
+}
+
+Result<json> attach_history(query::Reader& reader, const CorrectionWriter& writer,
+                            const http::Request& request) {
+  using Fields = std::map<std::string, std::string>;
+  Body body(request);
+  query::AttachmentRequest wanted{sensor_in(body, "sensor"), sensor_in(body, "history"),
+                                  body.get<Fields>("fields", Fields()),
+                                  body.get<bool>("whole_stream", false)};
+  const auto reason = body.get<std::string>("reason", "");
+  const bool dry_run = body.get<bool>("dry_run", false);
+  body.require(reason.size() <= kReasonBytesMax, "a reason has at most 1,000 bytes");
+  DUNLIN_TRY(body.check());
+  const std::string id = new_id(utc_now());
+  json rows, answer;
+  const auto prepare = [&](bool whole_hours) -> Result<void> {
+    wanted.whole_hours = whole_hours;
+    DUNLIN_ASSIGN(const query::Attachment plan, query::plan_attachment(reader, wanted));
+    rows = json::array();
+    answer = {{"id", dry_run ? json() : json(id + ".1")},
+              {"first", plan.times.first},
+              {"last", plan.times.last},
+              {"fields", plan.fields},
+              {"overlap_from", plan.overlap ? json(*plan.overlap) : json()}};
+    std::uint64_t deleted = 0;
+    for (const query::CorrectionRequest& each : plan.steps) {
+      DUNLIN_ASSIGN(const query::Preview step, prepare_correction(reader, writer, each));
+      const Correction& made = step.correction;
+      if (made.action == Correction::Action::remove) deleted = step.readings;
+      // The preview of a stream's rename does not know of the deletion before it.
+      if (rows.size() == plan.counting_step) {
+        answer["readings"] =
+            step.readings - (made.has_time_range() ? 0 : std::min(deleted, step.readings));
+        answer["rolled_up_hours"] = step.summarised_hours;
+      }
+      rows.push_back({id + "." + std::to_string(rows.size() + 1), made.action_name(),
+                      json_text(made.streams), made.details(), step.readings});
+    }
+    return {};
+  };
+  Result<void> prepared = prepare(false);
+  if (!prepared.ok() && prepared.error().reason == "retention") prepared = prepare(true);
+  DUNLIN_TRY(prepared);
+  const SqlValues values{utc_now(), reason, json_text(rows)};
+  if (dry_run) DUNLIN_TRY(writer.tables.dry_run_as(writer.user, kInsertCorrections, values));
+  if (!dry_run) DUNLIN_TRY(writer.tables.write_as(writer.user, kInsertCorrections, values));
+  return answer;
+}
+
 Result<series::Corrections> corrections_of(query::Reader& reader) {
   series::Corrections all;
   DUNLIN_TRY(
@@ -259,19 +327,28 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
             "the correction " + id + " was " +
                 (found->purged ? "purged, so its readings are gone" : "undone already")};
   }
-  if (action == "purge" && found->action != Correction::Action::remove)
+  if (action == "purge" && (found->action != Correction::Action::remove || found->attaches()))
     return {Errc::invalid_argument, "only a deletion can be purged"};
-  if (const Correction* const later = query::dependent_of(*found, all); later && action == "undo") {
-    return {Errc::invalid_argument, "the later correction " + later->id + " (" + later->describe() +
-                                        ") selects by what this one has changed; undo that one "
-                                        "first, or change it back with a new correction"};
-  }
-  if (action == "undo") DUNLIN_TRY(query::check_undo(reader, id));
   const UtcMicros now = utc_now();
-  DUNLIN_TRY(writer.tables.write_as(
-      writer.user, kInsertCorrection,
-      {new_id(now), now, action, std::string("[]"), id, reason, SqlValue()}));
-  return json{{"id", id}, {"description", found->describe()}};
+  const std::string settlement = new_id(now);
+  json rows = json::array();
+  series::Corrections settled;
+  for (const Correction& step : all) {
+    if (!step.belongs_with(*found)) continue;
+    if (const Correction* const later = query::dependent_of(step, all); later && action == "undo") {
+      return {Errc::invalid_argument, "the later correction " + later->id + " (" +
+                                          later->describe() +
+                                          ") selects by what this one has changed; undo that one "
+                                          "first, or change it back with a new correction"};
+    }
+    if (action == "undo") DUNLIN_TRY(query::check_undo(reader, step.id));
+    settled.push_back(step);
+    rows.push_back({settlement + (step.attaches() ? "." + std::to_string(settled.size()) : ""),
+                    action, "[]", step.id, nullptr});
+  }
+  DUNLIN_TRY(
+      writer.tables.write_as(writer.user, kInsertCorrections, {now, reason, json_text(rows)}));
+  return json{{"id", id}, {"description", series::describe_all(settled).begin()->second}};
 }
 
 Result<query::Table> list_corrections(query::Reader& reader) {
@@ -288,15 +365,17 @@ SELECT c.id, c.readings, s.time, s.requested_by, s.reason FROM fleet_corrections
                              {}, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
   std::map<SqlValue, SqlValues> by_id;
   for (const SqlValues& row : rows.rows) by_id[row[0]] = row;
+  const std::map<std::string, std::string> descriptions = series::describe_all(all);
   for (const Correction& each : all) {
+    if (!descriptions.contains(each.id)) continue;
     SqlValues& row = by_id[each.id];
     row.resize(5);
     const std::string state = each.purged                                  ? "purged"
                               : each.undone                                ? "undone"
                               : each.action == Correction::Action::unknown ? "broken"
                                                                            : "active";
-    out.rows.push_back({each.id, each.time, state, each.describe(), row[1], each.requested_by,
-                        each.reason, row[2], row[3], row[4]});
+    out.rows.push_back({each.id, each.time, state, descriptions.at(each.id), row[1],
+                        each.requested_by, each.reason, row[2], row[3], row[4]});
   }
   return out;
 }
@@ -378,6 +457,7 @@ void add_correction_endpoints(std::vector<feature::Route>& routes,
     routes.push_back({"POST", path, feature::Permission::write, handler});
   };
   posts("/v1/corrections", post_correction);
+  posts("/v1/sensors/attach", attach_history);
   posts("/v1/corrections/undo", std::bind_front(settle_correction, "undo"));
   posts("/v1/corrections/purge", std::bind_front(settle_correction, "purge"));
   routes.push_back({"GET", "/v1/corrections", feature::Permission::read,

@@ -32,7 +32,8 @@ Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWr
 http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables::SqlRequest write,
                               http::Response refused);
 
-// Adds the routes below /v1/corrections (docs/reference/http.md, "Corrections").
+// Adds the routes below /v1/corrections, and /v1/sensors/attach (docs/reference/http.md,
+// "Corrections").
 void add_correction_endpoints(std::vector<feature::Route>& routes,
                               const std::shared_ptr<Queries>& queries, SharedTables* tables,
                               node::NodeView& node);

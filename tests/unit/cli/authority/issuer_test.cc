@@ -162,6 +162,18 @@ TEST_F(IssuerTest, NamesAreNotGivenTwice) {
   EXPECT_EQ(outcome(body(*other_, two)), "409 name_taken");
 }
 
+TEST_F(IssuerTest, AGivenNameIsReservedAndFindsItsMember) {
+  const security::Token early = invite("pond");
+  EXPECT_EQ(outcome(body(*key_, invite("pi"))), "200");
+  const json name{{"name", "pond"}, {"node", key_->node().to_string()}, {"shown", true}};
+  ASSERT_EQ(post("/v1/members/names", {{"names", json::array({name})}}).status, 200);
+  EXPECT_EQ(outcome(body(*other_, early)), "409 name_taken");
+  EXPECT_EQ(outcome(body(*other_, invite(""), "Pond")), "409 name_taken");
+  Fleet fleet = Fleet::open(folder_).value();
+  EXPECT_FALSE(fleet.check_free({"mountain", "south", "agent", "pond"}, other_->node()).ok());
+  EXPECT_EQ(fleet.members().called("pond")->at(0).node(), key_->node());
+}
+
 TEST_F(IssuerTest, AnExpiredMemberReturnsWithAToken) {
   const security::Token token = invite("pond", kIssuedAt + 1000 * kIssuerDay);
   const Certificate first = certificate(ask(body(*key_, token)));

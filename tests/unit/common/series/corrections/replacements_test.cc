@@ -32,5 +32,28 @@ TEST(Replacements, FollowChainsAndBreakCycles) {
   EXPECT_EQ(present_boards({"ab", "bc", "cb"}), "bbb");
 }
 
+TEST(Replacements, ANameStaysWithTheFirstDeviceThatGetsIt) {
+  const std::string a(32, 'a'), b(32, 'b'), c(32, 'c');
+  auto db = storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE).value();
+  ASSERT_TRUE(db.execute("CREATE TABLE fleet_replacements(old_node, new_node, name, time);"
+                         "CREATE TABLE fleet_names(node, name, time)")
+                  .ok());
+  const auto give = [&db, time = std::int64_t{0}](const std::string& node,
+                                                  const std::string& name) mutable {
+    EXPECT_TRUE(db.run("INSERT INTO fleet_names VALUES(?, ?, ?)", node, name, ++time).ok());
+    return Replacements::read(db, "main").value();
+  };
+  give(a, "pi");
+  give(a, "pond");
+  give(b, "spare");
+  const Replacements apart = give(b, "pond");  // by a gateway that did not know of the first one
+  EXPECT_EQ(apart.name_of(a, "pi"), "pond");
+  EXPECT_EQ(apart.name_of(b, "spare"), "spare");
+  EXPECT_EQ(apart.name_of(c, "pi"), "pi-cccc");
+  EXPECT_EQ(apart.present_name("pi"), "pond");
+  give(a, "lake");
+  EXPECT_EQ(give(a, "pond").former_names("pond"), (std::vector<std::string>{"pi", "lake"}));
+}
+
 }  // namespace
 }  // namespace dunlin::query
