@@ -77,6 +77,8 @@ class ViewSink final : public RowSink {
       nodes_.try_emplace(log.name, log.node);
       names_.try_emplace(log.node, log.name);
     }
+    for (const std::string& name : selector_.names)
+      wanted_names_.emplace_back(reader_.catalog().present_name(name));
   }
   Result<bool> add(std::span<const ValueView> cells) override {
     const auto* const time = std::get_if<std::int64_t>(&cells[0]);
@@ -122,7 +124,7 @@ class ViewSink final : public RowSink {
     const auto allows = [](const std::vector<std::string>& wanted, std::string_view value) {
       return wanted.empty() || std::ranges::count(wanted, value) > 0;
     };
-    return allows(selector_.nodes, row_.node) && allows(selector_.names, row_.device) &&
+    return allows(selector_.nodes, row_.node) && allows(wanted_names_, row_.device) &&
            std::ranges::all_of(selector_.where, [&](const TagCondition& each) {
              return allows(each.values, tag_value(row_.tags, each.key));
            });
@@ -133,6 +135,7 @@ class ViewSink final : public RowSink {
   const Selector& selector_;
   const std::function<bool(const ViewRow&)>& take_;
   std::map<std::string, std::string> nodes_, names_;  // by name, and by node
+  std::vector<std::string> wanted_names_;
   ViewRow row_;
   bool stopped_ = false;
 };

@@ -77,7 +77,13 @@ struct Condition {
   std::vector<std::size_t> like_formulas;
   std::vector<Comparison> comparisons;
   Formula fires, until;  // `until` is empty without hysteresis
-  Duration hold{};       // the rule fires when the condition has been met for this long
+  // A rule that is a query has only this and `hold`. They serve the wording of its alerts.
+  struct Query {
+    std::string title;                      // see title_of()
+    std::vector<std::string> streams = {};  // those that its last run has read
+  };
+  std::optional<Query> query;
+  Duration hold{};  // the rule fires when the condition has been met for this long
 
   // Returns `invalid_argument` with advice if the text is not a condition.
   static Result<Condition> parse(std::string_view text);

@@ -110,7 +110,7 @@ class Schema {
     std::set<std::string> nodes;
     DUNLIN_TRY(scan([&](const series::Catalog& catalog) {
       for (const series::Catalog::Log& log : catalog.logs()) {
-        if (log.name == device || log.node == device) nodes.insert(log.node);
+        if (log.name == catalog.present_name(device) || log.node == device) nodes.insert(log.node);
       }
     }));
     if (nodes.empty()) return refusal("no device with readings is called " + device);

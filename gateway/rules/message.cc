@@ -170,7 +170,8 @@ std::optional<TextTemplate> template_in(config::Table& table, const std::string&
                                                "tags",       "text",
                                                "title",      "unnotified_episodes",
                                                "value",      "reading",
-                                               "local_time", "link"};
+                                               "local_time", "link",
+                                               "summary"};
   Result<TextTemplate> parsed = TextTemplate::parse(text, kNames);
   if (parsed.ok()) return *std::move(parsed);
   table.add_error(key, parsed.error().context);
@@ -192,19 +193,19 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
                       alert.state == rules::State::firing;
   const std::string sensor = subject.sensor.empty() ? subject.device : subject.sensor;
   const std::string reading = subject.reading.empty() ? alert.value : subject.reading;
-  const bool is_old = repeat || alert.state == rules::State::withdrawn;
-  const std::string news = reading.empty() ? rules::title_of(alert.condition)
-                                           : reading + (is_old ? " when it fired" : "");
+  const std::string summary =
+      !subject.summary.empty()
+          ? subject.summary
+          : sensor + ": " + (reading.empty() ? rules::title_of(alert.condition) : reading) + ".";
   const UtcMicros changed =
       alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
-  const std::string title = heading_of(rules::state_name(alert.state), subject.rule) +
-                            (sensor.empty() ? "" : " on " + sensor);
+  const std::string heading = heading_of(rules::state_name(alert.state), subject.rule);
   Message message{episode + "-" + rules::state_name(alert.state),
-                  query::printable(title + ": " + news + "." +
+                  query::printable(heading + ": " + summary +
                                    meaning_of(rules::state_name(alert.state), repeat) +
                                    details_of(alert, unnotified, audience.zone)),
                   {},
-                  query::printable(title)};
+                  query::printable(sensor.empty() ? heading : heading + " on " + sensor)};
   // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
   // outdated message of another gateway. The time of the previous message tells them apart.
   if (notified != nullptr) message.id += "-" + std::to_string(notified->recorded);
@@ -223,6 +224,7 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
                  {"fleet", subject.fleet},
                  {"rule", subject.rule},
                  {"condition", rules::title_of(alert.condition)},
+                 {"summary", summary},
                  {"sensor", sensor},
                  {"device", subject.device},
                  {"node", subject.node},
@@ -250,6 +252,7 @@ Message test_message(const std::string& fleet, const std::string& channel,
   facts["title"] = message.title = "TEST of the channel " + channel;
   facts["text"] = message.text = message.title + ": Dunlin can reach you. The time is " +
                                  local_minute(now, audience.zone) + ".";
+  facts["summary"] = "Dunlin can reach you.";
   facts["link"] = link_to_alerts(audience, "");
   message.json = json_line(facts);
   return message;

@@ -62,9 +62,9 @@ void keep_newest(SqlResult& table) {
 }
 
 SqlResult no_episodes() {
-  return {
-      {"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags", "subjects"},
-      {}};
+  return {{"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags",
+           "subjects", "summary"},
+          {}};
 }
 
 // A query reads what it likes, so only its present rows are known.
@@ -74,33 +74,52 @@ Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
   reader.read_set() = {};
   DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, parsed.sql));
   const auto [first, last] = request.query.equal_range("device");
-  const rules::Condition none;
+  rules::Condition condition;
+  condition.query = {rules::title_of(rule.condition), rows.streams};
   SqlResult table = no_episodes();
   for (const auto& [id, values] : rows.values) {
-    const std::string node = id.first.to_string(), &device = rows.names[id.first];
+    const Wording::Series series{condition, id.first.to_string(), rows.names[id.first], id.second};
     const auto is_it = [&](const auto& each) {
-      return each.second == device || each.second == node;
+      return reader.catalog().present_name(each.second) == series.device ||
+             each.second == series.node;
     };
-    if ((!rule.nodes.empty() && std::ranges::count(rule.nodes, node) == 0) ||
-        (first != last && std::none_of(first, last, is_it)))
+    if ((!rule.nodes.empty() && std::ranges::count(rule.nodes, series.node) == 0) ||
+        (first != last && std::none_of(first, last, is_it)) || wording.is_retired(series))
       continue;
-    table.rows.push_back({utc_now(),
-                          wording.sensor({none, node, device, id.second}),
-                          "firing",
-                          values,
-                          {},
-                          {},
-                          {},
-                          node,
-                          id.second.empty() ? "{}" : id.second,
-                          "[]"});
-    table.rows.back().resize(table.columns.size());
+    const SqlValue none;
+    table.rows.push_back({utc_now(), wording.sensor(series), "firing", values, none, none, none,
+                          series.node, id.second.empty() ? "{}" : id.second, "[]",
+                          wording.summary(series, values)});
   }
   return table;
 }
 
+// Replaces the name of the device in the last column by the sentence about the episode.
+Result<void> summarise(SqlResult& table, const rules::Condition& condition, Wording& wording) {
+  const auto text = [&table](const SqlValues& row, const char* column) {
+    const auto place =
+        std::ranges::find(table.columns, std::string(column)) - table.columns.begin();
+    return std::get<std::string>(row[static_cast<std::size_t>(place)]);
+  };
+  std::set<Wording::NodeSubject> wanted;
+  for (const SqlValues& row : table.rows) {
+    for (const std::string& subject : subjects_of(condition, text(row, "tags")))
+      wanted.emplace(text(row, "node"), subject);
+  }
+  DUNLIN_TRY(wording.read_fields(wanted));
+  for (SqlValues& row : table.rows) {
+    const std::string state = text(row, "state");
+    const Wording::Series series{condition, text(row, "node"), text(row, "summary"),
+                                 text(row, "tags")};
+    const auto tense = state == "firing" ? Wording::Tense::fires : Wording::Tense::fired;
+    row.back() =
+        state == "no limit" ? SqlValue() : wording.summary(series, text(row, "value"), tense);
+  }
+  return {};
+}
+
 Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
-                              const LimitTables& limits, const Wording& wording) {
+                              const LimitTables& limits, Wording& wording) {
   SqlResult table = no_episodes();
   const auto add = [&](const rules::SeriesId& series, const std::string& device,
                        const PastEpisode& episode) {
@@ -115,7 +134,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
          episode.value,
          episode.began == 0 ? SqlValue() : SqlValue((end - episode.fired) / 1'000'000),
          known(episode.began), known(episode.ended), series.node, key.empty() ? "{}" : key,
-         subjects_json(selection.condition, key)});
+         subjects_json(selection.condition, key), device});
     if (table.rows.size() > 2 * kEpisodeRowsMax) keep_newest(table);
   };
   const Result<bool> done = backtest(reader, selection, limits, add);
@@ -126,6 +145,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
     return {Errc::not_found,
             "the condition matches no reading of that time; check its streams, fields and tags"};
   keep_newest(table);
+  DUNLIN_TRY(summarise(table, selection.condition, wording));
   return table;
 }
 

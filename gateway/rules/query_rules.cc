@@ -88,6 +88,12 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql)
       DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(log.node));
       nodes.insert({{log.node, node}, {log.name, node}});
       rows.names[node] = log.name;
+      for (const series::DeviceName& former : log.names) nodes.emplace(former.name, node);
+    }
+    for (const std::string& name : snapshot.read_set.streams.listed()) {
+      const auto table = snapshot.catalog->tables().find(name);
+      rows.streams.push_back(table == snapshot.catalog->tables().end() ? name
+                                                                       : table->second.declared);
     }
     return {};
   };
@@ -259,6 +265,7 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
   if (hosted.failure) return;
   hosted.has_run = true;
   hosted.names = run.rows->names;
+  hosted.streams = run.rows->streams;
   // Test each alert that the rows, an engine or a channel knows.
   std::set<AlertRows::Id> ids = run.notified, active;
   for (const auto& [id, values] : run.rows->values) ids.insert(id);
@@ -316,6 +323,8 @@ void QueryRules::show(const Hosted& hosted, ManagedRule& rule, const Moment& now
     }
     instance.problem() = engine.problem();
   }
+  rule.has_run = hosted.has_run;
+  rule.condition->query->streams = hosted.streams;
   rules::State& whole = instance_of(kNoDevice).series[""].state;
   if (hosted.has_run && whole == rules::State::waiting) whole = rules::State::ok;
   if (hosted.failure) {

@@ -21,6 +21,7 @@ struct AlertRows {
   using Id = std::pair<NodeId, std::string>;  // the device or kNoDevice, and rules::series_key()
   std::map<Id, std::string> values;           // such as "litres = 600"
   std::map<NodeId, std::string> names;        // of the devices with readings
+  std::vector<std::string> streams;           // those that the query has read
 
   // Runs a query. Has the errors of Reader::query(), and `too_large` for over 1,000 rows.
   static Result<AlertRows> read(query::Reader& reader, const std::string& sql);
@@ -57,6 +58,7 @@ class QueryRules {
     rules::QueryRule query;
     std::map<NodeId, rules::Engine> engines = {};
     std::map<NodeId, std::string> names = {};
+    std::vector<std::string> streams = {};
     std::map<AlertRows::Id, Instant> held_since = {};  // the changes that wait for readings
     std::optional<Error> failure = {};                 // of the last run
     bool has_run = false;                              // without an error, and since the start

@@ -6,6 +6,7 @@
 #include "gateway/manage/controller.h"
 #include "gateway/rules/device_rules.h"
 #include "gateway/rules/query_rules.h"
+#include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
 
@@ -31,9 +32,10 @@ struct ManagedRule {
   std::set<NodeId> excluded = {};          // devices to which the rule certainly does not apply
   std::vector<std::string> problems = {};  // with the tables and fields that the condition names
   bool may_run_elsewhere = false;  // another gateway may evaluate it for devices that only it hears
-  // These members are for a query, whose `condition` has only the duration.
+  // These members are for a query, whose `condition` has no comparisons.
   std::optional<rules::QueryRule> query = {};
   std::map<NodeId, std::string> devices = {};  // the names of those in the scope
+  bool has_run = false;                        // without an error, since the gateway has started
   bool failed = false;                         // the last run has given no result
 
   // Returns whether the rows of a device, or those of kNoDevice, count for a query.
@@ -72,6 +74,8 @@ class RuleManager {
   // changed. last_save() has the outcome.
   void save(bool at_once);
   const Result<void>& last_save() const { return last_save_; }
+  // Withdraws the episodes of some series until the next update().
+  void withdraw(const std::function<bool(const Wording::Series&)>& ends);
   // See DeviceRules::end_logged().
   UtcMicros end_logged(const ManagedRule& rule, const NodeId& node,
                        const std::string& series) const;

@@ -322,6 +322,24 @@ def test_a_query_alerts_once_and_a_failure_resolves_nothing(fleet):
     fleet.await_rule("low", "ok")
 
 
+def test_a_formula_knows_the_names_of_its_sensors(fleet):
+    gate = fleet.gate
+    gate.write("well,id=7 metres=4\n")
+    fleet.await_count("well", 1)
+    sensor = {"stream": "well", "device": "gate", "tags": {"id": "7"}}
+    gate.ask("/v1/metadata", {**sensor, "label": "Well", "room": "Garden"})
+    fleet.rig.eventually(lambda: same(
+        "labels", fleet.other.sql("SELECT count(*) FROM fleet_metadata WHERE label = 'Well'"), [[1]]))
+    put_rule(gate, "deep", "well.metres * 100 > 300", notify="ops")
+    summary = "Well (Garden): well.metres * 100 = 400."
+    same("message", fleet.await_messages("deep", ["firing"])[0]["summary"], summary)
+    fleet.rig.eventually(lambda: same(
+        "alert", [each["summary"] for each in gate.records("/v1/alerts?rule=deep")], [summary]))
+    same("episode", [each["summary"] for each in gate.records("/v1/episodes?rule=deep")], [summary])
+    gate.ask("/v1/metadata", {**sensor, "retired": True})
+    fleet.await_messages("deep", ["firing", "withdrawn"])
+
+
 def test_the_alerts_of_an_offline_device_stay_as_they_are(fleet):
     gate, pond = fleet.gate, fleet.pond
     gate.sql("CREATE TABLE bounds(id INTEGER PRIMARY KEY, highest REAL)")
