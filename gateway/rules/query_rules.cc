@@ -19,6 +19,7 @@ constexpr Duration kSlowRun = std::chrono::milliseconds(200);
 constexpr std::size_t kQuickRunsMax = 4, kRunsMax = 32;
 // An alert waits at most this long for late readings, unless its own device is offline.
 constexpr Duration kHoldBackMax = std::chrono::minutes(10);
+constexpr Duration kRetryAfter = std::chrono::seconds(1);
 constexpr Duration kHoldBackShown = std::chrono::minutes(2);
 constexpr std::size_t kNodeIdDigits = 32;
 constexpr char kNoRow[] = "no row";
@@ -214,7 +215,12 @@ void QueryRules::start_due(const std::map<std::string, ManagedRule>& rules, cons
     Hosted& hosted = hosted_.at(rule->name());
     UtcMicros time = now.utc - now.utc % hosted.query.every.count();
     if (rule->row.time <= now.utc) time = std::max(time, rule->row.time);
-    if (time == hosted.time || quick >= kQuickRunsMax || all >= kRunsMax) continue;
+    // Most readings are late by a moment only, so a change that waits need not wait an interval.
+    const bool retries = std::ranges::any_of(hosted.held_since, [&](const auto& each) {
+      const Duration waited = hosted.started - each.second;
+      return waited < kHoldBackShown && now.mono > hosted.started + waited + kRetryAfter;
+    });
+    if ((time == hosted.time && !retries) || quick >= kQuickRunsMax || all >= kRunsMax) continue;
     ++quick;
     ++all;
     hosted.time = time;

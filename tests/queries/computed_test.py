@@ -337,7 +337,7 @@ def test_a_formula_knows_the_names_of_its_sensors(fleet):
         "alert", [each["summary"] for each in gate.records("/v1/alerts?rule=deep")], [summary]))
     same("episode", [each["summary"] for each in gate.records("/v1/episodes?rule=deep")], [summary])
     gate.ask("/v1/metadata", {**sensor, "retired": True})
-    fleet.await_messages("deep", ["firing", "withdrawn"])
+    fleet.rig.eventually(lambda: same("alerts of a retired sensor", gate.records("/v1/alerts?rule=deep"), []))
 
 
 def test_the_alerts_of_an_offline_device_stay_as_they_are(fleet):
