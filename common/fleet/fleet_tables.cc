@@ -7,6 +7,7 @@
 #include "common/base/data_files.h"
 #include "common/fleet/input_settings.h"
 #include "common/rules/condition.h"
+#include "common/series/corrections/replacements.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::fleet {
@@ -26,6 +27,13 @@ constexpr char kHasStopped[] =
 constexpr char kNextSettingTime[] =
     "max(?1, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings),"
     " (SELECT ifnull(max(time), 0) + 1 FROM fleet_labels))";
+
+// The time of a new name or replacement, at least ?1. It grows even if this machine's clock is
+// behind, because the newest row counts, and because earlier corrections see the earlier name.
+constexpr char kNextNameTime[] =
+    "max(?1, (SELECT ifnull(max(time), 0) + 2 FROM fleet_names),"
+    " (SELECT ifnull(max(time), 0) + 1 FROM fleet_replacements),"
+    " (SELECT ifnull(max(time), 0) + 1 FROM fleet_corrections))";
 
 // One row of a query. Users may write these tables with SQL, so any cell may be NULL or absurd.
 struct PlanRow {
@@ -51,9 +59,21 @@ Result<void> for_each_row(storage::Connection& db, const std::string& sql,
   return {};
 }
 
+std::string json_names(const std::vector<std::string>& names) {
+  return nlohmann::json(names).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
 std::string text_in(const SqlValue& cell) {
   const auto* const text = std::get_if<std::string>(&cell);
   return text != nullptr ? *text : "";
+}
+
+// The scope of a query and the states of its alerts are stored with this prefix. A gateway of 0.3.0
+// then neither sends the rule to devices, nor withdraws the alerts that it does not understand.
+constexpr std::string_view kQueryMark = "query:";
+
+std::string marked_for(const std::string& condition, const std::string& text) {
+  return rules::is_query(condition) ? std::string(kQueryMark) + text : text;
 }
 
 Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const std::string& name) {
@@ -63,8 +83,9 @@ Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const st
                    {name}));
   std::optional<Plan::ScopedRule> rule;
   for (const SqlValues& row : found.rows)
-    rule = Plan::ScopedRule{
-        {name, text_in(row[0]), text_in(row[1])}, text_in(row[2]), text_in(row[3])};
+    rule = Plan::ScopedRule{{name, text_in(row[0]), text_in(row[1])},
+                            without_query_mark(text_in(row[2])),
+                            text_in(row[3])};
   return rule;
 }
 
@@ -96,8 +117,10 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
   DUNLIN_TRY(for_each_row(
       db, "SELECT name, condition, switch, scope, notify, time FROM fleet_rules",
       [&](const PlanRow& row) {
-        plan.rules.push_back(
-            {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
+        plan.rules.push_back({{row.text(0), row.text(1), row.text(2)},
+                              without_query_mark(row.text(3)),
+                              row.text(4),
+                              row.time(5)});
         const Result<rules::Condition> condition = rules::Condition::parse(row.text(1));
         plan.rules.back().has_limits = condition.ok() && condition->has_limits();
       }));
@@ -136,6 +159,10 @@ Result<std::vector<Label>> read_labels(const std::string& data_dir) {
   return series::read_labels(db, "main");
 }
 
+std::string without_query_mark(const std::string& text) {
+  return text.substr(text.starts_with(kQueryMark) ? kQueryMark.size() : 0);
+}
+
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
   NotifiedAlerts notified;
@@ -148,7 +175,7 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
         const std::string node = row.text(2);
         const std::size_t tags = std::min(node.find('{'), node.size());
         notified[{row.text(0), row.text(1), node.substr(0, tags), node.substr(tags)}] = {
-            rules::state_from(row.text(3)),
+            rules::state_from(without_query_mark(row.text(3))),
             row.text(4),
             row.text(5),
             {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
@@ -160,6 +187,7 @@ Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
 
 Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
+  DUNLIN_ASSIGN(const auto devices, series::Replacements::read(db, "main"));
   std::vector<rules::Silence> silences;
   DUNLIN_TRY(for_each_row(
       db,
@@ -169,8 +197,9 @@ Result<std::vector<rules::Silence>> read_silences(const std::string& data_dir) {
         Tags tags = rules::tags_of_series(row.text(3));
         // Damaged tags must not silence all series.
         if (tags.empty() && !row.text(3).empty()) return;
-        silences.push_back({row.text(0) != "silence", row.text(1), row.text(2), std::move(tags),
-                            row.time(4), row.text(5), row.text(6), row.time(7)});
+        silences.push_back({row.text(0) != "silence", row.text(1),
+                            devices.present_name(row.text(2)), std::move(tags), row.time(4),
+                            row.text(5), row.text(6), row.time(7)});
       }));
   return silences;
 }
@@ -181,9 +210,10 @@ Result<void> record_alert(SharedTables& tables, const AlertKey& key, const rules
   DUNLIN_TRY(tables.write(
       "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, evaluator, episode, count,"
       " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-      {key.channel, key.rule, key.node + key.series, rules::state_name(alert.state),
-       alert.condition, alert.evaluator, episode.id, episode.count, episode.began, episode.ended,
-       alert.value, gateway, alert.recorded}));
+      {key.channel, key.rule, key.node + key.series,
+       marked_for(alert.condition, rules::state_name(alert.state)), alert.condition,
+       alert.evaluator, episode.id, episode.count, episode.began, episode.ended, alert.value,
+       gateway, alert.recorded}));
   return {};
 }
 
@@ -322,7 +352,8 @@ Result<std::optional<Plan::ScopedRule>> PlanWriter::put_rule(const Plan::ScopedR
       user,
       "REPLACE INTO fleet_rules(name, condition, scope, notify, switch, time)"
       " VALUES(?, ?, ?, ?, ?, ?)",
-      {rule.rule.name, rule.rule.condition, rule.scope, rule.notify, rule.rule.output, now}));
+      {rule.rule.name, rule.rule.condition, marked_for(rule.rule.condition, rule.scope),
+       rule.notify, rule.rule.output, now}));
   return before;
 }
 
@@ -344,14 +375,18 @@ Result<void> PlanWriter::put_silence(const rules::Silence& silence) const {
   return {};
 }
 
-Result<std::size_t> PlanWriter::end_silences(const rules::Silence& selection) const {
+Result<std::size_t> PlanWriter::end_silences(const rules::Silence& selection,
+                                             std::vector<std::string> former_names) const {
+  former_names.push_back(selection.device);
   DUNLIN_ASSIGN(
       const SharedTables::Written written,
       tables.write_as(user,
                       "UPDATE fleet_silences SET expires = ?4 WHERE rule = ?1"
-                      " AND (?2 || ?3 = '' OR (device = ?2 AND tags = ?3))"
+                      " AND (?2 || ?3 = '' OR"
+                      " (device IN (SELECT value FROM json_each(?5)) AND tags = ?3))"
                       " AND ifnull(expires > ?4, kind = 'acknowledgement')",
-                      {selection.rule, selection.device, rules::series_key(selection.tags), now}));
+                      {selection.rule, selection.device, rules::series_key(selection.tags), now,
+                       json_names(former_names)}));
   if (written.rows > 0) return written.rows;
   return {Errc::not_found,
           "there is no such silence or acknowledgement; `dunlin rule list` shows all"};
@@ -412,12 +447,19 @@ Result<void> PlanWriter::pause_rollout(const std::string& id, bool paused) const
 
 Result<void> PlanWriter::replace_board(const NodeId& old_node, const NodeId& new_node,
                                        const std::string& name) const {
-  // The time grows even if this machine's clock is behind, because the newest row counts.
-  DUNLIN_TRY(tables.write_as(
-      user,
-      "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
-      " SELECT ?1, ?2, ?3, max(?4, ifnull(max(time), 0) + 1) FROM fleet_replacements",
-      {old_node.to_string(), new_node.to_string(), name, now}));
+  DUNLIN_TRY(tables.write_as(user,
+                             "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
+                             " SELECT ?2, ?3, ?4, " +
+                                 std::string(kNextNameTime),
+                             {now, old_node.to_string(), new_node.to_string(), name}));
+  return {};
+}
+
+Result<void> PlanWriter::rename(const NodeId& node, const std::vector<std::string>& names) const {
+  DUNLIN_TRY(tables.write_as(user,
+                             "INSERT INTO fleet_names(node, name, time) SELECT ?2, value, key + " +
+                                 std::string(kNextNameTime) + " FROM json_each(?3)",
+                             {now, node.to_string(), json_names(names)}));
   return {};
 }
 

@@ -23,6 +23,7 @@
 #include "common/query/sql/series_functions.h"
 #include "common/query/sql/series_table.h"
 #include "common/query/sql/statement.h"
+#include "common/query/sql/table_function.h"
 #include "common/query/sql/time_rewrite.h"
 #include "common/series/scan/scan_cache.h"
 #include "common/series/shared_for_file.h"
@@ -105,14 +106,15 @@ Error statement_error(sqlite3* db) {
   return error;
 }
 
-// Returns whether a limited reader may do this. The rowid of a reading would count those of the
-// whole fleet. Our own statements need rowids, and we do not collect what they read.
+// Returns whether a limited reader may do this.
 bool suits_limited_reader(const Access& access, const storage::Sandbox::Action& action) {
-  // SQLite reads sqlite_master when a virtual table is declared.
-  const bool reads_rowid = action.code == SQLITE_READ &&
-                           sqlite3_stricmp(action.second, "rowid") == 0 &&
-                           sqlite3_stricmp(action.first, "sqlite_master") != 0;
-  return action.code != SQLITE_PRAGMA && (!reads_rowid || access.reads == nullptr);
+  if (action.code == SQLITE_PRAGMA) return false;
+  if (access.reads == nullptr) return true;  // the user's statement has compiled, so this is ours
+  // The functions present_*() know all devices, and the rowid of a reading counts all readings.
+  // SQLite itself reads sqlite_master when a virtual table is declared.
+  if (action.code == SQLITE_FUNCTION) return sqlite3_strnicmp(action.second, "present_", 8) != 0;
+  return action.code != SQLITE_READ || sqlite3_stricmp(action.second, "rowid") != 0 ||
+         sqlite3_stricmp(action.first, "sqlite_master") == 0;
 }
 
 // Refuses a statement that opens a stored table. Only virtual tables follow the catalog. This asks
@@ -335,6 +337,7 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   context.metadata = &metadata;
   context.labels = &labels;
   context.expired = [this] { return expired(); };
+  DUNLIN_TRY(register_device_collation(context));
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
@@ -519,8 +522,8 @@ void Reader::Impl::set_scope(DeviceScope fresh) {
   counts.fill(-1);
 }
 
-// Makes the next transaction reload the catalog if a device was replaced since the last query, or
-// has entered or left the scope. Also reads the labels and the metadata.
+// Makes the next transaction reload the catalog if a device was replaced or renamed since the last
+// query, or has entered or left the scope. Also reads the labels and the metadata.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
   storage::Connection& file = limit.empty() ? db : tables_apart;
@@ -542,7 +545,6 @@ Result<void> Reader::Impl::read_replacements() {
   if (!limit.empty()) {
     labels.keep_only(limit);
     set_scope(labels.scope(fresh));
-    fresh.keep_only(std::bind_front(&DeviceScope::has, &visible));
   }
   if (fresh == replacements) return {};
   replacements = std::move(fresh);

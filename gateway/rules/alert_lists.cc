@@ -31,7 +31,9 @@ SqlValues Alerts::row_of(const Watched& watched, const rules::AlertState& state)
           time_or_null(state.episode.ended),
           acknowledged != nullptr ? SqlValue(acknowledged->requested_by) : SqlValue(),
           silenced != nullptr ? SqlValue(silenced->requested_by) : SqlValue(),
-          time_or_null(silenced != nullptr ? silenced->until : 0)};
+          time_or_null(silenced != nullptr ? silenced->until : 0),
+          wording_.summary(watched.named(), state.value,
+                           fires ? Wording::Tense::fires : Wording::Tense::ended)};
 }
 
 Result<SqlResult> Alerts::list_series(const http::Request& request,
@@ -56,7 +58,8 @@ Result<SqlResult> Alerts::list_series(const http::Request& request,
   };
   std::vector<Found> found;
   for (const auto& [name, rule] : manager_.rules()) {
-    if (only && *only != name) continue;
+    // A query may have computed its rows from the readings of any device.
+    if ((only && *only != name) || (rule.query && scope.is_limited())) continue;
     for (const auto& [node, each] : rule.instances) {
       if (scope.is_limited() && !scope.has(node.to_string())) continue;
       for (const auto& [series, state] : each.series) {
@@ -71,7 +74,7 @@ Result<SqlResult> Alerts::list_series(const http::Request& request,
   };
   std::ranges::stable_sort(found, std::greater<>(), changed_at);
   SqlResult out{{"rule", "device", "node", "subjects", "tags", "value", "began", "ended",
-                 "acknowledged_by", "silenced_by", "silenced_until"},
+                 "acknowledged_by", "silenced_by", "silenced_until", "summary"},
                 {}};
   const std::size_t rows_max = firing ? kFiringRowsMax : kEndedAlertRowsMax;
   out.truncated = found.size() > rows_max;
@@ -109,7 +112,7 @@ Result<SqlResult> Alerts::list_limits(const http::Request& request,
   const std::lock_guard lock(work_mutex_);
   for (const auto& [name, rule] : manager_.rules()) {
     const auto instance = rule.instances.find(node);
-    if (instance == rule.instances.end() || !rule.condition.ok() || rule.condition->is_missing() ||
+    if (instance == rule.instances.end() || rule.query || !rule.condition.ok() || rule.condition->is_missing() ||
         std::ranges::none_of(instance->second.series, is_seen))
       continue;
     const rules::Condition& condition = *rule.condition;

@@ -4,8 +4,10 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
+#include "common/rules/formula.h"
 #include "common/web/api/read/result_stream.h"
 #include "gateway/rules/backtest.h"
+#include "gateway/rules/query_rules.h"
 #include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {
@@ -59,11 +61,66 @@ void keep_newest(SqlResult& table) {
   table.truncated = true;
 }
 
+SqlResult no_episodes() {
+  return {{"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags",
+           "subjects", "summary"},
+          {}};
+}
+
+// A query reads what it likes, so only its present rows are known.
+Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
+                                 const http::Request& request, const Wording& wording) {
+  DUNLIN_ASSIGN(const auto parsed, rules::QueryRule::parse(rule.condition));
+  reader.read_set() = {};
+  DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, parsed.sql));
+  const auto [first, last] = request.query.equal_range("device");
+  rules::Condition condition;
+  condition.query = {rules::title_of(rule.condition), rows.streams};
+  SqlResult table = no_episodes();
+  for (const auto& [id, values] : rows.values) {
+    const Wording::Series series{condition, id.first.to_string(), rows.names[id.first], id.second};
+    const auto is_it = [&](const auto& each) {
+      return reader.catalog().present_name(each.second) == series.device ||
+             each.second == series.node;
+    };
+    if ((!rule.nodes.empty() && std::ranges::count(rule.nodes, series.node) == 0) ||
+        (first != last && std::none_of(first, last, is_it)) || wording.is_retired(series))
+      continue;
+    const SqlValue none;
+    table.rows.push_back({utc_now(), wording.sensor(series), "firing", values, none, none, none,
+                          series.node, id.second.empty() ? "{}" : id.second, "[]",
+                          wording.summary(series, values)});
+  }
+  return table;
+}
+
+// Replaces the name of the device in the last column by the sentence about the episode.
+Result<void> summarise(SqlResult& table, const rules::Condition& condition, Wording& wording) {
+  const auto text = [&table](const SqlValues& row, const char* column) {
+    const auto place =
+        std::ranges::find(table.columns, std::string(column)) - table.columns.begin();
+    return std::get<std::string>(row[static_cast<std::size_t>(place)]);
+  };
+  std::set<Wording::NodeSubject> wanted;
+  for (const SqlValues& row : table.rows) {
+    for (const std::string& subject : subjects_of(condition, text(row, "tags")))
+      wanted.emplace(text(row, "node"), subject);
+  }
+  DUNLIN_TRY(wording.read_fields(wanted));
+  for (SqlValues& row : table.rows) {
+    const std::string state = text(row, "state");
+    const Wording::Series series{condition, text(row, "node"), text(row, "summary"),
+                                 text(row, "tags")};
+    const auto tense = state == "firing" ? Wording::Tense::fires : Wording::Tense::fired;
+    row.back() =
+        state == "no limit" ? SqlValue() : wording.summary(series, text(row, "value"), tense);
+  }
+  return {};
+}
+
 Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& selection,
-                              const LimitTables& limits, const Wording& wording) {
-  SqlResult table{
-      {"time", "sensor", "state", "value", "seconds", "began", "ended", "node", "tags", "subjects"},
-      {}};
+                              const LimitTables& limits, Wording& wording) {
+  SqlResult table = no_episodes();
   const auto add = [&](const rules::SeriesId& series, const std::string& device,
                        const PastEpisode& episode) {
     const std::string& key = series.key;
@@ -77,7 +134,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
          episode.value,
          episode.began == 0 ? SqlValue() : SqlValue((end - episode.fired) / 1'000'000),
          known(episode.began), known(episode.ended), series.node, key.empty() ? "{}" : key,
-         subjects_json(selection.condition, key)});
+         subjects_json(selection.condition, key), device});
     if (table.rows.size() > 2 * kEpisodeRowsMax) keep_newest(table);
   };
   const Result<bool> done = backtest(reader, selection, limits, add);
@@ -88,6 +145,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
     return {Errc::not_found,
             "the condition matches no reading of that time; check its streams, fields and tags"};
   keep_newest(table);
+  DUNLIN_TRY(summarise(table, selection.condition, wording));
   return table;
 }
 
@@ -105,7 +163,8 @@ http::Response PastEpisodes::answer(const http::Request& request) {
   const auto work = [this, request](query::Reader& reader, http::Deferred& out,
                                     const std::stop_token& stop) {
     const node::AssessAnswer assess = queries_.begin_assessment(reader);
-    const Result<SqlResult> table = find(reader, request);
+    bool is_query = false;
+    const Result<SqlResult> table = find(reader, request, is_query);
     if (!table.ok()) {
       Error error = table.error();
       // The condition may match nothing because the readings are withheld or have expired.
@@ -113,6 +172,15 @@ http::Response PastEpisodes::answer(const http::Request& request) {
         if (const auto completeness = assess()) error.context += ". " + completeness->note();
       }
       return out.fail(http::problem(error));
+    }
+    if (is_query) {
+      std::string body = query::format_json(*table);
+      const auto completeness = assess();
+      body.insert(
+          body.rfind('}'),
+          ",\"now\":true" + (completeness ? ",\"completeness\":" + completeness->to_json() : ""));
+      out.begin({});
+      return out.end(body + "\n");
     }
     api::ResultStream result(query::RowWriter::Format::json, out, stop);
     result.set_completeness(assess);
@@ -122,14 +190,21 @@ http::Response PastEpisodes::answer(const http::Request& request) {
   return queries_.submit(api::QueryPool::Kind::other, work);
 }
 
-Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request& request) const {
+Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request& request,
+                                     bool& is_query) const {
   const std::optional<std::string> name = request.parameter("rule");
   if (name.has_value() == request.parameter("condition").has_value())
     return {Errc::invalid_argument, "name either a condition or a rule"};
   TestedRule rule{request.parameter("condition").value_or("")};
   if (name) {
     DUNLIN_ASSIGN(rule, stored_rule(controller_, *name));
+  } else {
+    DUNLIN_ASSIGN(rule.condition, rules::condition_to_save(reader, rule.condition));
   }
+  Wording wording(log_file_in(data_dir_), false);
+  DUNLIN_TRY(wording.read_metadata());
+  is_query = rules::is_query(rule.condition);
+  if (is_query) return present_alerts(reader, rule, request, wording);
   DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(rule.condition));
   const LimitTables limits = LimitTables::read(data_dir_, condition);
   if (!limits.error().empty()) return {Errc::invalid_argument, limits.error()};
@@ -142,8 +217,6 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   if (selection.from >= selection.to) return {Errc::invalid_argument, "from must be before to"};
   for (auto [each, end] = request.query.equal_range("device"); each != end; ++each)
     selection.names.push_back(each->second);
-  Wording wording(log_file_in(data_dir_), false);
-  DUNLIN_TRY(wording.read_metadata());
   return episodes_of(reader, selection, limits, wording);
 }
 

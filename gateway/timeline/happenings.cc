@@ -37,7 +37,14 @@ bool has_own_kind(std::string_view code) {
 }  // namespace
 
 Result<Duration> HappeningRecorder::look() {
-  const node::NodeReport report = context_.node().report();
+  node::NodeReport report = context_.node().report();
+  DUNLIN_TRY(controller_.read_view([&report](const FleetView& view) {
+    for (replication::NodeStatus& node : report.nodes) {
+      if (view.replacements.renamed.empty()) return;
+      const std::string id = node.node.to_string();
+      if (view.replacements.present(id) == id) node.name = view.replacements.name_of(id, node.name);
+    }
+  }));
   now_ = report.now;
   // A new timeline does not know when the nodes of an older database appeared.
   if (!started_ && store_.states().empty()) {
@@ -183,22 +190,22 @@ void HappeningRecorder::note_alert(const ManagedRule& managed, const NodeId& nod
   const bool is_same = known != store_.states().end() &&
                        (known->second.number == number || (was_firing && is_first_look));
   const std::string identity = key + " " + std::to_string(number);
-  // Returns a text such as "air.t > 5 (Hall); Temperature 7 °C".
-  const auto detail = [&](const std::string& value) {
+  const auto detail = [&](const std::string& value, Wording::Tense tense = Wording::Tense::fires) {
     const Wording::Series named{*managed.condition, id, managed.instances.at(node).device, series};
-    const std::string label = alerts_.wording().label(named);
-    return state.condition + (label.empty() ? "" : " (" + label + ")") +
-           (value.empty() ? "" : "; " + alerts_.wording().reading(named, value));
+    return value.empty() && !managed.query
+               ? alerts_.wording().sensor(named) + ": " + state.condition
+               : alerts_.wording().summary(named, value, tense);
   };
+  const std::string device = node == kNoDevice ? "" : id;
   if (!is_same || (fires && !was_firing)) {
     const bool has_time = episode.began != 0 && managed.condition.ok();
     const UtcMicros fired = has_time ? episode.began + managed.condition->hold.count() : 0;
-    store_.add({fired, "alert", "fired", "critical", id, "", rule, detail(fires ? state.value : ""),
-                "", identity});
+    store_.add({fired, "alert", "fired", "critical", device, "", rule,
+                detail(fires ? state.value : ""), "", identity});
   }
   if (!fires && (!is_same || was_firing)) {
-    store_.add({episode.ended, "alert", "ended", "", id, "", rule, detail(state.value), "",
-                identity + " ended"});
+    store_.add({episode.ended, "alert", "ended", "", device, "", rule,
+                detail(state.value, Wording::Tense::ended), "", identity + " ended"});
   }
   store_.set(key, {number, fires ? detail("") : ""});
 }
@@ -216,8 +223,8 @@ std::size_t HappeningRecorder::note_alerts() {
     const std::string id = key.substr(kAlertKey.size(), kNodeDigits);
     const std::string rest = key.substr(kAlertKey.size() + id.size());
     if (!state.text.empty())
-      store_.add(
-          {0, "alert", "withdrawn", "", id, "", rest.substr(0, rest.find('\n')), state.text});
+      store_.add({0, "alert", "withdrawn", "", id == kNoDevice.to_string() ? "" : id, "",
+                  rest.substr(0, rest.find('\n')), state.text});
     store_.erase(key);
   }
   return count;

@@ -121,6 +121,13 @@ Result<std::string> database_of(const Statement& statement, const Session& sessi
   return invalid("database name required");
 }
 
+static bool is_shared_view(storage::Connection& db, const std::string& name) {
+  Result<storage::Statement> select =
+      db.prepare("SELECT 1 FROM tables.dunlin_views WHERE name = lower(?)", std::string_view(name));
+  const Result<bool> found = select.ok() ? select->step() : select.error();
+  return found.ok() && *found;
+}
+
 Result<std::vector<Measurement>> Measurement::find(const Statement& statement, Session& session) {
   const std::map<std::string, Catalog::Stream>& streams = session.context.catalog->streams();
   const bool selects = statement.kind == Statement::Kind::select;
@@ -150,6 +157,10 @@ Result<std::vector<Measurement>> Measurement::find(const Statement& statement, S
           continue;
       }
       if (stream != streams.end()) DUNLIN_TRY(add(stream->second, source.name));
+      if (stream == streams.end() && selects && is_shared_view(*session.context.db, source.name))
+        return invalid(formats::excerpt(source.name) +
+                       " is a view, which InfluxQL cannot read; use GET /v1/series?stream=NAME, or "
+                       "SQL at POST /v1/sql");
       continue;
     }
     for (const auto& [name, stream] : streams) {
@@ -316,7 +327,14 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
   const bool beside_string = std::ranges::any_of(expr.args, [](const Expr& arg) {
     return arg.kind == Expr::Kind::text || arg.pattern != nullptr;
   });
+  // A former name stands for its device, unless the stream has a tag of its own by that key.
+  const bool tests_device = std::ranges::any_of(expr.args, [this](const Expr& arg) {
+    return arg.kind == Expr::Kind::name &&
+           (arg.text == kDeviceTag || (arg.text == device_key_ && !column_named(arg.text)));
+  });
   for (Expr& arg : expr.args) {
+    if (tests_device && arg.kind == Expr::Kind::text)
+      arg.text = std::string(session_->context.catalog->present_name(arg.text));
     if (arg.kind == Expr::Kind::name && arg.text == "_name" && beside_string &&
         !column_named(arg.text)) {
       arg = {.kind = Expr::Kind::text, .text = name_};

@@ -9,7 +9,7 @@ namespace {
 struct DeviceLabelsTable {
   using Line = std::array<std::string, 3>;
   static constexpr const char* kName = "device_labels";
-  static std::string declaration() { return "CREATE TABLE x(device TEXT, node TEXT, label TEXT)"; }
+  static std::string declaration() { return "CREATE TABLE x(device TEXT COLLATE device_name, node TEXT, label TEXT)"; }
   // SQLite applies all conditions itself, because the table is small.
   static constexpr CallShape kShape{.usage = "device_labels takes no arguments",
                                     .first_argument = 3,

@@ -18,8 +18,17 @@ struct CallShape {
   int node, name;            // text columns that the function can filter by equality
   int time = -1;             // column that sorts the rows and can be filtered by range; -1: none
   int after_arguments = 64;  // hidden columns from this one on are results
+  int tags = -1;             // a further text column that the function can filter by equality
 };
 int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& shape);
+
+// The collation of the column `device`. It makes a former name of a device equal to its present
+// one.
+inline constexpr char kDeviceCollation[] = "device_name";
+// `context` must outlive its connection.
+Result<void> register_device_collation(series::Snapshot& context);
+// Returns whether a scan can test a constraint on a text column. SQLite tests all others.
+bool compares_plainly(sqlite3_index_info* info, int constraint, bool is_device);
 
 // Passes a value to SQLite as the result of a column.
 struct ShowValue {

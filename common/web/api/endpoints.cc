@@ -5,6 +5,8 @@
 
 #include "common/core/log/internal_stream.h"
 #include "common/query/aggregate.h"
+#include "common/query/views.h"
+#include "common/rules/formula.h"
 #include "common/storage/gap_names.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
@@ -16,6 +18,7 @@
 #include "common/web/api/fleet/link_endpoints.h"
 #include "common/web/api/fleet/plan_endpoints.h"
 #include "common/web/api/read/queries.h"
+#include "common/web/api/request_body.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/replaced_nodes.h"
 #include "common/web/api/tables/change_streams.h"
@@ -104,6 +107,8 @@ http::Response nodes(NodeReport report, const OneNode& only, const std::string& 
     out.push_back(
         {{"node", id},
          {"name", replaced.name_of(id, node.name)},
+         {"renamed", replaced.renamed.contains(id)},
+         {"former_names", replaced.former_names(replaced.name_of(id, node.name))},
          {"replaced_by", replaced.present(id) == id ? json() : json(replaced.present(id))},
          {"cell", node.cell},
          {"class", class_of(node)},
@@ -247,6 +252,23 @@ Result<void> settle(const std::string& database, const http::Request& request) {
   return {Errc::not_found, "this segment is not in the quarantine"};
 }
 
+http::Response translate(const std::shared_ptr<Queries>& queries, const http::Request& request) {
+  Body body(request);
+  const auto formula = body.get<std::string>("formula"),
+             zone = body.get<std::string>("timezone", "");
+  if (const Result<void> valid = body.check(); !valid.ok()) return http::problem(valid.error());
+  const auto work = [formula, zone](query::Reader& reader, http::Deferred& out, const auto&) {
+    using nlohmann::json;
+    const Result<rules::Translation> made = rules::translate_formula(reader, formula, zone);
+    if (!made.ok()) return out.fail(http::problem(made.error()));
+    const json answer = made->condition.empty() ? json{{"sql", made->sql}, {"view", made->view}}
+                                                : json{{"condition", made->condition}};
+    out.begin({});
+    out.end(answer.dump(-1, ' ', false, json::error_handler_t::replace) + "\n");
+  };
+  return queries->submit(QueryPool::Kind::other, work);
+}
+
 constexpr const char* kOverview = R"text(This is a node of Dunlin.
 Open this address in a browser to see its console. Programs use these endpoints:
 
@@ -324,6 +346,8 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get_own("/v1/aggregates", list_aggregates);
   get_own("/v1/fields", std::bind_front(&Queries::fields, queries));
   get_own("/v1/metadata", std::bind_front(&Queries::metadata, queries));
+  get("/v1/views", [queries](const Request&) { return queries->answer(query::list_views); });
+  routes.push_back({"POST", "/v1/formula", Permission::read, std::bind_front(translate, queries)});
   routes.push_back(
       {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {
          return queries->write([&] {
