@@ -111,6 +111,26 @@ scenario('an imported history is attached in one step, and undone', async (fleet
   assert.equal(await stored(), 97);
 }, { alone: true });
 
+scenario('a history that shares its stream moves only after a confirmation', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await shop(gateway);
+  await gateway.write(halfHours(60, 40, (age, time) =>
+    ['freezer', 'hall'].map((name) => `old,name=${name} value=${cold(age)} ${time}`)).flat());
+  const page = await browser.open(gateway.url);
+  await open(page, '0x12');
+  await click(page, 'Attach a history');
+  await page.getByRole('radio', { name: /freezer/ }).check();
+  await page.getByLabel('value becomes').selectOption('temperature');
+  await shows(page, 'dialog .caution', /^The stream old also has 1 other sensor/);
+  assert(await page.getByRole('button', { name: 'Attach', exact: true }).isDisabled());
+  await page.getByLabel('Move the other sensors').check();
+  await shows(page, '.correction', /^This attaches 24 readings.*stay out/);
+  await look(page, 'shared');
+  await confirm(page, 'Attach');
+  assert.deepEqual(await gateway.sql(
+    "SELECT count(temperature) FROM stream_zigbee WHERE sensor = '0x12'"), [[97 + 24]]);
+}, { alone: true });
+
 scenario('a retired sensor leaves Overview, and comes back', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await shop(gateway);
@@ -176,6 +196,8 @@ scenario('Overview groups by label, and a pencil renames an offline device', asy
   await look(page, 'renamed');
   await page.getByRole('link', { name: 'Devices' }).click();
   await shows(page, '[data-column=name] > a:first-child', ['gateway', 'oven-room', 'till']);
+  await page.getByRole('link', { name: 'Events' }).click();
+  await shows(page, '.timeline-text', /owner renamed a device to oven-room/);
 });
 
 scenario('charts and dashboards select by label', async (fleet, browser) => {

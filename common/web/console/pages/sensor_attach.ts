@@ -1,16 +1,18 @@
 // The dialog that makes an imported or former sensor's readings a part of another sensor.
-import { send } from "../api";
+import { Refusal, send } from "../api";
 import { Chart } from "../chart";
 import { ask, field, notify, select } from "../dialog";
-import { fill, h, muted, update } from "../dom";
+import { fill, h, muted, prose, update } from "../dom";
 import { ago, isAlone, nameOf } from "../fleet";
 import { HOUR, MINUTE, count, moment, symbol } from "../format";
 import { MACHINE_STREAMS } from "../input_kinds";
 import { Latest, Sensor, fieldsOf, keyOf, loadSensors, titleOf } from "../sensor_list";
 import { Range, Series, bucketFor } from "../series";
 import { inOrder } from "../tags";
+import { sentence } from "./rule_preview";
 
-interface Effect { id: string; readings: number; first: number; last: number; warning?: string }
+// Times are in microseconds. The readings of the history from `overlap_from` on stay out.
+interface Effect { id: string; readings: number; first: number; last: number; overlap_from: number | null }
 
 const LISTED_MAX = 50, LIKELY_MAX = 5;
 
@@ -43,7 +45,9 @@ const wordsOf = ({ words }: Sensor) => words.filter(({ from }) => from !== "devi
   .flatMap(({ text }) => text.toLowerCase().match(/[\p{L}\d]{3,}/gu) ?? []);
 
 // Rates a history. A likely one has ended, and has similar fields or a similar name. Others get 0.
+// Readings cannot move to another device. Such a history stays in the list, as its refusal has advice.
 function likelihood(history: Sensor, sensor: Sensor) {
+  if (history.node !== sensor.node) return 0;
   if (!history.retired && history.time > sensor.time - 10 * MINUTE) return 0;
   const own = new Set(wordsOf(sensor)), fields = fieldsOf(history);
   return new Set(wordsOf(history).filter(word => own.has(word))).size +
@@ -72,13 +76,16 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
   const list = h("div", { class: "sensor-choices", role: "radiogroup", "aria-label": "History" });
   const matching = h("div", { class: "sensor-matching" });
   const preview = h("div", { class: "correction", role: "status" }), picture = h("div");
+  const wholeStream = h("input", { type: "checkbox", onchange: () => showPreview() });
+  const sharing = h("div", { class: "field" });
   let chosen: Sensor | undefined, chart: Chart | undefined, turn = 0;
   let targets = new Map<Latest, HTMLSelectElement>();
 
   const pairs = () => [...targets].flatMap(([old, { value }]) =>
     own.filter(each => each.field.name === value).map(present => ({ old, present })));
   const body = () => ({ sensor: keyOf(sensor), history: keyOf(chosen!), fields: Object.fromEntries(
-    pairs().map(({ old, present }) => [old.field.name, present.field.name])) });
+    pairs().map(({ old, present }) => [old.field.name, present.field.name])),
+  whole_stream: wholeStream.checked });
 
   function showList() {
     const terms = search.value.toLowerCase().split(/\s+/);
@@ -101,6 +108,8 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
 
   function choose(history: Sensor) {
     chosen = history;
+    wholeStream.checked = false;
+    fill(sharing);
     const guessed = guessFields(fieldsOf(history), own);
     targets = new Map(fieldsOf(history).map(old => {
       // Fields of equal names always join, unless the old one goes to another field.
@@ -119,7 +128,7 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
     const pair = pairs().find(({ old }) => !isText(old));
     if (!pair) return;
     const range: Range = [first / 1000, Math.max(last / 1000, sensor.time, first / 1000 + HOUR) + 1];
-    const lines = await Promise.all([lineOf("History", chosen!, pair.old, range),
+    const lines = await Promise.all([lineOf("History", chosen!, pair.old, [range[0], last / 1000 + 1]),
       lineOf(titleOf(sensor), sensor, pair.present, range)]);
     if (mine !== turn) return;
     chart = new Chart({ ...pair.present.field, name: pair.present.label || pair.present.field.name });
@@ -144,21 +153,24 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
       const minute = (micros: number) => moment(micros / 1000).slice(0, -3);
       update(preview, h("p", {}, h("b", {}, `This attaches ${count(effect.readings, "reading")}`),
         effect.readings > 0 && `, from ${minute(effect.first)} to ${minute(effect.last)}`, "."),
-      pairs().filter(({ old, present }) => unitOf(old) && unitOf(present) && unitOf(old) !== unitOf(present))
-        .map(({ old, present }) => h("p", { class: "caution" },
-          `${withUnit(old)} and ${withUnit(present)} differ in their unit. No value is converted.`)),
-      effect.warning && h("p", { class: "caution" }, effect.warning));
+      effect.overlap_from !== null && muted(`Its readings from ${minute(effect.overlap_from)} on stay ` +
+        "out, because this sensor has its own."));
       confirm.disabled = false;
       if (effect.readings) await showChart(mine, effect);
     } catch (error) {
-      if (mine === turn) update(preview, h("p", { class: "error" }, (error as Error).message));
+      if (mine !== turn) return;
+      const { reason, message } = error as Refusal, text = prose(sentence(message));
+      update(preview, reason !== "shared_stream" && h("p", { class: "error" }, text));
+      if (reason !== "shared_stream") return;
+      fill(sharing, h("p", { class: "caution" }, text),
+        h("label", { class: "row" }, wholeStream, "Move the other sensors, too"));
     }
   }
 
   const { confirm, form } = ask({
     title: `Attach a history to ${titleOf(sensor)}`, action: "Attach", wide: true, secret: true,
     body: [h("p", {}, "The readings of an imported or former sensor become readings of this one. " +
-      "You can undo that."), search, list, matching, preview, picture],
+      "You can undo that."), search, list, matching, sharing, preview, picture],
     async submit() {
       const { id, readings, first } = await send<Effect>("POST", "v1/sensors/attach", body());
       changed(first / 1000);

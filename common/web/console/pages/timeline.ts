@@ -103,6 +103,7 @@ function sentence(entry: Entry, many?: string): Child {
     case "label removed": return [user, " took the label ", code(subject), " from ", device];
     case "member joined": return [device, " joined", entry.requested_by && [" with a join code of ", user]];
     case "member replaced": return [user, " began to replace ", device];
+    case "member renamed": return [user, " renamed a device to ", h("b", {}, subject)];
     case "member approved": return [user, " approved ", device];
     case "member dismissed": return [user, " dismissed a copy of ", device];
     case "member readmitted": return [user, " let ", device, " in again"];
