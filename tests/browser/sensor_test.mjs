@@ -90,7 +90,7 @@ scenario('an imported history is attached in one step, and undone', async (fleet
   const page = await browser.open(gateway.url);
   await open(page, '0x12');
   await click(page, 'Attach a history');
-  await shows(page, '.sensor-choices :is(h3, b)', ['Likely', 'freezer', 'Others', 'counter', 'gate']);
+  await shows(page, '.sensor-choices :is(h3, b)', ['Likely', 'freezer', 'Others', 'gate', 'counter']);
   await page.getByRole('radio', { name: /freezer/ }).check();
   assert.equal(await page.getByLabel('temp becomes').inputValue(), 'temperature');
   await shows(page, '.correction b', [`This attaches ${past.length} readings`]);
@@ -186,10 +186,10 @@ scenario('Overview groups by label, and a pencil renames an offline device', asy
   await page.getByRole('link', { name: 'raspberrypi' }).click();
   await shows(page, '.device-title .badge', ['Offline']);
   await click(page, 'Rename the device');
-  await page.getByLabel('Name').fill('till');
+  await page.getByLabel('Name', { exact: true }).fill('till');
   await click(page, 'Rename');
   await shows(page, 'dialog .error', /till/);
-  await page.getByLabel('Name').fill('oven room');
+  await page.getByLabel('Name', { exact: true }).fill('oven room');
   await confirm(page, 'Rename');
   await shows(page, 'h1', ['oven-room']);
   await shows(page, '.sensor-main b', ['-18']);

@@ -44,21 +44,23 @@ function guessFields(history: Latest[], own: Latest[]) {
 const wordsOf = ({ words }: Sensor) => words.filter(({ from }) => from !== "device")
   .flatMap(({ text }) => text.toLowerCase().match(/[\p{L}\d]{3,}/gu) ?? []);
 
+const hasEnded = (history: Sensor, sensor: Sensor) =>
+  history.retired || history.time < sensor.time - 10 * MINUTE;
+
 // Rates a history. A likely one has ended, and has similar fields or a similar name. Others get 0.
 // Readings cannot move to another device. Such a history stays in the list, as its refusal has advice.
 function likelihood(history: Sensor, sensor: Sensor) {
-  if (history.node !== sensor.node) return 0;
-  if (!history.retired && history.time > sensor.time - 10 * MINUTE) return 0;
+  if (history.node !== sensor.node || !hasEnded(history, sensor)) return 0;
   const own = new Set(wordsOf(sensor)), fields = fieldsOf(history);
   return new Set(wordsOf(history).filter(word => own.has(word))).size +
     2 * guessFields(fields, fieldsOf(sensor)).size / fields.length;
 }
 
 // Returns the readings of one field as a line.
-async function lineOf(name: string, sensor: Sensor, { field }: Latest, range: Range) {
+async function lineOf(name: string, sensor: Sensor, { field }: Latest, range: Range, bucket: number) {
   const { stream, node, tags } = sensor, series = new Series();
   await series.load({ stream, fields: [field.name], nodes: [node], where: Object.entries(tags) },
-    range, bucketFor(range[1] - range[0], 200, 1));
+    range, bucket);
   return { name, points: series.points(field.name, sensor) };
 }
 
@@ -69,7 +71,8 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
   const all = (await loadSensors({}, signal)).filter(each => each.id !== sensor.id &&
     MACHINE_STREAMS.includes(each.stream) === MACHINE_STREAMS.includes(sensor.stream))
     .map(history => ({ history, score: likelihood(history, sensor) }))
-    .sort((a, b) => b.score - a.score || inOrder(titleOf(a.history), titleOf(b.history)));
+    .sort((a, b) => b.score - a.score || +hasEnded(b.history, sensor) - +hasEnded(a.history, sensor) ||
+      inOrder(titleOf(a.history), titleOf(b.history)));
   const likely = all.slice(0, LIKELY_MAX).filter(each => each.score > 0), own = fieldsOf(sensor);
   const search = h("input", { type: "search", placeholder: "Find a history",
     "aria-label": "Find a history", hidden: all.length <= 8, oninput: () => showList() });
@@ -98,7 +101,7 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
         h("input", { type: "radio", name: "history", checked: history === chosen,
           onchange: () => choose(history) }),
         h("span", {}, h("b", {}, titleOf(history)), " ", muted(about(history))),
-        muted(`last reading ${ago(history.time)}`)))];
+        muted(`until ${ago(history.time)}`)))];
     const others = found.filter(each => !likely.includes(each));
     fill(list, part("Likely", found.filter(each => likely.includes(each))),
       part(likely.length ? "Others" : "All sensors", others.slice(0, LISTED_MAX)),
@@ -128,8 +131,9 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
     const pair = pairs().find(({ old }) => !isText(old));
     if (!pair) return;
     const range: Range = [first / 1000, Math.max(last / 1000, sensor.time, first / 1000 + HOUR) + 1];
-    const lines = await Promise.all([lineOf("History", chosen!, pair.old, [range[0], last / 1000 + 1]),
-      lineOf(titleOf(sensor), sensor, pair.present, range)]);
+    const bucket = bucketFor(range[1] - range[0], 300, 2);
+    const lines = await Promise.all([lineOf("History", chosen!, pair.old, [range[0], last / 1000 + 1], bucket),
+      lineOf(titleOf(sensor), sensor, pair.present, range, bucket)]);
     if (mine !== turn) return;
     chart = new Chart({ ...pair.present.field, name: pair.present.label || pair.present.field.name });
     fill(picture, chart.element);
@@ -150,11 +154,13 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
     try {
       const effect = await send<Effect>("POST", "v1/sensors/attach", { ...body(), dry_run: true });
       if (mine !== turn) return;
+      const hasOwnStream = chosen!.stream !== sensor.stream &&
+        all.every(({ history }) => history === chosen || history.stream !== chosen!.stream);
       const minute = (micros: number) => moment(micros / 1000).slice(0, -3);
       update(preview, h("p", {}, h("b", {}, `This attaches ${count(effect.readings, "reading")}`),
         effect.readings > 0 && `, from ${minute(effect.first)} to ${minute(effect.last)}`, "."),
-      effect.overlap_from !== null && muted(`Its readings from ${minute(effect.overlap_from)} on stay ` +
-        "out, because this sensor has its own."));
+      effect.overlap_from !== null && muted(`Its readings from ${minute(effect.overlap_from)} on ` +
+        `${hasOwnStream ? "are deleted" : "stay out"}, because this sensor has its own.`));
       confirm.disabled = false;
       if (effect.readings) await showChart(mine, effect);
     } catch (error) {
