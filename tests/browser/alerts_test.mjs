@@ -109,10 +109,10 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
   await click(page, 'Acknowledge all');
   await confirm(page, 'Acknowledge 1,100 alerts');
   await page.getByRole('searchbox').fill('r1199');
-  await shows(page, '.alert-group .alert-name > *', /^[^\n]*r1199[^\n]*\ngateway\nAcknowledged by \w+$/);
+  await shows(page, '.alert-group li a', /^gateway \(r1199\)[^\n]*$/);
 
   await page.goto(`${gateway.url}#/alerts?rule=dry`);
-  await shows(page, '.alert-group .alert-name > *', /^[^\n]*water[^\n]*\npond$/i);
+  await shows(page, '.alert-group li a', ['pond (water): level is at 3, below 5.']);
   await click(page, 'Acknowledge');
   await confirm(page, 'Acknowledge 1 alert');
   await shows(page, '.alert-group li', /Acknowledged by/);
@@ -134,7 +134,7 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
   assert.equal(await control(page, 'Name').inputValue(), 'too-hot');
 
   const viewer = await browser.signedIn(gateway, { role: 'viewer', path: '#/alerts?rule=dry' });
-  await shows(viewer, '.alert-group li a', ['pond · water']);
+  await shows(viewer, '.alert-group li a', ['pond (water): level is at 3, below 5.']);
   await shows(viewer, 'main button', []);
 });
 

@@ -91,7 +91,7 @@ scenario('a newcomer adds a channel in the rule editor', async (fleet, browser) 
   assert.doesNotMatch(await page.evaluate('JSON.stringify(localStorage)'), /hidden|sesame/);
   await click(page, 'Save channel');
   await shows(page, '.rule-channels label', ['ntfy']);
-  await shows(page, '.rule-preview li', /Freezer-9.2 °C/);
+  await shows(page, '.rule-preview li', /Freezer\)? is at −9.2 °C/);
   const { server, has_token, has_password, ...settings } = await admin(gateway, 'GET', 'channels/ntfy');
   await admin(gateway, 'PUT', 'channels/ntfy', { ...settings, group_wait: '0s' });
   await click(page, 'Save rule');

@@ -125,7 +125,7 @@ for (const phone of [false, true]) {
       await savePicture(page, 'shots/console.png');  // the README's picture
     }
     home.publish('zigbee2mqtt/0x00158d0004a1b2c3', { temperature: -4.5 });
-    await eventually(() => assert.match(messages.join(), /Freezer.*-4\.5 °C/s));
+    await eventually(() => assert.match(messages.join(), /Freezer is at −4\.5 °C/));
     await shows(page, '.sensor.critical :is(h3, .sensor-main b)', ['Freezer', '-4.5 °C']);
     await isFine('alarm');
     await use(page.getByRole('link', { name: 'thaw fires' }));
@@ -180,7 +180,7 @@ for (const phone of [false, true]) {
     await page.getByLabel('Name', { exact: true }).fill('flood');
     await confirm('Save rule');
     await follow('flood fires');
-    await shows(page, '.alert-group li :is(a, strong)', ['pond · water', '7']);
+    await shows(page, '.alert-group li a', ['pond (water): level is at 7, above 5.']);
     await isAccessible(page);
 
     // A viewer sees the same pages, and no control that changes anything.

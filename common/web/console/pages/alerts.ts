@@ -36,7 +36,8 @@ const ruleLink = (rule: string) =>
 const sensorLink = (alert: Alert) => h("a",
   { href: chartOf(alert), "data-key": alert.rule + alert.node + tagsId(alert.ruleTags) },
   alert.summary);
-const deviceOf = ({ device }: Alert) => !isAlone() && device;
+// The summary names the device only if the sensor has no name of its own.
+const deviceOf = ({ device, summary }: Alert) => !isAlone() && !summary.startsWith(device) && device;
 const when = (time: number) => h("span", { class: "muted", title: moment(time) }, ago(time));
 const isHandled = (alert: Alert) => (alert.acknowledgedBy ?? alert.silencedBy) !== undefined;
 
