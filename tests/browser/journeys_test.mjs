@@ -180,7 +180,7 @@ for (const phone of [false, true]) {
     await page.getByLabel('Name', { exact: true }).fill('flood');
     await confirm('Save rule');
     await follow('flood fires');
-    await shows(page, '.alert-group li a', ['pond (water): level is at 7, above 5.']);
+    await shows(page, '.alert-group li a', ['pond: level is at 7, above 5.']);
     await isAccessible(page);
 
     // A viewer sees the same pages, and no control that changes anything.
