@@ -4,6 +4,7 @@ export type Value = string | number | bigint | null;
 export interface Rows<Row = Value[]> {
   columns: string[]; rows: Row[]; truncated: boolean;
   types?: (string | null)[]; zones?: (string | null)[];  // of the columns, where they are known
+  units?: (string | null)[];
 }
 export type Kind = "" | "measurement" | "counter" | "direction" | "state";
 export type States = Record<string, string>;  // the name of each value
@@ -12,9 +13,11 @@ export interface Field {
   kind?: Kind; label?: string; states?: States; position?: number;
   disputed?: boolean;  // writers describe it differently; see fieldByNode()
   mixed?: boolean;  // they name different units or kinds; a missing one differs from none
+  computed?: boolean;  // its stream is a view; see views.ts
+  period?: string;  // a computed value is the total of each such period, such as "1d"
 }
-// With `readOnly`, the node refuses a statement that writes.
-interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean }
+// With `readOnly`, the node refuses a statement that writes. `range` gives :from and :to, in ms.
+interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean; range?: number[] }
 
 // An error response of the node.
 export class Refusal extends Error {
@@ -98,10 +101,11 @@ export const records = <Record>({ columns, rows }: Rows) => rows.map(row =>
 
 // Runs a statement. The caller must tell the user if the answer is `truncated`.
 export function anySql<Row = Value[]>(text: string, params: Value[] = [], options: Options = {}) {
-  const { limit = 10_000, signal, readOnly } = options;
+  const { limit = 10_000, signal, readOnly, range = [] } = options;
+  const [from, to] = range.map(time => Math.round(time) * 1000);
   const path = `v1/sql?limit=${limit}${readOnly ? "&write=false" : ""}`;
   return request<Rows<Row> & { changed?: number; completeness?: { note: string } }>(
-    "POST", path, JSON.stringify({ sql: text, params }), signal);
+    "POST", path, JSON.stringify({ sql: text, params, from, to }), signal);
 }
 
 // Runs a statement, and throws if the node left out rows.

@@ -6,6 +6,7 @@ import { DAY, SECOND, symbol } from "./format";
 import { describe, fieldLabel, loadMetadata, sensorLabel, variesBySensor } from "./metadata";
 import { Range, Series, Source } from "./series";
 import { Condition, inOrder, namingKeys, tagsText } from "./tags";
+import { views } from "./views";
 
 // One field of one series, with the metadata of that sensor.
 export interface Described extends Source { field: Field }
@@ -18,9 +19,12 @@ const LISTED_MAX = 100;  // a request names at most this many values of a tag
 export async function fieldsOf(subject: Subject): Promise<Field[]> {
   const find = async (age?: number) => {
     const [known] = await Promise.all([catalog(age), loadMetadata()]);
-    return membersOf(subject).map(({ stream, field: name }) =>
-      known.get(stream)?.find(each => each.name === name && !isTag(each)) ??
-        { stream, name, type: "", unit: "" });
+    return Promise.all(membersOf(subject).map(async ({ stream, field: name }) => {
+      const view = known.has(stream) ? undefined : (await views(age !== undefined)).get(stream);
+      // A view that fails has no columns. Its chart should ask anyway, and show the error.
+      return (known.get(stream) ?? view?.columns)?.find(each => each.name === name && !isTag(each)) ??
+        { stream, name, type: view ? "double" : "", unit: "", computed: Boolean(view) };
+    }));
   };
   const fields = await find();
   return fields.every(field => field.type) ? fields : find(SECOND);
@@ -76,7 +80,8 @@ export function withNames<Item extends Described>(all: Item[]) {
     }
   }
   for (const item of named) {
-    if (item.node) item.name ||= isAlone() ? stream(item) : device(item);
+    if (item.field.computed && all.length === 1) item.name = label(item);
+    else if (item.node) item.name ||= isAlone() ? stream(item) : device(item);
     else item.name ||= all.length > 1 ? "(none)" : "All series";
   }
   return named.sort((a, b) => inOrder(a.name, b.name));

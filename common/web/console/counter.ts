@@ -30,10 +30,13 @@ export function onlyRises(series: Pick<Point, "min" | "max">[][]) {
 export const PERIODS = new Map([
   ["1h", "hour"], ["1d", "day"], ["1w", "week"], ["1mo", "month"], ["1y", "year"]]);
 
-// Returns the period of bars that suits a span of time, or "" if hours are too long.
-export function periodFor(span: number) {
-  if (span < 6 * HOUR) return "";
-  return span < 3 * DAY ? "1h" : span <= 100 * DAY ? "1d" : span <= 6 * 365 * DAY ? "1mo" : "1y";
+// Returns the period of bars that suits a span of time, or "" if hours are too long. The period
+// is never shorter than `least`.
+export function periodFor(span: number, least = "") {
+  const fitting = span < 6 * HOUR ? "" : span < 3 * DAY ? "1h" : span <= 100 * DAY ? "1d"
+    : span <= 6 * 365 * DAY ? "1mo" : "1y";
+  const order = [...PERIODS.keys()];
+  return order.indexOf(fitting) < order.indexOf(least) ? least : fitting;
 }
 
 // Returns the local period that contains a time. A day may have 23 or 25 hours.

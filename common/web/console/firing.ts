@@ -13,7 +13,7 @@ export interface Alert {
   rule: string;
   node: string;
   device: string;  // the name of the node
-  stream: string;  // the first stream that the condition names
+  stream: string;  // the first stream that the condition names; "" if the rule is a query
   fields: Field[];  // its fields in the condition; none if the whole stream is missing
   tags: Tags;
   ruleTags: Tags;  // the tags that select this alert in a silence; may include `_stream`
@@ -72,7 +72,7 @@ export async function loadWords(rows: SeriesRow[]) {
 export function seriesOf({ node, ...row }: SeriesRow) {
   const named = (JSON.parse(row.subjects) as string[])
     .map(subject => subjects.get(subject) ?? { stream: subject });
-  const { stream } = named[0], tags = parseTags(row.tags);
+  const { stream = "" } = named[0] ?? {}, tags = parseTags(row.tags);
   delete tags._stream;
   const fields = named.flatMap(({ field }) => {
     if (field?.stream !== stream) return [];

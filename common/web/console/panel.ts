@@ -150,9 +150,10 @@ export class Panel {
       // If loading is slow, the chart meanwhile shows the old data, rescaled.
       this.preview ||= setTimeout(() => this.draw(), 150);
     }, { signal: life.signal });
-    life.on("readings", event =>
-      all.filter(each => each.outdate(event, this.options.nodes)).length && refresh());
-    life.on("tables", tables => mayBeCorrected(tables) && this.reload());
+    // A view may read any device and any table.
+    life.on("readings", event => all.filter(each =>
+      each.outdate(this.computed ? { "*": 0 } : event, this.options.nodes)).length && refresh());
+    life.on("tables", tables => (mayBeCorrected(tables) || this.computed) && this.reload());
     life.on("nodes", recheck);  // a device that leaves or returns changes what the chart shades
     life.every(10 * SECOND, () => this.parts.some(part => part.series.note) && recheck());
     // Keep a chart that ends at the current time moving, even while no readings arrive.
@@ -160,6 +161,10 @@ export class Panel {
       const due = Date.now() - this.drawnAt > Math.max(SECOND, window.span / 1000);
       if (this.stale || (window.live && due)) loading.soon();
     });
+  }
+
+  get computed() {
+    return this.parts.some(part => part.field.computed);
   }
 
   get joins() {
@@ -203,7 +208,7 @@ export class Panel {
       const [field, known] = await Promise.all([this.plan(), aggregates()]);
       this.aggregates = known;
       const asStates = field.type === "text" ? chosen !== "count" : isState(field) && !chosen;
-      const aggregate = chosen || BY_KIND[field.kind ?? ""];
+      const aggregate = chosen || (field.period ? "sum" : BY_KIND[field.kind ?? ""]);
       if (asStates) await this.request("durations", "");
       else if (aggregate) await this.request(aggregate === "mean" ? "" : aggregate, period);
       else await this.requestFitting(field, period);
@@ -233,7 +238,7 @@ export class Panel {
     const key = JSON.stringify([this.subject, options]);
     let lines = lineCounts.get(key) ?? 1;
     const asBars = AS_BARS.includes(aggregate), asStates = aggregate === "durations";
-    const period = chosenPeriod || (asBars ? periodFor(span) : "");
+    const period = chosenPeriod || (asBars ? periodFor(span, this.field!.period) : "");
     if (asBars && period && live) {
       // The last 7 days are today and the six days before it.
       const [start, end] = periodAround(range[0], period);
@@ -253,7 +258,8 @@ export class Panel {
       ({ stream, fields: [name], nodes, where, group, byDevice });
     let bucket = fitting();
     const loadAll = async (bytesMax?: number) => (await Promise.all(parts.map(part =>
-      part.series.load(selection(part), range, bucket, { aggregate, period, bytesMax }))))
+      part.series.load(selection(part), range, bucket,
+        { aggregate, period, bytesMax, whole: part.field.computed }))))
         .every(Boolean);
     const whole = await loadAll(Math.max(2e6, 400 * lines * span / bucket));
     const counts = whole ? parts.map(part => part.series.sources.length)

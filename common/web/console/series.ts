@@ -18,7 +18,8 @@ export interface Selection {
 export interface Source { node: string; tags: Tags }
 export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 // What a point shows: by default the mean with its band, for a period that fits the chart.
-export interface View { aggregate?: string; period?: string; bytesMax?: number }
+// With `whole`, a load keeps no former points.
+export interface View { aggregate?: string; period?: string; bytesMax?: number; whole?: boolean }
 export type Range = [from: number, to: number];
 // What a node says about readings that it lacks. A complete answer may have a note, too.
 interface Completeness {
@@ -151,7 +152,7 @@ export class Series {
     const unmoved = from === this.loaded[0] && to === this.loaded[1];
     if (same && unmoved && this.staleFrom > to + bucket) return true;
     // With other views, a new reading may also change earlier points.
-    const kept = same && !aggregate && !period && !this.warned;
+    const kept = same && !aggregate && !period && !view.whole && !this.warned;
     const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to - 1)) : from;
     const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything

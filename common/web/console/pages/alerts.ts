@@ -5,6 +5,7 @@ import { Child, badge, button, fill, h, heading, muted, placeholder, prose, upda
 import { Alert, chartOf, listAlerts, readingText, sensorText } from "../firing";
 import { ago, isAlone, isGateway } from "../fleet";
 import { count, duration, moment, number } from "../format";
+import { conditionTitle, isQuery, queryIn } from "../formula";
 import { Page } from "../page";
 import { tagsId, tagsText } from "../tags";
 import {
@@ -33,14 +34,17 @@ const urgency = (rule: Rule) =>
 const minute = (time: number) => moment(time).slice(0, -3);
 const ruleLink = (rule: string) =>
   h("a", { href: `#/alerts?${new URLSearchParams({ rule })}` }, rule);
-const sensorLink = (alert: Alert) => h("a",
-  { href: chartOf(alert), "data-key": alert.rule + alert.node + tagsId(alert.ruleTags) },
-  sensorText(alert));
+
+// The alert of a query leads to that query on the page SQL.
+const sensorLink = (alert: Alert, condition = "") => h("a", {
+  href: isQuery(condition) ? `#/sql?${new URLSearchParams({ q: queryIn(condition) })}` : chartOf(alert),
+  "data-key": alert.rule + alert.node + tagsId(alert.ruleTags),
+}, sensorText(alert) || alert.rule);
 const when = (time: number) => h("span", { class: "muted", title: moment(time) }, ago(time));
 const isHandled = (alert: Alert) => (alert.acknowledgedBy ?? alert.silencedBy) !== undefined;
 
-function valueText({ value, fields }: Alert, condition?: string) {
-  if (value === "") return fields[0]?.type === "text" ? "" : "no readings";
+function valueText({ value, fields, stream }: Alert, condition?: string) {
+  if (value === "") return !stream || fields[0]?.type === "text" ? "" : "no readings";
   return readingText(value, fields, condition);
 }
 
@@ -78,11 +82,13 @@ export function alerts(page: Page) {
       action(`Acknowledge${suffix}`, selection, () => acknowledge(selection, firing)),
     action(`Silence${suffix}`, selection, () => silence(selection, firing)));
 
+  const conditionOf = (name: string) => rules!.find(each => each.rule === name)?.condition ?? "";
+
   function firingRow(alert: Alert) {
     const { since, acknowledgedBy, silencedBy, silencedUntil } = alert;
-    const value = valueText(alert, rules!.find(each => each.rule === alert.rule)?.condition);
+    const value = valueText(alert, conditionOf(alert.rule));
     return h("li", {},
-      h("div", { class: "alert-name" }, sensorLink(alert),
+      h("div", { class: "alert-name" }, sensorLink(alert, conditionOf(alert.rule)),
         acknowledgedBy !== undefined && muted(`Acknowledged by ${acknowledgedBy}`),
         silencedBy !== undefined &&
           muted(`Silenced by ${silencedBy} until ${minute(silencedUntil!)}`)),
@@ -92,7 +98,7 @@ export function alerts(page: Page) {
   }
 
   function firingGroup([name, all]: [string, Alert[]]) {
-    const condition = rules!.find(each => each.rule === name)?.condition;
+    const condition = conditionTitle(conditionOf(name));
     return h("div", { class: `card alert-group ${all.every(isHandled) ? "notice" : "critical"}` },
       h("div", { class: "row spread" },
         h("div", { class: "row" }, h("h3", {}, ruleLink(name)), h("code", {}, condition),
@@ -144,7 +150,8 @@ export function alerts(page: Page) {
     return h("li", {},
       badge(...STATES[row.state] as [string, string]),
       h("div", { class: "alert-name" },
-        h("div", { class: "row" }, h("strong", {}, ruleLink(name)), h("code", {}, row.condition)),
+        h("div", { class: "row" }, h("strong", {}, ruleLink(name)),
+          h("code", {}, conditionTitle(row.condition))),
         muted([
           !isAlone() && `Watches ${count(row.devices, "device")}` +
             (row.scope === "fleet" ? "" : ` (${scopeText(row.scope)})`),
@@ -176,7 +183,7 @@ export function alerts(page: Page) {
   }
 
   const endedRow = (alert: Alert) => h("li", {},
-    h("div", { class: "alert-name" }, sensorLink(alert), muted(alert.rule)),
+    h("div", { class: "alert-name" }, sensorLink(alert, conditionOf(alert.rule)), muted(alert.rule)),
     muted(alert.since && alert.until ? `lasted ${duration(alert.until - alert.since)}` : ""),
     alert.until ? muted("ended ", when(alert.until)) : muted("ended"));
 
@@ -205,6 +212,7 @@ export function alerts(page: Page) {
 
   // Replays the readings only when the rule has changed, because that can take seconds.
   function showPast(rule?: Rule) {
+    if (rule && isQuery(rule.condition)) rule = undefined;  // a query has no past to replay
     const wanted = rule ? `${rule.scope} ${rule.condition}` : "";
     if (wanted === tested) return;
     tested = wanted;

@@ -6,9 +6,11 @@ import { button, fill, h, muted } from "../dom";
 import { undisputed } from "../firing";
 import { isAlone, members } from "../fleet";
 import { DAY, HOUR, MINUTE, duration, symbol } from "../format";
+import { inQuotes } from "../formula";
 import { describe, fieldLabel, sensorLabel, stateName, tagLabels } from "../metadata";
 import { usualSilence } from "../sensor_history";
 import { Condition, inOrder, parseTags } from "../tags";
+import { SIGNS } from "./formula_form";
 
 // One comparison. `test` is a sign or "missing", and `hold` is a duration such as "10m" or "".
 export interface Comparison {
@@ -16,24 +18,21 @@ export interface Comparison {
 }
 type Catalog = Map<string, Field[]>;
 
-const TESTS: [string, string][] = [
-  [">", "is above"], ["<", "is below"], [">=", "is at least"], ["<=", "is at most"],
-  ["==", "is"], ["!=", "is not"], ["missing", "is silent"],
-];
+const TESTS: [string, string][] = [...SIGNS, ["==", "is"], ["!=", "is not"], ["missing", "is silent"]];
 const HOLDS = Object.entries({
   "": 0, "30s": MINUTE / 2, "2m": 2 * MINUTE, "10m": 10 * MINUTE, "30m": 30 * MINUTE, "1h": HOUR,
   "3h": 3 * HOUR, "6h": 6 * HOUR, "1d": DAY, "3d": 3 * DAY, "14d": 14 * DAY,
 });
 const ANY = "*";
 
-const inQuotes = (text: string) => (text.includes("'") ? `"${text}"` : `'${text}'`);
 const word = (text: string) => (/^[\w./-]+$/.test(text) ? text : inQuotes(text));
 const unquoted = (text: string) => text.replace(/^(['"])(.*)\1$/, "$2");
 const subjectOf = (stream: string, name: string) =>
   (stream === ANY ? ANY : word(stream)) + (name && `.${word(name)}`);
 
 function fieldsOf(catalog: Catalog, stream: string) {
-  const all = stream === ANY ? [...catalog.values()].flat() : catalog.get(stream) ?? [];
+  const all = stream === ANY ? [...catalog.values()].flat().filter(each => !each.computed)
+    : catalog.get(stream) ?? [];
   return all.filter(each => !isTag(each) && each.name !== "_ns");
 }
 
@@ -49,7 +48,7 @@ export function conditionText(catalog: Catalog, parts: Comparison) {
 }
 
 // Reverses conditionText(). Returns nothing for any text that the controls would not write.
-function comparisonIn(catalog: Catalog, text: string): Comparison | undefined {
+export function comparisonIn(catalog: Catalog, text: string): Comparison | undefined {
   const match =
     /^(.+?)(?:\{(.*)\})? (missing|[<>]=?|[=!]=)(?: (?!for )('.*'|".*"|\S+))?(?: for (\w+))?$/
       .exec(text);

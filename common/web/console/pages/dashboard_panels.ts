@@ -1,16 +1,20 @@
 // Shows one row of fleet_dashboards: a chart, latest values, or the result of a query.
 import { Field, Value, anySql, sql } from "../api";
-import { mayBeCorrected, optionsOf, subjectsOf } from "../chart_query";
-import { axisOf, disputeWarning, fieldByNode, fieldsOf, withNames } from "../chart_sources";
+import { optionsOf, subjectsOf } from "../chart_query";
+import { Filter, axisOf, disputeWarning, fieldByNode, fieldsOf, withNames } from "../chart_sources";
+import { periodAround, periodText } from "../counter";
 import { button, h, muted, placeholder, update } from "../dom";
 import { ago, now } from "../fleet";
-import { HOUR, SECOND, measuredAll, number, withLocalTimes } from "../format";
+import { HOUR, MINUTE, SECOND, measuredAll, number, withLocalTimes } from "../format";
+import { usesRange } from "../formula";
 import { describe, stateName, valueText } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
+import { Series } from "../series";
 import { meets, parseTags } from "../tags";
+import { changesViews, spanFor } from "../views";
 import { Pinned, ownWindow } from "./pin";
-import { SqlResult } from "./sql_result";
+import { SqlResult, queryRows } from "./sql_result";
 import { TimeWindow } from "./time_window";
 
 // Formats the numbers of each unit together, so that different ones look different.
@@ -23,11 +27,23 @@ function textsOf(all: { value: Value; field: Field }[]) {
     (isAmount(each) ? byUnit.get(each.field.unit)![index] : valueText(each.value, each.field)));
 }
 
+// Returns the newest value of each series of a view. latest() knows only streams.
+async function lastComputed(field: Field, filter: Filter) {
+  const series = new Series(), { stream, name, period } = field, span = spanFor(period);
+  await series.load({ stream, fields: [name], ...filter }, [Math.round(now() - span), now()],
+    period ? HOUR : MINUTE, { aggregate: "last", period });
+  return series.sources.map(source => {
+    const { time, mean } = series.points(name, source).slice(-1)[0];
+    return { ...source, field, value: mean as Value, time };
+  });
+}
+
 function latestValues(life: Page, params: URLSearchParams, title: Node) {
   const [subject] = subjectsOf(params), { nodes, where } = optionsOf(params);
   const list = h("ul", { class: "pinned-values", tabindex: 0 }), note = muted();
 
   async function seriesOf(field: Field, notes: Set<string>) {
+    if (field.computed) return lastComputed(field, { nodes, where });
     const { rows, truncated, completeness } = await anySql<[string, string, Value, number]>(
       "SELECT node, tags, value, time / 1000 FROM latest(?, '*', 'stored') WHERE field = ?" +
       (nodes.length === 1 ? " AND node = ?" : ""),
@@ -48,24 +64,34 @@ function latestValues(life: Page, params: URLSearchParams, title: Node) {
     const all = withNames(onAxis.length ? onAxis : found), texts = textsOf(all);
     for (const { field } of all) notes.add(disputeWarning(field));
     list.style.setProperty("--across", String(Math.ceil(Math.sqrt(all.length))));
-    update(list, all.map(({ name, value, time }, index) =>
-      h("li", { class: now() - time > HOUR && "stale" }, all.length > 1 && h("span", {}, name),
-        h("b", { title: String(value) }, texts[index]), muted(ago(time)))));
+    update(list, all.map(({ name, value, time, field: { period } }, index) =>
+      h("li", { class: now() - (period ? periodAround(time, period)[1] : time) > HOUR && "stale" },
+        all.length > 1 && h("span", {}, name), h("b", { title: String(value) }, texts[index]),
+        muted(period ? periodText(time, period) : ago(time)))));
     update(note, [!all.length && "No readings match.", ...notes].filter(Boolean).join(" "));
   }, 2 * SECOND);
   life.on("readings", load.soon);
-  life.on("tables", tables => mayBeCorrected(tables) && load.soon());
+  life.on("tables", tables => changesViews(tables) && load.soon());
   life.every(30 * SECOND, load.soon);
   return h("div", { class: "card pinned" }, h("h2", {}, title), life.errors, list, note);
 }
 
 // Another user wrote the statement, so it must never write with the rights of this one.
-function queryResult(life: Page, { kind, title, query }: Pinned, link: Node) {
-  const result = new SqlResult(title || "Query"), note = muted();
+function queryResult(life: Page, { kind, title, query }: Pinned, window: TimeWindow) {
+  const link = h("a", {}, title || "Query"), asChart = kind === "sql-chart", ranged = usesRange(query);
+  const result = new SqlResult(title || "Query", window), note = muted();
   const load = life.task(async () => {
-    const answer = await anySql(query, [], { signal: life.signal, readOnly: true });
+    link.href = `#/sql?${new URLSearchParams([["q", query], ...(ranged ? window.params : []),
+      ...(asChart ? [["chart", ""]] : [])])}`;
+    const range = ranged ? window.range : undefined;
+    // After an error, the former rows would pass for those of the present range.
+    const answer = await queryRows(query, asChart, window, life.signal).catch(error => {
+      result.clear();
+      update(note);
+      throw error;
+    });
     if (life.signal.aborted) return;
-    result.show(answer, kind === "sql-chart");
+    result.show(answer, asChart, range);
     // A small panel may hide some rows, and nobody scrolls on a wall.
     update(note, kind === "sql" && answer.rows.length > 1 && `${number(answer.rows.length)} rows. `,
       answer.truncated && "Further rows are left out. ",
@@ -74,6 +100,7 @@ function queryResult(life: Page, { kind, title, query }: Pinned, link: Node) {
   life.on("readings", load.soon);
   life.on("tables", load.soon);
   life.every(60 * SECOND, load.soon);
+  if (ranged) window.changes.addEventListener("change", load.now, { signal: life.signal });
   life.signal.addEventListener("abort", () => result.clear());
   return h("div", { class: "card pinned" }, h("h2", {}, link), life.errors, result.element, note);
 }
@@ -129,10 +156,7 @@ export function renameWarning({ kind, query, time = 0 }: Pinned, renames: Rename
 // Returns the panel's element, which must go into the document at once. It ends with `life`.
 export function panelOf(life: Page, pinned: Pinned, shared: TimeWindow): HTMLElement {
   const { kind, title, query } = pinned;
-  if (kind === "sql" || kind === "sql-chart") {
-    const href = `#/sql?${new URLSearchParams({ q: query })}`;
-    return queryResult(life, pinned, h("a", { href }, title || "Query"));
-  }
+  if (kind === "sql" || kind === "sql-chart") return queryResult(life, pinned, shared);
   const params = new URLSearchParams(query), own = ownWindow(params), window = own ?? shared;
   for (const name of ["span", "end"]) params.delete(name);
   const link = h("a", {}, title || subjectsOf(params)[0].field || "Chart");

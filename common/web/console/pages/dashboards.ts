@@ -5,6 +5,7 @@ import { ask, field, notify } from "../dialog";
 import { button, fill, h, heading, placeholder, toggle, update } from "../dom";
 import { isGateway, now } from "../fleet";
 import { DAY, SECOND, count, moment } from "../format";
+import { usesRange } from "../formula";
 import { Page } from "../page";
 import { allRenames, panelOf, renameWarning } from "./dashboard_panels";
 import { Pinned, addressOf, allPinned, dashboardChoice, endOf, store, viewChoice } from "./pin";
@@ -164,7 +165,8 @@ export function dashboards(page: Page) {
     update(tabs, names.map(each =>
       h("a", { href: addressOf(each), "aria-current": each === name && "page" }, each)));
     const follows = ({ kind, query }: Pinned) =>
-      kind === "chart" && !new URLSearchParams(query).has("span");
+      (kind.startsWith("sql") ? usesRange(query)
+        : kind === "chart" && !new URLSearchParams(query).has("span"));
     update(times, own.some(follows) && window.controls());
     update(actions, wall ? [h("time", {}, moment(now()).slice(0, -3)), button("Leave", () => setWall(false))]
       : own.length > 0 && [

@@ -1,7 +1,7 @@
 // Explore: finds fields, and shows a panel for each. The address has the whole state of the page.
 import { isTag, sql } from "../api";
 import {
-  Aggregates, CHARTS_MAX, Catalog, Options, Subject, aggregates, catalog, mayBeCorrected, membersOf,
+  Aggregates, CHARTS_MAX, Catalog, Options, Subject, aggregates, catalog, membersOf,
   optionsOf, paramsOf, subjectsOf,
 } from "../chart_query";
 import { Combobox } from "../combobox";
@@ -15,6 +15,8 @@ import { Page } from "../page";
 import { Panel } from "../panel";
 import { Point } from "../series";
 import { Condition } from "../tags";
+import { changesViews, spanFor, withViews } from "../views";
+import { editComputed, mayCompute } from "./computed_value";
 import { Renamed } from "./corrections";
 import { chartWithActions } from "./explore_actions";
 import { SeriesIndex, findFields, findFilters } from "./explore_search";
@@ -73,6 +75,12 @@ class Explorer {
     ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])]);
   private readonly tools = h("div", { class: "explore-tools", hidden: true });
   private readonly exports = h("div", { class: "row", hidden: true });
+  private readonly compute = button("Add a computed value", () => editComputed("", {
+    onSaved: async ({ stream, name }) => {
+      this.known = await withViews(catalog());
+      this.add({ stream, field: name, others: [] });
+    },
+  }), { hidden: true });
 
   constructor(private readonly page: Page) {
     this.options = optionsOf(page.params);
@@ -89,19 +97,20 @@ class Explorer {
     };
     // The first readings may bring the stream that the address names.
     page.on("readings", () => this.address && this.loading[this.known.size ? "soon" : "now"]());
-    page.on("tables", tables => mayBeCorrected(tables) && this.loading.now());
+    page.on("tables", tables => changesViews(tables) && this.loading.now());
   }
 
   private build() {
     const everything = new SeriesIndex(), ofCharts = new SeriesIndex();
     const finder = new Combobox("Find a field",
       words => findFields(this.known, everything, words, (subject, tag) => this.add(subject, tag)),
-      () => Promise.all([everything.load(["*"]), catalog(1).then(known => (this.known = known))]));
+      () => Promise.all([everything.load(["*"]),
+        withViews(catalog(1)).then(known => (this.known = known))]));
     const filter = new Combobox("Filter by tag or device",
       (words, text) => findFilters(ofCharts, words, text,
         tag => this.set({ where: including(this.options.where, tag) }),
         node => this.set({ nodes: including(this.options.nodes, node) })),
-      () => ofCharts.load(this.streams));
+      () => ofCharts.load(this.streams.filter(name => !this.known.get(name)?.[0]?.computed)));
     this.aggregate.setAttribute("aria-label", "Aggregate");
     this.period.setAttribute("aria-label", "Period");
     this.aggregate.onchange = () => this.set({ aggregate: this.aggregate.value });
@@ -124,7 +133,7 @@ class Explorer {
     fill(this.exports, button("Copy link", () => this.copyLink()),
       button("Download CSV", () => downloadCsv([...this.panels.values()])));
     this.page.root.classList.add("explore");
-    fill(this.page.root, heading("Explore", this.exports), this.tools, this.area);
+    fill(this.page.root, heading("Explore", mayCompute() && this.compute, this.exports), this.tools, this.area);
   }
 
   private get streams() {
@@ -138,7 +147,7 @@ class Explorer {
 
   private async load() {
     [this.known, this.aggregates] = await Promise.all(
-      [catalog(this.subjects.length ? undefined : 0), aggregates(), loadMetadata()]);
+      [withViews(catalog(this.subjects.length ? undefined : 0)), aggregates(), loadMetadata()]);
     const { address } = this;
     if (address) {
       const subjects = completed(subjectsOf(address), this.known);
@@ -160,6 +169,8 @@ class Explorer {
   private async fit() {
     if (!this.subjects.length) return;
     const { stream, field } = this.subjects[0], { nodes } = this.options;
+    const computed = this.known.get(stream)?.find(each => each.computed);
+    if (computed) return this.window.fit(0, now(), spanFor(computed.period));
     const { rows: [[first, last]] } = await sql<number[]>(
       "SELECT min(time), max(time) FROM samples WHERE stream = ?1 AND time < ?2" +
       (nodes.length === 1 ? " AND node = ?3" : ""),
@@ -262,7 +273,7 @@ class Explorer {
   private show() {
     if (this.page.signal.aborted) return;
     const { nodes, where, group, byDevice, aggregate, period } = this.options;
-    this.tools.hidden = !this.known.size;
+    this.tools.hidden = this.compute.hidden = !this.known.size;
     this.exports.hidden = !this.subjects.length;
     update(this.aggregate, [...new Set(["", ...this.aggregates.keys(), aggregate])].map(value =>
       h("option", { value }, this.aggregates.get(value)?.title ?? (value || "Automatic"))));

@@ -7,6 +7,8 @@ import { sensorLabel } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
 import { editField } from "../sensor_editor";
+import { views } from "../views";
+import { editComputed, mayCompute } from "./computed_value";
 import { Renamed, renameSensor } from "./corrections";
 import { pin } from "./pin";
 import { editRule } from "./rule_editor";
@@ -64,22 +66,27 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
       deletion.focus();
     });
   });
+  const change = action("Change", "M18 7V4H6l7 8-7 8h12v-3",
+    () => editComputed(panel.subject.stream, { onRemoved: onRemove }));
   const remove = button(icon("M6 6l12 12M18 6L6 18"), onRemove,
     { class: "explore-remove", "aria-label": "Remove the chart", title: "Remove the chart" });
 
   function onDraw() {
     const { lines, field, axes, subject } = panel;
-    rename.hidden = !isOneSensor();
+    rename.hidden = !isOneSensor() || panel.computed;
     edit.hidden = !isOneSensor() && (!field!.type || subject.others.length > 0 || axes.length > 1);
-    deletion.hidden = !selector && (!lines.length || ["text", "bool"].includes(field!.type));
+    deletion.hidden = !selector &&
+      (!lines.length || panel.computed || ["text", "bool"].includes(field!.type));
     rule.hidden = subject.others.length > 0;  // a rule watches one stream
     selector?.onDraw();
   }
 
-  for (const each of [rule, pinning]) each.classList.add("labelled");
-  edit.hidden = rename.hidden = deletion.hidden = true;
+  for (const each of [change, rule, pinning]) each.classList.add("labelled");
+  change.hidden = edit.hidden = rename.hidden = deletion.hidden = true;
   const panel: Panel = new Panel(page, params, window, { onDraw, onAxis, buttons: [
-    session.may_manage && [isGateway() && edit, rename, deletion, rule],
+    session.may_manage && [isGateway() && edit, rename, deletion, mayCompute() && change, rule],
     session.may_write && isGateway() && pinning, remove] });
+  // A view that fails is never drawn, and needs this button most. Explore shows errors of views().
+  views().then(all => (change.hidden = !all.has(panel.subject.stream)), () => {});
   return panel;
 }

@@ -106,7 +106,7 @@ export function findFields(catalog: Catalog, index: SeriesIndex, words: string[]
   show: (subject: Subject, condition?: Condition) => void): Offer {
   const choiceOf = (field: Field, sensor = "", condition?: Condition): Choice => ({
     label: fieldLabel(field) + (sensor && `, ${sensor}`),
-    detail: joined(symbol(field.unit), field.stream, condition?.join("="),
+    detail: joined(symbol(field.unit), field.computed && "computed", field.stream, condition?.join("="),
       fieldLabel(field).toLowerCase() !== field.name.toLowerCase() && field.name),
     choose: () => show({ stream: field.stream, field: field.name, others: [] }, condition),
   });

@@ -1,13 +1,17 @@
 // SQL: an editor with the names of streams and tables beside it, and the result.
-import { Refusal, Rows, anySql, quoted, send, session, streams, tables } from "../api";
+import { Refusal, Rows, quoted, send, session, streams, tables } from "../api";
 import { ask } from "../dialog";
 import { button, download, fill, h, muted, table, toggle, update } from "../dom";
 import { isGateway } from "../fleet";
-import { SECOND, count, number, withLocalTimes } from "../format";
+import { DAY, SECOND, count, number, withLocalTimes } from "../format";
+import { usesRange } from "../formula";
 import { Page } from "../page";
+import { Range } from "../series";
+import { views } from "../views";
 import { pin } from "./pin";
-import { SqlResult } from "./sql_result";
+import { SqlResult, queryRows } from "./sql_result";
 import { BUILT_IN } from "./tables";
+import { TimeWindow } from "./time_window";
 
 // A dry run has no `changed`. It has a row for each row or definition that would change.
 interface Written extends Partial<Rows> {
@@ -50,9 +54,13 @@ const inSql = (name: string) => (/^[a-z_]\w*$/i.test(name) ? name : quoted(name)
 // Shows rows, with the controls that choose their form, save them and pin their query.
 class Result {
   private readonly controls = h("div", { class: "row spread" });
-  private readonly rows = new SqlResult("Result");
-  readonly element = h("section", {}, this.controls, this.rows.element);
-  private asChart = false;
+  private readonly rows: SqlResult;
+  readonly element: HTMLElement;
+
+  constructor(window: TimeWindow, public asChart: boolean) {
+    this.rows = new SqlResult("Result", window);
+    this.element = h("section", {}, this.controls, this.rows.element);
+  }
 
   clear() {
     fill(this.controls);
@@ -60,10 +68,10 @@ class Result {
   }
 
   // Without a `query`, as after RETURNING, there is nothing to pin.
-  show(query: string, result: Rows) {
+  show(query: string, result: Rows, range?: Range) {
     const choice = (name: string, asChart: boolean) => toggle(name, this.asChart === asChart, () => {
       this.asChart = asChart;
-      this.show(query, result);
+      this.show(query, result, range);
     });
     fill(this.controls,
       h("div", { class: "joined" }, choice("Table", false), choice("Chart", true)),
@@ -72,7 +80,7 @@ class Result {
           button("Pin", () => pin({ kind: this.asChart ? "sql-chart" : "sql", title: "", query })),
         button("Download CSV", () =>
           download(result.truncated ? "query-incomplete" : "query", [result.columns, ...result.rows]))));
-    this.rows.show(result, this.asChart);
+    this.rows.show(result, this.asChart, range);
   }
 }
 
@@ -80,8 +88,27 @@ export function query(page: Page) {
   const editor = h("textarea",
     { rows: 6, spellcheck: "false", autocapitalize: "off", "aria-label": "SQL statement" });
   const names = h("aside", { class: "card names", "aria-label": "Names" });
-  const outcome = h("span", { class: "muted", role: "status" }), result = new Result();
+  const outcome = h("span", { class: "muted", role: "status" });
+  const times = h("div", { class: "row" });
   let running = false, listed = false;
+  let shown = "", reading = new AbortController();  // the query of the result, and its request
+
+  // A new range repeats the query of the result, and never a statement that is only in the editor.
+  const window = new TimeWindow(new URLSearchParams([...page.params, ["span", String(DAY)]]), () => {
+    showTimes();
+    if (usesRange(shown)) read(shown).catch(fail);
+  });
+  const result = new Result(window, page.params.has("chart"));
+
+  function showTimes() {
+    times.hidden = !usesRange(editor.value) && !usesRange(shown);
+    update(times, !times.hidden && window.controls());
+  }
+
+  function fail(error: Error) {
+    result.clear();
+    update(outcome, h("span", { class: "error" }, error.message));
+  }
 
   // A write runs dry first, so that the user can confirm what it changes.
   async function write(text: string) {
@@ -101,26 +128,32 @@ export function query(page: Page) {
   }
 
   async function read(text: string) {
-    const began = performance.now();
-    const answer = await anySql(text, [], { signal: page.signal, readOnly: true });
-    if (page.signal.aborted) return;
+    reading.abort();
+    const began = performance.now(), { signal } = (reading = new AbortController());
+    const range = usesRange(text) ? window.range : undefined;
+    page.remember([["q", text], ...(range ? window.params : []), ...(result.asChart ? [["chart", ""]] : [])]);
+    const answer = await queryRows(text, Boolean(range), window, signal)
+      .catch(error => (signal.aborted ? undefined : Promise.reject(error)));
+    if (!answer || signal.aborted) return;
+    shown = text;
     const took = `${number(Math.round(performance.now() - began))} ms`;
     update(outcome, `${count(answer.rows.length, "row")} in ${took}`,
       answer.truncated && ". Further rows are left out; narrow the query",
       answer.completeness?.note && `. ${withLocalTimes(answer.completeness.note)}`);
-    result.show(text, answer);
+    result.show(text, answer, range);
   }
 
   async function run() {
     if (running) return;
     running = true;
     const text = editor.value;
-    page.remember([["q", text]]);
+    shown = "";
+    showTimes();
     result.clear();
     update(outcome, "Running…");
     await read(text)
       .catch((error: Refusal) => (error.reason === "writes" ? write(text) : Promise.reject(error)))
-      .catch(error => update(outcome, h("span", { class: "error" }, error.message)));
+      .catch(fail);
     running = false;
   }
 
@@ -133,6 +166,7 @@ export function query(page: Page) {
 
   const catalog = page.task(async () => {
     const allStreams = [...await streams()], allTables = [...await tables()];
+    const allViews = [...(await views()).values()];
     const shared = new Set(allTables.map(([name]) => name.toLowerCase()));
     const tableOf = (name: string) =>
       (TAKEN.test(name) || shared.has(name.toLowerCase()) ? `stream_${name}` : name);
@@ -146,26 +180,36 @@ export function query(page: Page) {
       h("h2", {}, "Streams"), !allStreams.length && muted("None yet"),
       allStreams.map(([name, fields]) => entry(tableOf(name),
         [{ name: "time" }, { name: "device" }, ...fields.map(columnOf(tableOf(name)))])),
+      allViews.length > 0 && h("h2", {}, "Computed values"),
+      allViews.map(({ name, columns }) => entry(name, [{ name: "time" }, ...columns])),
       allTables.length > 0 && h("h2", {}, "Tables"),
       allTables.map(([name, columns]) => entry(name, BUILT_IN.includes(name) ? [] : columns)),
       h("h2", {}, "Examples"),
-      ["air('latest')", "air('1h')", "time >= '2026-03-01'", "time > now() - days(7)"]
+      ["air('latest')", "air('1h')", "time >= '2026-03-01'", "time > now() - days(7)",
+        "time BETWEEN :from AND :to"]
         .map(text => h("code", {}, text)));
   }, 10 * SECOND);
 
   // Put SQL from the URL into the editor, but never run it unasked: a link could delete rows.
   editor.value = page.params.get("q") ?? localStorage.getItem("sql") ?? "";
-  editor.oninput = () => localStorage.setItem("sql", editor.value);
+  editor.oninput = () => {
+    localStorage.setItem("sql", editor.value);
+    showTimes();
+  };
+  showTimes();
   editor.onkeydown = event => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run();
   };
   fill(page.root, h("h1", {}, "SQL"), h("div", { class: "workbench" },
-    h("section", {}, editor,
+    h("section", {}, editor, times,
       h("div", { class: "row" },
         button("Run", run, { class: "primary", title: "Ctrl+Enter" }), outcome),
       result.element),
     names));
   page.on("readings", catalog.soon);
   page.on("tables", changed => changed.includes("sqlite_schema") && catalog.now());
-  page.signal.addEventListener("abort", () => result.clear());
+  page.signal.addEventListener("abort", () => {
+    reading.abort();
+    result.clear();
+  });
 }

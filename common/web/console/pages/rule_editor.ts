@@ -1,17 +1,21 @@
 // The dialogs that add, change and delete a rule.
 import "./rule_editor.css";
-import { isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
+import { Refusal, isNumeric, isTag, records, request, send, session, sql, streams } from "../api";
 import { ask, field, hyphenate, notify, select } from "../dialog";
 import { button, h, muted } from "../dom";
 import { byName, isAlone, members, nameOf } from "../fleet";
 import { count } from "../format";
+import { formulaOf, isQuery } from "../formula";
 import { loadMetadata } from "../metadata";
 import { Condition } from "../tags";
+import { withViews } from "../views";
 import { editChannel, listChannels } from "./channels";
-import { Comparison, conditionBuilder, conditionText } from "./condition_builder";
+import { Comparison, comparisonIn, conditionBuilder, conditionText } from "./condition_builder";
 import { loadDevices } from "./device_data";
 import { scopesOf } from "./device_scopes";
-import { RulePreview } from "./rule_preview";
+import { FormulaForm } from "./formula_form";
+import { KINDS } from "./formula_kinds";
+import { RulePreview, sentence } from "./rule_preview";
 
 // The body of PUT /v1/rules/NAME.
 interface Rule { condition: string; scope: string; notify: string; switch: string }
@@ -68,19 +72,23 @@ function scopePicker(nodesIn: Map<string, string[]>, chosen: string) {
   }), chosen);
 }
 
-// Returns a name such as "temperature-high" that no rule has.
-function freeName({ stream, field, test }: Comparison, rules: Map<string, Rule>) {
+// Returns a name such as "temperature-high". The field of a computed value is only called "value".
+function nameFor({ stream, field, test }: Comparison) {
   const ending = test === "missing" ? "silent" : { ">": "high", "<": "low" }[test[0]];
-  const base = [(field || stream).replace(/[^\w.-]+/g, "").slice(0, 48) || "sensor", ending]
-    .filter(Boolean).join("-");
+  const subject = field && field !== "value" ? field : stream;
+  return [subject.replace(/[^\w.-]+/g, "").slice(0, 48) || "sensor", ending].filter(Boolean).join("-");
+}
+
+// Adds a number to a name that a rule has.
+function freeName(base: string, rules: Map<string, Rule>) {
   let name = base;
   for (let number = 2; rules.has(name); number++) name = `${base}-${number}`;
   return name;
 }
 
 async function openEditor(given: Suggestion) {
-  const [catalog, stored, nodesIn, known] =
-    await Promise.all([streams(), storedRules(), scopes(), listChannels(), loadMetadata()]);
+  const [catalog, stored, nodesIn, known] = await Promise.all(
+    [withViews(streams(), true), storedRules(), scopes(), listChannels(), loadMetadata()]);
   const configured = known.filter(each => !each.problem).map(each => each.channel);
   let rules = stored;
   const edited = given.name ? rules.get(given.name) : undefined;
@@ -89,11 +97,17 @@ async function openEditor(given: Suggestion) {
   const watched = given.field ?? (fields.find(isNumeric) ?? fields[0])?.name ?? "";
   const isState = fields.some(each => each.name === watched &&
     (!isNumeric(each) || each.type === "bool" || each.kind === "state"));
-  const builder = conditionBuilder(catalog, edited?.condition ?? conditionText(catalog, {
+  // A limit on a computed value is stored as a query, but has the controls of a comparison.
+  const sql = edited && isQuery(edited.condition) ? edited.condition : undefined;
+  const origin = sql ? await formulaOf(sql) : undefined;
+  const simple = !sql ? edited?.condition
+    : origin && comparisonIn(catalog, origin.formula) && origin.formula;
+  const builder = conditionBuilder(catalog, simple ?? conditionText(catalog, {
     stream, field: watched, test: !watched ? "missing" : isState ? "==" : ">",
     limit: isState ? "" : String(given.threshold ?? ""),
     hold: watched ? "" : "1d", tags: given.tags ?? [],
   }));
+  const form = new FormulaForm(catalog, simple ? {} : origin ?? { sql }, builder.body);
   const name = h("input", {
     value: given.name, required: true, readonly: Boolean(edited), maxlength: 64,
     pattern: "[\\w.\\-]+", title: "Use letters, digits, '_', '.' and '-'.", autocomplete: "off",
@@ -116,34 +130,40 @@ async function openEditor(given: Suggestion) {
     noChannel.hidden = true;
   });
   const preview = new RulePreview(3);
-  let suggested = "", tested = "";
+  let suggested = "", tested = "", refreshes = 0;
   const hasComma = () => builder.comparison() && /[<>=] -?[\d.]+,\d/.test(builder.text.value);
 
-  function refresh() {
-    const comparison = builder.comparison(), condition = builder.text.value.trim();
-    if (name.value === suggested && document.activeElement !== name) {
-      suggested = comparison ? freeName(comparison, rules) : suggested;
-      name.value = suggested;
+  // Returns the condition to save, or rejects with a message for the user.
+  async function condition() {
+    if (form.kind !== "comparison") return (await form.translated()).condition!;
+    const comparison = builder.comparison(), text = builder.text.value.trim();
+    if (!text || (comparison && comparison.test !== "missing" && !comparison.limit)) {
+      throw new Error("Enter a limit to see when this rule would have fired.");
     }
-    if (tested === `${scope.value} ${condition}`) return;
-    tested = `${scope.value} ${condition}`;
-    if (!condition || (comparison && comparison.test !== "missing" && !comparison.limit)) {
-      preview.explain("Enter a limit to see when this rule would have fired.");
-    } else if (hasComma()) {
-      preview.explain(NO_COMMA);
-    } else {
-      preview.show({ condition },
-        scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
+    if (hasComma()) throw new Error(NO_COMMA);
+    return text;
+  }
+
+  async function refresh() {
+    const comparison = form.kind === "comparison" && builder.comparison();
+    const base = comparison ? nameFor(comparison) : KINDS.get(form.kind)?.ruleName;
+    if (base && name.value === suggested && document.activeElement !== name) {
+      name.value = suggested = freeName(base, rules);
     }
+    const mine = ++refreshes, text = await condition().catch((error: Error) => error);
+    if (mine !== refreshes || tested === `${scope.value} ${text}`) return;
+    tested = `${scope.value} ${text}`;
+    if (text instanceof Error) return preview.explain(sentence(text.message), text instanceof Refusal);
+    preview.show({ condition: text },
+      scope.value === "fleet" ? undefined : nodesIn.get(scope.value) ?? []);
   }
 
   async function submit() {
-    if (hasComma()) throw new Error(NO_COMMA);
-    const saved = name.value;
+    const saved = name.value, text = await condition();
     rules = await storedRules();
     if (!edited && rules.has(saved)) throw new Error("Another rule has this name.");
     const { replaced } = await send<{ replaced: Rule | null }>("PUT", pathOf(saved), {
-      ...rules.get(saved), condition: builder.text.value.trim(), scope: scope.value,
+      ...rules.get(saved), condition: text, scope: scope.value,
       notify: boxes().filter(box => box.checked).map(box => box.value).join(","),
     });
     notify(["The rule ", h("a", { href: `#/alerts?rule=${saved}` }, saved), " is saved."],
@@ -151,10 +171,10 @@ async function openEditor(given: Suggestion) {
   }
 
   refresh();
-  const { form } = ask({
+  const dialog = ask({
     title: edited ? `Edit the rule ${given.name}` : "New rule", wide: true, action: "Save rule",
     submit,
-    body: h("div", { class: "rule-editor", oninput: refresh }, builder.body, preview.root,
+    body: h("div", { class: "rule-editor", oninput: refresh }, form.element, preview.root,
       h("div", { class: "rule-pair" }, field("Name", name),
         !isAlone() && field("Applies to", scope)),
       h("fieldset", { class: "rule-channels" }, h("legend", {}, "Notify"),
@@ -162,7 +182,7 @@ async function openEditor(given: Suggestion) {
       edited && muted(edited.switch && `This rule also switches the output ${edited.switch}. `,
         "Saving ends its acknowledgements, and a new condition withdraws its alerts.")),
   });
-  form.parentElement!.addEventListener("close", () => preview.stop());
+  dialog.form.parentElement!.addEventListener("close", () => preview.stop());
 }
 
 // Opens the editor. It needs a gateway and `session.may_manage`, and shows its own errors.

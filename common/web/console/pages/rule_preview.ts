@@ -1,9 +1,11 @@
-// Shows when a condition would have fired in the past month, from GET /v1/episodes.
+// Shows when a condition would have fired in the past month, from GET /v1/episodes. A query has no
+// past, so its preview shows the rows that fire now.
 import { Refusal, Rows, records, request } from "../api";
 import { Child, fill, h, muted, svg } from "../dom";
 import { loadWords, readingText, sensorText, seriesOf } from "../firing";
 import { nameOf, now } from "../fleet";
 import { DAY, SECOND, count, duration, moment } from "../format";
+import { isQuery } from "../formula";
 
 interface Episode {
   time: number; state: string; value: string; seconds: number | null; node: string; tags: string;
@@ -62,6 +64,20 @@ function summary(
   ];
 }
 
+function rowsNow(rows: Episode[], truncated: boolean, listed: number, note = ""): Child {
+  const more = rows.length - listed;
+  return [
+    h("p", { role: "status" }, h("strong", {}, rows.length
+      ? `It would raise ${truncated ? "at least " : ""}${count(rows.length, "alert")} now.`
+      : "It would raise no alert now.")),
+    note !== "" && muted(note),
+    rows.length > 0 && h("ul", {}, rows.slice(0, listed).map(row =>
+      h("li", { class: "rule-row" }, h("span", {}, sensorText(seriesOf(row))),
+        h("b", {}, readingText(row.value, []))))),
+    more > 0 && muted(`and ${count(more, "further alert")}`),
+  ];
+}
+
 export class RulePreview {
   readonly root = h("div", { class: "rule-preview" });
   private test = new AbortController();
@@ -76,9 +92,9 @@ export class RulePreview {
     this.root.removeAttribute("aria-busy");
   }
 
-  explain(text: string) {
+  explain(text: string, isError = false) {
     this.stop();
-    fill(this.root, h("p", { role: "status" }, muted(text)));
+    fill(this.root, h("p", { role: "status", class: isError && "error" }, isError ? text : muted(text)));
   }
 
   // Tests a condition or a stored rule once the user has paused. With `nodes`, counts only
@@ -97,12 +113,14 @@ export class RulePreview {
     if (nodes?.length === 1) query.set("device", nameOf(nodes[0]));
     let result: Child;
     try {
-      const answer = await request<Rows & { completeness?: { note: string } }>(
+      const answer = await request<Rows & { now?: boolean; completeness?: { note: string } }>(
         "GET", `v1/episodes?${query}`, undefined, signal);
       const wanted = nodes && new Set(nodes);
       const rows = records<Episode>(answer).filter(each => wanted?.has(each.node) ?? true);
       await loadWords(rows);
-      result = summary(rows, answer.truncated, this.listed, condition, answer.completeness?.note);
+      const { truncated, completeness: { note = "" } = {} } = answer;
+      result = answer.now || isQuery(condition) ? rowsNow(rows, truncated, this.listed, note)
+        : summary(rows, truncated, this.listed, condition, note);
     } catch (error) {
       const { status, message } = error as Refusal;
       result = h("p", { role: "status", class: status === 400 ? "error" : "rule-warning" },

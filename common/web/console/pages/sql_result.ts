@@ -1,11 +1,14 @@
 // Shows the rows of a query as a table or as a chart.
-import { Rows, Value } from "../api";
+import { Rows, Value, anySql } from "../api";
 import { Chart, Line } from "../chart";
-import { fill, h, muted, table, update } from "../dom";
+import { button, fill, h, muted, table, update } from "../dom";
 import { moment, number } from "../format";
-import { Point } from "../series";
+import { usesRange } from "../formula";
+import { Point, Range, bucketFor } from "../series";
+import { inOrder } from "../tags";
+import { TimeWindow } from "./time_window";
 
-const ROWS_SHOWN = 500;
+const ROWS_SHOWN = 500, POINTS_SHOWN = 1000;
 
 // Tables may keep times in columns of integers, whose names tell.
 const isTime = ({ columns, types }: Rows, at: number) =>
@@ -27,45 +30,82 @@ function cell(value: Value, result: Rows, at: number) {
   return time ? timeText(value / 1000, result.zones?.[at]) : String(value);
 }
 
+// Runs a query that only reads. If it has :from or :to, they get the range of `window`.
+export const queryRows = (query: string, forChart: boolean, window: TimeWindow, signal?: AbortSignal) =>
+  anySql(query, [], { signal, readOnly: true, limit: forChart ? 100_000 : undefined,
+    range: usesRange(query) ? window.range : undefined });
+
 // Turns a query's result into chart lines: one for each numeric column and each distinct
-// combination of values in the text columns.
-function linesOf(result: Rows): Line[] {
-  const { columns, rows } = result, at = columns.findIndex((_, index) => isTime(result, index));
+// combination of values in the text columns. The unit is that of all these columns, or "".
+function linesOf(result: Rows) {
+  const { columns, rows, units } = result, at = columns.findIndex((_, index) => isTime(result, index));
   const skipped = ["epoch", "seq", "row", columns.includes("device") && "node"];
   const used = [...columns.keys()]
     .filter(index => index !== at && !skipped.includes(columns[index]));
+  const having = (type: string) => used.filter(index => rows.some(row => typeof row[index] === type));
+  const numeric = having("number");
+  const naming = having("string").filter(index => rows.some(row => row[index] !== rows[0][index]));
   const lines = new Map<string, Point[]>();
   for (const row of rows) {
     const time = row[at];
-    const labels = used.map(index => row[index]).filter(value => typeof value === "string");
-    for (const index of used) {
-      const mean = row[index], name = [...labels, columns[index]].join(" ");
+    const words = naming.map(index => row[index]).filter(value => typeof value === "string");
+    for (const index of numeric) {
+      const mean = row[index];
+      const name = [...words, ...(words.length && numeric.length === 1 ? [] : [columns[index]])].join(" · ");
       if (typeof time !== "number" || typeof mean !== "number") continue;
       if (!lines.has(name)) lines.set(name, []);
       lines.get(name)!
         .push({ time: Math.floor(time / 1000), count: 1, mean, min: mean, max: mean });
     }
   }
-  return [...lines].map(([name, points]) =>
-    ({ name, points: points.sort((a, b) => a.time - b.time) }));
+  const all = new Set(numeric.map(index => units?.[index] ?? ""));
+  return {
+    lines: [...lines].sort(([a], [b]) => inOrder(a, b)).map(([name, points]): Line =>
+      ({ name, points: points.sort((a, b) => a.time - b.time) })),
+    unit: all.size === 1 ? [...all][0] : "",
+    hasTime: at >= 0,
+  };
+}
+
+// Returns the points in a range. Too many for a chart become means with their extremes.
+function pointsIn(points: Point[], [from, to]: Range, lines: number) {
+  const inside = points.filter(({ time }) => time >= from && time <= to);
+  if (inside.length <= POINTS_SHOWN) return inside;
+  const bucket = bucketFor(to - from, POINTS_SHOWN, lines), joined: Point[] = [];
+  for (const { time: exact, mean } of inside) {
+    const time = Math.floor(exact / bucket) * bucket, last = joined[joined.length - 1];
+    if (last?.time !== time) {
+      joined.push({ time, count: 1, mean, min: mean, max: mean });
+      continue;
+    }
+    last.mean += (mean - last.mean) / ++last.count;
+    last.min = Math.min(last.min, mean);
+    last.max = Math.max(last.max, mean);
+  }
+  return joined;
 }
 
 export class SqlResult {
   readonly element = h("div", { class: "sql-result" });
+  private readonly reset = button("Reset the zoom", () => this.zoomTo(), { hidden: true });
   private chart?: Chart;
+  private lines: Line[] = [];
+  private range?: Range;
+  private zoom?: Range;
 
-  constructor(private readonly label: string) {}
+  // A zoom into a chart that has a range moves `window`. Other charts zoom on their own.
+  constructor(private readonly label: string, private readonly window?: TimeWindow) {}
 
   clear() {
     this.chart?.destroy();
-    this.chart = undefined;
+    this.chart = this.zoom = undefined;
     fill(this.element);
   }
 
-  // The element must be in the document.
-  show(result: Rows, asChart: boolean) {
-    const { columns, rows } = result, lines = asChart ? linesOf(result) : [];
-    if (!lines.length) {
+  // The element must be in the document. Without a `range`, a chart shows all rows.
+  show(result: Rows, asChart: boolean, range?: Range) {
+    const { columns, rows } = result, found = asChart ? linesOf(result) : undefined;
+    if (!found?.lines.length && !(found?.hasTime && range)) {
       if (this.chart) this.clear();
       return update(this.element,
         asChart && muted("A chart needs a column of times, and one with numbers."),
@@ -75,10 +115,26 @@ export class SqlResult {
           muted(`These are the first ${ROWS_SHOWN} of ${number(rows.length)} rows.`));
     }
     if (!this.chart) {
-      this.chart = new Chart({ name: this.label, type: "double", unit: "" });
+      this.chart = new Chart({ name: this.label, type: "double", unit: "" }, ([from, to], continued) =>
+        (this.range && this.window ? this.window.show(to - from, to, continued)
+          : this.zoomTo([from, to])));
+      this.chart.element.append(this.reset);
       fill(this.element, this.chart.element);
     }
-    const ends = lines.flatMap(({ points }) => [points[0].time, points[points.length - 1].time]);
-    this.chart.draw(lines, [Math.min(...ends), Math.max(...ends) + 1]);
+    this.chart.field.unit = found!.unit;
+    this.lines = found!.lines;
+    this.range = range;
+    this.zoomTo(this.zoom);
+  }
+
+  private zoomTo(zoom?: Range) {
+    const { lines } = this;
+    const range = zoom ?? this.range ?? [
+      lines.reduce((first, { points }) => Math.min(first, points[0].time), Infinity),
+      lines.reduce((last, { points }) => Math.max(last, points[points.length - 1].time + 1), 0)];
+    this.zoom = zoom;
+    this.reset.hidden = !zoom;
+    this.chart!.draw(lines.map(({ name, points }) =>
+      ({ name, points: pointsIn(points, range, lines.length) })).filter(line => line.points.length), range);
   }
 }

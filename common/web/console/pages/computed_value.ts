@@ -1,0 +1,174 @@
+// The dialogs that add, change and remove a computed value. It is a shared view, whose name and
+// unit are metadata.
+import { Field, Refusal, isTag, quoted, send, session, sql, streams } from "../api";
+import { Catalog } from "../chart_query";
+import { ask, field, notify } from "../dialog";
+import { button, fill, h, muted } from "../dom";
+import { isGateway } from "../fleet";
+import { count, symbol } from "../format";
+import { Translation, commentOf, formulaOf, periodOf } from "../formula";
+import { loadMetadata } from "../metadata";
+import { View, spanFor, views, withViews } from "../views";
+import { FormulaForm } from "./formula_form";
+import { sentence } from "./rule_preview";
+import { SqlResult, queryRows } from "./sql_result";
+import { TimeWindow } from "./time_window";
+
+export const mayCompute = () => isGateway() && session.may_write && session.may_manage;
+
+const valuesOf = (view?: View) => view?.columns.filter(each => !isTag(each)) ?? [];
+const titleOf = (view: View) =>
+  (valuesOf(view).length === 1 && valuesOf(view)[0].label) || view.name;
+const bare = (query: string) => query.replace(/[\s;]+$/, "");
+const creation = (name: string, query: string) => `CREATE VIEW ${quoted(name)} AS\n${bare(query)}`;
+const describeAs = ({ stream, name }: Field, members: object) =>
+  send("POST", "v1/metadata", { stream, field: name, ...members });
+
+// Returns a name for SQL, such as "house_load", that no stream or view has.
+function freeName(title: string, catalog: Catalog) {
+  const words = title.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase().match(/[a-z\d]+/g);
+  const base = (words?.join("_") ?? "computed").replace(/^\d/, "_$&").slice(0, 56);
+  const taken = new Set([...catalog.keys()].map(each => each.toLowerCase()));
+  let name = base;
+  for (let number = 2; taken.has(name); number++) name = `${base}_${number}`;
+  return name;
+}
+
+// Returns the rows of a value in a window. CREATE VIEW accepts any query, so this is also its test.
+async function rowsOf({ sql: ranged, view }: Translation, window: TimeWindow, signal?: AbortSignal) {
+  const rows = await queryRows(ranged ??
+    `SELECT * FROM (\n${bare(view!)}\n) WHERE time BETWEEN :from AND :to`, true, window, signal)
+    .catch((error: Refusal) => {
+      const lacksTime = error.message === "no such column: time";
+      throw lacksTime ? new Error("The query needs a column called time.") : error;
+    });
+  if (rows.columns.length < 2) throw new Error("The query needs a column with numbers.");
+  return rows;
+}
+
+const windowFor = ({ view }: Translation) =>
+  new TimeWindow(new URLSearchParams({ span: String(spanFor(periodOf(commentOf(view!)))) }));
+
+// Shows the recent values of a form as a chart, once the user has paused.
+function previewOf(form: FormulaForm) {
+  const result = new SqlResult("Preview"), message = h("p", { role: "status" });
+  const element = h("div", { class: "computed-preview" }, result.element, message);
+  let test = new AbortController(), timer = 0;
+
+  async function run({ signal }: AbortController) {
+    try {
+      const translation = await form.translated(), window = windowFor(translation);
+      const rows = await rowsOf(translation, window, signal);
+      if (signal.aborted) return;
+      result.show(rows, true, window.range);
+      fill(message, muted(window.text));
+    } catch (error) {
+      if (signal.aborted) return;
+      const text = sentence((error as Error).message);
+      result.clear();
+      fill(message, error instanceof Refusal ? h("span", { class: "error" }, text) : muted(text));
+    }
+    element.removeAttribute("aria-busy");
+  }
+  function stop() {
+    clearTimeout(timer);
+    test.abort();
+  }
+  function refresh() {
+    stop();
+    element.setAttribute("aria-busy", "true");
+    timer = setTimeout(run, 250, (test = new AbortController()));
+  }
+  refresh();
+  form.element.addEventListener("input", refresh);
+  return { element, end: () => [stop(), result.clear()] };
+}
+
+async function askToRemove(view: View, onRemoved: () => void) {
+  const { name } = view, title = titleOf(view), values = valuesOf(view);
+  const word = RegExp(`\\b${name}\\b`, "i");
+  const { rows } = await sql<string[]>(`SELECT 'rule', ifnull(condition, '') FROM tables.fleet_rules
+    UNION ALL SELECT 'panel', ifnull(query, '') FROM tables.fleet_dashboards`);
+  const others = [...(await views()).values()].filter(each => each.name !== name);
+  const users = [...rows, ...others.map(each => ["computed value", each.sql])]
+    .filter(([, text]) => word.test(text)).map(([kind]) => kind);
+  const listed = [...new Set(users)]
+    .map(kind => count(users.filter(each => each === kind).length, kind)).join(", ");
+  ask({
+    title: `Remove ${title}?`, action: "Remove the value", danger: true,
+    body: h("p", {}, "The readings stay.", listed && ` These use it, and will fail: ${listed}.`),
+    async submit() {
+      await sql(`DROP VIEW ${quoted(name)}`);
+      for (const each of values) await describeAs(each, { label: null, unit: null, kind: null });
+      onRemoved();
+      notify(`${title} is removed.`, async () => {
+        await sql(creation(name, view.sql));
+        for (const each of values) {
+          const { label = null, unit, kind = null } = each;
+          await describeAs(each, { label, unit: unit || null, kind });
+        }
+      });
+    },
+  });
+}
+
+interface Callbacks { onSaved?: (value: Field) => void; onRemoved?: () => void }
+
+async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
+  const catalog = await withViews(streams(), true), all = await views(), edited = all.get(viewName);
+  if (viewName && !edited) throw new Error("Somebody has removed this value.");
+  catalog.delete(viewName);
+  const form = new FormulaForm(catalog, !edited ? {} : await formulaOf(edited.sql) ?? { sql: edited.sql });
+  const preview = previewOf(form), [former, ...further] = valuesOf(edited);
+  const title = h("input", { value: edited && titleOf(edited), required: true, pattern: ".*\\S.*",
+    maxlength: 80, placeholder: "House load", autocomplete: "off" });
+  const unit = h("input",
+    { value: symbol(former?.unit ?? ""), maxlength: 20, autocapitalize: "none", autocomplete: "off" });
+  let suggested = symbol(form.unit);
+  form.element.addEventListener("input", () => {
+    if (unit.value === suggested) unit.value = symbol(form.unit);
+    suggested = symbol(form.unit);
+  });
+  // If a save fails halfway, the next one must replace its view.
+  let name = viewName;
+
+  async function submit() {
+    const label = title.value.trim(), translation = await form.translated();
+    if ([...all.values()].some(each => each !== edited && titleOf(each) === label)) {
+      throw new Error("Another computed value has this name.");
+    }
+    await rowsOf(translation, new TimeWindow(new URLSearchParams()));
+    const chosen = name || freeName(label, catalog);
+    await sql((name && `DROP VIEW IF EXISTS ${quoted(name)};`) + creation(chosen, translation.view!));
+    name = chosen;
+    // Several values keep the names of their columns. An increase must not pass for a counter.
+    const values = valuesOf((await views(true)).get(name));
+    const isIncrease = /^increase\(/.test(commentOf(translation.view!));
+    for (const each of further.length ? [] : values) {
+      await describeAs(each, { label: values.length === 1 ? label : null,
+        unit: unit.value.trim() || null, ...(isIncrease && { kind: "measurement" }) });
+    }
+    await loadMetadata(true);
+    const [first] = valuesOf((await views(true)).get(name));
+    notify(`${label} is saved. SQL and exports call it ${name}.`);
+    if (first) onSaved?.(first);
+  }
+
+  const remove = () => askToRemove(edited!, () => {
+    dialog.close();
+    onRemoved?.();
+  }).catch(error => notify(error.message));
+  const dialog = ask({
+    title: edited ? `Change ${titleOf(edited)}` : "Add a computed value", action: "Save", wide: true,
+    submit, aside: edited && button("Remove", remove, { class: "danger" }),
+    body: h("div", { class: "computed-editor" }, form.element, preview.element,
+      h("div", { class: "formula-row", hidden: further.length > 0 },
+        field("Name", title), field("Unit", unit))),
+  });
+  dialog.form.parentElement!.addEventListener("close", preview.end);
+}
+
+// Opens the editor for the view `name`, or for a new value with "". It needs mayCompute(), and
+// shows its own errors.
+export const editComputed = (name: string, callbacks: Callbacks) =>
+  openEditor(name, callbacks).catch(error => notify(`The form cannot open: ${error.message}`));
