@@ -50,7 +50,7 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
     `water,meter=garden total=${700 + n} ${time}`]));
   const page = await browser.open(`${gateway.url}#/alerts`);
   await click(page, 'New rule');
-  await choose(page, 'Watch', 'The increase within a time, such as a leak');
+  await choose(page, 'Watch', 'An increase, such as a leak');
   await shows(page, '.rule-preview', ['Enter the limit.']);
   await control(page, 'Limit').fill('300');
   await shows(page, '.rule-preview :is(strong, li > *)', ['It would raise 1 alert now.', 'cellar', '600']);

@@ -75,12 +75,10 @@ class Explorer {
     ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])]);
   private readonly tools = h("div", { class: "explore-tools", hidden: true });
   private readonly exports = h("div", { class: "row", hidden: true });
-  private readonly compute = button("Add a computed value", () => editComputed("", {
-    onSaved: async ({ stream, name }) => {
-      this.known = await withViews(catalog());
-      this.add({ stream, field: name, others: [] });
-    },
-  }), { hidden: true });
+  // Phones have this button below the charts, so that the first screen has a chart.
+  private readonly compute = ["above", "below"].map(place => mayCompute() &&
+    button("Add a computed value", () => this.addComputed(),
+      { class: `explore-compute-${place}`, hidden: true }));
 
   constructor(private readonly page: Page) {
     this.options = optionsOf(page.params);
@@ -133,7 +131,8 @@ class Explorer {
     fill(this.exports, button("Copy link", () => this.copyLink()),
       button("Download CSV", () => downloadCsv([...this.panels.values()])));
     this.page.root.classList.add("explore");
-    fill(this.page.root, heading("Explore", mayCompute() && this.compute, this.exports), this.tools, this.area);
+    fill(this.page.root, heading("Explore", this.compute[0], this.exports), this.tools, this.area,
+      this.compute[1]);
   }
 
   private get streams() {
@@ -213,6 +212,13 @@ class Explorer {
     });
   }
 
+  private addComputed() {
+    editComputed("", { onSaved: async ({ stream, name }) => {
+      this.known = await withViews(catalog());
+      this.add({ stream, field: name, others: [] });
+    } });
+  }
+
   // Keeps a sensor in view after its rename.
   private follow({ key, from, to }: Renamed) {
     const renamed = (name: string) => (name === from ? to : name);
@@ -273,7 +279,7 @@ class Explorer {
   private show() {
     if (this.page.signal.aborted) return;
     const { nodes, where, group, byDevice, aggregate, period } = this.options;
-    this.tools.hidden = this.compute.hidden = !this.known.size;
+    for (const each of [this.tools, ...this.compute]) if (each) each.hidden = !this.known.size;
     this.exports.hidden = !this.subjects.length;
     update(this.aggregate, [...new Set(["", ...this.aggregates.keys(), aggregate])].map(value =>
       h("option", { value }, this.aggregates.get(value)?.title ?? (value || "Automatic"))));

@@ -57,8 +57,8 @@ export class FormulaForm {
     this.timezone = start.formula ? start.timezone : localZone();
     const kinds = [...KINDS].filter(([, { isTest }]) => comparison || !isTest);
     this.menu = select([
-      ...(comparison ? [["comparison", "A field that passes a limit or falls silent"]] : []),
-      ...kinds.map(([name, { title }]) => [name, title]),
+      ...(comparison ? [["comparison", "A limit, or a silent sensor"]] : []),
+      ...kinds.map(([name, { title, ruleTitle }]) => [name, (comparison && ruleTitle) || title]),
       ["formula", "A formula of your own"], ["sql", "An SQL query"]] as [string, string][]);
     this.details = h("details", { class: "formula-sql" }, h("summary", {}, "Show the SQL"),
       h("pre", { tabindex: 0 }, this.written),

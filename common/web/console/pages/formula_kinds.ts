@@ -14,6 +14,7 @@ export interface Controls {
 }
 interface Kind {
   title: string;
+  ruleTitle?: string;  // replaces the title in the rule editor
   pattern: RegExp;
   ruleName: string;  // a name for a rule of this kind
   isTest?: boolean;  // the formula is a whole condition, so only rules have this kind
@@ -115,9 +116,10 @@ const whole = (source: string) => RegExp(`^${source}$`);
 const INCREASE = `increase\\((${OPERAND}), (\\w+)\\)`;
 
 export const KINDS = new Map<string, Kind>([
-  ["arithmetic", { title: "Arithmetic on fields, such as a sum", ruleName: "result",
+  ["arithmetic", { title: "Arithmetic, such as a sum", ruleName: "result",
     pattern: whole(`(${OPERAND}(?: [-+*/] ${OPERAND})*)`), controls: arithmetic }],
-  ["increase", { title: "The increase within a time, such as a leak", ruleName: "increase",
+  ["increase", { title: "An increase within a time", ruleName: "increase",
+    ruleTitle: "An increase, such as a leak",
     pattern: whole(INCREASE),
     controls(...given) {
       const made = increase(...given);
