@@ -58,6 +58,12 @@ const POINTS_MAX = 300_000;  // of all series of a chart together
 // a counter stays one when the user zooms into a time in which it stood still.
 const lineCounts = new Map<string, number>(), counters = new Map<string, number>();
 
+// Returns nothing if only the readings can tell. The gateway computes no increase of a view.
+function usualAggregate({ kind = "", computed, period }: Field) {
+  if (!computed || kind === "direction") return BY_KIND[kind];
+  return period ? "sum" : "mean";
+}
+
 function unitOf(unit: string, aggregate: string) {
   if (aggregate === "count" || aggregate === "circular_mean") return "";
   if (/^duration\b/.test(aggregate)) return "s";
@@ -208,7 +214,7 @@ export class Panel {
       const [field, known] = await Promise.all([this.plan(), aggregates()]);
       this.aggregates = known;
       const asStates = field.type === "text" ? chosen !== "count" : isState(field) && !chosen;
-      const aggregate = chosen || (field.period ? "sum" : BY_KIND[field.kind ?? ""]);
+      const aggregate = chosen || usualAggregate(field);
       if (asStates) await this.request("durations", "");
       else if (aggregate) await this.request(aggregate === "mean" ? "" : aggregate, period);
       else await this.requestFitting(field, period);

@@ -141,12 +141,11 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
     const chosen = name || freeName(label, catalog);
     await sql((name && `DROP VIEW IF EXISTS ${quoted(name)};`) + creation(chosen, translation.view!));
     name = chosen;
-    // Several values keep the names of their columns. An increase must not pass for a counter.
+    // Several values keep the names of their columns.
     const values = valuesOf((await views(true)).get(name));
-    const isIncrease = /^increase\(/.test(commentOf(translation.view!));
     for (const each of further.length ? [] : values) {
-      await describeAs(each, { label: values.length === 1 ? label : null,
-        unit: unit.value.trim() || null, ...(isIncrease && { kind: "measurement" }) });
+      await describeAs(each,
+        { label: values.length === 1 ? label : null, unit: unit.value.trim() || null });
     }
     await loadMetadata(true);
     const [first] = valuesOf((await views(true)).get(name));
