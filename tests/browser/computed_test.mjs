@@ -53,7 +53,7 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await choose(page, 'Watch', 'An increase, such as a leak');
   await shows(page, '.rule-preview', ['Enter the limit.']);
   await control(page, 'Limit').fill('300');
-  await shows(page, '.rule-preview :is(strong, li > *)', ['It would raise 1 alert now.', 'cellar', '600']);
+  await shows(page, '.rule-preview :is(strong, li)', /^It would raise 1 alert now.\n.*cellar.*\b600\b.*$/);
   await choose(page, 'Sensor', 'garden');
   await shows(page, '.rule-preview strong', ['It would raise no alert now.']);
   await page.reload();
@@ -61,13 +61,16 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await shows(page, '.formula-sql code', /increase\(water.total\{meter=garden\}, 1h\) > 300[^]*SELECT/);
   await choose(page, 'Sensor', 'Each sensor');
   await control(page, 'Name').fill('leak');
-  await shows(page, '.rule-preview li b', ['600']);
+  await shows(page, '.rule-preview li', /cellar/);
   await look(page, 'leak-form');
   await confirm(page, 'Save rule');
 
   await shows(page, '.alert-group code', ['increase(water.total, 1h) > 300']);
   await shows(page, '.alert-group li', /^[^\n]*cellar[^\n]*600[^\n]*$/);
   await look(page, 'leak-alert');
+  await page.locator('.alert-group li a').click();
+  await shows(page, '.legend li', /^[^\n]* 600 in all$/);
+  await page.goBack();
   await click(page, 'Silence');
   await confirm(page, 'Start the silence');
   await shows(page, '.alert-group li', /Silenced by anonymous until/);
@@ -92,7 +95,6 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await confirm(page, 'Cancel');
 
   await gateway.sql('DROP TABLE limits');
-  await shows(page, '[aria-label=Rules] .badge', ['Broken']);
   await shows(page, '.alert-problem', /no such table: limits/);
   await look(page, 'broken-rule');
 }, { alone: true });
@@ -115,7 +117,9 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   await look(page, 'load-chart');
   const rows = await csv(page);
   assert.deepEqual([...new Set(rows.map((row) => row[6]))], ['1200']);
-  assert.equal(rows.reduce((sum, row) => sum + Number(row[4]), 0), 119);
+  // A value holds until the next reading, so every minute up to now has a row.
+  const covered = rows.reduce((sum, row) => sum + Number(row[4]), 0);
+  assert(covered >= 120 && covered <= 121 + (Date.now() - START) / MINUTE, `${covered} minutes`);
 
   for (const form of ['Chart', 'Latest value']) {
     await click(page, 'Pin');

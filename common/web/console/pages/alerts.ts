@@ -1,16 +1,19 @@
 // Shows what fires and what has fired, the silences, the rules and the channels.
 import "./alerts.css";
 import { Rows, records, request, session } from "../api";
+import { catalog } from "../chart_query";
 import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
 import { Alert, chartOf, listAlerts, readingText, sensorText } from "../firing";
 import { ago, isAlone, isGateway } from "../fleet";
 import { count, duration, moment, number } from "../format";
-import { conditionTitle, isQuery, queryIn } from "../formula";
+import { conditionTitle, isQuery } from "../formula";
 import { Page } from "../page";
 import { tagsId, tagsText } from "../tags";
+import { withViews } from "../views";
 import {
   Channel, editChannel, listChannels, removeChannel, testChannel, typeText,
 } from "./channels";
+import { Operands, addressOfQuery, operandsOf } from "./operand";
 import { channelsIn, deleteRule, editRule, scopeText } from "./rule_editor";
 import { RulePreview } from "./rule_preview";
 import { shortLists } from "./short_list";
@@ -35,9 +38,8 @@ const minute = (time: number) => moment(time).slice(0, -3);
 const ruleLink = (rule: string) =>
   h("a", { href: `#/alerts?${new URLSearchParams({ rule })}` }, rule);
 
-// The alert of a query leads to that query on the page SQL.
-const sensorLink = (alert: Alert, condition = "") => h("a", {
-  href: isQuery(condition) ? `#/sql?${new URLSearchParams({ q: queryIn(condition) })}` : chartOf(alert),
+const sensorLink = (alert: Alert, condition: string, operands: Operands) => h("a", {
+  href: isQuery(condition) ? addressOfQuery(alert, condition, operands) : chartOf(alert),
   "data-key": alert.rule + alert.node + tagsId(alert.ruleTags),
 }, sensorText(alert) || alert.rule);
 const when = (time: number) => h("span", { class: "muted", title: moment(time) }, ago(time));
@@ -65,7 +67,7 @@ export function alerts(page: Page) {
   const short = shortLists(show);
   let rules: Rule[] | undefined, silences: Silence[] = [], tested = "", ruleProblems = "";
   let firing = Object.assign([] as Alert[], { truncated: false }), ended = firing;
-  let channels: Channel[] = [], allRules: Rule[] = [];
+  let channels: Channel[] = [], allRules: Rule[] = [], operands: Operands = new Map();
 
   const matches = (...texts: string[]) => search.value.toLowerCase().split(" ")
     .every(word => texts.some(text => text.toLowerCase().includes(word)));
@@ -88,7 +90,7 @@ export function alerts(page: Page) {
     const { since, acknowledgedBy, silencedBy, silencedUntil } = alert;
     const value = valueText(alert, conditionOf(alert.rule));
     return h("li", {},
-      h("div", { class: "alert-name" }, sensorLink(alert, conditionOf(alert.rule)),
+      h("div", { class: "alert-name" }, sensorLink(alert, conditionOf(alert.rule), operands),
         acknowledgedBy !== undefined && muted(`Acknowledged by ${acknowledgedBy}`),
         silencedBy !== undefined &&
           muted(`Silenced by ${silencedBy} until ${minute(silencedUntil!)}`)),
@@ -183,7 +185,7 @@ export function alerts(page: Page) {
   }
 
   const endedRow = (alert: Alert) => h("li", {},
-    h("div", { class: "alert-name" }, sensorLink(alert, conditionOf(alert.rule)), muted(alert.rule)),
+    h("div", { class: "alert-name" }, sensorLink(alert, conditionOf(alert.rule), operands), muted(alert.rule)),
     muted(alert.since && alert.until ? `lasted ${duration(alert.until - alert.since)}` : ""),
     alert.until ? muted("ended ", when(alert.until)) : muted("ended"));
 
@@ -225,6 +227,7 @@ export function alerts(page: Page) {
     allRules = records<Rule>(await request<Rows>("GET", "v1/rules"));
     [firing, ended, silences, channels] = await Promise.all(
       [listAlerts("firing", only), listAlerts("ended", only), storedSilences(), listChannels()]);
+    if (allRules.some(each => isQuery(each.condition))) operands = operandsOf(await withViews(catalog()));
     silences = silences.filter(each => isInForce(each, firing));
     rules = allRules.filter(each => !only || each.rule === only)
       .sort((a, b) => urgency(a) - urgency(b));

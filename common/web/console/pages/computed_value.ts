@@ -3,7 +3,7 @@
 import { Field, Refusal, isTag, quoted, send, session, sql, streams } from "../api";
 import { Catalog } from "../chart_query";
 import { ask, field, notify } from "../dialog";
-import { button, fill, h, muted } from "../dom";
+import { button, fill, h, muted, prose } from "../dom";
 import { isGateway } from "../fleet";
 import { count, symbol } from "../format";
 import { Translation, commentOf, formulaOf, periodOf } from "../formula";
@@ -149,7 +149,7 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
     }
     await loadMetadata(true);
     const [first] = valuesOf((await views(true)).get(name));
-    notify(`${label} is saved. SQL and exports call it ${name}.`);
+    notify(prose(`${label} is saved. In SQL, it is \`${name}\`.`));
     if (first) onSaved?.(first);
   }
 

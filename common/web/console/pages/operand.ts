@@ -3,9 +3,10 @@ import { Field, anySql, isNumeric } from "../api";
 import { withNames } from "../chart_sources";
 import { field as labelled, select } from "../dialog";
 import { fill, h } from "../dom";
-import { nameOf } from "../fleet";
-import { symbol } from "../format";
-import { formulaWord } from "../formula";
+import { Alert } from "../firing";
+import { nameOf, now } from "../fleet";
+import { DAY, symbol } from "../format";
+import { OPERAND, commentOf, formulaWord, queryIn } from "../formula";
 import { fieldLabel } from "../metadata";
 import { inOrder, parseTags } from "../tags";
 
@@ -23,6 +24,21 @@ export const operandsOf = (catalog: Map<string, Field[]>): Operands => new Map(
 // Splits an operand into STREAM.FIELD and its selector with the braces.
 export const partsOf = (operand: string) =>
   /^((?:'[^']*'|"[^"]*"|[^{])*)(.*)$/.exec(operand)!.slice(1);
+
+// Returns the address that explains the alert of a query: charts of the fields in its formula, or
+// else the query on the page SQL.
+export function addressOfQuery(alert: Alert, condition: string, operands: Operands) {
+  const named = commentOf(condition).match(RegExp(OPERAND, "g")) ?? [];
+  const fields = [...new Set(named.flatMap(each => operands.get(partsOf(each)[0]) ?? []))];
+  if (!fields.length) return `#/sql?${new URLSearchParams({ q: queryIn(condition) })}`;
+  // The fields of several streams may belong to different sensors.
+  const ofOneSensor = alert.device && fields.every(each => each.stream === fields[0].stream);
+  return `#/explore?${new URLSearchParams([
+    ...fields.flatMap(({ stream, name }) => [["stream", stream], ["field", name]]),
+    ...(ofOneSensor ? [["node", alert.node],
+      ...Object.entries(alert.tags).map(([key, value]) => [`tag.${key}`, value])] : []),
+    ["span", String(Math.round(DAY + now() - (alert.since ?? now())))]])}`;
+}
 
 // Returns an input for a number. `text` throws an Error that asks for the number.
 export function numberControl(label: string, value = "", hint?: Element) {

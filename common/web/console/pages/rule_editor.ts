@@ -42,7 +42,9 @@ async function storedRules() {
   const rows = records<Rule & { name: string }>(await sql(
     `SELECT name, ifnull(condition, '') AS condition, ifnull(scope, '') AS scope,
       ifnull(notify, '') AS notify, ifnull(switch, '') AS switch FROM fleet_rules`));
-  return new Map(rows.map(({ name, ...rule }) => [name, rule]));
+  // The table marks the scope of a query, so that older gateways leave that rule alone.
+  return new Map(rows.map(({ name, ...rule }) =>
+    [name, { ...rule, scope: rule.scope.replace(/^query:/, "") }]));
 }
 
 // Returns the ids of the nodes in each scope.
