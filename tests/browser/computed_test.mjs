@@ -174,9 +174,9 @@ scenario('the forms compute a cost, a dew point, three phases and a stuck value'
   const page = await browser.open(`${gateway.url}#/explore`);
   await click(page, 'Add a computed value');
   for (const phase of [1, 2, 3]) {
-    if (phase === 3) await page.getByLabel('Then').last().selectOption('+');
+    if (phase === 3) await page.locator('dialog').getByLabel('Then').last().selectOption('+');
     await choose(page, `Field ${phase}`, 'mains · power');
-    await page.getByLabel('Sensor').nth(phase - 1).selectOption({ label: `L${phase}` });
+    await page.locator('dialog').getByLabel('Sensor').nth(phase - 1).selectOption({ label: `L${phase}` });
   }
   await describes(page, /from 600 to 600,/);
   await look(page, 'phases-form');
@@ -240,3 +240,45 @@ scenario('a pinned query follows the range of its dashboard', async (fleet, brow
   await shows(page, '.pinned .error', /no such table: grid/);
   assert.equal(await page.locator('.plot').count(), 0);
 }, { alone: true });
+
+scenario('a formula joins two devices, and edited SQL stays SQL', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const [roof, cellar] = [await fleet.agent('roof'), await fleet.agent('cellar')];
+  await roof.say(...minutes(START - HOUR, 60, (time) => `solar watts=3000 ${time}`));
+  await cellar.say(...minutes(START - HOUR, 60, (time) => `grid watts=-1800 ${time}`));
+  await eventually(async () => (await gateway.sql('SELECT count(*) FROM samples'))[0][0] === 120);
+  const page = await browser.open(`${gateway.url}#/alerts`);
+  const sum = async () => {
+    await choose(page, 'Field 1', 'solar · watts');
+    await choose(page, 'Field 2', 'grid · watts');
+  };
+  await click(page, 'New rule');
+  await choose(page, 'Watch', 'Arithmetic, such as a sum');
+  await sum();
+  await control(page, 'Limit').fill('1000');
+  await shows(page, '.rule-preview li', /\b1,?200\b/);
+  await confirm(page, 'Save rule');
+  await shows(page, '.alert-group li a', /\b1,?200\b/);
+  await click(page, 'Silence');
+  await confirm(page, 'Start the silence');
+  await shows(page, '.alert-group li', /Silenced by/);
+  await look(page, 'fleet-alert');
+
+  await page.getByRole('link', { name: 'Explore' }).click();
+  await click(page, 'Add a computed value');
+  await sum();
+  await page.getByText('Show the SQL').click();
+  await click(page, 'Edit the SQL');
+  const written = await control(page, 'SQL').inputValue();
+  await control(page, 'Name').fill('Kilowatts');
+  await control(page, 'SQL').fill('SELECT watts FROM solar');
+  await click(page, 'Save');
+  await shows(page, 'dialog [role=alert]', /needs a column called time/);
+  await control(page, 'SQL').fill(`SELECT time, value / 1000 AS kw FROM (${written});`);
+  await describes(page, /^Chart of Preview. kw: from 1.2 to 1.2,/);
+  await look(page, 'sql-form');
+  await confirm(page, 'Save');
+  await describes(page, /Kilowatts: from 1.2 to 1.2,/);
+  await click(page, 'Change');
+  assert.match(await control(page, 'SQL').inputValue(), /^SELECT time, value \/ 1000/);
+});

@@ -51,7 +51,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     location.hash = sensorPage(panel.lines[0], window.span, window.live ? undefined : window.range[1]);
   });
   const edit = action("Edit the field", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
-    if (!isOneSensor()) return editField(panel.field!);
+    if (!isOneSensor() || panel.computed) return editField(panel.field!);
     editField(panel.lines[0].field, keyOf(panel.lines[0]));
   });
   const deletion = action("Delete values", "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13", () => {
@@ -86,6 +86,6 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     session.may_manage && [isGateway() && edit, deletion, mayCompute() && change, rule],
     session.may_write && isGateway() && pinning, remove] });
   // A view that fails is never drawn, and needs this button most. Explore shows errors of views().
-  views().then(all => (change.hidden = !all.has(panel.subject.stream)), () => {});
+  if (mayCompute()) views().then(all => (change.hidden = !all.has(panel.subject.stream)), () => {});
   return panel;
 }
