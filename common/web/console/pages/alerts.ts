@@ -1,15 +1,19 @@
 // Shows what fires and what has fired, the silences, the rules and the channels.
 import "./alerts.css";
 import { Rows, isLimited, records, request, session } from "../api";
+import { catalog } from "../chart_query";
 import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
 import { Alert, chartOf, listAlerts } from "../firing";
 import { ago, isAlone, isGateway } from "../fleet";
 import { count, duration, moment, number } from "../format";
+import { conditionTitle, isQuery } from "../formula";
 import { Page } from "../page";
 import { tagsId, tagsText } from "../tags";
+import { withViews } from "../views";
 import {
   Channel, editChannel, listChannels, removeChannel, testChannel, typeText,
 } from "./channels";
+import { Operands, addressOfQuery, operandsOf } from "./operand";
 import { channelsIn, deleteRule, editRule, scopeText } from "./rule_editor";
 import { RulePreview } from "./rule_preview";
 import { shortLists } from "./short_list";
@@ -33,8 +37,8 @@ const urgency = (rule: Rule) =>
 const minute = (time: number) => moment(time).slice(0, -3);
 const ruleLink = (rule: string) =>
   h("a", { href: `#/alerts?${new URLSearchParams({ rule })}` }, rule);
-const sensorLink = (alert: Alert) => h("a",
-  { href: chartOf(alert), "data-key": alert.rule + alert.node + tagsId(alert.ruleTags) },
+const sensorLink = (alert: Alert, href: string) => h("a",
+  { href, "data-key": alert.rule + alert.node + tagsId(alert.ruleTags) },
   alert.summary);
 // The summary names the device only if the sensor has no name of its own.
 const deviceOf = ({ device, summary }: Alert) => !isAlone() && !summary.startsWith(device) && device;
@@ -58,7 +62,7 @@ export function alerts(page: Page) {
   const short = shortLists(show);
   let rules: Rule[] | undefined, silences: Silence[] = [], tested = "", ruleProblems = "";
   let firing = Object.assign([] as Alert[], { truncated: false }), ended = firing;
-  let channels: Channel[] = [], allRules: Rule[] = [];
+  let channels: Channel[] = [], allRules: Rule[] = [], operands: Operands = new Map();
 
   const matches = (...texts: string[]) => search.value.toLowerCase().split(" ")
     .every(word => texts.some(text => text.toLowerCase().includes(word)));
@@ -75,10 +79,14 @@ export function alerts(page: Page) {
       action(`Acknowledge${suffix}`, selection, () => acknowledge(selection, firing)),
     action(`Silence${suffix}`, selection, () => silence(selection, firing)));
 
+  const conditionOf = (name: string) => rules!.find(each => each.rule === name)?.condition ?? "";
+  const linkOf = (alert: Alert) => sensorLink(alert,
+    alert.stream ? chartOf(alert) : addressOfQuery(alert, conditionOf(alert.rule), operands));
+
   function firingRow(alert: Alert) {
     const { since, acknowledgedBy, silencedBy, silencedUntil } = alert;
     return h("li", {},
-      h("div", { class: "alert-name" }, sensorLink(alert), deviceOf(alert) && muted(alert.device),
+      h("div", { class: "alert-name" }, linkOf(alert), deviceOf(alert) && muted(alert.device),
         acknowledgedBy !== undefined && muted(`Acknowledged by ${acknowledgedBy}`),
         silencedBy !== undefined &&
           muted(`Silenced by ${silencedBy} until ${minute(silencedUntil!)}`)),
@@ -87,7 +95,7 @@ export function alerts(page: Page) {
   }
 
   function firingGroup([name, all]: [string, Alert[]]) {
-    const condition = rules!.find(each => each.rule === name)?.condition;
+    const condition = conditionTitle(conditionOf(name));
     return h("div", { class: `card alert-group ${all.every(isHandled) ? "notice" : "critical"}` },
       h("div", { class: "row spread" },
         h("div", { class: "row" }, h("h3", {}, ruleLink(name)), condition && h("code", {}, condition),
@@ -139,7 +147,8 @@ export function alerts(page: Page) {
     return h("li", {},
       badge(...STATES[row.state] as [string, string]),
       h("div", { class: "alert-name" },
-        h("div", { class: "row" }, h("strong", {}, ruleLink(name)), h("code", {}, row.condition)),
+        h("div", { class: "row" }, h("strong", {}, ruleLink(name)),
+          h("code", {}, conditionTitle(row.condition))),
         muted([
           !isAlone() && `Watches ${count(row.devices, "device")}` +
             (row.scope === "fleet" ? "" : ` (${scopeText(row.scope)})`),
@@ -171,7 +180,7 @@ export function alerts(page: Page) {
   }
 
   const endedRow = (alert: Alert) => h("li", {},
-    h("div", { class: "alert-name" }, sensorLink(alert),
+    h("div", { class: "alert-name" }, linkOf(alert),
       muted([alert.rule, deviceOf(alert)].filter(Boolean).join(" · "))),
     muted(alert.since && alert.until ? `lasted ${duration(alert.until - alert.since)}` : ""),
     alert.until ? muted("ended ", when(alert.until)) : muted("ended"));
@@ -201,6 +210,7 @@ export function alerts(page: Page) {
 
   // Replays the readings only when the rule has changed, because that can take seconds.
   function showPast(rule?: Rule) {
+    if (rule && isQuery(rule.condition)) rule = undefined;  // a query has no past to replay
     const wanted = rule ? `${rule.scope} ${rule.condition}` : "";
     if (wanted === tested) return;
     tested = wanted;
@@ -218,6 +228,7 @@ export function alerts(page: Page) {
     allRules = records<Rule>(await request<Rows>("GET", "v1/rules"));
     [firing, ended, silences, channels] = await Promise.all(
       [listAlerts("firing", only), listAlerts("ended", only), storedSilences(), listChannels()]);
+    if (allRules.some(each => isQuery(each.condition))) operands = operandsOf(await withViews(catalog()));
     silences = silences.filter(each => isInForce(each, firing));
     rules = allRules.filter(each => !only || each.rule === only)
       .sort((a, b) => urgency(a) - urgency(b));

@@ -1,7 +1,7 @@
 // Explore: finds fields, and shows a panel for each. The address has the whole state of the page.
 import { isTag, sql } from "../api";
 import {
-  Aggregates, CHARTS_MAX, Catalog, Options, Subject, aggregates, catalog, mayBeCorrected, membersOf,
+  Aggregates, CHARTS_MAX, Catalog, Options, Subject, aggregates, catalog, membersOf,
   optionsOf, paramsOf, subjectsOf,
 } from "../chart_query";
 import { Combobox } from "../combobox";
@@ -15,6 +15,8 @@ import { Page } from "../page";
 import { Panel } from "../panel";
 import { Point } from "../series";
 import { Condition } from "../tags";
+import { changesViews, spanFor, withViews } from "../views";
+import { editComputed, mayCompute } from "./computed_value";
 import { chartWithActions } from "./explore_actions";
 import { SeriesIndex, findFields, findFilters } from "./explore_search";
 import { TimeWindow } from "./time_window";
@@ -72,6 +74,10 @@ class Explorer {
     ...[...PERIODS].map(([value, name]): [string, string] => [value, `By ${name}`])]);
   private readonly tools = h("div", { class: "explore-tools", hidden: true });
   private readonly exports = h("div", { class: "row", hidden: true });
+  // Phones have this button below the charts, so that the first screen has a chart.
+  private readonly compute = ["above", "below"].map(place => mayCompute() &&
+    button("Add a computed value", () => this.addComputed(),
+      { class: `explore-compute-${place}`, hidden: true }));
 
   constructor(private readonly page: Page) {
     this.options = optionsOf(page.params);
@@ -88,20 +94,21 @@ class Explorer {
     };
     // The first readings may bring the stream that the address names.
     page.on("readings", () => this.address && this.loading[this.known.size ? "soon" : "now"]());
-    page.on("tables", tables => mayBeCorrected(tables) && this.loading.now());
+    page.on("tables", tables => changesViews(tables) && this.loading.now());
   }
 
   private build() {
     const everything = new SeriesIndex(), ofCharts = new SeriesIndex();
     const finder = new Combobox("Find a field",
       words => findFields(this.known, everything, words, (subject, tag) => this.add(subject, tag)),
-      () => Promise.all([everything.load(["*"]), catalog(1).then(known => (this.known = known))]));
+      () => Promise.all([everything.load(["*"]),
+        withViews(catalog(1)).then(known => (this.known = known))]));
     const filter = new Combobox("Filter by tag, device or label",
       (words, text) => findFilters(ofCharts, words, text,
         tag => this.set({ where: including(this.options.where, tag) }),
         node => this.set({ nodes: including(this.options.nodes, node) }),
         label => this.set({ labels: including(this.options.labels, label) })),
-      () => ofCharts.load(this.streams));
+      () => ofCharts.load(this.streams.filter(name => !this.known.get(name)?.[0]?.computed)));
     this.aggregate.setAttribute("aria-label", "Aggregate");
     this.period.setAttribute("aria-label", "Period");
     this.aggregate.onchange = () => this.set({ aggregate: this.aggregate.value });
@@ -124,7 +131,8 @@ class Explorer {
     fill(this.exports, button("Copy link", () => this.copyLink()),
       button("Download CSV", () => downloadCsv([...this.panels.values()])));
     this.page.root.classList.add("explore");
-    fill(this.page.root, heading("Explore", this.exports), this.tools, this.area);
+    fill(this.page.root, heading("Explore", this.compute[0], this.exports), this.tools, this.area,
+      this.compute[1]);
   }
 
   private get streams() {
@@ -138,7 +146,7 @@ class Explorer {
 
   private async load() {
     [this.known, this.aggregates] = await Promise.all(
-      [catalog(this.subjects.length ? undefined : 0), aggregates(), loadMetadata()]);
+      [withViews(catalog(this.subjects.length ? undefined : 0)), aggregates(), loadMetadata()]);
     const { address } = this;
     if (address) {
       const subjects = completed(subjectsOf(address), this.known);
@@ -160,6 +168,8 @@ class Explorer {
   private async fit() {
     if (!this.subjects.length) return;
     const { stream, field } = this.subjects[0], { nodes } = this.options;
+    const computed = this.known.get(stream)?.find(each => each.computed);
+    if (computed) return this.window.fit(0, now(), spanFor(computed.period));
     const { rows: [[first, last]] } = await sql<number[]>(
       "SELECT min(time), max(time) FROM samples WHERE stream = ?1 AND time < ?2" +
       (nodes.length === 1 ? " AND node = ?3" : ""),
@@ -200,6 +210,13 @@ class Explorer {
       await this.fit();
       this.changed(false);
     });
+  }
+
+  private addComputed() {
+    editComputed("", { onSaved: async ({ stream, name }) => {
+      this.known = await withViews(catalog());
+      this.add({ stream, field: name, others: [] });
+    } });
   }
 
   private async copyLink() {
@@ -248,7 +265,7 @@ class Explorer {
   private show() {
     if (this.page.signal.aborted) return;
     const { nodes, labels, where, group, byDevice, aggregate, period } = this.options;
-    this.tools.hidden = !this.known.size;
+    for (const each of [this.tools, ...this.compute]) if (each) each.hidden = !this.known.size;
     this.exports.hidden = !this.subjects.length;
     update(this.aggregate, [...new Set(["", ...this.aggregates.keys(), aggregate])].map(value =>
       h("option", { value }, this.aggregates.get(value)?.title ?? (value || "Automatic"))));

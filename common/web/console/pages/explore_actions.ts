@@ -9,6 +9,8 @@ import { Page } from "../page";
 import { Panel, PanelOptions } from "../panel";
 import { editField } from "../sensor_editor";
 import { keyOf } from "../sensor_list";
+import { views } from "../views";
+import { editComputed, mayCompute } from "./computed_value";
 import { pin } from "./pin";
 import { editRule } from "./rule_editor";
 import { SpikeSelector } from "./spike";
@@ -49,7 +51,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
     location.hash = sensorPage(panel.lines[0], window.span, window.live ? undefined : window.range[1]);
   });
   const edit = action("Edit the field", "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4", () => {
-    if (!isOneSensor()) return editField(panel.field!);
+    if (!isOneSensor() || panel.computed) return editField(panel.field!);
     editField(panel.lines[0].field, keyOf(panel.lines[0]));
   });
   const deletion = action("Delete values", "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13", () => {
@@ -61,25 +63,29 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
       deletion.focus();
     });
   });
+  const change = action("Change", "M18 7V4H6l7 8-7 8h12v-3",
+    () => editComputed(panel.subject.stream, { onRemoved: onRemove }));
   const remove = onRemove && button(icon("M6 6l12 12M18 6L6 18"), onRemove,
     { class: "explore-remove", "aria-label": "Remove the chart", title: "Remove the chart" });
 
   function onDraw() {
     const { lines, field, axes, subject } = panel;
-    open.hidden = !isOneSensor();
+    open.hidden = !isOneSensor() || panel.computed;
     edit.hidden = !isOneSensor() && (!field!.type || subject.others.length > 0 || axes.length > 1);
     // A deletion cannot select by label, so it would reach devices that the chart does not show.
-    deletion.hidden = !selector &&
-      (!lines.length || ["text", "bool"].includes(field!.type) || panel.options.labels.length > 0);
+    deletion.hidden = !selector && (!lines.length || panel.computed ||
+      ["text", "bool"].includes(field!.type) || panel.options.labels.length > 0);
     rule.hidden = subject.others.length > 0;  // a rule watches one stream
     selector?.onDraw();
   }
 
-  for (const each of [rule, pinning]) each.classList.add("labelled");
-  edit.hidden = open.hidden = deletion.hidden = true;
+  for (const each of [change, rule, pinning]) each.classList.add("labelled");
+  change.hidden = edit.hidden = open.hidden = deletion.hidden = true;
   const panel: Panel = new Panel(page, params, window, { ...extras, onDraw, buttons: [
     onRemove && open,
-    session.may_manage && [isGateway() && edit, deletion, rule],
+    session.may_manage && [isGateway() && edit, deletion, mayCompute() && change, rule],
     session.may_write && isGateway() && pinning, remove] });
+  // A view that fails is never drawn, and needs this button most. Explore shows errors of views().
+  if (mayCompute()) views().then(all => (change.hidden = !all.has(panel.subject.stream)), () => {});
   return panel;
 }
