@@ -115,8 +115,8 @@ void Commands::desire(const fleet::DesiredMessage& desired) {
 Duration Commands::work() {
   for (const fleet::Command& command : std::exchange(cut_short_, {})) {
     const bool ends_agent = command.name == "restart" || command.name == "reboot";
-    report(command, ends_agent ? outcome("done", "the agent has started again")
-                               : outcome("interrupted", "the agent ended while the command ran"));
+    report(command, ends_agent ? outcome("done", "Dunlin has started again")
+                               : outcome("interrupted", "Dunlin ended while the command ran"));
   }
   running_.remove_if([&](Running& each) {
     if (each.result.wait_for(Duration(0)) != std::future_status::ready) return false;

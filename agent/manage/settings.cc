@@ -32,7 +32,7 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
   if (!trying()) {
     settle(stored_.state, stored_.detail);
   } else if (++stored_.starts >= kTrialStartsMax) {
-    revert("the agent restarted three times with these settings");
+    revert("Dunlin restarted three times with these settings");
   } else if (auto next = load_agent_config(device_.config().node.file, stored_.wanted);
              !next.ok()) {
     settle("refused", next.error().context);

@@ -122,7 +122,7 @@ Result<Duration> Updates::advance(const update::Status& status) {
 Result<Duration> Updates::fetch(const update::Status& status) {
   if (updater_.empty() || status_file_.empty())
     return {Errc::unsupported,
-            "this agent does not run from an image or an archive; update it as you installed it"};
+            "this device does not run from an image or an archive; update it as you installed it"};
   if (!update::is_rollout_id(wanted_->rollout))
     return {Errc::malformed, "the id of a rollout must have 1 to 64 printable characters"};
   update::Request request{
@@ -250,10 +250,10 @@ std::string Updates::ailment() {
   }
   if (working.empty()) return "no input delivers readings";
   node::Node& node = device_.node();
-  if (!node.disk_state().writable) return "the agent cannot store readings";
+  if (!node.disk_state().writable) return "the device cannot store readings";
   // An agent that sleeps between its sends proves its link with the report at the trial's end.
   if (!node.broker().connected && !device_.config().node.database.link.disconnect)
-    return "the agent cannot reach the broker";
+    return "the device cannot reach the broker";
   return "";
 }
 
@@ -267,7 +267,7 @@ Result<Duration> Updates::prove_health(const update::Status& status) {
     healthy_since_ = now;
   }
   if (healthy_since_ && now < *healthy_since_ + status.healthy_for) {
-    request.detail = "its agent hung or crashed, or became healthy too late";
+    request.detail = "Dunlin hung or crashed, or became healthy too late";
   } else if (healthy_since_) {
     if (!std::exchange(confirming_, true)) report("trying", "the new version is healthy");
     if (device_.reports_delivered()) {
@@ -276,7 +276,7 @@ Result<Duration> Updates::prove_health(const update::Status& status) {
       DUNLIN_TRY(ask(request));
       return kLookAtStatus;
     }
-    request.detail = "no gateway answers the agent";
+    request.detail = "no gateway answers the device";
   }
   // Write down why the trial has not succeeded yet. If the trial times out, the updater reads the
   // latest reason and reports it as the cause of the failure.

@@ -146,7 +146,7 @@ Result<void> Installer::expire() {
   const bool spoke = last.ok() && last->rollout == status.rollout && !last->detail.empty();
   return give_up("the new version was not healthy within " +
                  std::to_string(status.rollback_after / std::chrono::seconds(1)) + " s: " +
-                 (spoke ? last->detail : "its agent crashed or hung before it said anything"));
+                 (spoke ? last->detail : "Dunlin crashed or hung before it said anything"));
 }
 
 }  // namespace dunlin::updater

@@ -111,8 +111,8 @@ Result<void> run_trial(FolderSlots& slots, Installer& installer,
   agent.stop();
   stopped = agent.must_stop();
   DUNLIN_ASSIGN(lock, slots.lock());
-  if (stopped) return installer.give_up("the agent was stopped during the trial");
-  return end.empty() ? installer.expire() : installer.give_up("the new agent " + end);
+  if (stopped) return installer.give_up("Dunlin was stopped during the trial");
+  return end.empty() ? installer.expire() : installer.give_up("the new version " + end);
 }
 
 // Starts the agent of an unpacked archive while an update is unfinished.

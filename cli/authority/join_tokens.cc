@@ -82,8 +82,9 @@ Result<void> check_chosen_name(const std::string& name) {
 Result<void> check_join_token(Fleet& fleet, const JoinToken& plan, UtcMicros now) {
   security::Member member = plan.member;
   if (plan.uses < 0 || (!member.name.empty() && plan.uses != 1))
-    return {Errc::invalid_argument, "a token with a name has one use, and others 0 (any) or more"};
-  if (plan.until <= now) return {Errc::invalid_argument, "the token would expire at once"};
+    return {Errc::invalid_argument,
+            "a join code with a name has one use, and others 0 (any) or more"};
+  if (plan.until <= now) return {Errc::invalid_argument, "the join code would expire at once"};
   if (member.manages && member.role != "gateway")
     return {Errc::invalid_argument, "only a gateway can get the right to manage devices"};
   if (member.name.empty()) member.name = "any";

@@ -139,7 +139,7 @@ Result<void> MemberStore::add_token(const JoinToken& token, UtcMicros now) {
                   " AND (until < ? OR uses BETWEEN 1 AND used) ORDER BY until)",
                   now));
       if (sqlite3_changes(db_.raw()) == 0)
-        return {Errc::too_large, "1000 join tokens are valid; remove some, or use a reusable one"};
+        return {Errc::too_large, "1000 join codes are valid; remove some, or use a reusable one"};
     }
   }
   const security::Member& member = token.member;
@@ -152,7 +152,7 @@ Result<void> MemberStore::add_token(const JoinToken& token, UtcMicros now) {
 
 Result<void> MemberStore::remove_token(const std::string& id) {
   DUNLIN_TRY(db_.run("DELETE FROM tokens WHERE id = ?", id));
-  if (sqlite3_changes(db_.raw()) == 0) return {Errc::not_found, "no join token has this id"};
+  if (sqlite3_changes(db_.raw()) == 0) return {Errc::not_found, "no join code has this id"};
   return {};
 }
 

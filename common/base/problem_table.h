@@ -31,10 +31,11 @@ inline constexpr ProblemKind kRows[] = {
     {"database_needs_repair", critical,
      "Restart Dunlin, which repairs it. The disk needs room for a second log.db."},
     {"tables_behind", critical,
-     "Check the disk. If it is sound, stop the node and delete tables.db. The node rebuilds that "
+     "Check the disk. If it is sound, stop Dunlin and delete tables.db. Dunlin rebuilds that "
      "file."},
     {"broker_not_connected", critical,
-     "Check that the broker runs, and that it admits this node. Devices keep their readings while "
+     "Check that the broker runs, and that it admits this device. Devices keep their readings "
+     "while "
      "they have room."},
     {"consensus_halted", critical,
      "Start all gateways, and then run `dunlin sql \"CONSENSUS RECOVER\"` on one."},
@@ -46,11 +47,11 @@ inline constexpr ProblemKind kRows[] = {
      "ends an hour later.",
      "Give each board its own credentials with `dunlin device add NAME --micro`. Then run `dunlin "
      "device revoke NODE_ID`."},
-    {"turned_away", critical, "Give the node a data directory that survives a restart.",
+    {"turned_away", critical, "Give the device a data directory that survives a restart.",
      "Keep the firmware from erasing the flash of the log."},
     {"certificate_expired", critical,
-     "If the node is still yours, run `dunlin device readmit NODE_ID` on the server. Without a "
-     "server, run `dunlin device renew BUNDLE`, and restart the node with that bundle.",
+     "If the device is still yours, run `dunlin device readmit NODE_ID` on the server. Without a "
+     "server, run `dunlin device renew BUNDLE`, and restart Dunlin with that bundle.",
      kRenewMicro},
 
     // Devices and their links.
@@ -61,7 +62,7 @@ inline constexpr ProblemKind kRows[] = {
      "Keep the device connected until it has caught up. A gap that remains closes only from "
      "another gateway or a newer backup. See `dunlin fleet gaps`."},
     {"not_acknowledged", warning,
-     "Check that a gateway serves this cell and that this node is not revoked. Then check the "
+     "Check that a gateway serves this cell and that this device is not revoked. Then check the "
      "rights and size limits of the broker.",
      "Start such a gateway. Or run `dunlin device renew NAME.credentials`, and write the new file "
      "to the device."},
@@ -71,25 +72,25 @@ inline constexpr ProblemKind kRows[] = {
      "Check the firmware's `clock_ms` and `woke`, also across deep sleep, and any time that it "
      "sets."},
     {"version_mismatch", warning,
-     "Run the same version of Dunlin on both nodes. The guide \"Operate\" describes upgrades."},
+     "Run the same version of Dunlin on both devices. The guide \"Operate\" describes upgrades."},
     {"input_failing", warning,
      "Press Test on the tab Sensors of the device in the console. It shows what the source sends, "
      "or the error."},
     {"bad_configuration", warning,
-     "Correct the node's configuration, and reload it. `dunlin doctor` checks it."},
-    {"reported", warning, "Run `dunlin doctor` on the node.",
+     "Correct the device's configuration, and reload it. `dunlin doctor` checks it."},
+    {"reported", warning, "Run `dunlin doctor` on the device.",
      "Its firmware gets the details from the calls of the library."},
 
     // Membership and access.
-    {"certificate_expiring", warning, "Run `dunlin node renew` on the node.", kRenewMicro},
+    {"certificate_expiring", warning, "Run `dunlin node renew` on the device.", kRenewMicro},
     {"renewal_failed", warning,
-     "Check that the node reaches the server's HTTPS port. The node keeps asking."},
+     "Check that the device reaches the server's HTTPS port. The device keeps asking."},
     {"authority_failing", warning,
      "Check that the authority and the broker run, and read their logs."},
     {"device_refused", warning,
      "The console's page Devices lists the refused devices with the reasons."},
     {"device_copied", warning,
-     "Run `dunlin device approve` on the server, or give the device a new token or bundle."},
+     "Run `dunlin device approve` on the server, or give the device a new join code or bundle."},
     {"former_key", warning,
      "Wait for entries that may still arrive. If the device cannot send them, run `dunlin reading "
      "export` on the device and `dunlin reading import` on the gateway, and repeat the changes of "
@@ -135,7 +136,7 @@ inline constexpr ProblemKind kRows[] = {
      "Check or replace the disk. `dunlin fleet gaps` lists what is missing, and an older backup "
      "may still have it."},
     {"file_damaged", warning,
-     "Restore the file from a snapshot, or delete it. Then restart the node."},
+     "Restore the file from a snapshot, or delete it. Then restart Dunlin."},
     {"backup_failed", warning,
      "Check that the folder of [backup] has room, and that the service may write there. The "
      "gateway tries again each hour."},
@@ -143,7 +144,7 @@ inline constexpr ProblemKind kRows[] = {
      "Run `dunlin server backup FOLDER`, and copy that folder to another machine."},
     {"gateway_missing", warning,
      "Check the broker and the other gateways, and revoke gateways that are gone."},
-    {"retention_renamed", warning, "Confirm or change the rule with `dunlin retention set`."},
+    {"retention_renamed", warning, "Confirm or change the policy with `dunlin retention set`."},
 
     // Data.
     {"lines_refused", warning,
@@ -158,7 +159,7 @@ inline constexpr ProblemKind kRows[] = {
      "Run `dunlin correction undo` with that id, and make one that fits."},
     {"table_problem", warning, "Check the definitions with `dunlin table schema`."},
     {"consensus_unavailable", warning,
-     "Check that most nodes of etcd run, and the url in [consensus]."},
+     "Check that most servers of etcd run, and the url in [consensus]."},
     {"sink_down", warning,
      "Check the sink's output and its settings. The readings wait as long as the disk has room."},
     {"sink_problem", warning, "Run `dunlin sink check` to see which devices this concerns."},
@@ -169,7 +170,7 @@ inline constexpr ProblemKind kRows[] = {
      "the flash also drops the readings that wait."},
     {"forked", notice,
      "Check its data from around the restore. If nobody restored or copied its database, revoke "
-     "the node."},
+     "the device."},
     {"points_split", notice, "Write all fields of such a point again in one line."},
     {"times_uncertain", notice,
      "Let the sensors send their time in UTC, and set `time` in the [[input]]."},

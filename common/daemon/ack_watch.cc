@@ -35,8 +35,9 @@ void AckWatch::check(const node::NodeReport& report) {
   if (now - *since_ < silence_) return;
   silence_ = std::min(2 * silence_, silence_ + kAckSilenceMax);
   const auto minutes = std::chrono::duration_cast<std::chrono::minutes>(now - *since_).count();
-  warning_ = "no gateway has acknowledged readings for " + std::to_string(minutes) +
-             " minutes; check the cell of this node, and the rights and size limits of the broker";
+  warning_ =
+      "no gateway has acknowledged readings for " + std::to_string(minutes) +
+      " minutes; check the cell of this device, and the rights and size limits of the broker";
   telemetry::warn("not_acknowledged", {{"entries", waiting}, {"minutes", minutes}});
 }
 

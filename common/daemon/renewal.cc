@@ -146,7 +146,7 @@ void Renewal::finish(const std::string& failure) {
   if (failure.empty() || until_ - kReportFailureBefore > utc_now())
     return node_.problems().clear("renewal");
   node_.problems().set("renewal",
-                       make_problem("renewal_failed", "The node cannot renew its certificate: " +
+                       make_problem("renewal_failed", "The device cannot renew its certificate: " +
                                                           foreign_text(failure, 300)));
 }
 

@@ -25,7 +25,7 @@ ServiceManager ServiceManager::from_environment() {
 Result<void> ServiceManager::reboot() const {
   if (environment_variable("DUNLIN_SUPERVISED") == "1") return notify("X_DUNLIN_REBOOT=1");
   return {Errc::unsupported,
-          "this agent may not reboot its machine; add a [[program]] named reboot to agent.toml"};
+          "this device may not reboot its machine; add a [[program]] named reboot to agent.toml"};
 }
 
 std::optional<Duration> ServiceManager::watchdog_interval() {

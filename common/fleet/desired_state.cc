@@ -163,7 +163,7 @@ Result<DesiredMessage> open_message(ByteView bytes, const Recipient& recipient) 
   DUNLIN_TRY(r.array_of(4));
   DUNLIN_ASSIGN(const std::uint64_t format, r.uint());
   if (format != kFormat)
-    return {Errc::unsupported, "the desired state has a later format; update this agent"};
+    return {Errc::unsupported, "the desired state has a later format; update this device"};
   DUNLIN_ASSIGN(const ByteView body, r.bytes());
   DUNLIN_ASSIGN(const ByteView certificate, r.bytes());
   Signature signature;

@@ -916,7 +916,7 @@ void Sampler::supervise() {
     const Result<void> checked = books_->backlogs.check(database, node, reads_files, behind);
     if (!checked.ok() && checked.error().code != Errc::closed) {
       problems.push_back(make_problem(
-          "storage_failed", "The agent cannot record which rows of files may count twice: " +
+          "storage_failed", "The device cannot record which rows of files may count twice: " +
                                 checked.error().message()));
     }
     node.problems().set("inputs", std::move(problems));

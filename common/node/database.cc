@@ -81,14 +81,14 @@ std::vector<Problem> report_former_keys(const storage::LogStore::Contents& conte
     if (entries == 0) continue;
     if (replica.former_nodes.contains(node)) {
       problems = {
-          make_notice("former_key", "The device cannot send the readings that it took as node " +
+          make_notice("former_key", "The device cannot send the readings that it took as device " +
                                         node.to_string() + ", which had not joined.")};
     }
     telemetry::warn(
         "former_key",
         {{"node", node.to_string()},
          {"entries_not_sent", entries},
-         {"next", "restore the node.key of that node, or export its readings with sql"}});
+         {"next", "restore the node.key of that device, or export its readings with sql"}});
   }
   return problems;
 }
@@ -242,7 +242,7 @@ std::vector<Problem> problems_of(const std::optional<storage::LogStore::Salvage>
   if (!salvage) return {};
   return {make_problem(
       "database_damaged",
-      "The database was damaged, and the node has salvaged it: " + salvage->reason,
+      "The database was damaged, and the device has salvaged it: " + salvage->reason,
       {.advice =
            "Check the disk, and run `dunlin fleet gaps`. This warning ends at the next start."})};
 }

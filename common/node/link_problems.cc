@@ -15,7 +15,7 @@ std::vector<Problem> link_problems(const replication::LinkTrouble& trouble) {
   if (trouble.funds == Funds::reserve)
     out.push_back(make_problem(
         "budget_low",
-        "The budget is used up. Until the month ends, the agent sends only alarms and results."));
+        "The budget is used up. Until the month ends, the device sends only alarms and results."));
   if (trouble.funds == Funds::empty)
     out.push_back(make_problem(
         "budget_low",
@@ -23,7 +23,7 @@ std::vector<Problem> link_problems(const replication::LinkTrouble& trouble) {
   if (trouble.withholds)
     out.push_back(make_notice(
         "sending_summaries",
-        "The readings do not fit the budget, so the agent keeps them and sends summaries."));
+        "The readings do not fit the budget, so the device keeps them and sends summaries."));
   return out;
 }
 

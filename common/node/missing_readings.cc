@@ -153,7 +153,7 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::get() {
   if (role_ == Role::gateway) state.doubt = doubt_of_gateway(report, began - started_);
   if (state.doubt.empty()) state.doubt = doubt_of_corrections(report);
   if (const Result<void> added = add_gaps(report, state.gaps); !added.ok())
-    state.doubt = "The node cannot tell which readings it lacks: " + added.error().context + ".";
+    state.doubt = "The device cannot tell which readings it lacks: " + added.error().context + ".";
   db_.reset();
   std::ranges::stable_sort(state.gaps, {},
                            [](const Gap& gap) { return std::pair(gap.kind, gap.after); });
@@ -186,7 +186,7 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::snapshot(const std:
     }
   }
   const auto state = std::make_shared<MissingReadings>(*get());
-  state->doubt = "The node does not know which readings it lacked when the query began.";
+  state->doubt = "The device does not know which readings it lacked when the query began.";
   return state;
 }
 

@@ -578,7 +578,7 @@ void Node::note_protocol(const Received& message) {
     other_protocols_.emplace(
         peer,
         make_problem("version_mismatch",
-                     "The node " + foreign_text(hello->name) + " (" + peer.to_string() +
+                     "The device " + foreign_text(hello->name) + " (" + peer.to_string() +
                          ") speaks protocol " + std::to_string(hello->version) + " instead of " +
                          std::to_string(kProtocolVersion) + ", so no data is exchanged with it."));
   }

@@ -20,7 +20,7 @@ std::string share_of(const RefusedDevice& device) {
 std::string advice_for(const RefusedDevice& device) {
   const std::string readmit = "`dunlin device readmit " + device.node.to_string() + "`";
   if (device.may_readmit && device.reason == "unknown")
-    return "A restored server forgets later members and revocations. If you had revoked it, run "
+    return "A restored server forgets later devices and revocations. If you had revoked it, run "
            "`dunlin device revoke " +
            device.node.to_string() + "`. Only if you still have the device, run " + readmit + ".";
   if (device.may_readmit) return "If the device is yours, let it in with " + readmit + ".";
@@ -70,7 +70,8 @@ std::string RefusedDevice::explanation() const {
            (board_of ? " That is the board of " + foreign_text(board_of->name, 64) + "." : "");
   if (reason == "expired") return "Its certificate has expired.";
   if (reason == "revoked") return "It is revoked.";
-  if (reason == "unknown") return "It has a certificate of this fleet, but is no listed member.";
+  if (reason == "unknown")
+    return "It has a certificate of this fleet, but is not in its list of devices.";
   if (reason == "name_taken") return "Its name is taken.";
   if (reason == "token_expired") return "Its join token has expired.";
   if (reason == "token_used_up") return "Its join token is used up.";

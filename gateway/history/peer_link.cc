@@ -41,7 +41,7 @@ void PeerLink::on_message(std::string_view topic, ByteView payload) {
     const std::size_t line = text.find('\n');
     context_.problems().share_exceeded({text.substr(0, line),
                                         "the broker's " + text.substr(line + 1),
-                                        "Revoke the node if its key may be stolen."});
+                                        "Revoke the device if its key may be stolen."});
   }
   const Result<NodeId> sender = NodeId::from_string(topic.substr(topic.rfind('/') + 1));
   const std::lock_guard lock(mutex_);

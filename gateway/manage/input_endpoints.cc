@@ -172,7 +172,7 @@ Result<fleet::Device> InputEndpoints::device_with(const NodeId& node) {
   if (found) return *std::move(found);
   return Error{
       Errc::unsupported,
-      "no agent of the fleet has this id; another gateway answers only in its own console"};
+      "no device of the fleet has this id; another gateway answers only in its own console"};
 }
 
 Result<Inventory> InputEndpoints::inventory_of(const std::string& scope) {

@@ -174,7 +174,7 @@ Result<Changes> SettingsWriter::changes_for(const Group& group, Changes changes,
   for (auto& [key, value] : changes) {
     const std::optional<std::string> input = fleet::input_of_password(key);
     if (group.outdated && value && (input || config::defined_input(key)))
-      return Error{Errc::invalid_argument, "its agent is too old for this; update it"};
+      return Error{Errc::invalid_argument, "its version is too old for this; update it"};
     if (!input || !value) continue;
     inputs::KnownDevice after = group.known;
     after.settings = inputs::with_changes(after.settings, changes);

@@ -166,10 +166,10 @@ class Endpoints {
     const RetentionRule* const old = before.find(rule.streams, rule.database);
     if (old != nullptr) rule = *old;
     if (removes && old == nullptr)
-      return {Errc::not_found, "the fleet has no such rule; `dunlin retention list` shows them"};
+      return {Errc::not_found, "the fleet has no such policy; `dunlin retention list` shows them"};
     if (removes && !rule.policy.empty())
       return {Errc::invalid_argument,
-              "this rule is a retention policy of InfluxQL; set it to forever, or delete it with "
+              "InfluxQL has made this retention policy; set it to forever, or delete it with "
               "its points by DROP RETENTION POLICY"};
     DUNLIN_ASSIGN(rule.keep.raw, length_from(raw));
     DUNLIN_ASSIGN(rule.keep.hourly, length_from(hourly));

@@ -35,7 +35,7 @@ void add_idle_rules(const RetentionRules& rules, const std::set<std::string>& st
     out.push_back(notice_unless(
         local,
         make_problem("bad_configuration",
-                     std::string(local ? "The [[stream]] " : "The rule of retention for ") +
+                     std::string(local ? "The [[stream]] " : "The retention policy for ") +
                          foreign_text(rule.streams) + " matches no stream, so it protects none.",
                      {.advice = "Compare `dunlin retention list` with `dunlin stream list`."})));
   }
@@ -51,7 +51,7 @@ void add_idle_rules(const RetentionRules& rules, const std::set<std::string>& st
     out.push_back(make_problem(
         "retention_renamed",
         "The stream " + foreign_text(stream) +
-            " stays longer than its rule says, because a rename would shorten its life."));
+            " stays longer than its policy says, because a rename would shorten its life."));
 }
 
 // Agents and inputs do not know the retention policies, so their points may miss the default one.
@@ -77,7 +77,7 @@ Result<void> add_bypassed_policies(storage::Connection& db, const RetentionRules
                     "New points of " + foreign_text(series.key.stream) + " go to " +
                         foreign_text(found->first) + ", so queries of the retention policy " +
                         foreign_text(found->second->policy) + " do not see them.",
-                    {.advice = "If they should, let agents and inputs write to the database " +
+                    {.advice = "If they should, let devices and inputs write to the database " +
                                foreign_text(found->second->database) + "."}));
     strays.erase(found);
     return {};

@@ -94,12 +94,13 @@ std::vector<Problem> CatchUp::problems(const std::string& doubt, Duration lasted
   if (!doubt.empty() && lasted >= kUsualDoubt) {
     return {make_problem(
         "gateway_missing",
-        "No readings expire, because this gateway may not know the latest rules: " + doubt + ".")};
+        "No readings expire, because this gateway may not know the latest policies: " + doubt +
+            ".")};
   }
   if (!gave_up_) return {};
   return {make_problem(
       "gateway_missing",
-      "Readings expire by rules that may be outdated, because this gateway has been cut off "
+      "Readings expire by policies that may be outdated, because this gateway has been cut off "
       "from its fleet for over 7 days.")};
 }
 

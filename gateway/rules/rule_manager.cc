@@ -62,7 +62,7 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   const bool runs = said.condition == rule.condition;
   if (!runs) said = {.condition = rule.condition};
   std::string obstacle = managed.row.obstacle();
-  if (said.state == rules::State::broken) obstacle = "the agent cannot read this condition";
+  if (said.state == rules::State::broken) obstacle = "the device cannot read this condition";
   if (!device.version.empty() && !device.managed) obstacle = "the device accepts no rules";
   if (is_micro(device)) obstacle = fleet::micro_lacks("rules of its own");
   AlertInstance out{

@@ -336,7 +336,7 @@ TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
     pump.kill();
     DUNLIN_ASSERT_OK(pump.start());
   }
-  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "reverted,the agent restarted three times"));
+  EXPECT_TRUE(desk.sees({"setting", "diff", "pump"}, "reverted,Dunlin restarted three times"));
 }
 
 TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
@@ -443,7 +443,7 @@ TEST(Commands, RunOnManyDevicesAndLogTheRequesterAndTheResult) {
   EXPECT_THAT(desk.gateway.dunlin({"command", "list", diagnosis}).text, HasSubstr("--output"));
   EXPECT_THAT(desk.gateway.dunlin({"command", "list", diagnosis, "--output"}).text,
               testing::AllOf(HasSubstr("input host: running"), HasSubstr("did not end in time")));
-  EXPECT_THAT(result({"restart"}), HasSubstr("the agent has started again"));
+  EXPECT_THAT(result({"restart"}), HasSubstr("Dunlin has started again"));
   EXPECT_EQ(pump.events("started").size(), 2U);
 }
 

@@ -120,7 +120,7 @@ TEST_F(SideBySide, KeepsGoodVersionsAndDownloadsOnlyPatches) {
 TEST_F(SideBySide, ReturnsFromAnAgentThatCrashesHangsOrIsCutOff) {
   const std::pair<const char*, const char*> faults[] = {
       {"kill -SEGV $$", "ended by signal 11"},
-      {"kill -STOP $$", "within 4 s: its agent crashed or hung"},
+      {"kill -STOP $$", "within 4 s: Dunlin crashed or hung"},
       {"export DUNLIN_BROKER__URL=mqtts://127.0.0.1:1", "within 4 s: *"}};
   int count = 0;
   for (const auto& [fault, reason] : faults) {

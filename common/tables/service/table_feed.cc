@@ -65,7 +65,7 @@ std::vector<Problem> name_problems(const Schema& schema) {
         migrations[i].text == migrations[i - 1].text)
       continue;
     found.push_back(make_notice(
-        "table_problem", "Two nodes applied different migrations with the number " +
+        "table_problem", "Two devices applied different migrations with the number " +
                              std::to_string(migrations[i].number) + ", and both took effect."));
   }
   return found;
@@ -83,9 +83,9 @@ Result<void> add_repeated_migration(Store& store, UtcMicros now, std::vector<Pro
                                      id));
     DUNLIN_TRY(nodes.step());
     if (nodes.integer(0) < 2) continue;
-    found.push_back(make_notice("tables_merged",
-                                "Two nodes applied migration " + std::to_string(migration.number) +
-                                    " while they were apart, each to the rows that it had."));
+    found.push_back(make_notice(
+        "tables_merged", "Two devices applied migration " + std::to_string(migration.number) +
+                             " while they were apart, each to the rows that it had."));
   }
   return {};
 }
@@ -115,7 +115,7 @@ Result<TableFeed> TableFeed::open(Options options) {
 
 Result<void> TableFeed::open_tables() {
   DUNLIN_ASSIGN(std::optional<Author> author, stored_.author_of(self()));
-  if (!author) return {Errc::untrusted, "this node has no certificate"};
+  if (!author) return {Errc::untrusted, "this device has no certificate"};
   author->as_agent = stored_.open_fleet && !options_.gateway;
   TablesOptions options{.add_functions = series::register_time_functions};
   options.is_stream = std::bind_front(has_stream_named, log_file_in(options_.data_dir));
@@ -234,7 +234,7 @@ Result<std::vector<Problem>> TableFeed::problems() {
     found.push_back(
         make_notice("tables_merged",
                     "A revocation has taken back changes of tables. Values that they had replaced "
-                    "may be missing, or differ between nodes."));
+                    "may be missing, or differ between devices."));
     break;
   }
   const auto add = [&](const NodeId& node, ProblemCode code, std::string cause,
@@ -247,15 +247,15 @@ Result<std::vector<Problem>> TableFeed::problems() {
     if (!is_near(used, author.quota)) continue;
     crowded_[node] = author;
     add(node, "over_quota",
-        "The node's rows and deleted keys take " + std::to_string(used >> 10) +
+        "The device's rows and deleted keys take " + std::to_string(used >> 10) +
             " KiB of the tables, and its quota is " + std::to_string(author.quota >> 10) + " KiB." +
             (used > author.limit() ? " Its further changes wait." : ""),
-        "Delete its large rows, or raise `table_quota` in `[storage]` on all nodes with tables.");
+        "Delete its large rows, or raise `table_quota` in `[storage]` on all devices with tables.");
   }
   for (const auto& [log, failed] : failed_) {
     add(log.node, "table_problem",
-        "Some of the node's changes of tables cannot be applied: " + foreign_text(failed.why, 200) +
-            ".",
+        "Some of the device's changes of tables cannot be applied: " +
+            foreign_text(failed.why, 200) + ".",
         "Drop that table or column, or revoke its author with `--invalidate-all`.");
   }
   for (const auto& [log, delay] : delays_) {
@@ -265,13 +265,14 @@ Result<std::vector<Problem>> TableFeed::problems() {
       if (!lacks) continue;
     }
     constexpr std::pair<const char*, const char*> kTexts[] = {
-        {"The node's changes of tables wait for its certificate.",
-         "Start the node, or a gateway that has met it."},
-        {"Some of the node's changes of tables need an unknown table or column.",
+        {"The device's changes of tables wait for its certificate.",
+         "Start the device, or a gateway that has met it."},
+        {"Some of the device's changes of tables need an unknown table or column.",
          "Run the statements that define it again, or update Dunlin here."},
-        {"The node has replaced changes that the tables here still contain.",
-         "The tables will be rebuilt within minutes. If this repeats, revoke the node."},
-        {"Some of the node's changes of tables were deleted here, and their snapshot is not valid.",
+        {"The device has replaced changes that the tables here still contain.",
+         "The tables will be rebuilt within minutes. If this repeats, revoke the device."},
+        {"Some of the device's changes of tables were deleted here, and their snapshot is not "
+         "valid.",
          "Compare the rows with another gateway. Write missing ones again."}};
     const auto& [cause, advice] = kTexts[static_cast<int>(delay.cause)];
     add(log.node, "table_problem", cause, advice);

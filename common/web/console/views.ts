@@ -1,5 +1,5 @@
 // Computed values: the shared views with a column `time`. Charts and rules use them like streams.
-import { Field, Refusal, Rows, records, request } from "./api";
+import { Field, Refusal, Rows, isLimited, records, request } from "./api";
 import { Catalog } from "./chart_query";
 import { listen } from "./fleet";
 import { DAY } from "./format";
@@ -17,9 +17,10 @@ let listed: Promise<Map<string, View>> | undefined;
 listen("tables", tables => changesViews(tables) && (listed = undefined));
 
 async function listViews() {
-  // Agents and limited viewers have no views.
+  if (isLimited()) return new Map<string, View>();
+  // An agent has no views.
   const [rows] = await Promise.all([request<Rows>("GET", "v1/views").then(answer => records<Row>(answer),
-    (error: Refusal) => ([403, 404].includes(error.status) ? [] : Promise.reject(error))),
+    (error: Refusal) => (error.status === 404 ? [] : Promise.reject(error))),
   loadMetadata()]);
   return new Map(rows.map(({ name: stream, sql, fields, tags }): [string, View] => {
     const common = { stream, unit: "", computed: true, period: periodOf(commentOf(sql)) };

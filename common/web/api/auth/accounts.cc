@@ -27,7 +27,7 @@ Result<std::string> scrypt_of(const std::string& password, const std::string& sa
   Bytes key(32);
   if (EVP_PBE_scrypt(password.data(), password.size(), as_bytes(salt).data(), salt.size(), cost, 8,
                      5 * kGatewayCost / cost, 17 << 20, key.data(), key.size()) != 1)
-    return {Errc::backpressure, "the node has no memory to hash the password"};
+    return {Errc::backpressure, "the device has no memory to hash the password"};
   return to_hex(key);
 }
 
@@ -130,7 +130,7 @@ Result<void> Accounts::add(Account account, const std::string& password) {
   if (!all.emplace(name, Stored{account, hash}).second)
     return {Errc::exists, "the user " + name + " exists; choose another name"};
   if (all.size() > kAccountsMax)
-    return {Errc::too_large, "the node has " + count_of(kAccountsMax, "user") + "; remove some"};
+    return {Errc::too_large, "the device has " + count_of(kAccountsMax, "user") + "; remove some"};
   DUNLIN_TRY(save(all));
   ::unlink(code_file_.c_str());
   const std::lock_guard readers(mutex_);
@@ -189,7 +189,7 @@ Result<void> Accounts::verify(const std::string& name, const std::string& passwo
   {
     const std::lock_guard lock(mutex_);
     if (!all_.ok())
-      return {Errc::corrupt, "the node cannot read its users; run `dunlin status` on it"};
+      return {Errc::corrupt, "the device cannot read its users; run `dunlin status` on it"};
     if (all_->contains(name)) wanted = all_->at(name).password;
   }
   DUNLIN_ASSIGN(const std::string given, scrypt_of(password, wanted.salt, wanted.cost));
@@ -286,8 +286,8 @@ std::vector<Problem> Accounts::problems() {
                          "Nobody can sign in, and tokens that people made are invalid: " +
                              all_.error().context + ".")};
   if (!unsaved_ || save(*all_).ok()) return {};
-  return {make_problem("disk_low", "The node could not save a change of its users or sessions.",
-                       {.advice = "Make room on the disk before the node restarts."})};
+  return {make_problem("disk_low", "The device could not save a change of its users or sessions.",
+                       {.advice = "Make room on the disk before Dunlin restarts."})};
 }
 
 }  // namespace dunlin::api

@@ -95,7 +95,7 @@ std::vector<Problem> PasswordQueue::problems() const {
   if (guesser_.empty() || steady_now() - guessed_ > std::chrono::minutes(10)) return {};
   return {make_problem(
       "password_guessing",
-      "The node delays sign-ins after many wrong passwords, the last from " + guesser_ + ".")};
+      "The device delays sign-ins after many wrong passwords, the last from " + guesser_ + ".")};
 }
 
 }  // namespace dunlin::api

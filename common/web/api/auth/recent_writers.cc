@@ -51,7 +51,7 @@ std::vector<Problem> RecentWriters::problems(UtcMicros now) const {
   for (const auto& [name, client] : clients_) {
     const Recurrence& writes = client.writes;
     if (!writes.is_recent(Duration(now))) continue;
-    const std::string cause = "The node refused " + count_of(writes.count(), "write") + " from " +
+    const std::string cause = "The device refused " + count_of(writes.count(), "write") + " from " +
                               name + ", the last at " + utc_second_text(writes.last().count()) +
                               ": " + client.why + ".";
     problems.push_back(

@@ -123,7 +123,8 @@ Result<void> AccessTokens::replace_all(ByHash tokens) {
   }
   const std::string text = stored.dump(1) + "\n";
   // load() reads only 1 MiB.
-  if (text.size() >= 1 << 20) return {Errc::too_large, "the node has too many tokens; revoke some"};
+  if (text.size() >= 1 << 20)
+    return {Errc::too_large, "the device has too many tokens; revoke some"};
   DUNLIN_TRY(security::write_private_file(file_, text));
   const std::lock_guard lock(mutex_);
   tokens_ = std::move(tokens);
@@ -148,7 +149,7 @@ Result<std::string> AccessTokens::add(AccessToken token,
   if (std::ranges::any_of(tokens, [&](const auto& each) { return each.second.name == token.name; }))
     return {Errc::exists, "the token " + token.name + " exists; revoke it, or choose another name"};
   if (tokens.size() >= kTokensMax)
-    return {Errc::too_large, "the node has " + count_of(kTokensMax, "token") + "; revoke some"};
+    return {Errc::too_large, "the device has " + count_of(kTokensMax, "token") + "; revoke some"};
   for (const auto& [hash, other] : tokens) {
     if (other.from.overlaps(token.from) && has_password(hash, other, password.value_or("")))
       return {Errc::exists,
@@ -269,15 +270,15 @@ std::vector<Problem> AccessTokens::problems() {
       if (guesses_.blocked.empty() || steady_now() - guesses_.since > 2 * kGuessPeriod) return {};
       return {
           make_problem("password_guessing",
-                       "After many wrong passwords of sensors, the node has ignored those from " +
+                       "After many wrong passwords of sensors, the device has ignored those from " +
                            guesses_.blocked + " for up to ten minutes.")};
     }
     return {make_problem("disk_low",
-                         "The node could not save that the token " + unsaved_ + " is revoked.",
-                         {.advice = "Make room on the disk before the node restarts."})};
+                         "The device could not save that the token " + unsaved_ + " is revoked.",
+                         {.advice = "Make room on the disk before Dunlin restarts."})};
   }
   return {make_problem("file_damaged",
-                       "The node accepts no access token: " + tokens_.error().context + ".")};
+                       "The device accepts no access token: " + tokens_.error().context + ".")};
 }
 
 std::vector<std::string> parameter_values(const http::Request& request, const std::string& name) {

@@ -60,7 +60,7 @@ std::vector<Problem> incomplete_revocations(const node::NodeReport& report) {
     if (node.authority && std::ranges::any_of(node.logs, has_gaps))
       return {make_problem(
           "revocation_incomplete",
-          "This gateway lacks revocations, so it may accept readings of revoked nodes.")};
+          "This gateway lacks revocations, so it may accept readings of revoked devices.")};
     if (node.lacks_ends)
       problems.push_back(make_problem(
           "revocation_incomplete",

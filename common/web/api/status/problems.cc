@@ -49,10 +49,10 @@ void fit_advice(const NodeStatus& node, Problem& problem) {
 }
 
 void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
-  if (node.cloned) out.push_back(make_problem("cloned", "Two machines use this node's key."));
+  if (node.cloned) out.push_back(make_problem("cloned", "Two machines use this device's key."));
   if (node.turned_away)
-    out.push_back(make_problem("turned_away",
-                               "New logs of this node are refused, because it has too many logs."));
+    out.push_back(make_problem(
+        "turned_away", "New logs of this device are refused, because it has too many logs."));
   if (node.certified_until == 0 || node.certified_until > now + kRenewAhead.count()) return;
   const std::string day = utc_text(node.certified_until).substr(0, 10);
   if (node.certified_until < now) {
@@ -71,27 +71,29 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
     forked = forked || log.forked;
   }
   if (lost > 0 && !report.broker.configured)
-    out.push_back(make_notice("lost", "The node dropped " + count_of(lost, "reading") + "."));
+    out.push_back(make_notice("lost", "The device dropped " + count_of(lost, "reading") + "."));
   if (lost > 0 && report.broker.configured)
-    out.push_back(make_notice("lost", "The node dropped " + count_of(lost, "reading") +
+    out.push_back(make_notice("lost", "The device dropped " + count_of(lost, "reading") +
                                           (self ? " before a gateway had confirmed them."
                                                 : " before a gateway had them.")));
   if (const std::uint64_t reduced = reduced_readings_of(node); reduced > 0)
-    out.push_back(make_notice("lost", "The node has reduced " +
+    out.push_back(make_notice("lost", "The device has reduced " +
                                           count_of(reduced, "withheld reading") +
                                           " to summaries, to make room on its disk."));
   if (node.tables_refused)
     out.push_back(make_problem(
         "over_quota",
-        self ? "Changes of tables take half of this node's storage, so it accepts no more of them."
-             : "The node's changes of tables exceed its quota, so no more of them are stored here.",
+        self
+            ? "Changes of tables take half of this device's storage, so it accepts no more of them."
+            : "The device's changes of tables exceed its quota, so no more of them are stored "
+              "here.",
         {.advice = self ? "Raise `max_bytes` in `[storage]`."
-                        : "Revoke the node, or raise `table_quota` in `[storage]` on all nodes "
+                        : "Revoke the device, or raise `table_quota` in `[storage]` on all devices "
                           "with tables."}));
   if (forked)
     out.push_back(
         make_notice("forked",
-                    "A log of this node had two different histories, so some of its readings or "
+                    "A log of this device had two different histories, so some of its readings or "
                     "additions to counters may count twice or be missing."));
 }
 
@@ -153,7 +155,7 @@ Problem reported_problem(const NodeStatus& node, const replication::Vector::Prob
       "too_many_series", "budget_low",       "sending_summaries", "former_key"};
   if (const auto known = micro_problem(said.code); known && is_micro(node)) return *known;
   const std::string cause =
-      "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax);
+      "The device reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax);
   if (said.code == "device_copied" && !node.certified_class)
     return make_notice(
         "device_copied", cause,
@@ -224,7 +226,7 @@ Problems own_problems(const node::NodeReport& report) {
   if (!report.broker.configured && std::ranges::any_of(report.nodes, awaited))
     out.push_back(make_problem(
         "bad_configuration",
-        "The node has logs of other nodes, but no broker, so it hears none of them.",
+        "The device has logs of other devices, but no broker, so it hears none of them.",
         {.advice = "Add the section [broker] with its `url` to the configuration, and reload."}));
   if (report.disk.quarantined > 0)
     out.push_back(make_problem(
@@ -239,7 +241,7 @@ Problems problems_of(const NodeStatus& node, bool offline, const node::NodeRepor
   // While this node has no broker connection, every other node seems offline. Do not report them:
   // own_problems() reports the lost connection instead.
   if (offline && report.broker.connected)
-    out.push_back(make_problem("offline", "The node is offline.", {.since = node.last_seen}));
+    out.push_back(make_problem("offline", "The device is offline.", {.since = node.last_seen}));
   if (!offline) {
     check_running(node, report, out);
     if (node.node != report.self) {

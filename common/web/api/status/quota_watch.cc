@@ -22,7 +22,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
   for (const NodeId& node : nodes_) {
     report.problems.push_back(make_problem(
         "over_quota",
-        "The node has too many streams, fields or boots, so queries leave some of them out.",
+        "The device has too many streams, fields or boots, so queries leave some of them out.",
         {.node = node,
          .advice = "Look at its streams in the console. If they are junk, delete and purge them, "
                    "or run `dunlin device revoke NAME --invalidate-all`."}));
@@ -31,7 +31,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
   const auto corrections = series::CorrectionWatch(database_).applied();
   if (!corrections.ok() && corrections.error().code == Errc::corrupt) {
     report.problems.push_back(make_problem(
-        "tables_behind", "The node cannot read its corrections: " + corrections.error().context));
+        "tables_behind", "The device cannot read its corrections: " + corrections.error().context));
   }
   if (!corrections.ok()) return;
   for (const series::Correction& each : **corrections) {
@@ -47,7 +47,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
         "correction_broken",
         "This version cannot read the correction " + foreign_text(each.id) +
             ", so queries of its streams fail.",
-        {.advice = "Update this node, or run `dunlin correction undo` with that id."}));
+        {.advice = "Update this device, or run `dunlin correction undo` with that id."}));
   }
 }
 

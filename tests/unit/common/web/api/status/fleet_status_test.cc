@@ -130,7 +130,7 @@ TEST_F(FleetStatusTest, QuotesWhatADeviceReportsAndHidesItsInternalStream) {
       {{"input_failing", "The input door fails: no port", true}, {"cloned", "x", true}}};
   EXPECT_THAT(codes(), ElementsAre("input_failing", "reported"));
   EXPECT_EQ(status()["problems"][0]["cause"],
-            "The node reports: \"The input door fails: no port\"");
+            "The device reports: \"The input door fails: no port\"");
 }
 
 TEST_F(FleetStatusTest, BlamesTheBrokerAndNotEveryDevice) {
