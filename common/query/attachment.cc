@@ -207,10 +207,10 @@ class AttachmentPlanner {
     }
     std::set<std::string> moving = past.others, staying = own.others;
     staying.insert(node_ + tags_json(sensor_.tags));
-    if (!past.others.empty() || sensor_.tags != history_.tags)
-      moving.insert(node_ + tags_json(history_.tags));
-    if (std::ranges::any_of(moving,
-                            [&](const std::string& each) { return staying.contains(each); }))
+    moving.insert(node_ + tags_json(history_.tags));
+    const auto meets = [&](const std::string& each) { return staying.contains(each); };
+    // Of a stream of its own, no reading keeps its tags.
+    if (!past.others.empty() && std::ranges::any_of(moving, meets))
       return cannot_attach(from + " and " + to +
                            " have sensors with the same tags, which would be joined");
     if (past.others.empty() && past.times.last > own.times.last)

@@ -2,6 +2,8 @@
 #include <gmock/gmock.h>
 
 #include "common/base/wall_clock.h"
+#include "common/inputs/silent_series.h"
+#include "common/web/api/status/replaced_nodes.h"
 #include "tests/integration/desk.h"
 #include "tests/integration/receivers.h"
 #include "tests/support/lone_gateway.h"
@@ -115,7 +117,8 @@ TEST(Names, AlertsNameTheSensorUntilItIsRetired) {
       return gateway.get_json(path).dump().find(sentence) != std::string::npos;
     })) << path;
   ASSERT_TRUE(desk.does({"rule", "add", "mute", "cold missing for 1s", "--notify", "ops"}));
-  ASSERT_TRUE(desk.sees({"rule", "list"}, "ops,,firing,1,Freezer (Bakery)"));
+  ASSERT_TRUE(
+      desk.sees({"rule", "list"}, R"(missing for 1s,fleet,ops,"",firing,1,Freezer (Bakery))"));
 
   ASSERT_EQ(describe({{"retired", true}}), 200);
   EXPECT_THAT(gateway.get("/v1/metadata").body,
@@ -128,6 +131,43 @@ TEST(Names, AlertsNameTheSensorUntilItIsRetired) {
   EXPECT_GT(gateway.sql_integer("SELECT count(*) FROM cold"), 0);
   ASSERT_EQ(describe({{"retired", nullptr}}), 200);
   EXPECT_TRUE(eventually([&] { return gateway.get_json("/v1/alerts")["rows"].size() == 2; }));
+}
+
+TEST(Names, ARetiredSensorMayBeSilent) {
+  const test::TempDir folder;
+  Member gateway(folder, test::lone_gateway(folder));
+  DUNLIN_ASSERT_OK(gateway.start());
+  const std::string left(60, 'l');
+  ASSERT_TRUE(gateway.say("cold,unit=" + left + " t=1\ncold,unit=right t=2\n"));
+  ASSERT_TRUE(eventually([&] { return gateway.readings() == 2; }));
+  inputs::SilentSeries series;
+  const auto reports = [&](int minute, const std::string& unit) {
+    Rows rows(1);
+    rows.begin_row(0);
+    rows.add_text(unit);
+    series.take({"cold", {{"unit", FieldType::tag}}}, rows, Instant(std::chrono::minutes(minute)));
+  };
+  for (const int minute : {0, 20}) {
+    reports(minute, left);
+    reports(minute, "right");
+  }
+  reports(100, "new");
+  node::NodeReport report;
+  report.nodes.emplace_back().node = NodeId::from_string(gateway.node()).value();
+  report.nodes[0].name = "home";
+  report.nodes[0].inputs.silent["cold"] = 4000;
+  const Problem notice = series.check(Instant(std::chrono::minutes(100))).at(0);
+  report.nodes[0].inputs.problems.push_back({notice.code, notice.cause});
+  const auto after_retiring = [&](const std::string& unit) {
+    posted_to(gateway, "/v1/metadata",
+              {{"stream", "cold"}, {"tags", {{"unit", unit}}}, {"retired", true}});
+    return api::in_service(report, gateway.database()).nodes[0].inputs;
+  };
+  const auto one = after_retiring(left), both = after_retiring("right");
+  EXPECT_EQ(one.problems.at(0).cause,
+            R"(1 series has had no reading for more than an hour: "cold" with "unit=right".)");
+  EXPECT_EQ(one.silent.size(), 1U);
+  EXPECT_TRUE(both.problems.empty() && both.silent.empty());
 }
 
 class AttachedHistory : public testing::Test {
@@ -144,9 +184,10 @@ class AttachedHistory : public testing::Test {
           204);
       return;
     }
-    const std::int64_t before = gateway_.readings();
+    const std::int64_t before = gateway_.sql_integer(kCount);
     ASSERT_TRUE(gateway_.say(text));
-    ASSERT_TRUE(eventually([&] { return gateway_.readings() == before + std::ssize(lines); }));
+    ASSERT_TRUE(
+        eventually([&] { return gateway_.sql_integer(kCount) == before + std::ssize(lines); }));
   }
   json attach(const std::string& stream, const json& tags, json more = json::object()) {
     more["sensor"] = {{"stream", "zig"}, {"device", "home"}, {"tags", {{"id", "a"}}}};
@@ -162,13 +203,15 @@ class AttachedHistory : public testing::Test {
   }
   std::string all() {
     return rows_at(gateway_,
-                   "SELECT stream, tags, field, time, value FROM samples WHERE stream NOT LIKE "
+                   "SELECT stream, tags, field, time, value FROM samples WHERE value NOT NULL AND "
+                   "stream NOT LIKE "
                    "'@%' ORDER BY 1, 2, 3, 4");
   }
   json undo(const json& made) {
     return posted_to(gateway_, "/v1/corrections/undo", {{"id", made.at("id")}});
   }
 
+  static constexpr char kCount[] = "SELECT count(value) FROM samples WHERE stream = 'zig'";
   const test::TempDir folder_;
   Member gateway_{folder_, test::lone_gateway(folder_)};
   const UtcMicros began_ = (utc_now() / kUtcDay - 2) * kUtcDay;
@@ -206,6 +249,13 @@ TEST_F(AttachedHistory, AnImportJoinsUpToTheSensorsOwnReadings) {
   EXPECT_EQ(gateway_.get_json("/v1/corrections")["rows"].size(), 1U);
   EXPECT_EQ(undo(made)["status"], 200);
   EXPECT_EQ(all(), before);
+
+  // InfluxDB often has one measurement for each field, with the same tags.
+  ASSERT_EQ(attach("°C", tags, fields)["status"], 200);
+  stores({{"zig,id=a wet=50", 160}});
+  stores({{"wet,entity=cold wet=40", 0}}, true);
+  EXPECT_EQ(attach("wet", tags)["readings"], 1);
+  EXPECT_EQ(rows_at(gateway_, "SELECT count(t), count(wet) FROM zig WHERE id = 'a'"), "[[4,2]]");
 }
 
 TEST_F(AttachedHistory, OtherSensorsKeepTheirFieldsAndValues) {
@@ -224,7 +274,8 @@ TEST_F(AttachedHistory, OtherSensorsKeepTheirFieldsAndValues) {
   ASSERT_EQ(imported["status"], 200) << imported;
   EXPECT_EQ(values(), "[[1],[5],[10]]");
   EXPECT_EQ(rows_at(gateway_,
-                    "SELECT field, CAST(value AS INT) FROM samples WHERE stream = 'zig' AND tags "
+                    "SELECT field, CAST(value AS INT) FROM samples WHERE value NOT NULL AND stream "
+                    "= 'zig' AND tags "
                     "<> '{\"id\":\"a\"}' ORDER BY 2"),
             R"([["temp",6],["value",77],["temp",99]])");
   EXPECT_EQ(undo(imported)["status"], 200);

@@ -127,6 +127,25 @@ Correction correction_in(const storage::Statement& row) {
   return out;
 }
 
+// Returns a text such as "attach the history of °C{entity=cold} to air{room=hall}".
+std::string describe_attachment(const std::vector<const Correction*>& steps) {
+  const std::string from = listed(steps.front()->streams);
+  std::string to = from;
+  std::map<std::string, std::string> before, after;
+  for (const Correction* const step : steps) {
+    if (step->action == Action::rename_stream) to = step->new_name;
+    if (step->action != Action::rename_tag) continue;
+    for (const TagCondition& tag : step->tags)
+      before[tag.key] = after[tag.key] = listed(tag.values);
+    for (const auto& [column, value] : step->set) after[step->column(column)->declared] = value;
+  }
+  const auto braced = [](std::map<std::string, std::string> tags) {
+    std::erase_if(tags, [](const auto& tag) { return tag.second.empty(); });
+    return tags.empty() ? "" : "{" + tags_text(Tags(tags.begin(), tags.end())) + "}";
+  };
+  return "attach the history of " + from + braced(before) + " to " + to + braced(after);
+}
+
 }  // namespace
 
 const Correction::Column* Correction::column(std::string_view name) const {
@@ -207,12 +226,12 @@ std::string Correction::describe() const {
 
 std::map<std::string, std::string> describe_all(const Corrections& all) {
   std::map<std::string, std::string> texts;
+  std::map<std::string, std::vector<const Correction*>> attachments;
   for (const Correction& each : all) {
-    const std::string first =
-        each.attaches() ? each.id.substr(0, each.id.find('.')) + ".1" : each.id;
-    std::string& text = texts[first];
-    text += (!text.empty() ? "; " : each.attaches() ? "attach a history: " : "") + each.describe();
+    if (each.attaches()) attachments[each.id.substr(0, each.id.find('.')) + ".1"].push_back(&each);
+    if (!each.attaches()) texts[each.id] = each.describe();
   }
+  for (const auto& [id, steps] : attachments) texts[id] = describe_attachment(steps);
   return texts;
 }
 

@@ -15,6 +15,7 @@ namespace dunlin::api {
 namespace {
 
 constexpr std::string_view kSilentCode = "sensor_silent";
+constexpr std::size_t kSilentTagsBytes = 160;  // as inputs::SilentSeries shows them
 
 // Takes the retired sensors out of a notice of inputs::SilentSeries, which agents send as a text.
 // Returns false if no sensor is left.
@@ -28,8 +29,8 @@ bool keeps_silent_sensors(std::string& cause, const series::Metadata& metadata,
   for (const auto& [key, row] : metadata.rows()) {
     if (!key.field.empty() || !row.states || !metadata.sensor(key.stream, device, key.tags).retired)
       continue;
-    const std::string name =
-        ", " + foreign_text(key.stream) + " with " + foreign_text(tags_text(key.tags));
+    const std::string name = ", " + foreign_text(key.stream) + " with " +
+                             foreign_text(tags_text(key.tags), kSilentTagsBytes);
     if (const std::size_t at = names.find(name); at != names.npos) {
       names.erase(at, name.size());
       if (--count == 0) return false;

@@ -290,10 +290,17 @@ Result<json> attach_history(query::Reader& reader, const CorrectionWriter& write
       rows.push_back({id + "." + std::to_string(rows.size() + 1), made.action_name(),
                       json_text(made.streams), made.details(), step.readings});
     }
+    rows[0][4] = answer["readings"];  // lists show the first step for all
     return {};
   };
   Result<void> prepared = prepare(false);
   if (!prepared.ok() && prepared.error().reason == "retention") prepared = prepare(true);
+  if (!prepared.ok() && prepared.error().reason == "retention") {
+    Error error = prepared.error();
+    error.context = error.context.substr(0, error.context.find(';')) +
+                    "; if a field's name differs, first use `dunlin stream rename --field`";
+    return error;
+  }
   DUNLIN_TRY(prepared);
   const SqlValues values{utc_now(), reason, json_text(rows)};
   if (dry_run) DUNLIN_TRY(writer.tables.dry_run_as(writer.user, kInsertCorrections, values));

@@ -38,8 +38,8 @@ TEST(Replacements, ANameStaysWithTheFirstDeviceThatGetsIt) {
   ASSERT_TRUE(db.execute("CREATE TABLE fleet_replacements(old_node, new_node, name, time);"
                          "CREATE TABLE fleet_names(node, name, time)")
                   .ok());
-  const auto give = [&db, time = std::int64_t{0}](const std::string& node,
-                                                  const std::string& name) mutable {
+  auto give = [&db, time = std::int64_t{0}](const std::string& node,
+                                            const std::string& name) mutable {
     EXPECT_TRUE(db.run("INSERT INTO fleet_names VALUES(?, ?, ?)", node, name, ++time).ok());
     return Replacements::read(db, "main").value();
   };
