@@ -153,6 +153,7 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
 
 PastEpisodes::PastEpisodes(feature::Context& context)
     : data_dir_(context.config().database.data_dir),
+      alone_(!context.node().broker().configured),
       controller_(*context.find<Controller>()),
       queries_(context.log_path(), {}, 0, context.stopping(),
                {.readers_max = 2, .readers_for_charts = 0}) {
@@ -201,7 +202,7 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   } else {
     DUNLIN_ASSIGN(rule.condition, rules::condition_to_save(reader, rule.condition));
   }
-  Wording wording(log_file_in(data_dir_), false);
+  Wording wording(log_file_in(data_dir_), alone_);
   DUNLIN_TRY(wording.read_metadata());
   is_query = rules::is_query(rule.condition);
   if (is_query) return present_alerts(reader, rule, request, wording);

@@ -21,6 +21,7 @@ class PastEpisodes {
   Result<SqlResult> find(query::Reader& reader, const http::Request& request, bool& is_query) const;
 
   const std::string data_dir_;
+  const bool alone_;  // the gateway has no broker
   Controller& controller_;
   api::Queries queries_;  // comes last, because its threads use the other members
 };
