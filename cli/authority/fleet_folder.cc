@@ -335,9 +335,18 @@ Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
   return std::optional<Certificate>();
 }
 
+Result<void> Fleet::check_not_given(const std::string& name) {
+  DUNLIN_ASSIGN(const auto holders, unrevoked(members_.given(name)));
+  if (holders.empty()) return {};
+  return Error{Errc::exists,
+               "the name " + name +
+                   " belongs to a renamed device; choose another one, or replace that device",
+               "name_taken"};
+}
+
 Result<void> Fleet::check_free(const Member& member, const NodeId& node) {
   DUNLIN_ASSIGN(const std::optional<Certificate> other, holder(member));
-  DUNLIN_TRY(members_.check_not_given(member.name));
+  DUNLIN_TRY(check_not_given(member.name));
   if (!other || other->node() == node) return {};
   return {Errc::exists, "cell " + member.cell + " already has a member " + member.name};
 }

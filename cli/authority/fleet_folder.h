@@ -66,6 +66,9 @@ class Fleet {
   // Checks that `node` may join the fleet as `member`. Returns `exists` when another node in the
   // same cell (group of nodes) has that name, and `invalid_argument` when `member` is invalid.
   Result<void> check_free(const security::Member& member, const NodeId& node);
+  // Returns `exists` if a rename has given the name to a member. After that one's revocation, an
+  // administrator may pass the name on, for a replacement.
+  Result<void> check_not_given(const std::string& name);
   // Issues a certificate for the holder of a key, who must have proved possession of it. The broker
   // accepts the member after its next reload. A gateway's certificate is valid from 1970, so that
   // devices without a clock can enrol.

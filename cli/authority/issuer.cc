@@ -132,13 +132,14 @@ Result<void> check_unrevoked(Fleet& fleet, const NodeId& node) {
 // Settings and queries go by name. So a name that a device has `chosen` must also differ from those
 // of revoked members, and from those that tokens have reserved.
 Result<void> check_newcomer(Fleet& fleet, const std::string& name, bool chosen, UtcMicros now) {
-  DUNLIN_TRY(fleet.members().check_not_given(name));
+  DUNLIN_TRY(fleet.check_not_given(name));
+  DUNLIN_ASSIGN(const auto renamed, fleet.members().given(name));
   DUNLIN_ASSIGN(const auto namesakes, fleet.members().alike(name));
   DUNLIN_ASSIGN(const auto present, fleet.unrevoked(namesakes));
   DUNLIN_ASSIGN(const auto tokens, fleet.members().tokens_for(name));
   const bool reserved =
       std::ranges::any_of(tokens, [&](const JoinToken& each) { return each.is_valid(now); });
-  if (!present.empty() || (chosen && (reserved || !namesakes.empty())))
+  if (!present.empty() || (chosen && (reserved || !namesakes.empty() || !renamed.empty())))
     return Error{Errc::exists,
                  "the name " + name +
                      " is taken; join with another --name, or replace that device in the console",

@@ -88,7 +88,7 @@ Result<void> check_join_token(Fleet& fleet, const JoinToken& plan, UtcMicros now
     return {Errc::invalid_argument, "only a gateway can get the right to manage devices"};
   if (member.name.empty()) member.name = "any";
   DUNLIN_TRY(check_member(member));
-  DUNLIN_TRY(fleet.members().check_not_given(plan.member.name));
+  DUNLIN_TRY(fleet.check_not_given(plan.member.name));
   DUNLIN_ASSIGN(const auto namesakes, fleet.unrevoked(fleet.members().alike(plan.member.name)));
   for (const security::Certificate& each : namesakes) {
     const security::Member& other = *each.member();

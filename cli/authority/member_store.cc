@@ -103,17 +103,10 @@ Result<void> MemberStore::put_names(std::span<const GivenName> names) {
   return transaction.commit();
 }
 
-Result<void> MemberStore::check_not_given(const std::string& name) {
-  DUNLIN_ASSIGN(auto rows,
-                db_.prepare("SELECT 1 FROM names WHERE " + folded("name") + " = " + folded("?1") +
-                                " AND NOT EXISTS (SELECT 1 FROM members WHERE name = ?1)",
-                            name));
-  DUNLIN_ASSIGN(const bool given, rows.step());
-  if (!given) return {};
-  return Error{Errc::exists,
-               "the name " + name +
-                   " belongs to a renamed device; choose another one, or replace that device",
-               "name_taken"};
+Result<MemberStore::Certificates> MemberStore::given(const std::string& name) {
+  return select("node IN (SELECT node FROM names WHERE " + folded("name") + " = " + folded("?1") +
+                    ") AND NOT EXISTS (SELECT 1 FROM members WHERE name = ?1)",
+                name);
 }
 
 Result<std::map<std::string, std::string>> MemberStore::shown_names() {

@@ -68,9 +68,10 @@ class MemberStore {
   static constexpr std::size_t kGivenNamesMax = 100'000;
   // Replaces all given names. Ignores those of nodes that are no members.
   Result<void> put_names(std::span<const GivenName> names);
-  // Returns `exists` if a rename has reserved the name. Compares as alike() does. The names in
-  // certificates have rules of their own, so that a replacement can inherit one.
-  Result<void> check_not_given(const std::string& name);
+  // Returns the members to which a rename has given the name. Compares as alike() does. Returns
+  // none for the name in a certificate, which has rules of its own, so that a replacement can
+  // inherit it.
+  Result<Certificates> given(const std::string& name);
   Result<std::map<std::string, std::string>> shown_names();  // by node
 
   // Invalid tokens stay for a year after their expiry, so that a late device learns the reason. Of

@@ -523,7 +523,9 @@ Result<Board> find_board(const std::vector<Board>& boards, const std::string& wo
   std::string ids;
   for (const Board& board : boards) {
     names.push_back(board.name);
-    if (board.node != word && !is_called(board.listed, word)) continue;
+    // A new board that has joined under a renamed device's name has a suffix until it replaces it.
+    const bool awaits = is_new && board.name == word + "-" + board.node.substr(0, 4);
+    if (board.node != word && !is_called(board.listed, word) && !awaits) continue;
     found.push_back(board);
     ids += "\n  " + board.node + (board.revoked ? " revoked" : board.up ? " up" : " down");
   }

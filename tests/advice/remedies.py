@@ -185,7 +185,7 @@ def a_namesake_gets_another_name(rig):
     delivers(member(rig, "twin", 'node.bundle = "pond.bundle"').start(), gate)
     gate.dunlin(*advised(gate, "name_shared", "device rename", NAME="lake"))
     ends(gate, "name_shared")
-    shows(gate, "SELECT device, count(*) FROM air GROUP BY 1", [["lake", 1], ["pond", 1]])
+    shows(gate, "SELECT DISTINCT device FROM air ORDER BY 1", [["lake"], ["pond"]])
 
 
 @test

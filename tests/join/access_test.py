@@ -287,6 +287,8 @@ def an_operator_hides_no_change(rig):
     undo = "/v1/sql", {"sql": "DELETE FROM [Fleet_Replacements]"}
     for request in replace, undo, (replace[0], None, "DELETE"), ("/v1/sql", {"sql": "DELETE FROM fleet_corrections"}):
         same(request, eve.status_of(*request), 403)
+    for request in ("/v1/names", {"node": "a" * 32, "name": "pond"}), ("/v1/sql", {"sql": "DELETE FROM fleet_names"}):
+        same(request, eve.status_of(*request), 403)
     ada.ask(*replace)
     tells("replacement", ["ada made"])
     ada.ask(*undo)

@@ -1,6 +1,8 @@
 #!/usr/bin/python3 -Bu
 """Renames the devices of a real server, and then joins, replaces and revokes by name."""
+import contextlib
 import json
+import sqlite3
 import sys
 from pathlib import Path
 
@@ -59,6 +61,23 @@ def the_authority_revokes_by_the_shown_name():
     same("members", [members()[each.id] for each in (pi, lake)], [("pond", True), ("lake", False)])
 
 
+def a_token_passes_the_name_of_a_revoked_device_on():
+    done = rig.run("dunlin", "join", server.token, "--data-dir", "stranger", "--name", "pond")
+    expect("is taken" in done.stderr, done.stderr)
+    join("third", at_authority("fleet", "token", "pond"))
+    server.dunlin("device", "replace", "pond", "pond")
+    same("devices", server.sql("SELECT DISTINCT device FROM air ORDER BY 1"), [["lake"], ["pond"]])
+
+
+def an_authority_without_the_names_asks_the_gateway():
+    server.dunlin("device", "rename", "lake", "sea")
+    rig.eventually(lambda: same("lake", members()[lake.id], ("sea", False)))
+    with contextlib.closing(sqlite3.connect(server.dir / "authority" / "members.db")) as db, db:
+        db.execute("DELETE FROM names")
+    at_authority("device", "revoke", "sea")
+    same("lake", members()[lake.id], ("lake", True))
+
+
 with Rig() as rig:
     server = Server(rig).start()
     server.stop()
@@ -69,6 +88,8 @@ with Rig() as rig:
     pi, lake = (join(each, server.token, "--name", each) for each in ("pi", "lake"))
     server.dunlin("device", "rename", "pi", "pond")
     for step in (names_stay_reserved, a_sink_that_selects_the_former_name_gets_the_new_one,
-                 a_replacement_continues_the_new_name, the_authority_revokes_by_the_shown_name):
+                 a_replacement_continues_the_new_name, the_authority_revokes_by_the_shown_name,
+                 a_token_passes_the_name_of_a_revoked_device_on,
+                 an_authority_without_the_names_asks_the_gateway):
         print(step.__name__)
         step()
