@@ -367,7 +367,7 @@ void Reader::Impl::attach_tables() {
   views_version = -1;
   select_views_version = {};
   if (!limit.empty()) {
-    Result<storage::Connection> opened = storage::Connection::open(file, SQLITE_OPEN_READONLY);
+    Result<storage::Connection> opened = storage::open_for_reading(file);
     tables_file = opened.ok() ? now : 0;
     if (opened.ok()) tables_apart = *std::move(opened);
     return set_scope(DeviceLabels().scope({}));

@@ -53,6 +53,12 @@ std::string session_of(const http::Request& request) {
   return request.tls ? cookie_of(request, kSessionCookie) : "";
 }
 
+bool shows_credential_of_dunlin(const http::Request& request) {
+  return std::ranges::any_of(secrets_of(request), [](const std::string& secret) {
+    return secret.starts_with(kTokenPrefix) || secret.starts_with(Accounts::kSessionPrefix);
+  });
+}
+
 void grant_role(const std::string& role, const std::string& kind, const std::string& name,
                 Rights& rights) {
   rights.role = role;
@@ -184,6 +190,9 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
     rights.append = rights.append || rights.token->append;
     rights.labels = rights.token->labels;
   }
+  // Otherwise the revocation of a limited token would give its holder all that loopback may read.
+  if (!rights.token && rights.role.empty() && shows_credential_of_dunlin(request))
+    rights.read = rights.write = false;
   if (rights.account && !rights.account->labels.empty()) rights.labels = rights.account->labels;
   if (!rights.labels.empty()) rights.append = rights.write = rights.admin = false;
   return rights;
@@ -220,10 +229,7 @@ void Guard::add_loopback(const http::Request& request, Rights& rights) const {
     return;
   }
   rights.user = "anonymous";
-  // Otherwise the revocation of a limited token would let its holder see everything.
-  rights.read = std::ranges::none_of(secrets_of(request), [](const std::string& secret) {
-    return secret.starts_with(kTokenPrefix) || secret.starts_with(Accounts::kSessionPrefix);
-  });
+  rights.read = true;
   rights.append = !proxied;
   rights.write = !proxied && anonymous_writes_;
 }

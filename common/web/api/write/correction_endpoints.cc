@@ -296,10 +296,10 @@ Result<json> attach_history(query::Reader& reader, const CorrectionWriter& write
   Result<void> prepared = prepare(false);
   if (!prepared.ok() && prepared.error().reason == "retention") prepared = prepare(true);
   if (!prepared.ok() && prepared.error().reason == "retention") {
-    Error error = prepared.error();
-    error.context = error.context.substr(0, error.context.find(';')) +
-                    "; if a field's name differs, first use `dunlin stream rename --field`";
-    return error;
+    return Error{Errc::invalid_argument,
+                 "a part of the history has only rollups or summaries, which cannot follow this "
+                 "change; if a field's name differs, first use `dunlin stream rename --field`",
+                 "retention"};
   }
   DUNLIN_TRY(prepared);
   const SqlValues values{utc_now(), reason, json_text(rows)};
