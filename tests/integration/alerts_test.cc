@@ -58,8 +58,8 @@ TEST_F(AlertsOfOneGateway, ANewRuleTestsStoredValuesOfAllStreamsAndOutlivesARest
   write("smoke battery=5", 900);
   const std::string low = "*.battery < 20 for 1m until > 30";
   EXPECT_THAT(gateway_.dunlin({"rule", "test", low, "-o", "csv"}).text,
-              testing::ContainsRegex("home .door: 1.,ended,15,17[34].*"
-                                     "home .door: 1.,firing,19,.*home .smoke.,firing,5,"));
+              testing::ContainsRegex(",door: 1,ended,15,17[34].*"
+                                     ",door: 1,firing,19,.*,smoke,firing,5,"));
   EXPECT_THAT(gateway_.dunlin({"rule", "test", "*.batery < 20"}).text,
               testing::HasSubstr("matches no"));
   run({"rule", "add", "low", low, "--notify", "ops"});
