@@ -125,6 +125,12 @@ auto deciding_settings(const Plan& plan, const Device& device) {
 
 }  // namespace
 
+std::string present_scope(const std::string& scope, const series::Replacements& devices) {
+  const std::string prefix = "device:";
+  if (!scope.starts_with(prefix)) return scope;
+  return prefix + devices.present_name(devices.present(scope.substr(prefix.size())));
+}
+
 const Report* Device::configuration() const {
   const Heard* const whole = heard("configuration");
   const Heard* const digest = heard("configuration", "digest");

@@ -79,6 +79,9 @@ struct Device {
   bool is_in(const std::string& scope) const;
 };
 
+// Returns a scope as people know it now: that of one device has its present name or id.
+std::string present_scope(const std::string& scope, const series::Replacements& devices);
+
 // Whether a rollout goes on.
 struct RolloutState {
   enum class Kind { running, paused, stopped };

@@ -658,7 +658,7 @@ class Catalog::Builder {
       log.name = replaced.name_of(log.node, names_of_nodes_[log.node]);
       if (const auto all = replaced.renamed.find(log.node); all != replaced.renamed.end()) {
         log.names = all->second;
-        log.names.insert(log.names.begin(), DeviceName{names_of_nodes_[log.node]});
+        log.names.insert(log.names.begin(), DeviceName{names_of_nodes_[log.log.node.to_string()]});
       }
       log.epoch = epoch_text(log.log.epoch);
       log.last = last_that_counts(log.log);

@@ -48,8 +48,9 @@ void add_settings(const FleetView& view, const Device& device, UtcMicros now, Sq
       if (!device.up && key.starts_with("broker."))
         why += "; if this setting has cut it off, it returns by itself";
     }
-    out.rows.push_back(
-        {device.name, key, shown(should), shown(has), scope, state, why, device.node.to_string()});
+    out.rows.push_back({device.name, key, shown(should), shown(has),
+                        fleet::present_scope(scope, view.replacements), state, why,
+                        device.node.to_string()});
   }
 }
 

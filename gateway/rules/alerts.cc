@@ -587,8 +587,16 @@ SqlValues Alerts::row_of(const ManagedRule& rule) const {
     if (each.acknowledges ? acknowledgements.contains(&each) : of_rule && each.until > now)
       silences += (silences.empty() ? "" : "\n") + query::printable(each.describe());
   }
-  return {row.rule.name, row.rule.condition,         row.scope, row.notify, row.rule.output, state,
-          watched,       some_of(std::move(firing)), problems,  silences};
+  return {row.rule.name,
+          row.rule.condition,
+          fleet::present_scope(row.scope, manager_.devices()),
+          row.notify,
+          row.rule.output,
+          state,
+          watched,
+          some_of(std::move(firing)),
+          problems,
+          silences};
 }
 
 Result<SqlResult> Alerts::list() {

@@ -62,6 +62,7 @@ class RuleManager {
   Result<void> update(bool fresh);
   const std::map<std::string, ManagedRule>& rules() const { return rules_; }  // by name
   const node::NodeReport& nodes() const { return nodes_; }  // see Node::Logs::with_gaps
+  const series::Replacements& devices() const { return replacements_; }
   // Returns the name of the device that a board is or was part of.
   std::string name_of(const replication::NodeStatus& board) const;
   // Returns the limits that a rule takes from tables, or null.

@@ -60,6 +60,7 @@ TEST(Names, AnOfflineDeviceKeepsAllThatItsFormerNameHad) {
        {"air", "air WHERE device = 'pi'", "air WHERE device IN ('pi', 'pond')",
         "samples WHERE stream = 'air' AND device = 'pi'",
         "air WHERE device = 'pi' OR (device = 'pond' AND t > 0)",
+        "(SELECT a.device FROM most CROSS JOIN air('1h') a ON a.device = most.device)",
         "latest('air') WHERE device = 'pi'", "air('1h') WHERE device IN ('pi', 'pond')",
         "series('air', 't', '1h') WHERE device IN ('pi', 'pond')"})
     EXPECT_EQ(rows_at(gateway, "SELECT device FROM " + from), R"([["pond"]])") << from;
@@ -68,7 +69,8 @@ TEST(Names, AnOfflineDeviceKeepsAllThatItsFormerNameHad) {
               HasSubstr("is called pond now"));
   for (const char* path :
        {"/v1/series?stream=air&device=pi", "/v1/metadata", "/v1/devices", "/metrics",
-        "/query?db=x&q=SELECT+t+FROM+air+WHERE+device='pi'+GROUP+BY+device"})
+        "/query?db=x&q=SELECT+t+FROM+air+WHERE+device='pi'+GROUP+BY+device",
+        "/query?db=x&q=SELECT+t+FROM+air+WHERE+_device=~/%5Epi$/+GROUP+BY+device"})
     EXPECT_THAT(gateway.get(path).body, HasSubstr("\"pond\"")) << path;
   EXPECT_THAT(gateway.dunlin({"reading", "export", "air", "--device", "pi"}).text,
               HasSubstr("pond,1"));
@@ -79,13 +81,16 @@ TEST(Names, AnOfflineDeviceKeepsAllThatItsFormerNameHad) {
   DUNLIN_ASSERT_OK(pi.start());
   ASSERT_TRUE(pi.say("air t=3\n"));
   EXPECT_TRUE(desk.sees({"rule", "list"}, "pond (Probe) [silenced]"));
+  EXPECT_THAT(gateway.get("/v1/rules").body, HasSubstr("device:pond"));
   ASSERT_TRUE(desk.does({"rule", "unsilence", "warm", "--device", "pond"}));
 
   // The successor gets the name, and may take the first one back.
   pi.stop();
   ASSERT_TRUE(desk.does({"device", "replace", pi.node(), "lake"}));
-  EXPECT_EQ(rows_at(gateway, "SELECT DISTINCT device FROM air WHERE device = 'pi'"),
+  // The deletion above must still spare the first reading.
+  EXPECT_EQ(rows_at(gateway, "SELECT device FROM air WHERE device = 'pi' AND t = 1"),
             R"([["pond"]])");
+  EXPECT_THAT(gateway.get("/v1/series?stream=air&node=" + pi.node()).body, HasSubstr("\"pond\""));
   ASSERT_TRUE(desk.does({"device", "rename", "pond", "pi"}));
   EXPECT_EQ(rows_at(gateway, "SELECT DISTINCT device FROM air WHERE device = 'pond'"),
             R"([["pi"]])");
@@ -265,8 +270,11 @@ TEST_F(AttachedHistory, OtherSensorsKeepTheirFieldsAndValues) {
           {"zig,id=b temp=99", 50}});
   stores({{"°C,entity=cold value=1", 0}, {"°C,entity=warm value=77", 0}}, true);
   const std::string before = all();
+  describe({{"stream", "zig"}, {"tags", {{"id", "gone"}}}, {"label", "Freezer"}, {"room", "Hall"}});
   const json former = attach("zig", {{"id", "gone"}}, {{"fields", {{"temp", "t"}}}});
   ASSERT_EQ(former["status"], 200) << former;
+  EXPECT_THAT(gateway_.get("/v1/metadata").body,
+              HasSubstr(R"("{\"id\":\"a\"}","","Freezer",null,null,null,null,"Hall")"));
   EXPECT_EQ(values(), "[[5],[10]]");
   const json tags{{"entity", "cold"}, {"_db", "old"}};
   EXPECT_EQ(attach("°C", tags, {{"fields", {{"value", "t"}}}})["reason"], "shared_stream");

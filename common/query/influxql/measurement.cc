@@ -64,6 +64,23 @@ std::optional<std::size_t> listed_values(const Expr& condition, std::vector<std:
   return tag.slot;
 }
 
+// Turns a match with a list such as /^(a|b)$/, as Grafana writes it, into comparisons with each of
+// its texts. Returns false for any other expression.
+bool compare_one_by_one(Expr& match) {
+  if (match.op != Op::matches && match.op != Op::matches_not) return false;
+  const std::vector<std::string>* const texts = match.args.back().pattern->literals();
+  if (texts == nullptr || texts->empty()) return false;
+  const bool wanted = match.op == Op::matches;
+  Expr all{.kind = Expr::Kind::operation, .op = wanted ? Op::any : Op::all};
+  for (const std::string& text : *texts) {
+    all.args.push_back({.kind = Expr::Kind::operation,
+                        .op = wanted ? Op::equal : Op::unequal,
+                        .args = {match.args.front(), {.kind = Expr::Kind::text, .text = text}}});
+  }
+  match = std::move(all);
+  return true;
+}
+
 }  // namespace
 
 Result<void> SeriesTags::read(const series::SeriesName& series, const Measurement& measurement) {
@@ -332,6 +349,8 @@ void Measurement::bind(Expr& expr, Slots& slots, bool only_tags) const {
     return arg.kind == Expr::Kind::name &&
            (arg.text == kDeviceTag || (arg.text == device_key_ && !column_named(arg.text)));
   });
+  if (tests_device && session_->context.catalog->has_former_names() && compare_one_by_one(expr))
+    return bind(expr, slots, only_tags);
   for (Expr& arg : expr.args) {
     if (tests_device && arg.kind == Expr::Kind::text)
       arg.text = std::string(session_->context.catalog->present_name(arg.text));

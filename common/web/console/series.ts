@@ -133,7 +133,9 @@ export class Series {
   // Marks cached points as outdated after an event that announces new readings. Returns whether
   // those readings may come from any of `nodes`, or from any device if there are none.
   outdate(event: Record<string, number>, nodes: string[]) {
-    const watched = nodes.length ? ["*", ...nodes] : Object.keys(event);
+    // The readings of a replaced board continue under the id of its successor.
+    const watched = nodes.length ? ["*", ...nodes, ...this.sources.map(each => each.node)]
+      : Object.keys(event);
     const earliest = Math.min(...watched.map(node => event[node] ?? Infinity));
     this.staleFrom = Math.min(this.staleFrom, earliest / 1000);
     return earliest < Infinity;

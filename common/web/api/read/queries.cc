@@ -21,23 +21,33 @@ bool wants_originals(const http::Request& request) {
   return request.parameter("original").value_or("false") != "false";
 }
 
-// Replaces the parameters `label` with the ids of the devices that have one of these labels.
-Result<http::Request> with_labels_as_nodes(http::Request request, query::Reader& reader) {
+// Returns a request that selects the same devices by their present ids: without the parameters
+// `label`, and with the successor of a replaced board, which a saved panel may still name.
+Result<http::Request> with_present_nodes(http::Request request, query::Reader& reader) {
   const std::vector<std::string> labels = parameter_values(request, "label");
-  if (labels.empty()) return request;
+  std::vector<std::string> nodes = parameter_values(request, "node");
+  if (labels.empty() && nodes.empty()) return request;
   series::DeviceLabels chosen;
   DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
-    chosen = *context.labels;
+    for (std::string& node : nodes) {
+      const Result<NodeId> id = NodeId::from_string(node);
+      if (id.ok() && !context.catalog->logs_of(*id).empty())
+        node = context.catalog->logs_of(*id).front().node;
+    }
+    if (!labels.empty()) chosen = *context.labels;
     return Result<void>();
   }));
-  chosen.keep_only({labels.begin(), labels.end()});
-  const std::vector<std::string> named = parameter_values(request, "node");
-  request.query.erase("node");
-  for (const auto& [node, own] : chosen.by_node) {
-    if (named.empty() || std::ranges::count(named, node) > 0) request.query.emplace("node", node);
+  if (!labels.empty()) {
+    chosen.keep_only({labels.begin(), labels.end()});
+    const std::vector<std::string> named = std::exchange(nodes, {});
+    for (const auto& [node, own] : chosen.by_node) {
+      if (named.empty() || std::ranges::count(named, node) > 0) nodes.push_back(node);
+    }
+    // No parameter would select all devices, and no device has this id.
+    if (nodes.empty()) nodes.push_back(NodeId().to_string());
   }
-  // No parameter would select all devices, and no device has this id.
-  if (!request.query.contains("node")) request.query.emplace("node", NodeId().to_string());
+  request.query.erase("node");
+  for (const std::string& node : nodes) request.query.emplace("node", node);
   return request;
 }
 
@@ -224,7 +234,7 @@ http::Response Queries::series(const http::Request& request) {
   return stream(request, QueryPool::Kind::chart,
                 [asked = http::Request{.query = request.query}](query::Reader& reader,
                                                                 ResultStream& out) -> Result<void> {
-                  DUNLIN_ASSIGN(const http::Request selecting, with_labels_as_nodes(asked, reader));
+                  DUNLIN_ASSIGN(const http::Request selecting, with_present_nodes(asked, reader));
                   return send_series(selecting, reader, out);
                 });
 }

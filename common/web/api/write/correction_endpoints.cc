@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
+#include "common/fleet/fleet_tables.h"
 #include "common/node/peer_state.h"
 #include "common/query/attachment.h"
 #include "common/query/sql/samples_table.h"
@@ -254,6 +255,23 @@ query::SensorName sensor_in(Body& body, const std::string& member) {
   return out;
 }
 
+// Gives a sensor the name and the room of its history, unless it has its own.
+Result<void> pass_on_name(const series::Metadata& before, const query::AttachmentRequest& attached,
+                          const CorrectionWriter& writer) {
+  const query::SensorName &from = attached.history, &to = attached.sensor;
+  const series::Metadata::Sensor old = before.sensor(from.stream, from.device, from.tags),
+                                 own = before.sensor(to.stream, to.device, to.tags);
+  const series::Metadata::Key key{to.stream, "", to.device, to.tags};
+  series::Metadata::Row row =
+      before.rows().contains(key) ? before.rows().at(key) : series::Metadata::Row();
+  const bool names = own.label.empty() && !old.label.empty(),
+             places = own.room.empty() && !old.room.empty();
+  if (names) row.label = old.label;
+  if (places) row.unit = old.room;
+  if (!names && !places) return {};
+  return fleet::PlanWriter{writer.tables, writer.user, utc_now()}.put_metadata(before, key, row);
+}
+
 Result<json> attach_history(query::Reader& reader, const CorrectionWriter& writer,
                             const http::Request& request) {
   using Fields = std::map<std::string, std::string>;
@@ -303,8 +321,15 @@ Result<json> attach_history(query::Reader& reader, const CorrectionWriter& write
   }
   DUNLIN_TRY(prepared);
   const SqlValues values{utc_now(), reason, json_text(rows)};
-  if (dry_run) DUNLIN_TRY(writer.tables.dry_run_as(writer.user, kInsertCorrections, values));
-  if (!dry_run) DUNLIN_TRY(writer.tables.write_as(writer.user, kInsertCorrections, values));
+  DUNLIN_TRY(writer.tables.dry_run_as(writer.user, kInsertCorrections, values));
+  if (dry_run) return answer;
+  series::Metadata described;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+    described = *context.metadata;
+    return Result<void>();
+  }));
+  DUNLIN_TRY(pass_on_name(described, wanted, writer));
+  DUNLIN_TRY(writer.tables.write_as(writer.user, kInsertCorrections, values));
   return answer;
 }
 

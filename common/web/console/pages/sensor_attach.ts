@@ -26,6 +26,7 @@ function guessFields(history: Latest[], own: Latest[]) {
   const tests: ((old: Latest, present: Latest) => boolean)[] = [
     (old, present) => old.field.name === present.field.name,
     (old, present) => name(old).startsWith(name(present)) || name(present).startsWith(name(old)),
+    (old, present) => name(old).endsWith(`_${name(present)}`),
     (old, present) => unitOf(old) !== "" && unitOf(old) === unitOf(present),
   ];
   for (const test of tests) {
