@@ -13,6 +13,7 @@
 #include "common/core/log/import_marks.h"
 #include "common/core/log/interval_set.h"
 #include "common/daemon/print_sql.h"
+#include "common/rules/condition.h"
 
 namespace dunlin::cli {
 
@@ -227,18 +228,12 @@ Result<int> delete_readings(const NodeArguments& args, const CorrectionOptions& 
   return correct(args, options, {body});
 }
 
-std::string sql_text_of(const std::string& text) {
-  std::string quoted = "'";
-  for (const char c : text) quoted.append(c == '\'' ? 2 : 1, c);
-  return quoted + "'";
-}
-
 Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options) {
   options.streams = {args.stream};
   DUNLIN_ASSIGN(json body, selection_in(options));
   if (!options.tags.empty()) {
     body["action"] = "rename_tag";
-    body["set"][body["tags"].begin().key()] = sql_text_of(options.new_name);
+    body["set"][body["tags"].begin().key()] = single_quoted(options.new_name);
   } else {
     body["action"] = options.fields.empty() ? "rename_stream" : "rename_field";
     if (!options.fields.empty()) body["old_name"] = options.fields.front();
@@ -248,13 +243,13 @@ Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options
                               ? options.tags[0].substr(options.tags[0].find('=') + 1)
                           : options.fields.empty() ? args.stream
                                                    : options.fields[0];
-  const Result<SqlResult> rules = ask_gateway(args, "/v1/rules");
-  for (std::size_t i = 0; rules.ok() && i < rules->rows.size(); ++i) {
-    const std::string condition = query::plain_text(rules->rows[i].at(1));
+  const Result<SqlResult> listed = ask_gateway(args, "/v1/rules");
+  for (std::size_t i = 0; listed.ok() && i < listed->rows.size(); ++i) {
+    const std::string condition = rules::title_of(query::plain_text(listed->rows[i].at(1)));
     if (condition.find(old) != std::string::npos)
       std::fprintf(
           stderr, "Warning: rules do not follow a rename. Check %s\n",
-          query::printable(query::plain_text(rules->rows[i][0]) + ": " + condition).c_str());
+          query::printable(query::plain_text(listed->rows[i][0]) + ": " + condition).c_str());
   }
   return correct(args, options, {body});
 }

@@ -38,7 +38,7 @@ std::string headline_of(const json& status) {
           ? (status.value("has_broker", true) ? "No device has reported yet" : "No readings yet")
           : some + count_of(devices, "device") + (reporting == 1 ? " reports" : " report");
   if (attention == 0) return coloured(Colour::green, report + "; nothing needs attention.");
-  return coloured(Colour::yellow, report + "; " + count_of(attention, "node") +
+  return coloured(Colour::yellow, report + "; " + count_of(attention, "device") +
                                       (attention == 1 ? " needs" : " need") + " attention.");
 }
 

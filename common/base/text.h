@@ -44,6 +44,13 @@ std::optional<Number> number_from(std::string_view text, auto... base) {
   return value;
 }
 
+// Returns a text as a literal of SQL.
+inline std::string single_quoted(std::string_view text) {
+  std::string quoted = "'";
+  for (const char c : text) quoted.append(c == '\'' ? 2 : 1, c);
+  return quoted + "'";
+}
+
 // Returns the texts of a container, with `between` between each two.
 template <typename Texts>
 std::string joined(const Texts& texts, std::string_view between = ", ") {

@@ -19,12 +19,6 @@ Error cannot_attach(std::string why) {
   return {Errc::invalid_argument, std::move(why)};
 }
 
-std::string enclosed_in(char quote, const std::string& text) {
-  std::string out(1, quote);
-  for (const char c : text) out.append(c == quote ? 2 : 1, c);
-  return out + quote;
-}
-
 // The values that one field of a sensor has in some range of time.
 struct FieldExtent {
   TimeSpan times = {};
@@ -302,7 +296,7 @@ class AttachmentPlanner {
     for (const auto& [from, to] : out_.fields) {
       if (from == to || alone) continue;
       moved.new_fields[to] = from;
-      moved.correction.set.push_back({to, enclosed_in('"', from)});
+      moved.correction.set.push_back({to, double_quoted(from)});
       moved.correction.set.push_back({from, "NULL"});
     }
     if (!moved.correction.set.empty()) out_.steps.push_back(std::move(moved));
@@ -315,7 +309,7 @@ class AttachmentPlanner {
     for (const std::string& key : keys) {
       const std::string value(tag_value(sensor_.tags, key));
       if (value != tag_value(history_.tags, key))
-        retagged.set.push_back({key, enclosed_in('\'', value)});
+        retagged.set.push_back({key, single_quoted(value)});
     }
     out_.counting_step = out_.steps.size();
     if (!retagged.set.empty()) add(std::move(retagged));

@@ -65,11 +65,7 @@ Result<std::string> literal_of(const Value& value) {
     std::snprintf(digits, sizeof digits, "(%.17e)", *real);
     return std::string(digits);
   }
-  if (const auto* text = std::get_if<std::string>(&value)) {
-    std::string quoted = "'";
-    for (const char c : *text) quoted += c == '\'' ? "''" : std::string(1, c);
-    return quoted + "'";
-  }
+  if (const auto* text = std::get_if<std::string>(&value)) return single_quoted(*text);
   if (std::holds_alternative<std::monostate>(value)) return std::string("NULL");
   return refusal("the parameters of a correction are numbers, texts or NULL");
 }

@@ -370,7 +370,7 @@ void Reader::Impl::attach_tables() {
     Result<storage::Connection> opened = storage::open_for_reading(file);
     tables_file = opened.ok() ? now : 0;
     if (opened.ok()) tables_apart = *std::move(opened);
-    return set_scope(DeviceLabels().scope({}));
+    return set_scope(DeviceLabels().scope());
   }
   if (tables_file != 0) (void)db.execute("DETACH tables");
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, kFilesMax);
@@ -543,8 +543,8 @@ Result<void> Reader::Impl::read_replacements() {
     if (labelled.ok()) tables_version = version;
   }
   if (!limit.empty()) {
-    labels.keep_only(limit);
-    set_scope(labels.scope(fresh));
+    labels = labels.only(limit);
+    set_scope(labels.scope());
   }
   if (fresh == replacements) return {};
   replacements = std::move(fresh);
@@ -805,7 +805,7 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables,
   impl->newest = shared_for_file<Impl::Newest>(path);
   impl->watch.emplace(path, tables);
   impl->limit = std::move(labels);
-  if (!impl->limit.empty()) impl->visible = DeviceLabels().scope({});
+  if (!impl->limit.empty()) impl->visible = DeviceLabels().scope();
   impl->tables_path =
       tables.empty() ? std::filesystem::path(path).replace_filename(kTablesFile).string() : tables;
   DUNLIN_TRY(impl->configure(std::move(file)));

@@ -31,16 +31,13 @@ std::map<std::string, Labels> labels_by_node(const std::vector<Label>& rows,
 
 DeviceScope DeviceScope::beside(const std::string& log_path, const std::set<std::string>& labels) {
   if (labels.empty()) return {};
-  const Result<Replacements> replaced = Replacements::beside(log_path);
-  Result<DeviceLabels> present = DeviceLabels::beside(log_path);
-  if (!replaced.ok() || !present.ok()) return DeviceScope(std::set<std::string>());
-  present->keep_only(labels);
-  return present->scope(*replaced);
+  const Result<DeviceLabels> all = DeviceLabels::beside(log_path);
+  return (all.ok() ? all->only(labels) : DeviceLabels()).scope();
 }
 
 Result<DeviceLabels> DeviceLabels::read(storage::Connection& db, const std::string& schema,
                                         const Replacements& replaced) {
-  DeviceLabels out;
+  DeviceLabels out{{}, replaced.successors};
   DUNLIN_ASSIGN(
       const std::int64_t tables,
       db.query_integer("SELECT count(*) FROM " + schema +
@@ -66,16 +63,20 @@ Result<DeviceLabels> DeviceLabels::beside(const std::string& log_path) {
   return read(db, "main", replaced);
 }
 
-void DeviceLabels::keep_only(const std::set<std::string>& labels) {
-  for (auto& [node, own] : by_node)
-    std::erase_if(own, [&](const std::string& name) { return !labels.contains(name); });
-  std::erase_if(by_node, [](const auto& each) { return each.second.empty(); });
+DeviceLabels DeviceLabels::only(const std::set<std::string>& labels) const {
+  DeviceLabels kept{{}, successors};
+  for (const auto& [node, own] : by_node) {
+    for (const std::string& name : own) {
+      if (labels.contains(name)) kept.by_node[node].insert(name);
+    }
+  }
+  return kept;
 }
 
-DeviceScope DeviceLabels::scope(const Replacements& replaced) const {
+DeviceScope DeviceLabels::scope() const {
   std::set<std::string> nodes;
   for (const auto& [node, own] : by_node) nodes.insert(node);
-  for (const auto& [board, successor] : replaced.successors) {
+  for (const auto& [board, successor] : successors) {
     if (by_node.contains(successor)) nodes.insert(board);
   }
   return DeviceScope(std::move(nodes));

@@ -46,6 +46,7 @@ class DeviceScope {
 // The labels that devices have now.
 struct DeviceLabels {
   std::map<std::string, std::set<std::string>> by_node;  // only devices in service with a label
+  std::map<std::string, std::string> successors;         // as in Replacements
 
   // Reads the table in the schema `schema`. There are no labels while the node builds its tables,
   // because it may not have reached the removal of one yet. Errors are those of SQLite.
@@ -54,10 +55,10 @@ struct DeviceLabels {
   // Reads the table from the file tables.db, if there is one beside the log at `log_path`.
   static Result<DeviceLabels> beside(const std::string& log_path);
 
-  // Leaves out all other labels, and the devices that have none of these.
-  void keep_only(const std::set<std::string>& labels);
+  // Returns only these labels, and only the devices that have one of them.
+  DeviceLabels only(const std::set<std::string>& labels) const;
   // Returns the listed devices, with the boards that they have replaced.
-  DeviceScope scope(const Replacements& replaced) const;
+  DeviceScope scope() const;
   // Returns a device's labels in the order of their bytes, separated by commas.
   std::string list_of(const std::string& node) const;
 };

@@ -238,17 +238,19 @@ SqlValues Metadata::cells_of(const Key& key, const Row& row) {
           cell(row.position)};
 }
 
-// Where a rename joins two rows, the one that had the name before wins. An attached history gives
-// its sensor nothing but readings, and least of all its retirement.
+// Where a rename joins two rows, the one that had the name before wins. An attached history takes
+// along only the rows about single series, which the other sensors of its stream need.
 void Metadata::follow(const Correction& rename) {
-  if (rename.undone || !rename.is_standing() || rename.attaches()) return;
+  if (rename.undone || !rename.is_standing()) return;
+  if (rename.attaches() && rename.action != Correction::Action::rename_stream) return;
   std::vector<std::pair<Key, Row>> moved;
   for (const std::string& stream : rename.streams) {
     for (auto at = rows_.lower_bound(Key{stream});
          at != rows_.end() && at->first.stream == stream;) {
       Key key = at->first;
       const bool whole = rename_metadata_key(rename, key);
-      const bool moves = key != at->first && rows_.size() < 2 * kRowsMax;
+      const bool moves = key != at->first && rows_.size() < 2 * kRowsMax &&
+                         !(rename.attaches() && key.tags.empty());
       if (moves) moved.emplace_back(std::move(key), at->second);
       at = moves && whole ? rows_.erase(at) : std::next(at);
     }

@@ -653,7 +653,7 @@ paths:
     post:
       operationId: setRetention
       tags: [readings, gateway]
-      summary: Sets a rule of retention, and returns its effect on each stream.
+      summary: Sets a retention policy, and returns its effect on each stream.
       requestBody:
         required: true
         content:
@@ -673,7 +673,7 @@ paths:
     post:
       operationId: removeRetention
       tags: [readings, gateway]
-      summary: Removes a rule of retention, and returns the effect on each stream.
+      summary: Removes a retention policy, and returns the effect on each stream.
       requestBody:
         required: true
         content:

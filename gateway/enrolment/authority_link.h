@@ -52,9 +52,9 @@ class AuthorityLink {
                     bool confirmed);
   Answer dismiss_copy(const http::Request& request, const RefusedDevice& copy);
   void note_broker_refusal(const std::string& report);
-  // Sends the authority our copy of its logs, if that or the authority's `run` has changed.
   // Tells the authority the names of renamed devices, unless it has them since its start `run`.
   Result<void> send_names(const std::string& run);
+  // Sends the authority our copy of its logs, if that or the authority's `run` has changed.
   Result<void> return_log(const std::string& run);
   void watch();
   void show_refusals();

@@ -27,14 +27,15 @@ std::string advice_for(const RefusedDevice& device) {
   if (device.reason == "expired") return "Run " + readmit + " at the authority.";
   if (device.reason == "revoked")
     return "If its card was approved in another board, put it back there. Otherwise switch it off, "
-           "or export its unsent readings, empty its data directory and join it with a new token.";
+           "or export its unsent readings, empty its data directory and join it with a new join "
+           "code.";
   if (device.reason == "name_taken")
     return "Join it with another --name, or replace the old device in the console. If it is not "
-           "yours, revoke the join token " +
+           "yours, revoke the join code " +
            device.token + ".";
   if (device.reason == "unknown")
     return "Check that the broker has the present access list, or add the device again.";
-  return "If the device is yours, join it with a new token.";
+  return "If the device is yours, join it with a new join code.";
 }
 
 // Returns one problem for each original, so that the copies of a stolen card hide no others.
@@ -73,8 +74,8 @@ std::string RefusedDevice::explanation() const {
   if (reason == "unknown")
     return "It has a certificate of this fleet, but is not in its list of devices.";
   if (reason == "name_taken") return "Its name is taken.";
-  if (reason == "token_expired") return "Its join token has expired.";
-  if (reason == "token_used_up") return "Its join token is used up.";
+  if (reason == "token_expired") return "Its join code has expired.";
+  if (reason == "token_used_up") return "Its join code is used up.";
   return "The authority says: " + detail + ".";
 }
 

@@ -154,7 +154,7 @@ scenario('a phone makes a card, revokes a join code, and readmits a device', asy
   await eventually(() => Date.now() > end);
   const attempt = join(fleet, expired, 'late', 1);
   await page.getByRole('link', { name: 'Devices' }).click();
-  await shows(page, 'td[data-label=Reason]', /token has expired/);
+  await shows(page, 'td[data-label=Reason]', /join code has expired/);
   attempt.kill();
   await isAccessible(page);
   await click(page, 'Readmit pond');

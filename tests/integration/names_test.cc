@@ -1,6 +1,8 @@
 // Devices and sensors go by the names that people give them. Uses real programs and mosquitto.
 #include <gmock/gmock.h>
 
+#include <fstream>
+
 #include "common/base/wall_clock.h"
 #include "common/inputs/silent_series.h"
 #include "common/web/api/status/replaced_nodes.h"
@@ -278,8 +280,11 @@ TEST_F(AttachedHistory, OtherSensorsKeepTheirFieldsAndValues) {
   EXPECT_EQ(values(), "[[5],[10]]");
   const json tags{{"entity", "cold"}, {"_db", "old"}};
   EXPECT_EQ(attach("°C", tags, {{"fields", {{"value", "t"}}}})["reason"], "shared_stream");
+  describe({{"stream", "°C"}, {"tags", {{"entity", "warm"}}}, {"label", "Oven"}});
   const json imported = attach("°C", tags, {{"fields", {{"value", "t"}}}, {"whole_stream", true}});
   ASSERT_EQ(imported["status"], 200) << imported;
+  EXPECT_THAT(gateway_.get("/v1/metadata").body,
+              HasSubstr(R"(["zig","","{\"entity\":\"warm\"}","","Oven")"));
   EXPECT_EQ(values(), "[[1],[5],[10]]");
   EXPECT_EQ(rows_at(gateway_,
                     "SELECT field, CAST(value AS INT) FROM samples WHERE value NOT NULL AND stream "
@@ -289,6 +294,30 @@ TEST_F(AttachedHistory, OtherSensorsKeepTheirFieldsAndValues) {
   EXPECT_EQ(undo(imported)["status"], 200);
   EXPECT_EQ(undo(former)["status"], 200);
   EXPECT_EQ(all(), before);
+}
+
+TEST_F(AttachedHistory, ALaterImportDoesNotFeedTheSensor) {
+  const test::TempDir folder;
+  const auto import = [&](int value) {
+    std::ofstream(folder.file("old.csv"))
+        << "time,id,t\n2020-01-0" << value << "T00:00:00Z,a," << value << "\n";
+    return gateway_
+        .dunlin({"reading", "import", folder.file("old.csv"), "--stream", "old", "--tag", "id",
+                 "--yes"})
+        .text;
+  };
+  stores({{"zig,id=a t=10", 100}});
+  import(1);
+  describe({{"stream", "old"}, {"tags", {{"id", "a"}}}, {"retired", true}});
+  const json made = attach("old", {{"id", "a"}});
+  ASSERT_EQ(made["status"], 200) << made;
+  // The row about this device's sensor outranks the inherited one, and says "not retired".
+  EXPECT_THAT(gateway_.get("/v1/metadata").body, HasSubstr("null,0]"));
+  EXPECT_THAT(import(2), HasSubstr("is attached to a sensor of"));
+  EXPECT_EQ(values(), "[[1],[10]]");
+  ASSERT_EQ(undo(made)["status"], 200);
+  import(2);
+  EXPECT_EQ(rows_at(gateway_, "SELECT count(*) FROM old"), "[[2]]");
 }
 
 TEST_F(AttachedHistory, AnotherMetersReadingIsNoConsumption) {

@@ -73,7 +73,7 @@ def tokens_fail():
     brief = server.ask("/v1/join-tokens", {"name": "late"})
     change_members("UPDATE tokens SET until = until - 2 * 86400000000 WHERE id = ?", [brief["id"]])
     same("too late", late.join(brief["token"]), "token_expired")
-    expect_refused(late, "token_expired", True, "token has expired")
+    expect_refused(late, "token_expired", True, "join code has expired")
     rig.dunlin("device", "readmit", "late")
     same("readmitted", late.join(brief["token"]), "ok")
     late.connect(server.broker_port).close()

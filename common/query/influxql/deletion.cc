@@ -10,12 +10,6 @@ namespace {
 
 using series::Correction;
 
-std::string sql_literal(std::string_view text) {
-  std::string quoted = "'";
-  for (const char c : text) quoted.append(c == '\'' ? 2 : 1, c);
-  return quoted + "'";
-}
-
 Error only_tags() {
   return invalid("a deletion can only compare tags with texts or regular expressions");
 }
@@ -38,7 +32,7 @@ Result<std::string> device_tag_in_sql(const std::string& key, const Measurement&
   const std::string plain = "coalesce(" + column + (shows_author ? ", device)" : ", '')");
   if (others.empty()) return plain;
   std::string list;
-  for (const std::string& each : others) list += (list.empty() ? "" : ", ") + sql_literal(each);
+  for (const std::string& each : others) list += (list.empty() ? "" : ", ") + single_quoted(each);
   return "(CASE WHEN " + column + " IN (" + list + ") AND " + column +
          " <> device THEN device || '/' || " + column + " ELSE " + plain + " END)";
 }
@@ -88,14 +82,14 @@ Result<std::string> condition_in_sql(const Expr& condition, const Measurement& m
   const Expr& other = condition.args[swapped ? 0 : 1];
   DUNLIN_ASSIGN(const std::string tag, tag_in_sql(condition.args[swapped ? 1 : 0], measurement));
   if (other.kind == Expr::Kind::text && (condition.op == Op::equal || condition.op == Op::unequal))
-    return tag + (condition.op == Op::equal ? " = " : " <> ") + sql_literal(other.text);
+    return tag + (condition.op == Op::equal ? " = " : " <> ") + single_quoted(other.text);
   if (condition.op != Op::matches && condition.op != Op::matches_not) return only_tags();
   std::string sql = tag + (condition.op == Op::matches ? " " : " NOT ");
   if (other.pattern->literals() == nullptr)
-    return sql + "REGEXP " + sql_literal(other.pattern->text());
+    return sql + "REGEXP " + single_quoted(other.pattern->text());
   sql += "IN (";
   for (const std::string& text : *other.pattern->literals())
-    sql += (sql.back() == '(' ? "" : ", ") + sql_literal(text);
+    sql += (sql.back() == '(' ? "" : ", ") + single_quoted(text);
   return sql + ")";
 }
 

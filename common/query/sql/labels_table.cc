@@ -9,24 +9,28 @@ namespace {
 struct DeviceLabelsTable {
   using Line = std::array<std::string, 3>;
   static constexpr const char* kName = "device_labels";
-  static std::string declaration() { return "CREATE TABLE x(device TEXT COLLATE device_name, node TEXT, label TEXT)"; }
-  // SQLite applies all conditions itself, because the table is small.
+  static std::string declaration() {
+    return "CREATE TABLE x(device TEXT COLLATE device_name, node TEXT, label TEXT)";
+  }
   static constexpr CallShape kShape{.usage = "device_labels takes no arguments",
                                     .first_argument = 3,
                                     .arguments_needed = 0,
-                                    .node = 3,
+                                    .node = 1,
                                     .name = 3};
 
-  static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t, const char*,
-                                         sqlite3_value**) {
-    std::map<std::string_view, std::string_view> names;
-    for (const Catalog::Log& log : context.catalog->logs()) names[log.node] = log.name;
+  // The only values are those of conditions on `node`, which a join has for each of its rows.
+  static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t, const char* plan,
+                                         sqlite3_value** values) {
+    const auto& by_node = context.labels->by_node;
+    const auto [first, end] = *plan != 0 ? by_node.equal_range(text_of(*values))
+                                         : std::pair(by_node.begin(), by_node.end());
     std::vector<Line> all;
-    for (const auto& [node, labels] : context.labels->by_node) {
-      const auto name = names.find(node);
-      if (name == names.end()) continue;
-      for (const std::string& label : labels)
-        all.push_back({std::string(name->second), node, label});
+    for (auto each = first; each != end; ++each) {
+      const Result<NodeId> node = NodeId::from_string(each->first);
+      const auto logs = context.catalog->logs_of(node.ok() ? *node : NodeId());
+      if (logs.empty()) continue;
+      for (const std::string& label : each->second)
+        all.push_back({logs[0].name, each->first, label});
     }
     return all;
   }

@@ -41,7 +41,7 @@ struct Rights {
 
 // Decides who may read and write (docs/reference/http.md, "Access"). A client has the rights of its
 // token, its certificate or its session, and those that the configuration gives to clients without
-// credentials. So invalid credentials do no harm where none are needed. But a credential with
+// credentials. So a foreign password does no harm where none is needed. But a credential with
 // labels limits the whole request. Web pages of other sites are always refused. Counts refusals,
 // and logs them once a minute for each reason. Thread-safe.
 class Guard {

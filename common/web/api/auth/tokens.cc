@@ -88,9 +88,8 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
     }
     DUNLIN_ASSIGN(const Networks from,
                   Networks::parse(each.value("from", std::vector<std::string>())));
-    const auto labels = each.value("labels", std::set<std::string>());
     tokens[each.at("sha256").get<std::string>()] = {each.at("name").get<std::string>(),
-                                                    each.at("read").get<bool>() || !labels.empty(),
+                                                    each.at("read").get<bool>(),
                                                     each.at("write").get<bool>(),
                                                     each.at("created_us").get<UtcMicros>(),
                                                     maker,
@@ -98,7 +97,7 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
                                                     each.value("generation", ""),
                                                     from,
                                                     each.value("salt", ""),
-                                                    labels};
+                                                    each.value("labels", std::set<std::string>())};
   }
   return tokens;
 } catch (const nlohmann::json::exception&) {
@@ -108,16 +107,15 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
 Result<void> AccessTokens::replace_all(ByHash tokens) {
   nlohmann::json stored{{"tokens", nlohmann::json::array()}};
   for (const auto& [hash, token] : tokens) {
-    // Version 0.3.0 knows no labels, so for that version a limited token has no rights.
     stored["tokens"].push_back({{"name", token.name},
-                                {"read", token.read && token.labels.empty()},
+                                {"read", token.read},
                                 {"write", token.append},
                                 {"created_us", token.created},
                                 {"by", token.by},
                                 {"generation", token.generation},
                                 {"sha256", hash}});
     if (!token.from.empty()) stored["tokens"].back()["from"] = token.from.texts();
-    if (token.read && !token.labels.empty()) stored["tokens"].back()["labels"] = token.labels;
+    if (!token.labels.empty()) stored["tokens"].back()["labels"] = token.labels;
     if (!token.salt.empty()) stored["tokens"].back()["salt"] = token.salt;
     if (token.maker) stored["tokens"].back()["maker"] = token.maker->to_string();
   }

@@ -56,7 +56,7 @@ http::Response list_devices(const feature::Context& context, const http::Request
       {}};
   const series::DeviceScope scope = scope_of(request, context.log_path());
   Result<series::DeviceLabels> labels = series::DeviceLabels::beside(context.log_path());
-  if (labels.ok() && scope.is_limited()) labels->keep_only(labels_of(request));
+  if (labels.ok() && scope.is_limited()) labels = labels->only(labels_of(request));
   // Only a gateway is sure to have the rows.
   const bool has_labels = labels.ok() && context.config().database.role == Role::gateway;
   for (const NodeStatus& node : report.nodes) {

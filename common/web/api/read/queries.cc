@@ -34,11 +34,10 @@ Result<http::Request> with_present_nodes(http::Request request, query::Reader& r
       if (id.ok() && !context.catalog->logs_of(*id).empty())
         node = context.catalog->logs_of(*id).front().node;
     }
-    if (!labels.empty()) chosen = *context.labels;
+    if (!labels.empty()) chosen = context.labels->only({labels.begin(), labels.end()});
     return Result<void>();
   }));
   if (!labels.empty()) {
-    chosen.keep_only({labels.begin(), labels.end()});
     const std::vector<std::string> named = std::exchange(nodes, {});
     for (const auto& [node, own] : chosen.by_node) {
       if (named.empty() || std::ranges::count(named, node) > 0) nodes.push_back(node);

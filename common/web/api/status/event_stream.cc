@@ -145,8 +145,13 @@ bool EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   quotas_.add_to(report);
   report = in_service(std::move(report), context_.log_path());
   const feature::Status features = context_.status();
+  std::optional<Result<series::DeviceLabels>> all_labels;  // only limited clients need them
   for (auto& [labels, update] : updates) {
-    update.scope = series::DeviceScope::beside(context_.log_path(), labels);
+    if (!labels.empty()) {
+      if (!all_labels) all_labels = series::DeviceLabels::beside(context_.log_path());
+      update.scope =
+          (all_labels->ok() ? (*all_labels)->only(labels) : series::DeviceLabels()).scope();
+    }
     const auto before = std::exchange(
         update.status,
         std::make_shared<const FleetStatus>(report, std::nullopt, features, update.scope));

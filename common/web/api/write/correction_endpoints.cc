@@ -255,7 +255,8 @@ query::SensorName sensor_in(Body& body, const std::string& member) {
   return out;
 }
 
-// Gives a sensor the name and the room of its history, unless it has its own.
+// Gives a sensor the name and the room of its history, unless it has its own. Keeps it from
+// inheriting the retirement.
 Result<void> pass_on_name(const series::Metadata& before, const query::AttachmentRequest& attached,
                           const CorrectionWriter& writer) {
   const query::SensorName &from = attached.history, &to = attached.sensor;
@@ -268,7 +269,8 @@ Result<void> pass_on_name(const series::Metadata& before, const query::Attachmen
              places = own.room.empty() && !old.room.empty();
   if (names) row.label = old.label;
   if (places) row.unit = old.room;
-  if (!names && !places) return {};
+  if (old.retired) row.states = series::Metadata::states_for(own.retired);
+  if (!names && !places && !old.retired) return {};
   return fleet::PlanWriter{writer.tables, writer.user, utc_now()}.put_metadata(before, key, row);
 }
 
