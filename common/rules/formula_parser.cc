@@ -95,6 +95,7 @@ class FormulaParser {
     };
     DUNLIN_ASSIGN(const Term left, arithmetic("+-"));
     if (left.is_truth) return left;
+    const std::string left_text = text_since(start);
     if (rest_.starts_with("unchanged")) {
       if (left.sql != ParsedFormula::mark_of(first) || out_.operands[first].kind != Kind::value)
         return bad_formula("write one field before it, as in water.total unchanged for 1d");
@@ -102,6 +103,7 @@ class FormulaParser {
       if (!take_word("unchanged") || !take_word("for")) return expected("\"unchanged for 1d\"");
       out_.operands.back().kind = Kind::unchanged;
       DUNLIN_ASSIGN(out_.operands.back().length, duration());
+      out_.comparisons.push_back({left_text, "unchanged", out_.operands.back().length});
       return Term{ParsedFormula::mark_of(out_.operands.size() - 1, true), true};
     }
     for (const std::string sign : {"<=", ">=", "==", "!=", "<", ">", "="}) {
@@ -111,6 +113,7 @@ class FormulaParser {
       start = rest_;
       DUNLIN_ASSIGN(const std::string right, number_of(arithmetic("+-")));
       note_side(right);
+      out_.comparisons.push_back({left_text, sign, text_since(start)});
       return Term{left.sql + " " + sign + " " + right, true};
     }
     return left;
@@ -232,12 +235,14 @@ class FormulaParser {
     const auto known = std::find_if(names.rbegin(), names.rend(),
                                     [this](const auto& each) { return exists_(each.first); });
     const auto& chosen = known == names.rend() ? names.back() : *known;
+    const std::string_view start = rest_;
     skip(chosen.second);
     ParsedFormula::Operand& made = out_.operands.emplace_back(ParsedFormula::Operand{chosen.first});
     if (take("{")) {
       DUNLIN_ASSIGN(made.selector, Condition::parse_selector(rest_));
       skip(0);
     }
+    made.text = text_since(start);
     return ParsedFormula::mark_of(out_.operands.size() - 1);
   }
 

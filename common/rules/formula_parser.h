@@ -14,6 +14,7 @@ struct ParsedFormula {
     std::string length = {};  // the duration of `increase` or `unchanged`, as it was written
     bool in_celsius = false;  // the formula takes it for a temperature in °C
     std::size_t side = 0;     // operands of one side of a comparison have the same number
+    std::string text = {};    // the name and the selector, as they were written
   };
   struct Side {
     std::string text, sql;
@@ -22,7 +23,12 @@ struct ParsedFormula {
   std::string sql;
   bool is_condition = false;
   std::vector<Side> sides;  // the compared values that have operands
-  std::string hold;         // the duration after `for`, or ""
+  // The parts of each comparison as they were written. The sign "unchanged" precedes a duration.
+  struct Comparison {
+    std::string left, sign, right;
+  };
+  std::vector<Comparison> comparisons;
+  std::string hold;  // the duration after `for`, or ""
 
   // Returns the mark of an operand's value, or with `test` that of its test `unchanged`.
   static std::string mark_of(std::size_t operand, bool test = false) {

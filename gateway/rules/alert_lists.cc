@@ -24,7 +24,7 @@ SqlValues Alerts::row_of(const Watched& watched, const rules::AlertState& state)
   return {watched.rule.name(),
           watched.instance.device,
           watched.node.to_string(),
-          subjects_json(*watched.rule.condition, watched.series),
+          wording_.subjects_json(watched.named()),
           watched.series.empty() ? "{}" : watched.series,
           state.value,
           time_or_null(state.episode.began),
@@ -112,8 +112,8 @@ Result<SqlResult> Alerts::list_limits(const http::Request& request,
   const std::lock_guard lock(work_mutex_);
   for (const auto& [name, rule] : manager_.rules()) {
     const auto instance = rule.instances.find(node);
-    if (instance == rule.instances.end() || rule.query || !rule.condition.ok() || rule.condition->is_missing() ||
-        std::ranges::none_of(instance->second.series, is_seen))
+    if (instance == rule.instances.end() || rule.query || !rule.condition.ok() ||
+        rule.condition->is_missing() || std::ranges::none_of(instance->second.series, is_seen))
       continue;
     const rules::Condition& condition = *rule.condition;
     const Tags tags = condition.series_tags(stream, own);

@@ -230,11 +230,9 @@ void Alerts::reread_wording() {
   const Instant began = steady_now();
   const bool is_old = (fires || !last_wording_.ok()) && began >= worded_at_ + kWordingEvery;
   if (began < worded_at_ || (episodes == worded_episodes_ && !is_old)) return;
-  std::set<Wording::NodeSubject> wanted;
-  for_episodes([&](const Watched& watched, const rules::AlertState&) {
-    for (const std::string& subject : subjects_of(*watched.rule.condition, watched.series))
-      wanted.emplace(watched.node.to_string(), subject);
-  });
+  std::vector<Wording::Series> wanted;
+  for_episodes(
+      [&](const Watched& each, const rules::AlertState&) { wanted.push_back(each.named()); });
   const Result<void> read = wording_.read_fields(wanted);
   if (!read.ok() && read.error().reason == series::kCorrectionsPending) {
     worded_at_ = steady_now() + 3 * series::CorrectionWatch::kUsualWait;  // tables are on their way
@@ -401,7 +399,8 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
                           key.series,
                           wording_.sensor(named),
                           wording_.reading(named, alert.value),
-                          wording_.summary(named, alert.value, Wording::tense_of(alert, notified))};
+                          wording_.summary(named, alert.value, Wording::tense_of(alert, notified)),
+                          alert.state == rules::State::withdrawn && wording_.is_retired(named)};
     notifications[key] = {alert, message_of(subject, alert, notified, notifier.channel().audience)};
   };
   const auto notifies = [&](const ManagedRule& rule) {
@@ -474,8 +473,14 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
                  : rule.instances.empty() && !rule.may_run_elsewhere)
     problems.push_back("no device is in the scope " + rule.row.scope);
   std::vector<std::string> without_limit;
-  bool matches = rule.instances.empty() || rule.query;
+  // A device that is offline, or has yet to get the rule, may well have such a series.
+  const auto is_in_reach = [&](const NodeStatus& node) {
+    return rule.instances.contains(node.node) &&
+           (node.node == manager_.nodes().self || node.state != replication::PeerState::down);
+  };
+  bool matches = rule.query || std::ranges::none_of(manager_.nodes().nodes, is_in_reach);
   for (const auto& [node, each] : rule.instances) {
+    matches = matches || each.unconfirmed;
     for (const auto& [series, state] : each.series) {
       matches = matches || state.state != rules::State::waiting;
       if (state.state == rules::State::withdrawn && rule.condition->has_limits() &&

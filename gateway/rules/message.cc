@@ -40,7 +40,8 @@ std::string heading_of(const std::string& state, const std::string& rule) {
   return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule;
 }
 
-std::string meaning_of(const std::string& state, bool repeat) {
+std::string meaning_of(const std::string& state, bool repeat, bool retired) {
+  if (retired) return " A retired sensor raises no alerts.";
   if (state == "ok") return " All is well again.";
   if (state == "withdrawn") return " The rule or the readings changed, or it no longer applies.";
   return repeat ? " It still fires." : "";
@@ -132,8 +133,8 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
          each->at(change).get<std::string>() < earliest->at(change).get<std::string>()))
       earliest = each;
   }
-  std::string about =
-      first.value("condition", "") + "." + meaning_of(state, facts["repeat"] == true) + " ";
+  std::string about = first.value("condition", "") + "." +
+                      meaning_of(state, facts["repeat"] == true, facts["retired"] == true) + " ";
   if (earliest != nullptr)
     about += "The first " + change + " at " + earliest->value("local_time", "") + ". ";
   if (own_texts) about.clear();
@@ -171,7 +172,7 @@ std::optional<TextTemplate> template_in(config::Table& table, const std::string&
                                                "title",      "unnotified_episodes",
                                                "value",      "reading",
                                                "local_time", "link",
-                                               "summary"};
+                                               "summary",    "retired"};
   Result<TextTemplate> parsed = TextTemplate::parse(text, kNames);
   if (parsed.ok()) return *std::move(parsed);
   table.add_error(key, parsed.error().context);
@@ -194,18 +195,20 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
   const std::string sensor = subject.sensor.empty() ? subject.device : subject.sensor;
   const std::string reading = subject.reading.empty() ? alert.value : subject.reading;
   const std::string summary =
-      !subject.summary.empty()
+      subject.retired ? query::printable(sensor) + " was retired."
+      : !subject.summary.empty()
           ? subject.summary
           : sensor + ": " + (reading.empty() ? rules::title_of(alert.condition) : reading) + ".";
   const UtcMicros changed =
       alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
   const std::string heading = heading_of(rules::state_name(alert.state), subject.rule);
-  Message message{episode + "-" + rules::state_name(alert.state),
-                  query::printable(heading + ": " + summary +
-                                   meaning_of(rules::state_name(alert.state), repeat) +
-                                   details_of(alert, unnotified, audience.zone)),
-                  {},
-                  query::printable(sensor.empty() ? heading : heading + " on " + sensor)};
+  Message message{
+      episode + "-" + rules::state_name(alert.state),
+      query::printable(heading + ": " + summary +
+                       meaning_of(rules::state_name(alert.state), repeat, subject.retired) +
+                       details_of(alert, unnotified, audience.zone)),
+      {},
+      query::printable(sensor.empty() ? heading : heading + " on " + sensor)};
   // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
   // outdated message of another gateway. The time of the previous message tells them apart.
   if (notified != nullptr) message.id += "-" + std::to_string(notified->recorded);
@@ -218,6 +221,7 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
                  {"episode", episode},
                  {"state", rules::state_name(alert.state)},
                  {"repeat", repeat},
+                 {"retired", subject.retired},
                  {"count", 1},
                  {"title", message.title},
                  {"text", message.text},

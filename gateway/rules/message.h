@@ -30,6 +30,7 @@ struct Subject {
   // Wording gives these texts. They default to the device and to the plain value.
   std::string sensor = {}, reading = {};
   std::string summary = {};  // one sentence; it defaults to one of the sensor and the reading
+  bool retired = false;      // the alert is withdrawn because its sensor is retired
 };
 // Where the readers of a channel are.
 struct Audience {

@@ -69,16 +69,20 @@ SqlResult no_episodes() {
 
 // A query reads what it likes, so only its present rows are known.
 Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
-                                 const http::Request& request, const Wording& wording) {
+                                 const http::Request& request, Wording& wording) {
   DUNLIN_ASSIGN(const auto parsed, rules::QueryRule::parse(rule.condition));
   reader.read_set() = {};
   DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, parsed.sql));
   const auto [first, last] = request.query.equal_range("device");
   rules::Condition condition;
   condition.query = {rules::title_of(rule.condition), rows.streams};
+  std::vector<Wording::Series> all;
+  for (const auto& [id, values] : rows.values)
+    all.push_back({condition, id.first.to_string(), rows.names[id.first], id.second});
+  DUNLIN_TRY(wording.read_fields(all));
   SqlResult table = no_episodes();
-  for (const auto& [id, values] : rows.values) {
-    const Wording::Series series{condition, id.first.to_string(), rows.names[id.first], id.second};
+  for (std::size_t i = 0; const auto& [id, values] : rows.values) {
+    const Wording::Series& series = all[i++];
     const auto is_it = [&](const auto& each) {
       return reader.catalog().present_name(each.second) == series.device ||
              each.second == series.node;
@@ -88,8 +92,8 @@ Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
       continue;
     const SqlValue none;
     table.rows.push_back({utc_now(), wording.sensor(series), "firing", values, none, none, none,
-                          series.node, id.second.empty() ? "{}" : id.second, "[]",
-                          wording.summary(series, values)});
+                          series.node, id.second.empty() ? "{}" : id.second,
+                          wording.subjects_json(series), wording.summary(series, values)});
   }
   return table;
 }
@@ -101,16 +105,13 @@ Result<void> summarise(SqlResult& table, const rules::Condition& condition, Word
         std::ranges::find(table.columns, std::string(column)) - table.columns.begin();
     return std::get<std::string>(row[static_cast<std::size_t>(place)]);
   };
-  std::set<Wording::NodeSubject> wanted;
-  for (const SqlValues& row : table.rows) {
-    for (const std::string& subject : subjects_of(condition, text(row, "tags")))
-      wanted.emplace(text(row, "node"), subject);
-  }
-  DUNLIN_TRY(wording.read_fields(wanted));
-  for (SqlValues& row : table.rows) {
+  std::vector<Wording::Series> all;
+  for (const SqlValues& row : table.rows)
+    all.push_back({condition, text(row, "node"), text(row, "summary"), text(row, "tags")});
+  DUNLIN_TRY(wording.read_fields(all));
+  for (std::size_t i = 0; SqlValues & row : table.rows) {
     const std::string state = text(row, "state");
-    const Wording::Series series{condition, text(row, "node"), text(row, "summary"),
-                                 text(row, "tags")};
+    const Wording::Series& series = all[i++];
     const auto tense = state == "firing" ? Wording::Tense::fires : Wording::Tense::fired;
     row.back() =
         state == "no limit" ? SqlValue() : wording.summary(series, text(row, "value"), tense);
@@ -129,12 +130,12 @@ Result<SqlResult> episodes_of(query::Reader& reader, const rules::Selection& sel
                                                    : "ended";
     const UtcMicros end = episode.ended == 0 ? selection.to : episode.ended;
     const auto known = [](UtcMicros time) { return time == 0 ? SqlValue() : SqlValue(time); };
+    const Wording::Series named{selection.condition, series.node, device, key};
     table.rows.push_back(
-        {episode.fired, wording.sensor({selection.condition, series.node, device, key}), state,
-         episode.value,
+        {episode.fired, wording.sensor(named), state, episode.value,
          episode.began == 0 ? SqlValue() : SqlValue((end - episode.fired) / 1'000'000),
          known(episode.began), known(episode.ended), series.node, key.empty() ? "{}" : key,
-         subjects_json(selection.condition, key), device});
+         wording.subjects_json(named), device});
     if (table.rows.size() > 2 * kEpisodeRowsMax) keep_newest(table);
   };
   const Result<bool> done = backtest(reader, selection, limits, add);

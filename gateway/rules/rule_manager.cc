@@ -80,8 +80,8 @@ std::optional<AlertInstance> instance_of(const ManagedRule& managed, const fleet
   // A gateway knows neither cell nor class of a device that it does not hear, but gets its reports.
   const bool by_report = out.evaluator == "device" && !out.heard && !device.replaced;
   if (!by_report && !device.is_in(managed.row.scope)) return std::nullopt;
-  if (out.evaluator == "device" && !runs)
-    out.problem() = "the device has not confirmed the rule yet";
+  out.unconfirmed = out.evaluator == "device" && !runs;
+  if (out.unconfirmed) out.problem() = "the device has not confirmed the rule yet";
   if (!obstacle.empty())
     out.problem() = rule.output.empty() ? "" : obstacle + ", so it cannot switch an output";
   return out;

@@ -19,6 +19,7 @@ struct AlertInstance {
   std::int64_t first_episode = 0;  // the device has forgotten all episodes with lower ids
   bool heard = false;  // this gateway hears the device itself, so it knows who has to evaluate
   bool knows_stored = false;  // the gateway evaluates, and has tested all stored series
+  bool unconfirmed = false;   // the device has to evaluate, but has not reported the rule yet
 
   std::string& problem() { return series[""].problem; }
   const std::string& problem() const { return series.at("").problem; }

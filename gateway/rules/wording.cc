@@ -4,8 +4,10 @@
 #include <cmath>
 #include <cstdio>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "common/base/text.h"
+#include "common/base/units.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/points.h"
 #include "common/query/output/format_table.h"
@@ -20,7 +22,7 @@ namespace {
 constexpr std::size_t kSensorLabelBytesMax = 120, kUnitSymbolBytesMax = 32;
 // Condition::values_text() ends at this size, even inside a number.
 constexpr std::size_t kCutValuesBytes = 80;
-constexpr std::size_t kDeclaredSubjectsMax = 50'000;
+constexpr std::size_t kDeclaredSubjectsMax = 50'000, kKnownFormulasMax = 1000;
 
 constexpr std::size_t kSummaryBytesMax = 400;
 // The tags that say where a sensor is, the best first. console/sensor_list.ts has the same list.
@@ -55,6 +57,11 @@ std::string rounded_beside_limits(double number, const rules::Condition& conditi
 
 std::string with_minus(const std::string& number) {
   return number.starts_with('-') ? "−" + number.substr(1) : number;
+}
+
+std::string with_unit(const std::string& number, const Field& field) {
+  const std::string symbol = symbol_of_unit(field.unit);
+  return with_minus(number) + (symbol.empty() ? "" : " " + symbol);
 }
 
 // Returns a text such as "10 minutes", in the largest unit that is exact.
@@ -95,9 +102,56 @@ std::string worded_value(const std::string& value, const Field& field,
   if (field.type == FieldType::boolean && truth != value) return value == "1" ? "on" : "off";
   const std::optional<double> number = number_from<double>(value);
   if (field.type == FieldType::text || !number || !std::isfinite(*number)) return value;
-  const std::string symbol = symbol_of_unit(field.unit);
-  return with_minus(rounded_beside_limits(*number, condition)) +
-         (symbol.empty() ? "" : " " + symbol);
+  return with_unit(rounded_beside_limits(*number, condition), field);
+}
+
+// Returns the subjects of a condition, with the stream of the series in place of "*".
+std::vector<std::string> subjects_of(const rules::Condition& condition, const std::string& series) {
+  std::vector<std::string> subjects = condition.subjects;
+  if (!condition.any_stream) return subjects;
+  const Tags tags = rules::tags_of_series(series);
+  for (std::string& subject : subjects)
+    subject = std::string(tag_value(tags, rules::kStreamTag)) + subject.substr(1);
+  return subjects;
+}
+
+std::string spelt_length(const std::string& written) {
+  const Result<Duration> length = parse_duration(written);
+  return length.ok() ? spelt_length(*length) : written;
+}
+
+bool has_field_named(const series::Catalog& catalog, const std::string& subject) {
+  for (std::size_t dot = 0; (dot = subject.find('.', dot + 1)) != subject.npos;) {
+    const auto stream = catalog.streams().find(subject.substr(0, dot));
+    if (stream != catalog.streams().end() &&
+        std::ranges::count(stream->second.columns, subject.substr(dot + 1),
+                           &series::Catalog::Column::name) > 0)
+      return true;
+  }
+  return false;
+}
+
+bool has_same_selector(const rules::ParsedFormula::Operand& a,
+                       const rules::ParsedFormula::Operand& b) {
+  return std::ranges::is_permutation(a.selector, b.selector, [](const auto& x, const auto& y) {
+    return std::tie(x.key, x.value, x.equal) == std::tie(y.key, y.value, y.equal);
+  });
+}
+
+// Returns whether a sign holds, and how a sentence says it. `order` compares left with right.
+std::pair<bool, const char*> meaning_of_sign(const std::string& sign, std::partial_ordering order) {
+  if (sign == "<") return {order < 0, "below"};
+  if (sign == ">") return {order > 0, "above"};
+  if (sign == "<=") return {order <= 0, "at or below"};
+  if (sign == ">=") return {order >= 0, "at or above"};
+  return sign == "!=" ? std::pair(order != 0, "different from") : std::pair(order == 0, "equal to");
+}
+
+// Rounds a number, but keeps it on its side of `limit`.
+std::string rounded_beside(double number, std::optional<double> limit) {
+  rules::Condition condition;
+  if (limit) condition.comparisons.push_back({.value = *limit});
+  return rounded_beside_limits(number, condition);
 }
 
 }  // namespace
@@ -108,20 +162,6 @@ std::string cut_to(std::string text, std::size_t size) {
   return text.substr(0, size) + "...";
 }
 
-std::vector<std::string> subjects_of(const rules::Condition& condition, const std::string& series) {
-  std::vector<std::string> subjects = condition.subjects;
-  if (!condition.any_stream) return subjects;
-  const Tags tags = rules::tags_of_series(series);
-  for (std::string& subject : subjects)
-    subject = std::string(tag_value(tags, rules::kStreamTag)) + subject.substr(1);
-  return subjects;
-}
-
-std::string subjects_json(const rules::Condition& condition, const std::string& series) {
-  return nlohmann::json(subjects_of(condition, series))
-      .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-}
-
 Result<void> Wording::read_metadata() {
   DUNLIN_ASSIGN(metadata_, series::Metadata::beside(log_path_));
   has_retired_ = std::ranges::any_of(metadata_.rows(), [](const auto& each) {
@@ -130,8 +170,28 @@ Result<void> Wording::read_metadata() {
   return {};
 }
 
-Result<void> Wording::read_fields(const std::set<NodeSubject>& wanted) {
-  if (wanted.empty()) return {};
+Result<void> Wording::read_fields(const std::vector<Series>& all) {
+  if (all.empty()) return {};
+  std::set<NodeSubject> wanted;
+  std::map<std::string, Formula> formulas;
+  const auto want = [&](const Series& series, const series::Catalog& catalog) {
+    for (const std::string& subject : subjects_of(series.condition, series.key))
+      wanted.emplace(series.node, subject);
+    if (!series.condition.query) return;
+    const auto [entry, is_new] = formulas.try_emplace(series.condition.query->title);
+    Formula& formula = entry->second;
+    if (is_new) {
+      // The catalog lacks views, so the name of their field ends at the first sign.
+      const auto parsed = Formula::parse(entry->first, [&](const std::string& name) {
+        return has_field_named(catalog, name) ||
+               name.find_first_of("-/", name.find('.')) == name.npos;
+      });
+      if (parsed.ok()) formula = {*parsed};
+      for (const Formula::Operand& each : formula.operands)
+        formula.is_computed.push_back(!has_field_named(catalog, each.name));
+    }
+    for (const Formula::Operand& each : formula.operands) wanted.emplace(series.node, each.name);
+  };
   std::map<NodeSubject, Declared> found;
   const auto note = [&](const std::string& node, const series::Catalog::Shape& shape) {
     const std::string& stream = shape.stream->name;
@@ -152,6 +212,7 @@ Result<void> Wording::read_fields(const std::set<NodeSubject>& wanted) {
     }
   };
   const auto scan = [&](series::Snapshot& snapshot) -> Result<void> {
+    for (const Series& series : all) want(series, *snapshot.catalog);
     std::set<std::string> nodes;
     for (const NodeSubject& each : wanted) nodes.insert(each.first);
     for (const std::string& node : nodes) {
@@ -175,6 +236,8 @@ Result<void> Wording::read_fields(const std::set<NodeSubject>& wanted) {
   // The last message of a removed rule still needs its fields.
   if (declared_.size() < kDeclaredSubjectsMax) found.merge(declared_);
   declared_ = std::move(found);
+  if (formulas_.size() < kKnownFormulasMax) formulas.merge(formulas_);
+  formulas_ = std::move(formulas);
   return {};
 }
 
@@ -213,6 +276,26 @@ bool Wording::is_retired(const Series& series) const {
   });
 }
 
+const Wording::Formula* Wording::formula_of(const Series& series) const {
+  if (!series.condition.query) return nullptr;
+  const auto found = formulas_.find(series.condition.query->title);
+  return found != formulas_.end() && found->second.is_condition ? &found->second : nullptr;
+}
+
+std::string Wording::subjects_json(const Series& series) const {
+  std::vector<std::string> subjects = subjects_of(series.condition, series.key);
+  if (const Formula* const formula = formula_of(series)) {
+    const Formula::Operand& first = formula->operands[0];
+    for (const Formula::Operand& each : formula->operands) {
+      if (!declared_.contains({series.node, each.name}) || !has_same_selector(each, first) ||
+          declared(series, each.name).stream != declared(series, first.name).stream)
+        return "[]";
+      if (std::ranges::count(subjects, each.name) == 0) subjects.push_back(each.name);
+    }
+  }
+  return nlohmann::json(subjects).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
 std::string Wording::sensor(const Series& series) const {
   const Tags tags = rules::tags_of_series(series.key);
   const series::Metadata::Sensor said = described(series, series.device);
@@ -249,6 +332,144 @@ Wording::Tense Wording::tense_of(const rules::Alert& alert, const rules::Alert* 
   return repeats || alert.state != rules::State::firing ? Tense::fired : Tense::fires;
 }
 
+Field Wording::field_of(const Series& series, const Formula& formula, std::size_t index) const {
+  const Formula::Operand& operand = formula.operands[index];
+  const Declared source = declared(series, operand.name);
+  // The selector says how this sensor differs from that of the alert.
+  std::string device = series.device;
+  Tags tags = rules::tags_of_series(series.key);
+  std::vector<std::string> selected;
+  for (const rules::Condition::TagTest& test : operand.selector) {
+    selected.push_back((test.equal ? "" : "not ") + test.value);
+    if (!test.equal) continue;
+    if (test.key == "device") device = test.value;
+    std::erase_if(tags, [&](const auto& tag) { return tag.first == test.key; });
+    tags.emplace_back(test.key, test.value);
+  }
+  std::ranges::sort(tags);
+  Field field = metadata_.describe(source.stream, device, tags, source.field);
+  if (field.label.empty())
+    field.label = formula.is_computed[index] && field.name == "value" ? source.stream : field.name;
+  const series::Metadata::Sensor said = metadata_.sensor(source.stream, device, tags);
+  for (std::size_t i = 0; i < formula.operands.size(); ++i) {
+    const Formula::Operand& other = formula.operands[i];
+    const bool same_stream = declared(series, other.name).stream == source.stream;
+    if (same_stream ? has_same_selector(other, operand)
+                    : formula.is_computed[i] || formula.is_computed[index])
+      continue;
+    // Sensors on several devices may have the same label.
+    const bool by_label = !said.label.empty() && (!said.room.empty() || !same_stream ||
+                                                  std::ranges::count(selected, device) == 0);
+    field.label +=
+        " of " + (by_label ? said.label + (said.room.empty() ? "" : " (" + said.room + ")")
+                  : selected.empty() ? source.stream
+                                     : joined(selected, ", "));
+    break;
+  }
+  return field;
+}
+
+std::map<std::string, Wording::Term> Wording::terms_of(const Series& series, const Formula& formula,
+                                                       const std::string& values) const {
+  std::map<std::string, Term> terms;
+  // The query names a value after its side. A long side is `value`, which has no name, or
+  // `value_2`.
+  std::string rest = values.empty() ? "" : ", " + values;
+  for (std::size_t number = 0; const Formula::Side& side : formula.sides) {
+    Term term;
+    for (const std::string& name :
+         {side.text + " = ", ++number == 1 ? "" : "value_" + std::to_string(number) + " = "}) {
+      if (term.value || !rest.starts_with(", " + name)) continue;
+      const std::size_t begin = 2 + name.size(),
+                        end = std::min(rest.find(", ", begin), rest.size());
+      if (end == rest.size() && values.size() == kCutValuesBytes) return {};
+      term.value = number_from<double>(rest.substr(begin, end - begin));
+      if (term.value) rest.erase(0, end);
+    }
+    std::set<std::string> units;
+    std::size_t copied = 0;
+    for (std::size_t i = 0; i < formula.operands.size(); ++i) {
+      const Formula::Operand& operand = formula.operands[i];
+      const std::size_t at = side.text.find(operand.text, copied);
+      if (operand.side != number || at == side.text.npos) continue;
+      const Field field = field_of(series, formula, i);
+      units.insert(symbol_of_unit(field.unit));
+      term.name += side.text.substr(copied, at - copied) + field.label;
+      copied = at + operand.text.size();
+      if (side.sql != Formula::mark_of(i)) continue;
+      term = {field.label, field, "", term.value};
+      if (operand.kind == Formula::Operand::Kind::increase)
+        term.within = " within " + spelt_length(operand.length);
+      copied = side.text.size();
+    }
+    term.name += side.text.substr(copied);
+    // A sum or a difference has the unit of its operands.
+    if (units.size() == 1 && side.sql.find_first_of("*/") == side.sql.npos)
+      term.field.unit = *units.begin();
+    if (side.text.starts_with("dew_point(") && side.text.find(')') + 1 == side.text.size())
+      term = {"the dew point", {.name = "", .unit = "Cel"}, "", term.value};
+    terms.emplace(side.text, std::move(term));
+  }
+  if (!rest.empty()) terms.clear();
+  return terms;
+}
+
+std::string Wording::formula_text(const Series& series, const std::string& values, Tense tense,
+                                  bool with_limits) const {
+  const Formula* const formula = formula_of(series);
+  if (formula == nullptr || (tense == Tense::ended && formula->comparisons.size() > 1)) return "";
+  const auto terms = terms_of(series, *formula, tense == Tense::ended ? "" : values);
+  if (terms.empty()) return "";
+  const bool past = tense == Tense::fired, all_hold = formula->sql.find(" OR ") == values.npos;
+  const auto noun = [](const Term& term) {
+    return term.within.empty() ? term.name : "the increase of " + term.name + term.within;
+  };
+  const auto clause = [&](const Term& term, const std::string& number) {
+    const std::string amount = with_unit(number, term.field);
+    return term.name + (!term.within.empty() ? " rose by " + amount + term.within
+                                             : (past ? " was at " : " is at ") + amount);
+  };
+  std::vector<std::string> clauses;
+  for (auto [left_text, sign, right_text] : formula->comparisons) {
+    if (!terms.contains(left_text)) {
+      std::swap(left_text, right_text);
+      if (sign[0] == '<' || sign[0] == '>') sign[0] = sign[0] == '<' ? '>' : '<';
+    }
+    if (!terms.contains(left_text)) continue;
+    const Term& left = terms.at(left_text);
+    if (sign == "unchanged") {
+      if (tense == Tense::ended) return left.name + " has changed again";
+      if (left.value && all_hold)
+        clauses.push_back(left.name + (past ? " had" : " has") + " not changed from " +
+                          worded_value(rules::value_text(*left.value), left.field, {}) + " for " +
+                          spelt_length(right_text));
+      continue;
+    }
+    const Term right = terms.contains(right_text)
+                           ? terms.at(right_text)
+                           : Term{"", left.field, "", number_from<double>(right_text)};
+    const auto [holds, relation] =
+        meaning_of_sign(sign, left.value.value_or(0) <=> right.value.value_or(0));
+    std::string limit = right.name.empty() ? with_unit(right_text, right.field) : noun(right);
+    if (tense == Tense::ended) return noun(left) + " is no longer " + relation + " " + limit;
+    if (!left.value || !(right.value ? holds : all_hold)) continue;
+    const std::string shown = rounded_beside(*left.value, right.value);
+    if (right.value && !right.name.empty())
+      limit +=
+          " at " + with_unit(rounded_beside(*right.value, number_from<double>(shown)), right.field);
+    const bool tells_limit = with_limits || !right.name.empty();
+    clauses.push_back(clause(left, shown) +
+                      (tells_limit ? std::string(", ") + relation + " " + limit : ""));
+  }
+  // The values have only six digits, so they may not show which comparison holds.
+  const bool is_unclear = clauses.empty();
+  for (const auto& [text, term] : terms) {
+    if (is_unclear && term.value) clauses.push_back(clause(term, rules::value_text(*term.value)));
+  }
+  const bool tells_hold = with_limits && !clauses.empty() && !formula->hold.empty();
+  return joined(clauses, ", and ") + (tells_hold ? " for " + spelt_length(formula->hold) : "");
+}
+
 std::string Wording::predicate(const Series& series, const std::string& values, Tense tense) const {
   const rules::Condition& condition = series.condition;
   const bool past = tense == Tense::fired;
@@ -257,6 +478,8 @@ std::string Wording::predicate(const Series& series, const std::string& values, 
                                : "";
   const std::vector<std::string> subjects = subjects_of(condition, series.key);
   if (condition.query) {
+    if (const std::string text = formula_text(series, values, tense, true); !text.empty())
+      return ": " + text;
     const std::string& title = condition.query->title;
     if (tense == Tense::ended) return ": \"" + title + "\" no longer holds";
     return ": " + (values.empty() ? title : values + (past ? " when it fired" : ""));
@@ -313,6 +536,8 @@ std::string Wording::summary(const Series& series, const std::string& values, Te
 }
 
 std::string Wording::reading(const Series& series, const std::string& values) const {
+  if (std::string text = formula_text(series, values, Tense::fires, false); !text.empty())
+    return text;
   const std::vector<std::string> subjects = subjects_of(series.condition, series.key);
   const auto prefix = [&](std::size_t i) {
     const std::string& subject = series.condition.subjects[i];

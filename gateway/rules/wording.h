@@ -1,11 +1,12 @@
 #pragma once
 
 #include <map>
-#include <set>
 #include <string>
+#include <vector>
 
 #include "common/rules/alert_state.h"
 #include "common/rules/condition.h"
+#include "common/rules/formula_parser.h"
 #include "common/series/metadata.h"
 
 namespace dunlin::gateway {
@@ -18,7 +19,6 @@ class Wording {
     std::string node, device;  // the id and the name
     std::string key;           // see rules::series_key()
   };
-  using NodeSubject = std::pair<std::string, std::string>;  // a node's id, and one of subjects_of()
 
   // A gateway that runs `alone` leaves its own name out where a sensor has one.
   Wording(std::string log_path, bool alone) : log_path_(std::move(log_path)), alone_(alone) {}
@@ -26,10 +26,13 @@ class Wording {
   // These functions read what people have said, and what sources have declared. After an error of
   // the storage, the former words remain.
   Result<void> read_metadata();
-  Result<void> read_fields(const std::set<NodeSubject>& wanted);
+  Result<void> read_fields(const std::vector<Series>& all);
 
   bool has_retired() const { return has_retired_; }
   bool is_retired(const Series& series) const;
+  // Returns a JSON array of the fields in the condition, such as ["water.total"]. It is empty for
+  // a query, unless that is a formula whose operands are fields of one sensor.
+  std::string subjects_json(const Series& series) const;
   // Returns "Freezer (Bakery)" for a sensor with a room. Else returns "pond", "pond (Freezer)", or
   // just "Freezer" on a gateway that runs alone.
   std::string sensor(const Series& series) const;
@@ -44,6 +47,17 @@ class Wording {
                       Tense tense = Tense::fires) const;
 
  private:
+  using NodeSubject = std::pair<std::string, std::string>;  // a node's id, and STREAM[.FIELD]
+  struct Formula : rules::ParsedFormula {
+    std::vector<bool> is_computed = {};  // by operand: its stream is a view
+  };
+  // One side of a comparison in a formula.
+  struct Term {
+    std::string name;  // "" for a constant
+    Field field = {};
+    std::string within = {};  // the time of an increase, if the side is nothing else
+    std::optional<double> value = {};
+  };
   struct Declared {
     std::string stream;
     Field field = {};
@@ -55,17 +69,25 @@ class Wording {
   series::Metadata::Sensor described(const Series& series, const std::string& device) const;
   // Returns what follows the sensor's name in summary().
   std::string predicate(const Series& series, const std::string& values, Tense tense) const;
+  // Returns the formula in the first comment of a query, or null.
+  const Formula* formula_of(const Series& series) const;
+  // Returns the field of an operand. Its label is set, and tells it from those of other sensors.
+  Field field_of(const Series& series, const Formula& formula, std::size_t operand) const;
+  // Returns the sides that have operands, by their texts. Returns none if `values` are not theirs.
+  std::map<std::string, Term> terms_of(const Series& series, const Formula& formula,
+                                       const std::string& values) const;
+  // Returns a text such as "total rose by 400 L within 1 hour, above 300 L", or "" for other SQL.
+  std::string formula_text(const Series& series, const std::string& values, Tense tense,
+                           bool with_limits) const;
 
   const std::string log_path_;
   const bool alone_;
   series::Metadata metadata_;
   bool has_retired_ = false;
   std::map<NodeSubject, Declared> declared_;
+  std::map<std::string, Formula> formulas_;  // by the title of the query
 };
 
-// Returns the subjects of a condition, with the stream of the series in place of "*".
-std::vector<std::string> subjects_of(const rules::Condition& condition, const std::string& series);
-std::string subjects_json(const rules::Condition& condition, const std::string& series);
 // Shortens a text to `size` bytes and "...", and splits no character.
 std::string cut_to(std::string text, std::size_t size);
 

@@ -112,7 +112,9 @@ class Fleet:
         broker = f'[broker]\nurl = "mqtt://127.0.0.1:{port}"\n'
         channel = f'[[channel]]\nname = "ops"\ntype = "webhook"\nurl = "{url}"\ngroup_wait = 0\n'
         track = '[[track]]\nname = "samples"\nflush_interval = "50ms"\n'
-        self.gate = Node(rig, "gateway", "gate", broker + channel + track).start()
+        # A withdrawal waits for longer than the timeout of its channel.
+        quick = channel.replace("ops", "quick") + 'timeout = "1s"\n'
+        self.gate = Node(rig, "gateway", "gate", broker + channel + quick + track).start()
         self.other = Node(rig, "gateway", "other", broker + channel).start()
         self.pond = Node(rig, "agent", "pond", broker + track).start()
 
@@ -328,16 +330,60 @@ def test_a_formula_knows_the_names_of_its_sensors(fleet):
     fleet.await_count("well", 1)
     sensor = {"stream": "well", "device": "gate", "tags": {"id": "7"}}
     gate.ask("/v1/metadata", {**sensor, "label": "Well", "room": "Garden"})
-    fleet.rig.eventually(lambda: same(
-        "labels", fleet.other.sql("SELECT count(*) FROM fleet_metadata WHERE label = 'Well'"), [[1]]))
-    put_rule(gate, "deep", "well.metres * 100 > 300", notify="ops")
-    summary = "Well (Garden): well.metres * 100 = 400."
+    put_rule(gate, "deep", "well.metres * 100 > 300", notify="quick")
+    summary = "Well (Garden): metres * 100 is at 400, above 300."
     same("message", fleet.await_messages("deep", ["firing"])[0]["summary"], summary)
     fleet.rig.eventually(lambda: same(
-        "alert", [each["summary"] for each in gate.records("/v1/alerts?rule=deep")], [summary]))
+        "alert", [(each["summary"], each["subjects"], each["tags"]) for each in gate.records("/v1/alerts?rule=deep")],
+        [(summary, '["well.metres"]', '{"id":"7"}')]))
     same("episode", [each["summary"] for each in gate.records("/v1/episodes?rule=deep")], [summary])
     gate.ask("/v1/metadata", {**sensor, "retired": True})
     fleet.rig.eventually(lambda: same("alerts of a retired sensor", gate.records("/v1/alerts?rule=deep"), []))
+    text = fleet.await_messages("deep", ["firing", "withdrawn"])[1]["text"]
+    expect(text.startswith("WITHDRAWN deep: Well (Garden) was retired. A retired sensor raises no"), text)
+
+
+def test_a_formula_speaks_in_the_words_of_the_owner(fleet):
+    gate, last = fleet.gate, now() - MINUTE
+    write(gate, "water", "total", [(last - m * MINUTE, 9000 - 10 * m) for m in range(90)])
+    write(gate, "clime,id=room", "t", [(last - 2 * HOUR, 20), (last, 20)])
+    write(gate, "clime,id=room", "h", [(last, 62)])
+    write(gate, "wall-probe", "t", [(last, 11.5)])
+    write(fleet.pond, "wall-probe", "t", [(last, -2)])
+    fleet.await_count("wall-probe", 2)
+    gate.sql("CREATE VIEW dew AS " + gate.ask("/v1/formula", {"formula": "dew_point(clime.t, clime.h)"})["view"])
+    for said in [{"stream": "water", "device": "gate", "label": "Water meter", "room": "Cellar"},
+                 {"stream": "clime", "device": "gate", "tags": {"id": "room"}, "label": "Climate", "room": "Hall"},
+                 {"stream": "water", "field": "total", "unit": "L"},
+                 {"stream": "clime", "field": "t", "label": "Air", "unit": "Cel"},
+                 {"stream": "wall-probe", "field": "t", "label": "Wall", "unit": "Cel"},
+                 {"stream": "dew", "field": "value", "label": "Dew point", "unit": "°C"}]:
+        gate.ask("/v1/metadata", said)
+    leak, dew = "Water meter (Cellar): total rose by 600 L within 1 hour, above 300 L", f"{dew_point(20, 62):.2f} °C"
+    for formula, subjects, summary in [
+        ("increase(water.total, 1h) > 300", ["water.total"], leak),
+        ("300 < increase(water.total, 1h) for 10m", ["water.total"], leak + " for 10 minutes"),
+        ("water.total < 5 or increase(water.total, 1h) > 300", ["water.total"], leak),
+        ("clime.t unchanged for 1h", ["clime.t"], "Climate (Hall): Air has not changed from 20 °C for 1 hour"),
+        ("dew_point(clime.t, clime.h) > 12", ["clime.t", "clime.h"],
+         f"Climate (Hall): the dew point is at {dew}, above 12 °C"),
+        ("dew.value > 12", [], f"Climate (Hall): Dew point is at {dew}, above 12 °C"),
+        ("wall-probe.t{device=gate} < dew.value + 2", [],
+         f"Climate (Hall): Wall is at 11.5 °C, below Dew point + 2 at {dew_point(20, 62) + 2:.2f} °C"),
+        ("wall-probe.t{device=gate} - wall-probe.t{device=pond} > 5", [],
+         "gate: Wall of gate - Wall of pond is at 13.5 °C, above 5 °C"),
+        ("clime.t-wall-probe.t{device=pond} > 5", [],
+         "Climate (Hall): Air of Climate (Hall)-Wall of pond is at 22 °C, above 5 °C"),
+        ("-- water.total > 1\nSELECT 7 AS rest", [], "rest = 7"),
+    ]:
+        rows = gate.records("/v1/episodes?" + urlencode({"condition": formula}))
+        same(formula, [(json.loads(row["subjects"]), row["summary"]) for row in rows], [(subjects, summary + ".")])
+    condition = gate.ask("/v1/formula", {"formula": "increase(water.total, 1h) > 300"})["condition"]
+    put_rule(gate, "leak", condition.replace("\n", "\nevery 1s\n", 1), notify="quick")
+    same("reading", fleet.await_messages("leak", ["firing"])[0]["reading"], "total rose by 600 L within 1 hour")
+    gate.sql(f"DELETE FROM water WHERE time > {last - 80 * MINUTE}")
+    same("end", fleet.await_messages("leak", ["firing", "ok"])[1]["summary"],
+         "Water meter (Cellar): the increase of total within 1 hour is no longer above 300 L.")
 
 
 def test_the_alerts_of_an_offline_device_stay_as_they_are(fleet):
@@ -357,6 +403,9 @@ def test_the_alerts_of_an_offline_device_stay_as_they_are(fleet):
     pond.kill()
     fleet.rig.eventually(lambda: expect(
         "pond is silent" in json.dumps(gate.ask("/v1/sql", {"sql": "SELECT * FROM level('latest')"})), "heard"))
+    put_rule(gate, "plain", "level.cm > 100", scope="device:pond")
+    fleet.await_rule("plain", "waiting", "has not confirmed")
+    expect("matches no" not in json.dumps(gate.ask("/v1/rules")), "a correct rule got a warning")
     gate.sql("UPDATE bounds SET highest = 50")
     fleet.rig.eventually(fires, [("all", "pond"), ("one", "pond")])
     pond.start()
