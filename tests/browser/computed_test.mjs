@@ -60,7 +60,7 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await click(page, 'New rule');
   await shows(page, '.formula-sql code', /increase\(water.total\{meter=garden\}, 1h\) > 300[^]*SELECT/);
   await choose(page, 'Sensor', 'Each sensor');
-  await control(page, 'Name').fill('leak');
+  assert.equal(await control(page, 'Name').inputValue(), 'leak');
   await shows(page, '.rule-preview li', /cellar/);
   await look(page, 'leak-form');
   await confirm(page, 'Save rule');
@@ -69,8 +69,18 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await shows(page, '.alert-group li', /^[^\n]*cellar[^\n]*600[^\n]*$/);
   await look(page, 'leak-alert');
   await page.locator('.alert-group li a').click();
-  await shows(page, '.legend li', /^[^\n]* 600 in all$/);
-  await page.goBack();
+  await shows(page, '[aria-label=Alerts] li', /total rose by 600 within 1 hour, above 300\./);
+  assert.match(page.url(), /#\/sensor\?stream=water&.*tag.meter=cellar/);
+  await look(page, 'leak-sensor');
+  // The headline also counts an alert that belongs to no sensor.
+  gateway.dunlin('rule', 'add', 'other', 'SELECT 1');
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await shows(page, 'h1', /^2 sensors; 2 alarms/);
+  await shows(page.locator('.sensor-group', { hasText: 'Needs attention' }), '.critical .badge', ['leak fires']);
+  await look(page, 'leak-overview');
+  gateway.dunlin('rule', 'remove', 'other');
+  await page.goto(`${gateway.url}#/alerts`);
+  await shows(page, '.alert-group h3', ['leak']);
   await click(page, 'Silence');
   await confirm(page, 'Start the silence');
   await shows(page, '.alert-group li', /Silenced by anonymous until/);
@@ -201,6 +211,31 @@ scenario('the forms compute a cost, a dew point, three phases and a stuck value'
   await choose(page, 'Field', 'air · humidity');
   await choose(page, 'Unchanged for', '1 hour');
   await shows(page, '.rule-preview strong', ['It would raise 1 alert now.']);
+}, { alone: true });
+
+scenario('the charts of a computed value have the names of its sensors', async (fleet, browser) => {
+  const gateway = await fleet.gateway({ name: 'home' });
+  await gateway.write(minutes(START - HOUR, 60, (time) =>
+    [1, 2].map((id) => `air,sensor=0x0${id} temperature=20,humidity=${40 + 10 * id} ${time}`)));
+  for (const [sensor, room] of [['0x01', 'Cellar'], ['0x02', 'Living room']]) {
+    const body = JSON.stringify({ stream: 'air', device: 'home', tags: { sensor }, label: 'Climate', room });
+    assert((await fetch(`${gateway.url}v1/metadata`,
+      { method: 'POST', headers: { 'Content-Type': 'application/json' }, body })).ok);
+  }
+  const page = await browser.open(`${gateway.url}#/explore`);
+  const named = /Climate \(Cellar\): from 9\.2.*Climate \(Living room\): from 1[12]/;
+  await click(page, 'Add a computed value');
+  await choose(page, 'Compute', 'The dew point');
+  await describes(page, named);
+  await control(page, 'Name').fill('Dew point');
+  await confirm(page, 'Save');
+  await shows(page, '.chart h2', /Dew point/);
+  await describes(page, named);
+  await click(page.locator('.chart', { hasText: 'Dew point' }), 'Pin');
+  await choose(page, 'Show as', 'Latest value');
+  await confirm(page, 'Pin');
+  await page.getByRole('link', { name: 'Dashboards' }).click();
+  await shows(page, '.pinned-values li > span:first-child', ['Climate (Cellar)', 'Climate (Living room)']);
 }, { alone: true });
 
 scenario('a pinned query follows the range of its dashboard', async (fleet, browser) => {

@@ -14,6 +14,7 @@ export interface Field {
   disputed?: boolean;  // writers describe it differently; see fieldByNode()
   mixed?: boolean;  // they name different units or kinds; a missing one differs from none
   computed?: boolean;  // its stream is a view; see views.ts
+  reads?: string[];  // the streams with named sensors from which it is computed
   period?: string;  // a computed value is the total of each such period, such as "1d"
 }
 // With `readOnly`, the node refuses a statement that writes. `range` gives :from and :to, in ms.

@@ -3,7 +3,9 @@ import { Field, isTag } from "./api";
 import { Options, Subject, catalog, membersOf } from "./chart_query";
 import { isAlone, nameOf } from "./fleet";
 import { DAY, SECOND, symbol } from "./format";
-import { describe, fieldLabel, loadMetadata, sensorLabel, variesBySensor } from "./metadata";
+import {
+  describe, fieldLabel, loadMetadata, sensorLabel, sourceName, variesBySensor,
+} from "./metadata";
 import { Range, Series, Source } from "./series";
 import { Condition, inOrder, namingKeys, tagsText } from "./tags";
 import { views } from "./views";
@@ -51,6 +53,10 @@ export async function fieldByNode(field: Field, nodes: string[]) {
 export const disputeWarning = (field: Field) => (field.mixed ? `Writers disagree about the unit ` +
   `or the meaning of ${field.name}, so its values may not be comparable.` : "");
 
+// Returns the name that people gave the sensor of a series, or "".
+export const givenName = ({ field: { stream, reads = [] }, node, tags }: Described) =>
+  sensorLabel(stream, node, tags) || sourceName(reads, node, tags);
+
 // Adds a short and distinct name to each series, and sorts by it.
 export function withNames<Item extends Described>(all: Item[]) {
   const several = (part: (item: Item) => unknown, items = all) =>
@@ -64,11 +70,11 @@ export function withNames<Item extends Described>(all: Item[]) {
       .filter(key => key !== "_db" || tags.some(each => each._db !== tags[0]._db))];
   }));
   const named = all.map(item => {
-    const { node, tags } = item;
+    const { tags } = item;
     // A bare number would look like a reading, so it keeps its key: "floor 2".
     const values = keys.get(stream(item))!.filter(key => tags[key])
       .map(key => (/^[-\d.]+$/.test(tags[key]) ? `${key} ${tags[key]}` : tags[key])).join(" · ");
-    return { ...item, name: sensorLabel(stream(item), node, tags) ||
+    return { ...item, name: givenName(item) ||
       [devices && device(item), values || (streams && stream(item))].filter(Boolean).join(" · ") };
   });
   for (const part of [stream, label, device, ({ tags }: Item) => tagsText(tags),

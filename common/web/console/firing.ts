@@ -10,7 +10,7 @@ export interface Alert {
   rule: string;
   node: string;
   device: string;  // the name of the node
-  stream: string;  // the first stream that the condition names; "" if the rule is a query
+  stream: string;  // the first stream that the condition names; "" for a query of no one sensor
   fields: string[];  // its fields in the condition; none if the whole stream is missing
   tags: Tags;
   ruleTags: Tags;  // the tags that select this alert in a silence; may include `_stream`

@@ -69,6 +69,19 @@ export const sensorLabel = (stream: string, node: string, tags: Tags) =>
 export const sensorRoom = (stream: string, node: string, tags: Tags) =>
   entriesOf(stream, node, tags, "").reduce((known, entry) => entry.room ?? known, "");
 
+// Returns the name of the sensor behind a computed series, such as "Climate (Living room)". Returns
+// "" unless the sensors with this device and these tags in `streams` have exactly one name.
+export function sourceName(streams: string[], node: string, tags: Tags) {
+  const names = new Set(streams.map(stream => {
+    const label = sensorLabel(stream, node, tags), room = sensorRoom(stream, node, tags);
+    return label && room ? `${label} (${room})` : label || room;
+  }).filter(Boolean));
+  return names.size === 1 ? [...names][0] : "";
+}
+
+export const describedStreams = () =>
+  [...entries.values()].flatMap(([{ stream, field }]) => (field ? [] : stream));
+
 export const knownRooms = () =>
   [...new Set([...entries.values()].flat().flatMap(entry => entry.room ?? []))].sort();
 

@@ -19,6 +19,7 @@ import { inOrder } from "./tags";
 const PAGE_CARDS = 48;
 const CARD_WIDTH_MIN = 228;  // in pixels, with the gap; phones get two narrower columns
 
+// `firing` counts alerts, also those that belong to no card.
 export interface Tally { all: number; firing: number; silent: number; checking: boolean }
 interface Options {
   node?: string;  // shows only this device, and leaves the page's address alone
@@ -195,7 +196,7 @@ class Board {
       !amounts.get("retired");
     // The first count waits for the rhythms, or it would call silent sensors well for a moment.
     if (!this.hasRhythms && unjudged(sensors).length) return;
-    this.options.counted?.({ all: inService.length, firing: amounts.get("firing")!,
+    this.options.counted?.({ all: inService.length, firing: this.alerts.length,
       silent: amounts.get("silent")!, checking: unjudged(sensors).length > PAGE_CARDS });
   }
 

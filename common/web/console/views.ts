@@ -4,7 +4,7 @@ import { Catalog } from "./chart_query";
 import { listen } from "./fleet";
 import { DAY } from "./format";
 import { commentOf, periodOf } from "./formula";
-import { changesMetadata, describe, loadMetadata } from "./metadata";
+import { changesMetadata, describe, describedStreams, loadMetadata } from "./metadata";
 
 // `sql` is the query after AS. `columns` has its numeric columns and its tags.
 export interface View { name: string; sql: string; columns: Field[] }
@@ -16,6 +16,17 @@ export const changesViews = (tables: string[]) =>
 let listed: Promise<Map<string, View>> | undefined;
 listen("tables", tables => changesViews(tables) && (listed = undefined));
 
+// Returns the streams with named sensors that a query mentions, also through the views in `all`.
+export function streamsReadBy(sql: string, all: Pick<View, "name" | "sql">[]) {
+  const queries = new Set([sql]);
+  const mentions = (query: string, name: string) => RegExp("(?<![\\w.])(?:temp\\.|stream_)?" +
+    `${name.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}(?!\\w)`, "i").test(query);
+  for (const query of queries) {
+    for (const view of all) if (mentions(query, view.name)) queries.add(view.sql);
+  }
+  return describedStreams().filter(stream => [...queries].some(query => mentions(query, stream)));
+}
+
 async function listViews() {
   if (isLimited()) return new Map<string, View>();
   // An agent has no views.
@@ -23,7 +34,8 @@ async function listViews() {
     (error: Refusal) => (error.status === 404 ? [] : Promise.reject(error))),
   loadMetadata()]);
   return new Map(rows.map(({ name: stream, sql, fields, tags }): [string, View] => {
-    const common = { stream, unit: "", computed: true, period: periodOf(commentOf(sql)) };
+    const common = { stream, unit: "", computed: true, period: periodOf(commentOf(sql)),
+      reads: streamsReadBy(sql, rows) };
     const columns = (json: string, type: string) => (JSON.parse(json) as string[])
       .map(name => describe(stream, "", {}, { ...common, name, type }));
     return [stream,

@@ -8,7 +8,7 @@ import { isGateway } from "../fleet";
 import { count, symbol } from "../format";
 import { Translation, commentOf, formulaOf, periodOf } from "../formula";
 import { loadMetadata } from "../metadata";
-import { View, spanFor, views, withViews } from "../views";
+import { View, spanFor, streamsReadBy, views, withViews } from "../views";
 import { FormulaForm } from "./formula_form";
 import { sentence } from "./rule_preview";
 import { SqlResult, queryRows } from "./sql_result";
@@ -59,8 +59,9 @@ function previewOf(form: FormulaForm) {
     try {
       const translation = await form.translated(), window = windowFor(translation);
       const rows = await rowsOf(translation, window, signal);
+      const streams = streamsReadBy(translation.view!, [...(await views()).values()]);
       if (signal.aborted) return;
-      result.show(rows, true, window.range);
+      result.show(rows, true, window.range, streams);
       fill(message, muted(window.text));
     } catch (error) {
       if (signal.aborted) return;

@@ -278,8 +278,9 @@ class Explorer {
     const chip = (text: string, change: () => Partial<Options>) =>
       button([text, h("span", { "aria-hidden": "true" }, "×")], () => this.set(change()),
         { "aria-label": `Remove ${text}` });
+    const sources = this.streams.flatMap(name => [name, ...this.known.get(name)?.[0]?.reads ?? []]);
     fill(this.chips,
-      where.map(tag => chip(tagLabels(this.streams, tag[0]).get(tag[1]) ||
+      where.map(tag => chip(tagLabels(sources, tag[0]).get(tag[1]) ||
         `${tag[0]}=${tag[1] || "(none)"}`, () => ({ where: without(where, tag) }))),
       nodes.map(node => chip(nameOf(node), () => ({ nodes: without(nodes, node) }))),
       labels.map(label => chip(`label ${label}`, () => ({ labels: without(labels, label) }))),

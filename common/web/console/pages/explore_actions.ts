@@ -1,10 +1,9 @@
 // The buttons in the caption of a chart of Explore.
 import { session } from "../api";
-import { axisOf } from "../chart_sources";
+import { axisOf, givenName } from "../chart_sources";
 import { button, h, icon } from "../dom";
 import { sensorPage } from "../firing";
 import { isAlone, isGateway, nameOf } from "../fleet";
-import { sensorLabel } from "../metadata";
 import { Page } from "../page";
 import { Panel, PanelOptions } from "../panel";
 import { editField } from "../sensor_editor";
@@ -32,7 +31,7 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   });
   const pinning = action("Pin", "M8 3h8M10 3v6l-4 5h12l-4-5V3M12 14v7", () => {
     const { lines, shown, options: { where, nodes, labels } } = panel;
-    const label = lines.length === 1 && sensorLabel(lines[0].stream, lines[0].node, lines[0].tags);
+    const label = lines.length === 1 && givenName(lines[0]);
     const names = label ? [label]
       : [...where.filter(([key]) => key !== "_db").map(([, value]) => value),
         ...(isAlone() ? [] : nodes.map(nameOf)), ...labels];

@@ -118,7 +118,7 @@ const INCREASE = `increase\\((${OPERAND}), (\\w+)\\)`;
 export const KINDS = new Map<string, Kind>([
   ["arithmetic", { title: "Arithmetic, such as a sum", ruleName: "result",
     pattern: whole(`(${OPERAND}(?: [-+*/] ${OPERAND})*)`), controls: arithmetic }],
-  ["increase", { title: "An increase within a time", ruleName: "increase",
+  ["increase", { title: "An increase within a time", ruleName: "leak",
     ruleTitle: "An increase, such as a leak",
     pattern: whole(INCREASE),
     controls(...given) {

@@ -25,8 +25,8 @@ export const operandsOf = (catalog: Map<string, Field[]>): Operands => new Map(
 export const partsOf = (operand: string) =>
   /^((?:'[^']*'|"[^"]*"|[^{])*)(.*)$/.exec(operand)!.slice(1);
 
-// Returns the address that explains the alert of a query: charts of the fields in its formula, or
-// else the query on the page SQL.
+// Returns the address that explains an alert without a sensor's page: charts of the fields in its
+// formula, or else the query on the page SQL.
 export function addressOfQuery(alert: Alert, condition: string, operands: Operands) {
   const named = commentOf(condition).match(RegExp(OPERAND, "g")) ?? [];
   const fields = [...new Set(named.flatMap(each => operands.get(partsOf(each)[0]) ?? []))];

@@ -2,8 +2,10 @@
 import { Rows, Value, anySql } from "../api";
 import { Chart, Line } from "../chart";
 import { button, fill, h, muted, table, update } from "../dom";
+import { members } from "../fleet";
 import { moment, number } from "../format";
 import { usesRange } from "../formula";
+import { sourceName } from "../metadata";
 import { Point, Range, bucketFor } from "../series";
 import { inOrder } from "../tags";
 import { TimeWindow } from "./time_window";
@@ -36,8 +38,9 @@ export const queryRows = (query: string, forChart: boolean, window: TimeWindow, 
     range: usesRange(query) ? window.range : undefined });
 
 // Turns a query's result into chart lines: one for each numeric column and each distinct
-// combination of values in the text columns. The unit is that of all these columns, or "".
-function linesOf(result: Rows) {
+// combination of values in the text columns. The unit is that of all these columns, or "". A line of
+// a sensor in `streams` has its name.
+function linesOf(result: Rows, streams: string[]) {
   const { columns, rows, units } = result, at = columns.findIndex((_, index) => isTime(result, index));
   const skipped = ["epoch", "seq", "row", columns.includes("device") && "node"];
   const used = [...columns.keys()]
@@ -45,10 +48,21 @@ function linesOf(result: Rows) {
   const having = (type: string) => used.filter(index => rows.some(row => typeof row[index] === type));
   const numeric = having("number");
   const naming = having("string").filter(index => rows.some(row => row[index] !== rows[0][index]));
+  const textsOf = (row: Value[]) =>
+    naming.map(index => row[index]).filter(value => typeof value === "string");
+  const samples = new Map(streams.length && naming.length ? rows.map(row => [textsOf(row).join(), row]) : []);
+  const nodes = new Map([...members.values()].map(({ name, id }) => [name, id]));
+  const given = new Map([...samples].map(([key, row]) => {
+    const { device, ...tags } = Object.fromEntries(columns.map((name, index) => [name, String(row[index] ?? "")]));
+    return [key, sourceName(streams, nodes.get(device) ?? "", tags)];
+  }));
+  // Sensors with equal names keep their texts, or their lines would become one.
+  const uses = new Map<string, number>();
+  for (const name of given.values()) uses.set(name, (uses.get(name) ?? 0) + 1);
   const lines = new Map<string, Point[]>();
   for (const row of rows) {
-    const time = row[at];
-    const words = naming.map(index => row[index]).filter(value => typeof value === "string");
+    const time = row[at], texts = textsOf(row), sensor = given.get(texts.join());
+    const words = sensor ? [sensor, ...(uses.get(sensor)! > 1 ? texts : [])] : texts;
     for (const index of numeric) {
       const mean = row[index];
       const name = [...words, ...(words.length && numeric.length === 1 ? [] : [columns[index]])].join(" · ");
@@ -102,9 +116,10 @@ export class SqlResult {
     fill(this.element);
   }
 
-  // The element must be in the document. Without a `range`, a chart shows all rows.
-  show(result: Rows, asChart: boolean, range?: Range) {
-    const { columns, rows } = result, found = asChart ? linesOf(result) : undefined;
+  // The element must be in the document. Without a `range`, a chart shows all rows. Lines get the
+  // names of the sensors in `streams`.
+  show(result: Rows, asChart: boolean, range?: Range, streams: string[] = []) {
+    const { columns, rows } = result, found = asChart ? linesOf(result, streams) : undefined;
     if (!found?.lines.length && !(found?.hasTime && range)) {
       if (this.chart) this.clear();
       return update(this.element,
