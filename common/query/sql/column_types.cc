@@ -21,7 +21,7 @@ bool is_among(std::string_view name, std::initializer_list<std::string_view> nam
 class FieldTypes {
  public:
   FieldTypes(const Snapshot& context, const Catalog::Stream& stream)
-      : metadata_(context.metadata), stream_(stream.declared) {
+      : catalog_(context.catalog), metadata_(context.metadata), stream_(stream.declared) {
     std::set<const Catalog::Shape*> shapes;
     for (const auto& [log, id] : context.catalog->definitions_of(stream))
       shapes.insert(context.catalog->logs()[log].definitions->at(id));
@@ -70,10 +70,17 @@ class FieldTypes {
     const Field common{.name = field, .unit = declared.several_units ? "" : declared.unit};
     if (metadata_ == nullptr) return common.unit;
     const std::string unit = metadata_->describe(stream_, "", {}, common).unit;
-    const auto differs = [&](const auto* row) { return row->second.unit.value_or(unit) != unit; };
+    // A customer's catalog lacks the devices of others, whose units must not count.
+    const auto differs = [&](const auto* row) {
+      const std::string& device = row->first.device;
+      return row->second.unit.value_or(unit) != unit &&
+             (device.empty() ||
+              std::ranges::count(catalog_->logs(), device, &Catalog::Log::name) > 0);
+    };
     return std::ranges::any_of(metadata_->rows_of(stream_, field), differs) ? "" : unit;
   }
 
+  const Catalog* catalog_;
   const Metadata* metadata_;
   std::string stream_;
   std::map<std::string, Declared> fields_;

@@ -16,6 +16,7 @@
 #include "common/rules/query_rule.h"
 #include "common/security/keys.h"
 #include "common/series/corrections/replacements.h"
+#include "common/series/device_labels.h"
 #include "common/tables/access.h"
 #include "common/web/api/fleet/settings_check.h"
 #include "common/web/api/request_body.h"
@@ -351,7 +352,24 @@ Result<json> pause_rollout(const PlanWriter& plan, const http::Request& request)
   return json::object();
 }
 
-Result<json> put_replacement(const PlanWriter& plan, const http::Request& request) {
+// A device keeps the labels of both boards, so a label of the new one would reveal the old one's
+// history to another customer.
+Result<void> check_labels_of_spare(const std::string& log_path, const NodeId& old_node,
+                                   const NodeId& new_node) {
+  DUNLIN_ASSIGN(series::DeviceLabels labels, series::DeviceLabels::beside(log_path));
+  const std::set<std::string>& of_old = labels.by_node[old_node.to_string()];
+  for (const std::string& label : labels.by_node[new_node.to_string()]) {
+    if (!of_old.empty() && !of_old.contains(label))
+      return {Errc::invalid_argument,
+              "only the new board has the label " + label +
+                  ", whose customers would see the old board's history; remove that label from "
+                  "the new board, or give it to the old one"};
+  }
+  return {};
+}
+
+Result<json> put_replacement(const feature::Context& context, const PlanWriter& plan,
+                             const http::Request& request) {
   Body body(request);
   const auto successor = body.get<std::string>("new_node");
   const auto name = body.get<std::string>("name");
@@ -359,6 +377,7 @@ Result<json> put_replacement(const PlanWriter& plan, const http::Request& reques
   DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in(request)));
   DUNLIN_ASSIGN(const NodeId new_node, NodeId::from_string(successor));
   if (old_node == new_node) return {Errc::invalid_argument, "a board cannot replace itself"};
+  DUNLIN_TRY(check_labels_of_spare(context.log_path(), old_node, new_node));
   DUNLIN_TRY(plan.replace_board(old_node, new_node, name));
   return json::object();
 }
@@ -510,7 +529,8 @@ void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Cont
   writes("POST", "/v1/rollouts/stop", stop_rollout);
   writes("POST", "/v1/names", std::bind_front(post_name, std::cref(context)),
          feature::Permission::admin);
-  writes("PUT", "/v1/replacements/*", put_replacement, feature::Permission::admin);
+  writes("PUT", "/v1/replacements/*", std::bind_front(put_replacement, std::cref(context)),
+         feature::Permission::admin);
   writes("DELETE", "/v1/replacements/*", delete_replacement, feature::Permission::admin);
   const auto reads = [&](const char* path, auto list) {
     const auto handler = [&tables, queries, list](const http::Request& request) {

@@ -22,6 +22,11 @@ http::Response too_many_queries() {
   return http::problem(503, http::kBusy, "Busy", "too many queries are running; try again");
 }
 
+// All customers together count as one client, so they always leave a reader to the operator.
+bool have_one_share(const RequestBudget& a, const RequestBudget& b) {
+  return a.client() == b.client() || (!a.labels().empty() && !b.labels().empty());
+}
+
 }  // namespace
 
 QueryPool::QueryPool(std::string path, Options options, std::stop_token stop,
@@ -79,7 +84,7 @@ QueryPool::Load QueryPool::load() const {
 QueryPool::Running QueryPool::running_beside(const Job& job) const {
   Running running;
   for (const Worker& worker : workers_) {
-    if (!worker.job || worker.job->budget->client() != job.budget->client()) continue;
+    if (!worker.job || !have_one_share(*worker.job->budget, *job.budget)) continue;
     running.all += 1;
     running.others += worker.job->kind == Kind::other ? 1U : 0U;
   }

@@ -163,6 +163,25 @@ TEST_F(QueryStreams, AClientLeavesAReaderToOthersAndLosesItsQueriesWhenRevoked) 
   EXPECT_TRUE(runs(0));
 }
 
+TEST_F(QueryStreams, AllCustomersTogetherLeaveAReaderToOthers) {
+  std::atomic<int> clients = 0;
+  serve({.readers_max = 3,
+         .readers_for_charts = 0,
+         .long_after = milliseconds(0),
+         .wait_max = std::chrono::hours(1)},
+        {.identify = [&](http::Request& request) {
+          RequestBudget::Options client{std::to_string(++clients)};
+          if (request.path == "/hold") client.labels = {client.client};
+          request.budget = std::make_shared<RequestBudget>(client);
+        }});
+  const FileDescriptor customers[] = {hold(), hold(), hold()};
+  ASSERT_TRUE(test::eventually([&] { return queries_->load().waiting == 1; }));
+  ASSERT_TRUE(runs(2));
+  EXPECT_EQ(post("/v1/sql", "SELECT 1")->status, 200);
+  stop_.request_stop();
+  EXPECT_TRUE(runs(0));
+}
+
 TEST_F(QueryStreams, NeitherTemporaryFilesNorTheWalTakeTheDisksReserve) {
   storage::Connection writer = storage::Connection::open(path_, SQLITE_OPEN_READWRITE).value();
   ASSERT_TRUE(writer.execute("CREATE TABLE fills_the_wal(x)").ok());
