@@ -29,8 +29,8 @@ View view_in(const SqlValues& row) {
   return {std::get<std::string>(row[0]), definition.substr(std::min(begin, definition.size()))};
 }
 
-// Sorts the columns into fields and tags. Returns false if the view has no such `time`
-// as a stream.
+// Sorts the columns into fields and tags. Returns false unless the view has a column `time` with
+// timestamps, as a stream has.
 Result<bool> read_view_columns(Reader& reader, View& view) {
   const std::string all = "SELECT *" + source_of_view(view);
   DUNLIN_ASSIGN(const Table empty, reader.query(all + " LIMIT 0"));
