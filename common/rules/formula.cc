@@ -1,6 +1,7 @@
 #include "common/rules/formula.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "common/base/config/nearest.h"
 #include "common/base/text.h"
@@ -21,15 +22,10 @@ using Texts = std::vector<std::string>;
 
 constexpr char kDevice[] = "device";
 constexpr std::int64_t kSecond = 1'000'000, kHour = 3600 * kSecond;
+constexpr std::size_t kSampledSeriesMax = 20;  // for the usual pause of an operand
 
 Error refusal(std::string why) {
   return {Errc::invalid_argument, std::move(why)};
-}
-
-std::string literal(std::string_view text) {
-  std::string quoted = "'";
-  for (const char c : text) quoted.append(c == '\'' ? 2 : 1, c);
-  return quoted + "'";
 }
 
 std::string identifier(const std::string& name) {
@@ -41,7 +37,7 @@ std::string identifier(const std::string& name) {
 
 // Returns the path of a tag in the JSON object `tags`.
 std::string path_of(const std::string& tag) {
-  return literal("$.\"" + tag + "\"");
+  return single_quoted("$.\"" + tag + "\"");
 }
 
 // A stream or a view.
@@ -53,6 +49,7 @@ struct Relation {
   };
   std::string name, table;
   bool is_view = false, has_device = true, has_node = true;
+  bool holds = false;  // a view that already lets each value hold after its reading
   std::map<std::string, Column> fields = {};
   std::map<std::string, std::string> tags = {};  // the names in readings, by those in SQL
 };
@@ -145,6 +142,7 @@ class Schema {
     DUNLIN_ASSIGN(const std::optional<query::View> view, query::find_view(reader_, name));
     if (!view) return made;
     made = Relation{name, "temp." + identifier(view->name), true, view->has_device, view->has_node};
+    made->holds = view->sql.find("'hold=") != view->sql.npos;
     for (const std::string& field : view->fields) made->fields[field] = {identifier(field)};
     for (const std::string& tag : view->tags) made->tags[tag] = tag;
     return made;
@@ -162,10 +160,11 @@ struct Source {
   std::string field, alias;
   std::vector<Condition::TagTest> selector;
   std::map<std::string, std::set<std::string>> present = {};  // the values of each key, or ""
+  std::map<std::string, std::string> tags = relation->tags;   // those that the SQL has to name
+  std::int64_t minutes_max = 0;                               // an older value is stale
 
   bool has(const std::string& key) const {
-    return key == kDevice ? relation->has_device || relation->has_node
-                          : relation->tags.contains(key);
+    return key == kDevice ? relation->has_device || relation->has_node : tags.contains(key);
   }
   // Returns the value of a key if the selector allows only one.
   std::optional<std::string> fixed(const std::string& key) const {
@@ -178,8 +177,10 @@ struct Source {
   bool varies_in(const std::string& key) const { return has(key) && !fixed(key); }
   std::string column(const std::string& key) const { return alias + "." + identifier(key); }
   std::string tag_in_json(const std::string& key) const {
-    return alias + ".tags ->> " + path_of(relation->tags.at(key));
+    return alias + ".tags ->> " + path_of(tags.at(key));
   }
+  std::string cell() const { return alias + "." + relation->fields.at(field).name; }
+  std::string stale_time() const { return "now() - minutes(" + std::to_string(minutes_max) + ")"; }
 };
 
 class Translator {
@@ -203,24 +204,27 @@ class Translator {
     for (std::size_t i = 0; i < formula_.operands.size(); ++i) {
       const Source& source = sources_[source_of_[i]];
       const Schema::Found found = schema_.find(formula_.operands[i].name);
-      const std::string cell = source.alias + "." + found.relation->fields.at(found.field).name;
+      const std::string& name = found.relation->fields.at(found.field).name;
+      const std::string cell = source.alias + "." + name;
       replace(expression, ParsedFormula::mark_of(i),
-              found.relation->is_view ? "CAST(" + cell + " AS REAL)" : cell);
+              found.relation->is_view    ? "CAST(" + cell + " AS REAL)"
+              : source.operand->may_rest ? source.alias + "_awake." + name
+                                         : cell);
       if (std::ranges::count(tests, cell + " IS NOT NULL") == 0)
         tests.push_back(cell + " IS NOT NULL");
     }
     for (const Source& source : sources_) {
       if (source.relation->is_view && sources_.size() > 1)
         return refusal("the rows of a view have times of their own, so join it in SQL");
-      const char* const aggregate = source.operand->kind == Operand::Kind::increase
-                                        ? ", 'increase', 'linear') "
-                                        : ", 'time_mean', 'hold=1h') ";
-      std::string table = source.relation->table +
-                          (source.relation->is_view ? " " : "(" + arguments + aggregate) +
-                          source.alias;
+      if (source.relation->is_view && source.operand->may_rest)
+        return refusal("a view has no rows while it is silent, so put ifnull() into the view");
+      const std::string table = source.relation->is_view
+                                    ? source.relation->table + " " + source.alias
+                                    : table_of_buckets(source, arguments);
       Texts pairs = pairing(source, false);
       pairs.insert(pairs.begin(), source.alias + ".time = a.time");
       tables.push_back(tables.empty() ? table : table + "\n  ON " + joined(pairs, " AND "));
+      if (source.operand->may_rest) tables.back() += join_awake(source, arguments);
       DUNLIN_TRY(add_selection(source, false, tests));
     }
     // CROSS JOIN makes SQLite begin with the table to which a range of time applies.
@@ -233,6 +237,10 @@ class Translator {
 
   Result<std::string> condition() {
     DUNLIN_TRY(find_sources());
+    // The join below has no row for a device that lacks one of the streams.
+    const auto is_other = [&](const Source& each) { return each.relation != sources_[0].relation; };
+    if (formula_.sql.find(" OR ") != std::string::npos && std::ranges::any_of(sources_, is_other))
+      return refusal("\"or\" needs the fields of one stream; add a rule for each side");
     Texts definitions, tables, columns;
     std::string tags;
     for (const Source& source : sources_) {
@@ -242,7 +250,7 @@ class Translator {
       const Texts pairs = pairing(source, true);
       tables.push_back(source.alias + (pairs.empty() ? "" : " ON " + joined(pairs, " AND ")));
       Texts own{source.alias + ".tags"};
-      for (const auto& [key, declared] : source.relation->tags) {
+      for (const auto& [key, declared] : source.tags) {
         const Source* const shown = shown_source(key);
         if (source.fixed(key) && (shown == nullptr || !shown->fixed(key)))
           own.push_back(path_of(declared));
@@ -260,8 +268,12 @@ class Translator {
       columns.push_back(side.sql + " AS " +
                         (side.text.size() <= name_max ? double_quoted(side.text) : other));
     }
-    std::string select = "SELECT " + joined(columns, ", ") + "\nFROM " + joined(tables, "\nJOIN ") +
-                         "\nWHERE " + formula_.sql;
+    const std::string from = "FROM " + joined(tables, "\nJOIN ");
+    std::string select = "SELECT " + joined(columns, ", ") + ",\n  iif(" + formula_.sql +
+                         ", NULL, 'stale') AS no_data\n" + from + "\nWHERE (" + formula_.sql +
+                         ") IS NOT 0\nUNION ALL SELECT " +
+                         joined(Texts(columns.size(), "NULL"), ", ") +
+                         ", 'no series' WHERE NOT EXISTS (SELECT 1 " + from + ")\nORDER BY no_data";
     for (std::size_t i = 0; i < formula_.operands.size(); ++i) {
       const Source& source = sources_[source_of_[i]];
       replace(select, ParsedFormula::mark_of(i), source.alias + ".value");
@@ -313,18 +325,21 @@ class Translator {
       const Schema::Found found = schema_.find(operand.name);
       if (found.relation == nullptr) return schema_.unknown(operand.name);
       DUNLIN_TRY(check_operand(operand, found));
+      const std::string alias(1, static_cast<char>('a' + sources_.size()));
+      Source source{found.relation, &operand, found.field, alias, operand.selector};
+      DUNLIN_TRY(read_series(source));
       // A table of buckets has all fields, but latest() has one in each row.
       const auto same = std::ranges::find_if(sources_, [&](const Source& each) {
         return each.relation == found.relation && each.operand->kind == operand.kind &&
                each.operand->length == operand.length && selects_alike(*each.operand, operand) &&
-               (!formula_.is_condition || each.field == found.field);
+               each.operand->may_rest == operand.may_rest && each.tags == source.tags &&
+               (each.minutes_max == source.minutes_max || found.relation->is_view) &&
+               (!(formula_.is_condition || operand.may_rest) || each.field == found.field);
       });
       source_of_.push_back(static_cast<std::size_t>(same - sources_.begin()));
       if (same != sources_.end()) continue;
-      const std::string alias(1, static_cast<char>('a' + sources_.size()));
-      sources_.push_back({found.relation, &operand, found.field, alias, operand.selector});
-      DUNLIN_TRY(read_series(sources_.back()));
-      for (const auto& [key, declared] : found.relation->tags) {
+      sources_.push_back(source);
+      for (const auto& [key, declared] : source.tags) {
         if (std::ranges::count(keys_, key) == 0) keys_.push_back(key);
       }
     }
@@ -345,21 +360,77 @@ class Translator {
     for (const auto& [key, declared] : relation.tags) keys.push_back(key);
     for (const std::string& key : keys)
       columns.push_back("coalesce(CAST(" + source.column(key) + " AS TEXT), '')");
-    if (keys.empty()) return {};
-    Texts tests{source.alias + "." + relation.fields.at(source.field).name + " IS NOT NULL"};
-    if (relation.is_view) tests.emplace_back("time > now() - days(2)");
+    Texts tests{source.cell() + " IS NOT NULL"};
     DUNLIN_TRY(add_selection(source, false, tests));
-    DUNLIN_ASSIGN(const query::Table found,
-                  reader_.query("SELECT DISTINCT " + joined(columns, ", ") + " FROM " +
-                                relation.table + (relation.is_view ? " " : "('latest') ") +
-                                source.alias + " WHERE " + joined(tests, " AND ")));
+    const std::string selected = source.alias + " WHERE " + joined(tests, " AND ");
+    if (columns.empty()) columns.emplace_back("''");
+    DUNLIN_ASSIGN(
+        const query::Table found,
+        reader_.query("SELECT DISTINCT " + joined(columns, ", ") + " FROM " + relation.table +
+                      (relation.is_view ? " " + selected + " AND time > now() - days(2)"
+                                        : "('latest') " + selected + " ORDER BY time")));
     if (found.rows.empty() && !relation.is_view)
       return refusal("no series of " + source.operand->name + " has values and fits its selector");
     for (const SqlValues& row : found.rows) {
       for (std::size_t i = 0; i < keys.size() && !found.truncated; ++i)
         source.present[keys[i]].insert(std::get<std::string>(row[i]));
     }
+    // A stream keeps the tags of corrected readings only until somebody undoes the correction.
+    std::erase_if(source.tags, [&](const auto& tag) {
+      return !relation.is_view && source.present[tag.first] == std::set<std::string>{""} &&
+             std::ranges::count(source.selector, tag.first, &Condition::TagTest::key) == 0;
+    });
+    const std::string rows = "FROM " + relation.table + " " + selected + " AND time <= now()";
+    DUNLIN_ASSIGN(const double pause, relation.is_view
+                                          ? pause_of_view(joined(columns, " || ',' || "), rows)
+                                          : pause_of_stream(source, keys, found, rows));
+    // A sensor that reports only changes may be quiet for much longer than usual.
+    const bool is_brief = source.operand->may_rest || relation.holds;
+    const std::int64_t pauses = std::max<std::int64_t>(std::llround(3 * pause / kSecond / 60), 3);
+    source.minutes_max = pause == 0 ? (is_brief ? 60 : 24 * 60) : pauses + (is_brief ? 0 : 60);
     return {};
+  }
+
+  // Returns the microseconds that nine of ten pauses do not exceed, in the slowest series of a
+  // query with the columns `series` and `time`. Returns 0 if no series has two rows.
+  Result<double> usual_pause(const std::string& rows) {
+    DUNLIN_ASSIGN(
+        const query::Table found,
+        reader_.query("SELECT percentile(pause, 90) FROM (SELECT series, CAST(time - lag(time) OVER"
+                      " (PARTITION BY series ORDER BY time) AS REAL) AS pause FROM (" +
+                      rows + ")) WHERE pause > 0 GROUP BY series ORDER BY 1 DESC LIMIT 1"));
+    const double* const pause =
+        found.rows.empty() ? nullptr : std::get_if<double>(&found.rows[0][0]);
+    return pause == nullptr ? 0 : std::min(*pause, 366.0 * 24 * kHour);
+  }
+
+  // `all` begins with the series that have been silent for longest, so the slow ones are sampled.
+  Result<double> pause_of_stream(const Source& source, const Texts& keys, const query::Table& all,
+                                 const std::string& rows) {
+    double longest = 0;
+    for (std::size_t n = 0; n < std::min(all.rows.size(), kSampledSeriesMax); ++n) {
+      std::string select = "SELECT 1 AS series, time " + rows;
+      for (std::size_t i = 0; i < keys.size(); ++i) {
+        const auto& value = std::get<std::string>(all.rows[n][i]);
+        select += " AND " + source.column(keys[i]) +
+                  (value.empty() ? " IS NULL" : " = " + single_quoted(value));
+      }
+      DUNLIN_ASSIGN(const double pause, usual_pause(select + " ORDER BY time DESC LIMIT 200"));
+      longest = std::max(longest, pause);
+    }
+    return longest;
+  }
+
+  // Only a view with few recent rows is read far.
+  Result<double> pause_of_view(const std::string& series, const std::string& rows) {
+    for (const char* const days : {"2", "20", "400"}) {
+      if (!formula_.is_condition) break;
+      DUNLIN_ASSIGN(const double pause,
+                    usual_pause("SELECT " + series + " AS series, time " + rows +
+                                " AND time > now() - days(" + days + ") LIMIT 50000"));
+      if (pause > 0) return pause;
+    }
+    return 0.0;
   }
 
   // Series form pairs if they agree in a key. Where none do, a source with one value keeps to it.
@@ -428,11 +499,12 @@ class Translator {
     for (const Condition::TagTest& test : source.selector) {
       Texts& list = values[{test.key, test.equal}];
       if (test.key != kDevice || !source.relation->has_node) {
-        list.push_back(literal(test.value));
+        list.push_back(single_quoted(test.value));
         continue;
       }
       DUNLIN_ASSIGN(const std::set<std::string> nodes, schema_.nodes_of(test.value));
-      for (const std::string& node : nodes) list.push_back("present_node(" + literal(node) + ")");
+      for (const std::string& node : nodes)
+        list.push_back("present_node(" + single_quoted(node) + ")");
     }
     for (const auto& [test, list] : values) {
       const auto& [key, equal] = test;
@@ -457,11 +529,36 @@ class Translator {
       length = each.length;
       DUNLIN_TRY(buckets.set_buckets(length));
     }
-    if (length.empty()) return literal("1m");
-    if (zone.empty()) return literal(length);
+    if (length.empty()) return single_quoted("1m");
+    if (zone.empty()) return single_quoted(length);
     if (const Result<TimeZone> known = TimeZone::from(zone); !known.ok())
       return refusal(known.error().context);
-    return literal(length) + ", " + literal(zone);
+    return single_quoted(length) + ", " + single_quoted(zone);
+  }
+
+  // A sensor that may rest keeps its buckets while it is silent. join_awake() adds its values.
+  static std::string table_of_buckets(const Source& source, const std::string& arguments) {
+    const std::string hold =
+        source.operand->may_rest ? "3650d" : std::to_string(source.minutes_max) + "m";
+    return source.relation->table + "(" + arguments +
+           (source.operand->kind == Operand::Kind::increase
+                ? ", 'increase', 'linear') "
+                : ", 'time_mean', 'hold=" + hold + "') ") +
+           source.alias;
+  }
+
+  static std::string join_awake(const Source& source, const std::string& arguments) {
+    Operand plain = *source.operand;
+    plain.may_rest = false;
+    Source awake = source;
+    awake.operand = &plain;
+    awake.alias += "_awake";
+    Texts tests{awake.cell() + " IS NOT NULL"};
+    for (const char* const key : {"time", "node"})
+      tests.push_back(awake.column(key) + " = " + source.column(key));
+    for (const auto& [key, declared] : source.tags)
+      tests.push_back(awake.column(key) + " IS " + source.column(key));
+    return "\nLEFT JOIN " + table_of_buckets(awake, arguments) + "\n  ON " + joined(tests, " AND ");
   }
 
   static Result<std::int64_t> window_of(const Operand& operand) {
@@ -472,23 +569,25 @@ class Translator {
 
   // Returns the clauses that read the buckets `s` of one series of a source.
   static std::string buckets_of(const Source& source, const std::string& arguments) {
-    return "FROM series(" + literal(source.relation->name) + ", " + literal(source.field) + ", " +
-           arguments + ") s\n    WHERE s.node = " + source.alias +
-           ".node AND s.tags = " + source.alias + ".tags";
+    return "FROM series(" + single_quoted(source.relation->name) + ", " +
+           single_quoted(source.field) + ", " + arguments +
+           ") s\n    WHERE s.node = " + source.alias + ".node AND s.tags = " + source.alias +
+           ".tags";
   }
 
-  // Selects the present value of each series of a stream.
+  // Selects the present value of each series of a stream. A stale one is NULL.
   Result<std::string> newest_values(const Source& source) {
     const std::string& row = source.alias;
     // The latest value of a forecast is not the present one.
     std::string value = "CAST(iif(" + row + ".time <= now(), " + row + ".value, (SELECT s.last " +
-                        buckets_of(source, "''") + " AND s.time <= now())) AS REAL)";
+                        buckets_of(source, "''") + " AND s.time > " + source.stale_time() +
+                        " AND s.time <= now())) AS REAL)";
+    const std::string end = "min(" + row + ".time, now())";
     if (source.operand->kind == Operand::Kind::increase) {
       // The window ends with the newest reading, so neither silence nor delay changes the result.
       // Its oldest bucket counts with the part that lies inside.
       DUNLIN_ASSIGN(const std::int64_t window, window_of(*source.operand));
       const std::int64_t millis = window / 60'000;
-      const std::string end = "min(" + row + ".time, now())";
       const std::string before = "(" + end + " - " + std::to_string(window + millis * 1000) + ")";
       value = "(SELECT sum(s.increase * min(1, (s.time - " + before + ") / " +
               std::to_string(millis * 1000) + ".0))\n    " +
@@ -497,31 +596,34 @@ class Translator {
     }
     Texts tests;
     DUNLIN_TRY(add_selection(source, true, tests));
-    return "SELECT node, device, tags, " + value + " AS value\n  FROM latest(" +
-           literal(source.relation->name) + ", " + literal(source.field) + ") " + row +
+    return "SELECT node, device, tags, " + end + " AS time,\n  iif(" + row + ".time > " +
+           source.stale_time() + ", " + value + ", NULL) AS value\n  FROM latest(" +
+           single_quoted(source.relation->name) + ", " + single_quoted(source.field) + ") " + row +
            (tests.empty() ? "" : " WHERE " + joined(tests, " AND "));
   }
 
-  // Selects the newest row of each series of a view. Only a view without recent rows is read far.
+  // Selects the newest row of each series of a view. A stale value is NULL for two days.
   Result<std::string> newest_rows(const Source& source) {
     const Relation& view = *source.relation;
-    const std::string cell = source.alias + "." + view.fields.at(source.field).name;
+    const std::string cell = source.cell();
     Texts members, tests{cell + " IS NOT NULL"};
     for (const auto& [key, declared] : view.tags)
-      members.push_back(literal(key) + ", CAST(" + source.column(key) + " AS TEXT)");
+      members.push_back(single_quoted(key) + ", CAST(" + source.column(key) + " AS TEXT)");
     DUNLIN_TRY(add_selection(source, false, tests));
     const std::string rows = "FROM " + view.table + " " + source.alias + " WHERE " +
                              joined(tests, " AND ") + " AND time <= now()";
     return std::string("SELECT ") + (view.has_node ? "node" : "NULL") + " AS node, " +
            (view.has_device ? "device" : "NULL") + " AS device, json_object(" +
-           joined(members, ", ") + ") AS tags, CAST(" + cell + " AS REAL) AS value, max(time)\n  " +
-           rows + "\n  AND time > now() - days(iif(EXISTS (SELECT 1 " + rows +
-           " AND time > now() - days(2)), 2, 400))\n  GROUP BY 1, 2, 3";
+           joined(members, ", ") + ") AS tags,\n  iif(max(time) > " + source.stale_time() +
+           ", CAST(" + cell + " AS REAL), NULL) AS value\n  " + rows + "\n  AND time > " +
+           source.stale_time() + " - days(2) GROUP BY 1, 2, 3";
   }
 
+  // The window ends with the newest reading, so a silent sensor does not count as stuck.
   static Result<std::string> is_unchanged(const Source& source) {
     DUNLIN_ASSIGN(const std::int64_t window, window_of(*source.operand));
-    const std::string start = "now() - " + std::to_string(window), all = buckets_of(source, "''");
+    const std::string start = source.alias + ".time - " + std::to_string(window);
+    const std::string all = buckets_of(source, "''");
     return "(NOT EXISTS (SELECT 1 " + all + " AND s.time > " + start +
            " AND s.time <= now() AND s.min != s.max)\n  AND " + source.alias +
            ".value = (SELECT CAST(s.last AS REAL) " + all + " AND s.time <= " + start + "))";
@@ -581,7 +683,8 @@ Meaning meaning_of_plain(Schema& schema, const Condition& condition) {
 
 bool has_signs_of_formula(const std::string& text) {
   const auto has = [&text](const char* part) { return text.find(part) != text.npos; };
-  const auto signs = {"increase(", "dew_point(", " unchanged", " + ", " - ", " * ", " / "};
+  const auto signs = {"increase(", "dew_point(", "ifnull(", " unchanged",
+                      " + ",       " - ",        " * ",     " / "};
   return !has("limit(") && std::ranges::any_of(signs, has);
 }
 

@@ -185,12 +185,18 @@ class FormulaParser {
   }
 
   Result<std::string> call(const std::string& name) {
-    if (name != "abs" && name != "min" && name != "max" && name != "dew_point")
-      return bad_formula("a formula has no function " + name +
-                         "(); it has increase, dew_point, abs, min and max, and SQL has more");
+    if (name != "abs" && name != "min" && name != "max" && name != "dew_point" && name != "ifnull")
+      return bad_formula(
+          "a formula has no function " + name +
+          "(); it has increase, dew_point, ifnull, abs, min and max, and SQL has more");
     const std::size_t first = out_.operands.size();
     DUNLIN_ASSIGN(const std::string a, number_of(arithmetic("+-")));
     if (name == "abs") return "abs(" + a + ")";
+    if (name == "ifnull") {
+      if (a != ParsedFormula::mark_of(first) || out_.operands[first].kind != Kind::value)
+        return bad_formula("ifnull() begins with one field, as in ifnull(solar.watts, 0)");
+      out_.operands[first].may_rest = true;
+    }
     if (!take(",")) return expected("a second argument");
     DUNLIN_ASSIGN(const std::string b, number_of(arithmetic("+-")));
     if (name != "dew_point") return name + "(" + a + ", " + b + ")";

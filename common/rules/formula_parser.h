@@ -13,6 +13,7 @@ struct ParsedFormula {
     Kind kind = Kind::value;
     std::string length = {};  // the duration of `increase` or `unchanged`, as it was written
     bool in_celsius = false;  // the formula takes it for a temperature in °C
+    bool may_rest = false;    // ifnull() replaces it while the sensor is silent
     std::size_t side = 0;     // operands of one side of a comparison have the same number
     std::string text = {};    // the name and the selector, as they were written
   };

@@ -582,6 +582,7 @@ SqlValues Alerts::row_of(const ManagedRule& rule) const {
   const char* const state = !rule.condition.ok() ? "broken"
                             : !firing.empty()    ? "firing"
                             : rule.failed        ? "broken"
+                            : rule.undecided     ? "waiting"
                             : watched > 0        ? "ok"
                                                  : "waiting";
   std::string problems, silences;

@@ -73,6 +73,8 @@ Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
   DUNLIN_ASSIGN(const auto parsed, rules::QueryRule::parse(rule.condition));
   reader.read_set() = {};
   DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, parsed.sql));
+  if (rows.unmatched)
+    return {Errc::not_found, "the condition matches no series; check its streams, fields and tags"};
   const auto [first, last] = request.query.equal_range("device");
   rules::Condition condition;
   condition.query = {rules::title_of(rule.condition), rows.streams};

@@ -17,8 +17,10 @@ constexpr std::size_t kQueryRowsMax = 1000, kQueryEngineBytesMax = 2 << 20;
 // A run that has taken this long is slow, and lets further ones start.
 constexpr Duration kSlowRun = std::chrono::milliseconds(200);
 constexpr std::size_t kQuickRunsMax = 4, kRunsMax = 32;
-// An alert waits at most this long for late readings, unless its own device is offline.
+// An alert waits at most this long for late readings. Only its end waits for an offline device.
 constexpr Duration kHoldBackMax = std::chrono::minutes(10);
+// An alert begins after this many intervals of its rule, if it waits only for offline devices.
+constexpr int kOfflineIntervals = 3;
 constexpr Duration kRetryAfter = std::chrono::seconds(1);
 constexpr Duration kHoldBackShown = std::chrono::minutes(2);
 constexpr std::size_t kNodeIdDigits = 32;
@@ -39,7 +41,7 @@ std::string short_number(double number) {
 struct AlertRow {
   std::string node, device, values;
   std::map<std::string, std::string> tags;
-  SqlValue time;
+  SqlValue time, no_data;
 
   void add(const std::string& name, const query::ColumnType& type, const SqlValue& cell) {
     const std::string role = lower(name);
@@ -47,6 +49,8 @@ struct AlertRow {
     const auto* const real = std::get_if<double>(&cell);
     if (role == "time") {
       time = cell;
+    } else if (role == "no_data") {
+      no_data = cell;
     } else if (const auto* const text = std::get_if<std::string>(&cell)) {
       if (role == "tags" && add_tags(*text)) return;
       (role == "node" ? node : role == "device" ? device : tags[name]) = *text;
@@ -79,8 +83,6 @@ bool has_arrived(const std::future<Value>& future) {
 
 Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql) {
   DUNLIN_ASSIGN(const query::Table table, reader.query(sql, {}, {.rows_max = kQueryRowsMax}));
-  if (table.truncated)
-    return {Errc::too_large, "it returns over 1,000 rows; return one row for each alert"};
   const query::ColumnTypes types = reader.column_types();
   AlertRows rows;
   std::map<std::string, NodeId> nodes;  // by name and by id
@@ -103,6 +105,11 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql)
   for (const SqlValues& cells : table.rows) {
     AlertRow row;
     for (std::size_t i = 0; i < cells.size(); ++i) row.add(table.columns[i], types[i], cells[i]);
+    const bool is_stale = row.no_data.index() != 0;
+    // A formula sorts its stale rows last, so that many dead sensors do not break it.
+    if (table.truncated && &cells == &table.rows.back() && !is_stale)
+      return {Errc::too_large, "it returns over 1,000 rows; return one row for each alert"};
+    rows.unmatched = rows.unmatched || row.no_data == SqlValue(std::string("no series"));
     const auto device = nodes.find(nodes.contains(row.node) ? row.node : row.device);
     const bool has_device = device != nodes.end() && !device->first.empty();
     if (!has_device) row.tags.insert({{"device", row.device}, {"node", row.node}});
@@ -111,6 +118,10 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql)
                 rules::series_key(Tags(row.tags.begin(), row.tags.end()))};
     if (id.second.size() > rules::kSeriesKeyBytesMax)
       return {Errc::too_large, "the texts of a row take over 4,096 bytes"};
+    if (is_stale) {
+      rows.stale.insert(id);
+      continue;
+    }
     // Of the rows of one alert, the newest gives the values.
     const auto [newest, is_new] = times.try_emplace(id, row.time);
     if (!is_new && row.time <= newest->second) continue;
@@ -135,7 +146,7 @@ void QueryRules::retire(Hosted& hosted) {
   removed_ = true;
 }
 
-// The engine tests the text of a row's values, or kNoRow.
+// The engine tests the text of a row's values, or kNoRow. A stale row has no value at all.
 rules::Engine& QueryRules::engine_of(Hosted& hosted, const NodeId& node, UtcMicros now) {
   if (const auto found = hosted.engines.find(node); found != hosted.engines.end())
     return found->second;
@@ -241,6 +252,10 @@ QueryRules::Run QueryRules::run(const std::string& rule, const std::string& sql,
   done.took = std::chrono::duration_cast<Duration>(thread_processor_time());
   if (!done.rows.ok()) return done;
   const series::ReadSet& asked = reader->read_set();
+  for (const Gap& gap : missing.gaps) {
+    const Result<NodeId> node = NodeId::from_string(gap.node);
+    if (node.ok() && gap.kind == Gap::Kind::scheduled) done.scheduled.insert(*node);
+  }
   std::erase_if(missing.gaps, [&](const Gap& gap) {
     return (gap.kind != Gap::Kind::behind && gap.kind != Gap::Kind::silent) ||
            gap.after >= asked.time_max ||
@@ -270,6 +285,8 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
   hosted.failure = run.rows.ok() ? std::nullopt : std::optional(run.rows.error());
   if (hosted.failure) return;
   hosted.has_run = true;
+  hosted.unmatched = run.rows->unmatched;
+  hosted.holds_back = false;
   hosted.names = run.rows->names;
   hosted.streams = run.rows->streams;
   // Test each alert that the rows, an engine or a channel knows.
@@ -288,6 +305,9 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
     if (!rule.selects(node)) continue;
     const auto row = run.rows->values.find(id);
     const bool is_met = row != run.rows->values.end();
+    const bool is_stale = !is_met && (hosted.unmatched || run.rows->stale.contains(id));
+    // The values of a device with a schedule are old between its sends.
+    if (is_stale && !hosted.unmatched && run.scheduled.contains(node)) continue;
     rules::Engine& engine = engine_of(hosted, node, hosted.time);
     const bool fires = engine.series().contains(key) && engine.series().at(key).firing();
     const bool is_late = node == kNoDevice
@@ -298,10 +318,20 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
     if (is_late && changes) {
       const Instant since = held_before.contains(id) ? held_before.at(id) : nodes.now.mono;
       hosted.held_since[id] = since;
-      if (run.silent.contains(node) || nodes.now.mono < since + kHoldBackMax) continue;
+      const bool is_offline = run.silent.contains(node);
+      const bool expects_backlog =
+          run.in_doubt || (node == kNoDevice ? !run.behind.empty() : !is_offline);
+      const Duration wait = is_met && !expects_backlog
+                                ? std::min(kOfflineIntervals * hosted.query.every, kHoldBackMax)
+                                : kHoldBackMax;
+      if ((is_offline && !is_met) || nodes.now.mono < since + wait) {
+        hosted.holds_back = hosted.holds_back || is_met;
+        continue;
+      }
     }
-    engine.test_result(key, {rules::TimedValue{hosted.time, is_met ? row->second : kNoRow}},
-                       hosted.time);
+    rules::FieldValues values(1);
+    if (!is_stale) values[0] = rules::TimedValue{hosted.time, is_met ? row->second : kNoRow};
+    engine.test_result(key, std::move(values), hosted.time);
   }
   for (auto& [node, engine] : hosted.engines) engine.sweep(hosted.time);
 }
@@ -326,10 +356,16 @@ void QueryRules::show(const Hosted& hosted, ManagedRule& rule, const Moment& now
       rules::AlertState& state = instance.series[key] = series.alert;
       state.condition = hosted.condition;
       if (!series.firing()) state.value.clear();
+      if (state.state == rules::State::ok && (series.values.empty() || !series.values[0]))
+        state.state = rules::State::withdrawn;
     }
     instance.problem() = engine.problem();
   }
   rule.has_run = hosted.has_run;
+  rule.undecided = hosted.unmatched || hosted.holds_back;
+  if (hosted.unmatched && !hosted.failure)
+    rule.problems.emplace_back(
+        "the rule matches no series; check the names of its streams, fields and tags");
   rule.condition->query->streams = hosted.streams;
   rules::State& whole = instance_of(kNoDevice).series[""].state;
   if (hosted.has_run && whole == rules::State::waiting) whole = rules::State::ok;

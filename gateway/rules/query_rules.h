@@ -20,10 +20,12 @@ inline constexpr NodeId kNoDevice{};
 struct AlertRows {
   using Id = std::pair<NodeId, std::string>;  // the device or kNoDevice, and rules::series_key()
   std::map<Id, std::string> values;           // such as "litres = 600"
+  std::set<Id> stale;                         // the query cannot tell whether these fire
+  bool unmatched = false;                     // the query says that it matches no series
   std::map<NodeId, std::string> names;        // of the devices with readings
   std::vector<std::string> streams;           // those that the query has read
 
-  // Runs a query. Has the errors of Reader::query(), and `too_large` for over 1,000 rows.
+  // Runs a query. Has the errors of Reader::query(), and `too_large` for over 1,000 alerts.
   static Result<AlertRows> read(query::Reader& reader, const std::string& sql);
 };
 
@@ -49,7 +51,8 @@ class QueryRules {
     Result<AlertRows> rows;
     std::set<AlertRows::Id> notified = {};      // channels know that these alerts fire
     std::set<NodeId> silent = {}, behind = {};  // some of their readings have yet to arrive
-    bool in_doubt = false;                      // that may be so for any other node
+    std::set<NodeId> scheduled = {};            // their next send is not overdue
+    bool in_doubt = false;                      // any other node may be behind
     bool incomplete = false;                    // the query has asked for such readings
     Duration took{};                            // processor time
   };
@@ -62,6 +65,8 @@ class QueryRules {
     std::map<AlertRows::Id, Instant> held_since = {};  // the changes that wait for readings
     std::optional<Error> failure = {};                 // of the last run
     bool has_run = false;                              // without an error, and since the start
+    bool unmatched = false;                            // see AlertRows
+    bool holds_back = false;                           // an alert would begin, but has to wait
     UtcMicros time = 0;                                // for which the last run was due
     Instant started{}, rests_until{};
     std::stop_source stop = {};

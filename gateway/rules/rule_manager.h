@@ -38,6 +38,7 @@ struct ManagedRule {
   std::map<NodeId, std::string> devices = {};  // the names of those in the scope
   bool has_run = false;                        // without an error, since the gateway has started
   bool failed = false;                         // the last run has given no result
+  bool undecided = false;                      // it matches no series, or holds an alert back
 
   // Returns whether the rows of a device, or those of kNoDevice, count for a query.
   bool selects(const NodeId& node) const {

@@ -238,6 +238,42 @@ scenario('the charts of a computed value have the names of its sensors', async (
   await shows(page, '.pinned-values li > span:first-child', ['Climate (Cellar)', 'Climate (Living room)']);
 }, { alone: true });
 
+scenario('a sleeping inverter counts as 0, and the form repairs outdated SQL', async (fleet, browser) => {
+  const gateway = await fleet.gateway({ name: 'home' });
+  await gateway.write(minutes(START - 4 * HOUR, 240, (time, n) => [`air t=20,h=50,dew_point=9 ${time}`,
+    ...(n < 60 ? [`solar watts=300 ${time}`, `grid watts=200 ${time}`]
+      : [`grid watts=${n < 62 ? 200 : 500} ${time}`])]));
+  const page = await browser.open(`${gateway.url}#/explore`);
+  await click(page, 'Add a computed value');
+  await choose(page, 'Field 1', 'solar · watts');
+  await choose(page, 'Field 2', 'grid · watts');
+  await describes(page, /from 500 to 800,/);
+  const zero = page.getByLabel('Counts as 0 while silent').first();
+  await zero.check();
+  await describes(page, /from 500 to 500,/);
+  await control(page, 'Name').fill('Dew point');
+  await look(page, 'inverter-form');
+  await confirm(page, 'Save');
+
+  const [[saved]] = await gateway.get('v1/views').then(({ columns, rows }) =>
+    rows.map((row) => [row[columns.indexOf('sql')]]));
+  await gateway.sql(`DROP VIEW dew_point; CREATE VIEW dew_point AS\n${saved} AND a.watts > -1`);
+  await page.reload();
+  await click(page, 'Change');
+  await shows(page, '.formula-outdated', /Saving replaces it/);
+  assert(await zero.isChecked());
+  await look(page, 'outdated-form');
+  await confirm(page, 'Save');
+  assert.doesNotMatch(JSON.stringify(await gateway.get('v1/views')), /> -1/);
+
+  gateway.dunlin('rule', 'add', 'view', 'dew_point.value > 1');
+  gateway.dunlin('rule', 'add', 'function', 'dew_point(air.t, air.h) > 1');
+  gateway.dunlin('rule', 'add', 'field', 'air.dew_point > 1');
+  await click(page, 'Change');
+  await click(page, 'Remove');
+  await shows(page, 'dialog:last-of-type p', /will fail: 1 rule\./);
+}, { alone: true });
+
 scenario('a pinned query follows the range of its dashboard', async (fleet, browser) => {
   const gateway = await fleet.gateway({ name: 'home' });
   await gateway.write(house());

@@ -9,6 +9,7 @@ import json
 import math
 import os
 import random
+import statistics
 import sys
 import time
 import zoneinfo
@@ -63,12 +64,20 @@ def increase(readings, begin, end):
     return sum(parts) if parts else None
 
 
-def held_mean(readings, begin, end):
-    """Weights each value by how long it holds, which is an hour at most."""
+def age_limit(series):
+    """Returns an hour and three usual pauses of the slowest series."""
+    def usual(readings):
+        times = [at for at, _ in readings[-200:]]
+        return statistics.quantiles([b - a for a, b in zip(times, times[1:])], n=10, method="inclusive")[-1]
+    return HOUR + max(3, round(3 * max(map(usual, series)) / MINUTE)) * MINUTE
+
+
+def held_mean(readings, begin, end, hold):
+    """Weights each value by how long it holds."""
     total = weight = 0
     for i in range(max(bisect.bisect(readings, (begin,)) - 1, 0), bisect.bisect(readings, (end,))):
         at, value = readings[i]
-        until = min(end, at + HOUR, readings[i + 1][0] if i + 1 < len(readings) else end)
+        until = min(end, at + hold, readings[i + 1][0] if i + 1 < len(readings) else end)
         held = max(until - max(at, begin), 0)
         total, weight = total + held * value, weight + held
     return total / weight if weight else None
@@ -177,7 +186,10 @@ def test_a_view_is_charted_and_exported(fleet):
     same("export of hours", (len(lines), lines[1].split(",")[-1]), (4, "1229.5"))
     answer = gate.ask("/query?" + urlencode({"db": "home", "q": "SELECT mean(watts) FROM house"}))
     expect("/v1/series" in answer["results"][0]["error"], answer)
-    same("rule on the view", fleet.firing("house.watts > 1000"), {"gate (X)": 1379})
+    same("rule without recent rows", gate.status_of("/v1/episodes?condition=house.watts>1000"), 404)
+    gate.write("solar watts=700 {0}\ngrid watts=700 {0}\n".format(now()))
+    fleet.await_count("grid", 180)
+    same("rule on a fresh row", fleet.firing("house.watts > 1000"), {"gate (X)": 1400})
 
 
 def test_an_export_of_a_view_has_each_row_once(fleet):
@@ -197,7 +209,13 @@ def test_values_agree_with_the_reference(fleet):
     damp = {key: random_gauge(rng, begin - HOUR, end, 5 * MINUTE) for key in keys}
     roof = random_gauge(rng, begin - HOUR, end, 3 * MINUTE)
     shed = random_gauge(rng, begin - HOUR, end, MINUTE)
+    # Rules need present values.
+    for readings in [*warm.values(), *damp.values(), roof, shed]:
+        readings.append((now() - MINUTE, rng.randrange(10, 90)))
+    recent = {key: random_counter(rng, now() - 2 * DAY, now(), 9 * MINUTE) for key in keys}
     for node, tag in keys:
+        recent[node, tag].append((now(), recent[node, tag][-1][1] + 20))
+        write(node, f"recent,m={tag}", "kwh", recent[node, tag])
         write(node, f"meter,m={tag}", "kwh", meters[node, tag])
         write(node, f"air,m={tag}", "t", warm[node, tag])
         write(node, f"air,m={tag}", "h", damp[node, tag])
@@ -209,8 +227,9 @@ def test_values_agree_with_the_reference(fleet):
     def reference(combine, of, bounds, series):
         results = {}
         for (device, tag), operands in series.items():
+            holds = [[age_limit(alike)] if of is held_mean else [] for alike in zip(*series.values())]
             for first, last in zip(bounds, bounds[1:]):
-                if None not in (values := [of(each, first, last) for each in operands]):
+                if None not in (values := [of(each, first, last, *hold) for each, hold in zip(operands, holds)]):
                     results[first, device, tag] = combine(*values)
         return results
 
@@ -233,9 +252,9 @@ def test_values_agree_with_the_reference(fleet):
         near(formula, fleet.firing(formula + " > -1000"), newest, 1e-5)
     # The oldest minute of a window counts in part, so the result may be off by a part of one step.
     for hours in 1, 24:
-        near(f"{hours} hours", fleet.firing(f"increase(meter.kwh, {hours}h) > 0"),
+        near(f"{hours} hours", fleet.firing(f"increase(recent.kwh, {hours}h) > 0"),
              {f"{n.name} ({m})": increase(each, each[-1][0] - hours * HOUR, each[-1][0])
-              for (n, m), each in meters.items()}, 0.02)
+              for (n, m), each in recent.items()}, 0.02)
 
 
 def test_a_join_has_the_buckets_of_a_scan(fleet):
@@ -261,16 +280,73 @@ def test_silence_and_forecasts_raise_no_false_alarm(fleet):
     write(gate, "tap,m=stuck", "total", [(last - 2 * DAY, 5), (last - 30 * HOUR, 7), (last, 7)])
     write(gate, "tap,m=back", "total", [(last - 2 * DAY, 100), (last - 5 * HOUR, 101), (last, 100)])
     write(gate, "tap,m=new", "total", [(last - HOUR, 7), (last, 7)])
+    write(gate, "tap,m=silent", "total", [(last - (30 + m) * MINUTE, 50 - m) for m in range(9)])
+    write(gate, "tap,m=dead", "total", [(last - 30 * DAY - m * MINUTE, 9000 - 10 * m) for m in range(90)])
     write(gate, "price", "eur", [(last - HOUR, 1), (last, 2), (last + DAY, 9)])
-    fleet.await_count("price", 3)
+    gate.write("".join(f"car,id={n} bar=2 {last - (n < 1100) * 9 * DAY}\n" for n in range(1101)))
+    fleet.await_count("car", 1101)
+    same("many stale series", fleet.firing("car.bar * 2 > 1"), {"gate (1100)": 4})
     same("leak", fleet.firing("increase(tap.total, 1h) > 300"), {"gate (steady)": 600})
     same("stuck", fleet.firing("tap.total unchanged for 1d"), {"gate (stuck)": 7})
+    same("silent", fleet.firing("tap.total{m=silent} unchanged for 10m"), {})
     same("price", fleet.firing("price.eur * 10 > 0"), {"gate": 20})
+
+
+def test_a_sleeping_inverter_gives_no_value_or_zero(fleet):
+    gate, end = fleet.gate, now() // MINUTE * MINUTE
+    begin, sunset = end - 5 * HOUR, end - 3 * HOUR
+    write(gate, "pv", "watts", [(at, 300) for at in range(begin, sunset, MINUTE)])
+    write(gate, "pv,m=dusk", "amps", [(end - m * MINUTE, 2) for m in range(10, 20)])
+    write(gate, "tariff", "eur", [(end - h * HOUR, 2) for h in (7, 13, 19)])
+    write(gate, "mains", "watts", [(at, 200 if at < sunset else 500) for at in range(begin, end + 1, MINUTE)])
+    fleet.await_count("mains", 301)
+
+    def chart(formula):
+        return [value for _, value in sorted(fleet.values(formula, begin, end).items())]
+    same("sum", chart("pv.watts + mains.watts"), [500] * 120 + [800] * 62)
+    for formula in "ifnull(pv.watts, 0) + mains.watts", "ifnull(mains.watts, 0) + ifnull(pv.watts, 0)":
+        same(formula, chart(formula), [500] * 120 + [800] * 2 + [500] * 178)
+        same(formula, fleet.firing(formula + " > 0"), {"gate": 500})
+    same("stale", fleet.firing("pv.watts + mains.watts > 700"), {})
+    same("ten minutes old", fleet.firing("pv.amps * 1 > 0"), {"gate (dusk)": 2})
+    same("ten minutes silent", fleet.firing("ifnull(pv.amps, 0) < 1"), {"gate (dusk)": 0})
+    same("seldom", (chart("tariff.eur * 1"), fleet.firing("tariff.eur * 1 > 0")), ([2] * 300, {"gate": 2}))
+    gate.sql("CREATE VIEW pv_sum AS " + gate.ask("/v1/formula", {"formula": "pv.watts + mains.watts"})["view"])
+    same("stale view", fleet.firing("pv_sum.value > 700"), {})
+
+    gate.write(f"pv watts=300 {end}\n")
+    fleet.await_count("pv", 131)
+    sql = gate.ask("/v1/formula", {"formula": "pv.watts + mains.watts > 700"})["condition"]
+    put_rule(gate, "load", sql.replace("\n", "\nevery 1s ", 1), notify="quick")
+    fleet.await_messages("load", ["firing"])
+    gate.dunlin("reading", "delete", "pv", "--from", end, "--yes")
+    fleet.await_messages("load", ["firing", "withdrawn"])
+    fleet.await_rule("load", "ok")
+    gate.ask("/v1/rules/load", method="DELETE")
+
+
+def test_a_formula_survives_an_undone_attachment_and_reports_a_lost_sensor(fleet):
+    gate = fleet.gate
+    gate.write(f"z,sensor=old t=20 {now() - 9 * MINUTE}\nz,sensor=new t=21 {now() - MINUTE}\nha,entity=x t=19 {now() - HOUR}\n")
+    fleet.await_count("ha", 1)
+    sql = gate.ask("/v1/formula", {"formula": "z.t{sensor=old} * 2 > 100"})["condition"]
+    put_rule(gate, "lost", sql.replace("\n", "\nevery 1s ", 1))
+    fleet.await_rule("lost", "ok")
+
+    def attach(stream, **tags):
+        return gate.ask("/v1/sensors/attach", {"sensor": {"stream": "z", "device": "gate", "tags": {"sensor": "new"}},
+                                               "history": {"stream": stream, "device": "gate", "tags": tags}})["id"]
+    imported = attach("ha", entity="x")
+    gate.sql("CREATE VIEW doubled AS " + gate.ask("/v1/formula", {"formula": "z.t * 2"})["view"])
+    gate.ask("/v1/corrections/undo", {"id": imported})
+    same("view", gate.sql("SELECT DISTINCT sensor, value FROM doubled ORDER BY 1"), [["new", 42], ["old", 40]])
+    attach("z", sensor="old")
+    fleet.await_rule("lost", "waiting", "matches no series")
 
 
 def test_nonsense_is_no_name(fleet):
     gate = fleet.gate
-    gate.write("odd a-b=1,a=2,b=3,c/d=4,power\\ (W)=5\n")
+    gate.write("even a=1\nodd a-b=1,a=2,b=3,c/d=4,power\\ (W)=5\n")
     fleet.await_count("odd", 1)
     for plain in ["odd.a-b > 1", "odd.c/d > 1", "odd.power (W) > 1", '"a.b + c".d > 1', "later-on/x.y-z > 1",
                   "*.battery < 20", "select.x > 1", "odd.a == v1.2", "odd missing for 1d"]:
@@ -282,6 +358,7 @@ def test_nonsense_is_no_name(fleet):
         ("odd.a + odd.bb > 1", "did you mean"), ("avg(odd.a) > 1", "no function avg"),
         ("odd.a/odd.typo > 1", "has the field odd.typo"), ("odd.a + odd.b", "compare the value"), ("increase(odd.a, 1d) * odd.b > 1", "may change within"),
         ("odd.a{x=1} * 2 > 1", "no tag x"), ("odd.a > 1 for 5x", "write the duration"),
+        ("odd.a * 2 > 1 or even.a > 1", "a rule for each side"),
         ("SELECT nope FROM odd", "no such column"), ("SELECT FROM", "syntax error"),
         ("WITH x AS (SELECT 1) DELETE FROM odd", "only read"), ("SELECT 1; DROP TABLE x", "one statement"),
         ("SELECT a FROM odd WHERE time > :from", "no parameters"), ("every 1ms SELECT 1", "interval"),
@@ -410,6 +487,46 @@ def test_the_alerts_of_an_offline_device_stay_as_they_are(fleet):
     fleet.rig.eventually(fires, [("all", "pond"), ("one", "pond")])
     pond.start()
     fleet.rig.eventually(fires, [])
+
+
+def test_an_alert_begins_for_an_offline_device_and_waits_for_a_backlog(fleet):
+    gate, pond = fleet.gate, fleet.pond
+    pond.write("beat n=1\n")
+    fleet.await_count("beat", 1)
+    pond.stop()
+    fleet.rig.eventually(lambda: expect(
+        "pond is silent" in json.dumps(gate.ask("/v1/sql", {"sql": "SELECT * FROM beat('latest')"})), "heard"))
+    sql = "SELECT device FROM beat('latest') WHERE time < now()"
+    put_rule(gate, "quiet", "every 1s " + sql)
+    fleet.await_rule("quiet", "firing")
+
+    # The device collects readings without a broker, and then sends only its newest ones at once.
+    online = pond.config.read_text()
+    pond.configure("")
+    pond.start()
+    rng = random.Random(SEED)
+    for _ in range(3):
+        pond.write("".join(f"beat n={rng.random()} {now() - rng.randrange(HOUR)}\n" for _ in range(3000)))
+    pond.stop()
+    pond.config.write_text('link.catch_up_rate = "100B/s"\n' + online)
+    pond.start()
+    pond.write("beat n=2\n")
+    fleet.rig.eventually(lambda: expect(
+        "pond is behind" in json.dumps(gate.ask("/v1/sql", {"sql": "SELECT count(*) FROM beat"})), "complete"))
+    # The gateway's own alert shows that the rule has run.
+    gate.write("beat n=1\n")
+    few = "every 1s SELECT device FROM beat GROUP BY device HAVING count(*) < 8900"
+    put_rule(gate, "few", few)
+    put_rule(gate, "held", few, scope="device:pond")
+    # This rule fires after more runs than an alert waits for an offline device.
+    put_rule(gate, "later", "every 1s for 5s SELECT 'gate' AS device")
+    fleet.await_rule("later", "firing")
+    same("alerts", [each["device"] for each in gate.records("/v1/alerts?rule=few")], ["gate"])
+    fleet.await_rule("held", "waiting")
+    pond.stop()
+    pond.config.write_text(online)
+    pond.start()
+    fleet.await_rule("held", "ok")
 
 
 if __name__ == "__main__":

@@ -25,17 +25,21 @@ export function conditionTitle(condition: string) {
   return text.length > 160 ? `${text.slice(0, 160)}…` : text;
 }
 
-// Returns the formula that gives exactly this view or condition. Edited SQL has none.
-export async function formulaOf(stored: string): Promise<Formula | undefined> {
+// Returns the formula from which the gateway has written a view or condition. "Edit the SQL" removes
+// that comment. The result has the stored `sql` if the formula now gives other SQL, or none.
+export async function formulaOf(stored: string): Promise<Formula & { sql?: string } | undefined> {
   const formula = commentOf(stored);
-  for (const timezone of formula ? [localZone(), undefined] : []) {
-    const { view, condition } = await translate({ formula, timezone }).catch((error: Refusal) => {
-      if (error.status === 400 || error.status === 404) return {} as Translation;
-      throw error;
-    });
-    if ((view ?? condition)?.trim() === stored.trim()) return { formula, timezone };
+  if (!formula.includes(".") || !/^(WITH a AS MATERIALIZED|SELECT a\.time)\b/.test(queryIn(stored))) {
+    return undefined;
   }
-  return undefined;
+  const timezone = stored.includes("'increase'")
+    ? /', '([^']+)', '(?:increase|time_mean)'/.exec(stored)?.[1] : localZone();
+  const { view, condition } = await translate({ formula, timezone }).catch((error: Refusal) => {
+    if (error.status === 400 || error.status === 404) return {} as Translation;
+    throw error;
+  });
+  const isSame = (view ?? condition)?.trim() === stored.trim();
+  return { formula, timezone, sql: isSame ? undefined : stored };
 }
 
 // Returns whether a query wants a range of time. Texts and comments do not count.

@@ -87,7 +87,8 @@ function previewOf(form: FormulaForm) {
 
 async function askToRemove(view: View, onRemoved: () => void) {
   const { name } = view, title = titleOf(view), values = valuesOf(view);
-  const word = RegExp(`\\b${name}\\b`, "i");
+  // A function or a field may have the same name.
+  const word = RegExp(`(?<!(?<!temp)\\.)\\b${name}\\b(?!\\s*\\()`, "i");
   const { rows } = await sql<string[]>(`SELECT 'rule', ifnull(condition, '') FROM tables.fleet_rules
     UNION ALL SELECT 'panel', ifnull(query, '') FROM tables.fleet_dashboards`);
   const others = [...(await views()).values()].filter(each => each.name !== name);

@@ -11,7 +11,8 @@ import { Operands, numberControl, operandsOf } from "./operand";
 export const SIGNS: [string, string][] =
   [[">", "is above"], ["<", "is below"], [">=", "is at least"], ["<=", "is at most"]];
 
-// What the form shows at first: a formula, SQL, or with neither its first kind.
+// What the form shows at first: a formula, SQL, or with neither its first kind. With both, it
+// shows the formula, and offers the SQL.
 export interface Start { formula?: string; timezone?: string; sql?: string }
 
 // Adds the controls that compare a value with a limit.
@@ -67,7 +68,15 @@ export class FormulaForm {
         this.menu.dispatchEvent(new Event("input", { bubbles: true }));
         this.place.querySelector("textarea")!.focus();
       }));
-    this.element = h("div", { class: "formula-form" },
+    const outdated = start.formula && start.sql ? h("p", { class: "formula-outdated" },
+      "The saved SQL differs from what this formula gives now. Saving replaces it. ",
+      button("Edit the saved SQL", () => {
+        this.menu.value = "sql";
+        this.show(start.sql!.replace(/--.*\n/, ""));
+        outdated!.remove();
+        this.element.dispatchEvent(new Event("input", { bubbles: true }));
+      })) : undefined;
+    this.element = h("div", { class: "formula-form" }, outdated,
       field(comparison ? "Watch" : "Compute", this.menu), this.place, this.details);
     // The new text begins with what the former controls say. Edited SQL loses its formula.
     this.menu.oninput = () => {

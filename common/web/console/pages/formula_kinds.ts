@@ -5,7 +5,7 @@ import { field, select } from "../dialog";
 import { Child, h, update } from "../dom";
 import { symbol } from "../format";
 import { OPERAND } from "../formula";
-import { Operands, isNumber, numberControl, operandControl, partsOf } from "./operand";
+import { Operands, isNumber, numberControl, operandControl, partsOf, withoutZero } from "./operand";
 
 export interface Controls {
   body: Child;
@@ -23,6 +23,7 @@ interface Kind {
 }
 
 const TERMS_MAX = 8;
+const TERM = `(?:ifnull\\(${OPERAND}, 0\\)|${OPERAND})`;
 const SIGNS: [string, string][] =
   [["+", "plus"], ["-", "minus"], ["*", "times"], ["/", "divided by"], ["", "Nothing more"]];
 const PERIODS: [string, string][] = [["1h", "hour"], ["1d", "day"], ["1mo", "month"]];
@@ -78,7 +79,7 @@ function arithmetic(operands: Operands, [initial = ""]: string[]): Controls {
     terms.push({ operand, sign });
     list.append(h("div", { class: "formula-row" }, operand.element, field("Then", sign)));
   }
-  const written = [...initial.matchAll(RegExp(`(${OPERAND})(?: ([-+*/]) |$)`, "g"))];
+  const written = [...initial.matchAll(RegExp(`(${TERM})(?: ([-+*/]) |$)`, "g"))];
   for (const [, text, sign] of written.length ? written : [["", "", "+"], []]) add(text, sign);
   return {
     body: list,
@@ -117,7 +118,7 @@ const INCREASE = `increase\\((${OPERAND}), (\\w+)\\)`;
 
 export const KINDS = new Map<string, Kind>([
   ["arithmetic", { title: "Arithmetic, such as a sum", ruleName: "result",
-    pattern: whole(`(${OPERAND}(?: [-+*/] ${OPERAND})*)`), controls: arithmetic }],
+    pattern: whole(`(${TERM}(?: [-+*/] ${TERM})*)`), controls: arithmetic }],
   ["increase", { title: "An increase within a time", ruleName: "leak",
     ruleTitle: "An increase, such as a leak",
     pattern: whole(INCREASE),
@@ -138,7 +139,8 @@ export function kindOf(operands: Operands, formula: string): [string, string[]] 
   for (const [name, { pattern }] of KINDS) {
     const parts = pattern.exec(formula)?.slice(1);
     if (!parts) continue;
-    const used = name === "arithmetic" ? formula.match(RegExp(`${OPERAND}(?= [-+*/] |$)`, "g"))!
+    const used = name === "arithmetic"
+      ? formula.match(RegExp(`${TERM}(?= [-+*/] |$)`, "g"))!.map(withoutZero)
       : parts.slice(0, name === "dew_point" ? 2 : 1);
     if (used.every(each => operands.has(partsOf(each)[0]) || (name === "arithmetic" && isNumber(each)))) {
       return [name, parts];

@@ -21,6 +21,9 @@ export const operandsOf = (catalog: Map<string, Field[]>): Operands => new Map(
     .filter(each => isNumeric(each) && each.name !== "_ns")
     .map(each => [`${formulaWord(each.stream)}.${formulaWord(each.name)}`, each]));
 
+// Returns the operand of `ifnull(OPERAND, 0)`, and any other text as it is.
+export const withoutZero = (text: string) => text.replace(/^ifnull\((.*), 0\)$/, "$1");
+
 // Splits an operand into STREAM.FIELD and its selector with the braces.
 export const partsOf = (operand: string) =>
   /^((?:'[^']*'|"[^"]*"|[^{])*)(.*)$/.exec(operand)!.slice(1);
@@ -74,12 +77,12 @@ interface Wanted {
   label: string;
   initial?: string;  // the text of an operand
   likely?: (field: Field) => boolean;  // without `initial`, the first such field is chosen
-  numbers?: boolean;  // a number may stand in place of a field
+  numbers?: boolean;  // a number may stand in place of a field, and 0 in place of a silent one
 }
 
 // Returns the controls. `text` returns the operand, or throws an Error that says what is missing.
 export function operandControl(operands: Operands, wanted: Wanted) {
-  const { label, initial = "", likely, numbers } = wanted;
+  const { label, initial: term = "", likely, numbers } = wanted, initial = withoutZero(term);
   const groups = new Map<string, HTMLOptGroupElement>();
   for (const [value, each] of operands) {
     const group = each.computed ? "Computed values" : each.stream, unit = symbol(each.unit);
@@ -96,6 +99,8 @@ export function operandControl(operands: Operands, wanted: Wanted) {
   const sensor = select([]), sensorField = labelled("Sensor", sensor);
   // A draft comes back before the sensors have loaded, so this input keeps the choice.
   const selector = h("input", { hidden: true, value: selected });
+  const zero = h("input", { type: "checkbox", checked: initial !== term });
+  const zeroField = h("label", { class: "row formula-zero" }, zero, "Counts as 0 while silent");
   let sensors: string[][] = [];
 
   function show() {
@@ -105,6 +110,8 @@ export function operandControl(operands: Operands, wanted: Wanted) {
       h("option", { value, selected: value === selector.value }, name)));
     sensorField.hidden = options.size < 2;
     amount.element.hidden = subject.value !== NUMBER;
+    zeroField.hidden = !numbers || !operands.has(subject.value) ||
+      (Boolean(operands.get(subject.value)!.computed) && !zero.checked);
   }
 
   async function loadSensors() {
@@ -126,11 +133,13 @@ export function operandControl(operands: Operands, wanted: Wanted) {
   loadSensors();
   return {
     element: h("div", { class: "formula-operand" },
-      labelled(label, subject), sensorField, selector, amount.element),
+      labelled(label, subject), sensorField, selector, amount.element, zeroField),
     field: () => operands.get(subject.value),
     text() {
       if (!subject.value) throw new Error(`Choose the ${label.toLowerCase()}.`);
-      return subject.value === NUMBER ? amount.text() : subject.value + selector.value;
+      if (subject.value === NUMBER) return amount.text();
+      const operand = subject.value + selector.value;
+      return zero.checked ? `ifnull(${operand}, 0)` : operand;
     },
   };
 }

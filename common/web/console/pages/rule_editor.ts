@@ -105,7 +105,7 @@ async function openEditor(given: Suggestion) {
   const sql = edited && isQuery(edited.condition) ? edited.condition : undefined;
   const origin = sql ? await formulaOf(sql) : undefined;
   const simple = !sql ? edited?.condition
-    : origin && comparisonIn(catalog, origin.formula) && origin.formula;
+    : origin && !origin.sql && comparisonIn(catalog, origin.formula) ? origin.formula : undefined;
   const builder = conditionBuilder(catalog, simple ?? conditionText(catalog, {
     stream, field: watched, test: !watched ? "missing" : isState ? "==" : ">",
     limit: isState ? "" : String(given.threshold ?? ""),
