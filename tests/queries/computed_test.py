@@ -342,6 +342,7 @@ def test_a_formula_survives_an_undone_attachment_and_reports_a_lost_sensor(fleet
     same("view", gate.sql("SELECT DISTINCT sensor, value FROM doubled ORDER BY 1"), [["new", 42], ["old", 40]])
     attach("z", sensor="old")
     fleet.await_rule("lost", "waiting", "matches no series")
+    gate.dunlin("rule", "remove", "lost")
 
 
 def test_nonsense_is_no_name(fleet):
@@ -482,7 +483,7 @@ def test_the_alerts_of_an_offline_device_stay_as_they_are(fleet):
         "pond is silent" in json.dumps(gate.ask("/v1/sql", {"sql": "SELECT * FROM level('latest')"})), "heard"))
     put_rule(gate, "plain", "level.cm > 100", scope="device:pond")
     fleet.await_rule("plain", "waiting", "has not confirmed")
-    expect("matches no" not in json.dumps(gate.ask("/v1/rules")), "a correct rule got a warning")
+    same("false warnings", [each["rule"] for each in gate.records("/v1/rules") if "matches no" in str(each)], [])
     gate.sql("UPDATE bounds SET highest = 50")
     fleet.rig.eventually(fires, [("all", "pond"), ("one", "pond")])
     pond.start()
