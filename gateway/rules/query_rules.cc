@@ -94,9 +94,9 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql)
       for (const series::DeviceName& former : log.names) nodes.emplace(former.name, node);
     }
     for (const std::string& name : snapshot.read_set.streams.listed()) {
-      const auto table = snapshot.catalog->tables().find(name);
-      rows.streams.push_back(table == snapshot.catalog->tables().end() ? name
-                                                                       : table->second.declared);
+      const auto found = snapshot.catalog->tables().find(name);
+      rows.streams.push_back(found == snapshot.catalog->tables().end() ? name
+                                                                       : found->second.declared);
     }
     return {};
   };

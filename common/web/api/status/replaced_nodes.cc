@@ -59,8 +59,8 @@ bool is_retired_stream(const std::string& database, const series::Metadata& meta
   const Result<query::Table> found =
       reader->query("SELECT DISTINCT tags FROM latest(?) WHERE node = ?", values);
   return found.ok() && std::ranges::all_of(found->rows, [&](const SqlValues& row) {
-           const auto* const json = std::get_if<std::string>(&row[0]);
-           const Result<Tags> tags = tags_from_json(json != nullptr ? *json : "{}");
+           const auto* const text = std::get_if<std::string>(&row[0]);
+           const Result<Tags> tags = tags_from_json(text != nullptr ? *text : "{}");
            return tags.ok() && is_retired(*tags);
          });
 }
