@@ -59,9 +59,10 @@ hears_room() {
   inside mosquitto_pub -t "zigbee2mqtt/$1" -m '{"battery": 1}' "${@:2}" && inside dunlin sql "SELECT * FROM zigbee2mqtt" | grep -F "$1"
 }
 
-# counts_boards NUMBER: waits until queries show this many nodes under the name greenhouse-7.
+# counts_boards NUMBER: waits until queries show this many nodes under the name greenhouse-7. The
+# page has renamed that device, so a new board has a suffix until it replaces the old one.
 counts_boards() {
-  expected="n"$'\n'$1 run_commands "dunlin sql \"SELECT count(DISTINCT node) AS n FROM host WHERE device = 'greenhouse-7'\"" ""
+  expected="n"$'\n'$1 run_commands "dunlin sql \"SELECT count(DISTINCT node) AS n FROM host WHERE device LIKE 'greenhouse-7%'\"" ""
 }
 
 # agent_has TABLE TEXT
