@@ -78,7 +78,7 @@ scenario('a newcomer adds a channel in the rule editor', async (fleet, browser) 
   await choose('State', 'Open');
   assert.equal(await page.getByLabel('Condition').inputValue(), 'cold.shut == false');
   await choose('Field', 'Temperature');
-  await page.getByLabel('Limit').fill('-15');
+  await page.getByRole('textbox', { name: 'Limit' }).fill('-15');
 
   await click(page.locator('dialog'), 'Add channel');
   await page.getByLabel('Address').fill(ntfy.url);
@@ -101,7 +101,7 @@ scenario('a newcomer adds a channel in the rule editor', async (fleet, browser) 
   assert.equal(message.body, 'FIRING t-high: Freezer is at −9.2 °C, above −15 °C. ' +
     `It began at ${local} (UTC+9). The condition is cold.t > -15.`);
   assert.equal(decodeURI(message.click), `${gateway.url}#/alerts?rule=t-high`);
-  await shows(page, '.alert-group li :is(a, strong)', ['Freezer', '-9.2 °C']);
+  await shows(page, '.alert-group li :is(a, strong)', ['Freezer is at −9.2 °C, above −15 °C.']);
   assert.match(JSON.stringify(await gateway.get('v1/status')), /Freezer is at −9.2 °C/);
 
   await click(page, 'Change');

@@ -67,7 +67,10 @@ scenario('a chart moves live, fills a gap, and shades silent time', async (fleet
 
   const own = await browser.open(`${pond.url}#/explore`);
   await shows(own, '.legend li', ['pond 60.25']);
-  await shows(own, '.chart-buttons button:visible', []);
+  await shows(own, '.chart-buttons button:visible', ['Open the sensor']);  // nothing that writes
+  await own.getByRole('button', { name: 'Open the sensor' }).click();
+  await shows(own, 'h1', /water|pond/i);
+  await own.locator('.chart canvas, .chart svg').first().waitFor();
 
   await page.locator('.unsettled').waitFor({ state: 'hidden' });
   await pond.stop();

@@ -9,7 +9,8 @@ import { editRow, textOf } from "./row_editor";
 const PAGE_ROWS = 50, CONFLICTS_SHOWN = 20;
 // The built-in tables have pages of their own, so they get a tab only by a link.
 export const BUILT_IN = ["alerts", "commands", "corrections", "dashboards", "labels", "metadata",
-  "replacements", "retention", "rollouts", "rules", "settings", "silences"].map(name => `fleet_${name}`);
+  "names", "replacements", "retention", "rollouts", "rules", "settings", "silences",
+].map(name => `fleet_${name}`);
 
 const show = (literal: string) => (literal === "NULL" ? muted("NULL") : textOf(literal));
 
