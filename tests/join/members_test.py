@@ -92,7 +92,7 @@ def the_broker_refuses():
     change_members("UPDATE access_list SET stamp = ''")
     rig.dunlin("fleet", "publish", "--dir", authority)
     rig.eventually(expect_turned_away, lost)
-    expect_refused(lost, "unknown", True, "no listed member")
+    expect_refused(lost, "unknown", True, "not in its list of devices")
     server.ask("/v1/members/readmit", {"node": lost.id})
     lost.connect(server.broker_port).close()
 
