@@ -40,7 +40,7 @@ Result<bool> read_view_columns(Reader& reader, View& view) {
   if (std::ranges::count(types, "", &ColumnType::name) > 0) {
     const ReadSet asked = reader.read_set();
     const QueryLimits limits{.time_max = kViewSampleTime};
-    // Without a range, the first row may need a scan of all time.
+    // Try the last day first, because a view without a time filter may need a full scan.
     Result<Table> sample = reader.query(all + " WHERE time > now() - days(1) LIMIT 20", {}, limits);
     if (sample.ok() && sample->rows.empty()) sample = reader.query(all + " LIMIT 20", {}, limits);
     reader.read_set() = asked;

@@ -4,7 +4,7 @@
 
 namespace dunlin::rules {
 
-// A formula as an expression of SQL, in which mark_of() stands for each operand.
+// Holds a formula as an SQL expression. Each operand in it is a placeholder from mark_of().
 struct ParsedFormula {
   struct Operand {
     enum class Kind { value, increase, unchanged };

@@ -72,7 +72,8 @@ std::optional<std::string> from_both_ends(
          " UNION ALL SELECT max(time) FROM all_times)";
 }
 
-// Literals skip data wherever SQLite can move a condition, and need no place among `?`.
+// Replaces :from and :to with literals. Unlike bound parameters, these leave the numbering of the
+// `?` parameters unchanged. SQLite can still push them down to the scan.
 std::string with_time_range(std::string_view sql, std::optional<std::int64_t> from,
                             std::optional<std::int64_t> to) {
   if (sql.find(':') == sql.npos) return std::string(sql);

@@ -25,8 +25,8 @@ constexpr std::size_t kReasonBytesMax = 1000;
 constexpr const char* kInsertCorrection =
     "INSERT INTO fleet_corrections(id, time, action, streams, details, reason, readings)"
     " SELECT ?1, max(?2, ifnull(max(time), 0) + 1), ?3, ?4, ?5, ?6, ?7 FROM fleet_corrections";
-// Does the same for several rows in one transaction. Each is [id, action, streams, details,
-// readings].
+// Inserts several corrections in one transaction. Each one is a JSON array of id, action, streams,
+// details and readings.
 constexpr const char* kInsertCorrections =
     "INSERT INTO fleet_corrections(id, time, action, streams, details, reason, readings)"
     " SELECT json_extract(value, '$[0]'),"

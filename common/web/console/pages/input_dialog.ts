@@ -395,7 +395,7 @@ class InputDialog {
       body: [h("p", {}, "Its sensors are no longer read. Their readings stay."),
         targets.length > 1 && field("From", from), offer],
       submit: async () => {
-        // Only the sensors that the user has seen in the list may retire.
+        // Retire only the sensors that the user has ticked in the list.
         const retiring = [...boxes].filter(([box]) => box.checked).map(([, sensor]) => sensor);
         const warnings = await this.post("v1/inputs/remove", targets[from.selectedIndex].scopes, { name });
         await setRetired(retiring, true);
