@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/authority/join_tokens.h"
-#include "cli/authority/remote_node.h"
 #include "common/base/wall_clock.h"
+#include "common/client/remote_node.h"
 #include "common/http/json_text.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
@@ -16,6 +16,7 @@ namespace dunlin::cli {
 
 namespace {
 
+using client::RemoteNode;
 using nlohmann::json;
 using security::Certificate;
 using security::Membership;

@@ -7,12 +7,12 @@
 #include <thread>
 
 #include "cli/authority/fleet_folder.h"
-#include "cli/authority/remote_node.h"
 #include "cli/client/json_rows.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/client/remote_node.h"
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/query/warnings_json.h"
@@ -24,6 +24,7 @@ namespace dunlin::cli {
 
 namespace {
 
+using client::RemoteNode;
 constexpr auto kSocketTimeout = std::chrono::seconds(30);
 constexpr auto kLocalQueryMax = std::chrono::minutes(1);
 constexpr auto kReopensWithin = std::chrono::seconds(3);

@@ -3,10 +3,10 @@
 
 #include <cstdio>
 
-#include "cli/authority/remote_node.h"
 #include "cli/commands/node_command.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
+#include "common/client/remote_node.h"
 #include "common/daemon/print_sql.h"
 #include "common/http/json_text.h"
 #include "common/query/output/format_table.h"
@@ -15,6 +15,7 @@ namespace dunlin::cli {
 
 namespace {
 
+using client::RemoteNode;
 struct AccountOptions {
   std::string url, user, role, password_file, fingerprint;
   std::vector<std::string> labels;
@@ -107,7 +108,7 @@ Result<std::string> choose_pin(const std::string& url, const std::string& given,
   DUNLIN_ASSIGN(const auto node, open_node({.url = url, .pin = std::string()}));
   const Result<nlohmann::json> verified = node->ask("/v1/session");
   if (verified.ok()) return std::string();
-  if (verified.error().reason != kUnknownServer) return verified.error();
+  if (verified.error().reason != client::kUnknownServer) return verified.error();
   DUNLIN_ASSIGN(std::string shown, fingerprint_at(url));
   if (stored == shown) return shown;
   const std::string advice =

@@ -179,7 +179,8 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
   if (options.cells != cells)
     node.add_error(role == Role::gateway ? "cells" : "cell",
                    "differs from this node's certificate, which says \"" + cell + "\"");
-  options.broker_url = membership->addresses.broker;
+  if (const auto urls = membership->addresses.broker_urls(); !urls.empty())
+    options.broker_url = urls.front();
   out.member_files = {security::certificate_file(options.data_dir),
                       security::key_file(options.data_dir),
                       security::authority_file(options.data_dir)};
@@ -191,6 +192,7 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
 void read_broker(config::Table broker, NodeConfig& out) {
   DatabaseOptions& options = out.database;
   std::vector<std::string> urls = broker.text_or_texts("url");
+  options.any_server = urls.empty();
   // Default to the broker URL from the certificate bundle, or else to localhost.
   if (urls.empty())
     urls = {options.broker_url.empty() ? "mqtt://127.0.0.1:1883" : options.broker_url};

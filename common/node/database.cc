@@ -340,7 +340,11 @@ void adopt_membership(DatabaseOptions& options) {
   options.fleet = member.fleet;
   options.cells = security::cells_of(member.cell);
   if (options.role != Role::gateway) options.cells.resize(1);
-  if (options.broker_url.empty()) options.broker_url = membership->addresses.broker;
+  options.any_server = options.any_server || options.broker_url.empty();
+  if (const auto urls = membership->addresses.broker_urls(); options.any_server && !urls.empty()) {
+    options.broker_url = urls.front();
+    options.transport.more_urls.assign(urls.begin() + 1, urls.end());
+  }
   if (!options.broker_url.starts_with("mqtts://")) return;
   TransportOptions& transport = options.transport;
   if (transport.ca_file.empty()) transport.ca_file = security::authority_file(options.data_dir);

@@ -1,5 +1,6 @@
 #include "common/security/bundle.h"
 
+#include <algorithm>
 #include <array>
 #include <filesystem>
 
@@ -12,7 +13,7 @@ namespace dunlin::security {
 
 namespace {
 
-constexpr std::string_view kBroker = "broker: ", kGateway = "gateway: ";
+constexpr std::string_view kBroker = "broker: ", kGateway = "gateway: ", kServers = "servers: ";
 
 // Returns all PEM blocks of one kind, including their BEGIN and END lines.
 std::vector<std::string> blocks(std::string_view text, const std::string& kind) {
@@ -56,8 +57,21 @@ Result<void> check_addresses(const Addresses& addresses) {
   return {};
 }
 
+std::vector<std::string> with_first(const std::string& url, std::vector<std::string> listed) {
+  const bool local =
+      HostPort::parse(url.substr(url.rfind('/') + 1)).value_or(HostPort()).is_loopback();
+  const bool unlisted = listed.empty() || local;
+  if (!url.empty() && (std::erase(listed, url) > 0 || unlisted)) listed.insert(listed.begin(), url);
+  return listed;
+}
+
 Result<void> belong_together(const Membership& membership) {
   return verify(membership.certificate, membership.authority, std::nullopt);
+}
+
+Result<void> write_authority_file(const Membership& membership, const std::string& data_dir) {
+  return write_private_file(authority_file(data_dir),
+                            write_addresses(membership.addresses) + membership.authority.to_pem());
 }
 
 Error at(const std::string& path, const Error& error) {
@@ -76,12 +90,22 @@ std::string authority_file(const std::string& data_dir) {
   return data_dir + "/fleet.crt";
 }
 
+std::vector<std::string> Addresses::broker_urls() const {
+  return with_first(broker, servers.broker_urls());
+}
+
+std::vector<std::string> Addresses::gateway_urls() const {
+  return with_first(gateway, servers.https_urls());
+}
+
 std::string write_addresses(const Addresses& addresses) {
-  return line(kBroker, addresses.broker) + line(kGateway, addresses.gateway);
+  return line(kBroker, addresses.broker) + line(kGateway, addresses.gateway) +
+         line(kServers, write_server_list(addresses.servers));
 }
 
 Addresses read_addresses(std::string_view text) {
-  return {header(text, kBroker), header(text, kGateway)};
+  const Result<ServerList> servers = read_server_list(header(text, kServers));
+  return {header(text, kBroker), header(text, kGateway), servers.ok() ? *servers : ServerList()};
 }
 
 std::string write_bundle(const Bundle& bundle) {
@@ -128,11 +152,26 @@ Result<void> install(const Bundle& bundle, const std::string& data_dir) {
                   "; certify its key with `dunlin device add --key`, or export the readings and "
                   "move the data away, as the guide to troubleshooting shows"};
   }
-  const Membership& membership = bundle.membership;
+  Membership membership = bundle.membership;
+  // The node may have learnt a newer list since the bundle was made.
+  if (const auto before = load_membership(data_dir);
+      before.ok() && *before && (*before)->authority.node() == membership.authority.node() &&
+      (*before)->addresses.servers.version > membership.addresses.servers.version)
+    membership.addresses.servers = (*before)->addresses.servers;
   DUNLIN_TRY(write_private_file(key_file(data_dir), bundle.key_pem));
-  DUNLIN_TRY(write_private_file(authority_file(data_dir), write_addresses(membership.addresses) +
-                                                              membership.authority.to_pem()));
+  DUNLIN_TRY(write_authority_file(membership, data_dir));
   return write_private_file(certificate_file(data_dir), membership.certificate.to_pem());
+}
+
+Result<Addresses> install(const ServerList& servers, const std::string& data_dir) {
+  DUNLIN_ASSIGN(std::optional<Membership> membership, load_membership(data_dir));
+  if (!membership) return {Errc::not_found, data_dir + " belongs to no fleet"};
+  if (servers.version <= membership->addresses.servers.version)
+    return {Errc::exists, "the list of servers is no news"};
+  DUNLIN_TRY(servers.verify(membership->authority));
+  membership->addresses.servers = servers;
+  DUNLIN_TRY(write_authority_file(*membership, data_dir));
+  return membership->addresses;
 }
 
 Result<std::optional<Membership>> load_membership(const std::string& data_dir) {

@@ -4,15 +4,22 @@
 #include <string>
 
 #include "common/security/certificate.h"
+#include "common/security/server_list.h"
 
 namespace dunlin::security {
 
-// The URLs of a fleet's broker and gateway. They are written as text lines before a PEM block:
-// `broker: URL` and `gateway: URL`.
+// Where a member finds its fleet. These are text lines before a PEM block: `broker: URL`,
+// `gateway: URL` and `servers: LIST`.
 struct Addresses {
   std::string broker;   // mqtts://HOST[:PORT]; "" = use the broker in the configuration file
   std::string gateway;  // https://HOST[:PORT] that renews certificates; "" = none
+  ServerList servers = {};
   bool operator==(const Addresses&) const = default;
+
+  // These functions return all URLs in the order in which to try them. `broker` or `gateway` comes
+  // first, because it has worked for this member, unless the list has dropped it.
+  std::vector<std::string> broker_urls() const;
+  std::vector<std::string> gateway_urls() const;
 };
 std::string write_addresses(const Addresses& addresses);
 Addresses read_addresses(std::string_view text);
@@ -45,6 +52,9 @@ Result<void> install(const Bundle& bundle, const std::string& data_dir);
 // its node has no fleet authority. Returns `not_found` when only some of the files exist: a member
 // that lost its certificate must not trust everybody. install() restores the files.
 Result<std::optional<Membership>> load_membership(const std::string& data_dir);
+// Stores a list of servers in a member's data directory, and returns the new addresses. Errors:
+// `exists` unless the list is newer than the stored one, and `bad_signature`.
+Result<Addresses> install(const ServerList& servers, const std::string& data_dir);
 
 std::string key_file(const std::string& data_dir);
 std::string certificate_file(const std::string& data_dir);

@@ -17,7 +17,7 @@ using namespace std::string_view_literals;
 constexpr std::string_view kKemSuite = "KEM\x00\x10"sv, kSuite = "HPKE\x00\x10\x00\x01\x00\x01"sv;
 constexpr std::size_t kHashBytes = 32, kKeyBytes = 16, kNonceBytes = 12, kTagBytes = 16;
 
-Bytes joined(std::initializer_list<ByteView> parts) {
+Bytes concatenated(std::initializer_list<ByteView> parts) {
   Bytes all;
   for (const ByteView part : parts) all.insert(all.end(), part.begin(), part.end());
   return all;
@@ -33,15 +33,16 @@ Bytes hmac(Bytes key, const Bytes& message) {
 
 Bytes labeled_extract(std::string_view suite, const Bytes& salt, std::string_view label,
                       ByteView material) {
-  return hmac(salt, joined({as_bytes("HPKE-v1"sv), as_bytes(suite), as_bytes(label), material}));
+  return hmac(salt,
+              concatenated({as_bytes("HPKE-v1"sv), as_bytes(suite), as_bytes(label), material}));
 }
 
 // `size` is at most kHashBytes.
 Bytes labeled_expand(std::string_view suite, const Bytes& secret, std::string_view label,
                      ByteView info, std::size_t size) {
   const Bytes length{0, static_cast<std::uint8_t>(size)}, first_block{1};
-  Bytes out = hmac(secret, joined({length, as_bytes("HPKE-v1"sv), as_bytes(suite), as_bytes(label),
-                                   info, first_block}));
+  Bytes out = hmac(secret, concatenated({length, as_bytes("HPKE-v1"sv), as_bytes(suite),
+                                         as_bytes(label), info, first_block}));
   out.resize(size);
   return out;
 }
@@ -62,8 +63,9 @@ Cipher start_cipher(EVP_PKEY* own, EVP_PKEY* other, const Bytes& points, const S
   const Bytes shared = labeled_expand(kKemSuite, labeled_extract(kKemSuite, {}, "eae_prk", dh),
                                       "shared_secret", points, kHashBytes);
   const Bytes base_mode{0};
-  const Bytes schedule = joined({base_mode, labeled_extract(kSuite, {}, "psk_id_hash", {}),
-                                 labeled_extract(kSuite, {}, "info_hash", as_bytes(context.info))});
+  const Bytes schedule =
+      concatenated({base_mode, labeled_extract(kSuite, {}, "psk_id_hash", {}),
+                    labeled_extract(kSuite, {}, "info_hash", as_bytes(context.info))});
   const Bytes secret = labeled_extract(kSuite, shared, "secret", {});
   const Bytes key = labeled_expand(kSuite, secret, "key", schedule, kKeyBytes);
   const Bytes nonce = labeled_expand(kSuite, secret, "base_nonce", schedule, kNonceBytes);
@@ -96,8 +98,9 @@ Result<Bytes> seal(ByteView public_key, const SealContext& context, ByteView pla
   if (!ephemeral || i2d_PublicKey(ephemeral.get(), nullptr) != std::ssize(sealed) ||
       i2d_PublicKey(ephemeral.get(), &end) <= 0)
     return failed(Errc::io, "cannot make a key");
-  const Cipher cipher = start_cipher(ephemeral.get(), recipient.get(),
-                                     joined({sealed, public_key.last(kPointBytes)}), context, true);
+  const Cipher cipher =
+      start_cipher(ephemeral.get(), recipient.get(),
+                   concatenated({sealed, public_key.last(kPointBytes)}), context, true);
   sealed.resize(kPointBytes + plain.size() + kTagBytes);
   if (!cipher || !finish_cipher(cipher, plain, &sealed[kPointBytes]) ||
       EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_GCM_GET_TAG, kTagBytes,
@@ -111,13 +114,13 @@ Result<Bytes> unseal(const NodeKey& key, const SealContext& context, ByteView se
   if (sealed.size() < kPointBytes + kTagBytes) return Error{Errc::untrusted, refusal};
   const ByteView own = key.public_key(), point = sealed.first(kPointBytes);
   const OpensslKey sender =
-      openssl_public_key(joined({own.first(kPublicKeyBytes - kPointBytes), point}));
+      openssl_public_key(concatenated({own.first(kPublicKeyBytes - kPointBytes), point}));
   if (!sender) return failed(Errc::untrusted, refusal);
   DUNLIN_ASSIGN(const OpensslKey secret, openssl_private_key(key));
   const Cipher cipher = start_cipher(secret.get(), sender.get(),
-                                     joined({point, own.last(kPointBytes)}), context, false);
+                                     concatenated({point, own.last(kPointBytes)}), context, false);
   const ByteView text = sealed.subspan(kPointBytes, sealed.size() - kPointBytes - kTagBytes);
-  Bytes tag = joined({sealed.last(kTagBytes)}), plain(text.size() + 1);
+  Bytes tag = concatenated({sealed.last(kTagBytes)}), plain(text.size() + 1);
   if (!cipher ||
       EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_GCM_SET_TAG, kTagBytes, tag.data()) != 1 ||
       !finish_cipher(cipher, text, plain.data()))

@@ -58,6 +58,9 @@ struct DatabaseOptions {
   Role role = Role::agent;
   std::string data_dir{};    // folder for node.key (0600), log.db and lock; created if absent
   std::string broker_url{};  // "" = the broker of a joined folder, or else no replication
+  // Whether the node uses any server in the list of a joined folder, in place of `broker_url`.
+  // open() sets this if `broker_url` is empty.
+  bool any_server = false;
   // Settings for the broker connection. open() sets the fields `url`, `client_id`, `seed` and
   // `keep_alive` itself.
   TransportOptions transport{};

@@ -36,8 +36,8 @@ class TransportEvents {
 
 struct TransportOptions {
   std::string url{};  // the scheme selects the adapter: mqtt or mqtts
-  // Failover brokers. When a broker is lost or unreachable, the transport tries the next one; after
-  // the last one it starts again with `url`.
+  // Failover brokers. To connect, the transport tries all URLs in turn, and begins with the one
+  // that has worked last.
   std::vector<std::string> more_urls{};
   std::string client_id{};
   std::string username{};  // user name for the broker; "" = none
@@ -109,6 +109,11 @@ class Transport {
   };
   // Never blocks. You may call it before start(), and from on_disconnected().
   virtual void set_mode(Mode) {}
+
+  // Replaces `url` and `more_urls` for later attempts. The present connection stays. Never blocks.
+  virtual void set_urls(const std::vector<std::string>&) {}
+  // Ends the connection without the last will, and connects again. Never blocks.
+  virtual void reconnect() {}
 
   // Disconnects; `graceful` suppresses the MQTT last-will message. Idempotent. Delivers no event
   // after it returns.

@@ -13,12 +13,12 @@
 struct ssl_ctx_st;
 struct ssl_st;
 
-namespace dunlin::cli {
+namespace dunlin::client {
 
 // The reason of the error if a server fails PublicAuthorities or PinnedKey.
 inline constexpr const char* kUnknownServer = "unknown_server";
 
-// A node that `dunlin` reaches over HTTP or HTTPS, with one connection for each request. For one
+// A node that we reach over HTTP or HTTPS, with one connection for each request. For one
 // thread.
 class RemoteNode {
  public:
@@ -31,6 +31,7 @@ class RemoteNode {
   struct FleetGateway {  // a gateway of this authority, for the host of the URL
     security::Certificate authority;
     std::set<NodeId> revoked = {};
+    std::optional<NodeId> only = {};  // refuses all other gateways
   };
 
   struct Options {
@@ -43,10 +44,10 @@ class RemoteNode {
   // Does not connect. Errors: `config` for the URL, `invalid_argument` for the files.
   static Result<RemoteNode> open(Options options);
 
-  // Acts as a client::Transport. Waits 10 s for a connection, and 60 s for each part of an answer.
+  // Acts as a Transport. Waits 10 s for a connection, and 60 s for each part of an answer.
   // Errors name the node: `untrusted` if it fails the check or a proxy forbids it, `closed` without
   // a whole answer, and else `not_connected`.
-  Result<void> send(client::Request request, client::Answer& answer,
+  Result<void> send(Request request, Answer& answer,
                     const std::function<bool()>& on_body);
 
   // Returns the fingerprint of the key in the last handshake, or "".
@@ -71,4 +72,4 @@ class RemoteNode {
   std::vector<std::string> hosts_;
 };
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::client

@@ -1,4 +1,4 @@
-#include "cli/authority/remote_node.h"
+#include "common/client/remote_node.h"
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -13,7 +13,7 @@
 #include "common/node/transport/mqtt/tcp_sockets.h"
 #include "common/security/reserved_names.h"
 
-namespace dunlin::cli {
+namespace dunlin::client {
 
 namespace {
 
@@ -126,11 +126,13 @@ Result<void> RemoteNode::check_server(const SSL* session) {
   if (!shown.ok() || !shown->member() || shown->member()->role != "gateway")
     return {Errc::untrusted, "it shows the certificate of a member that is no gateway"};
   if (fleet->revoked.contains(shown->node())) return {Errc::untrusted, "it is revoked"};
+  if (fleet->only && shown->node() != *fleet->only)
+    return {Errc::untrusted, "it is another gateway of the fleet"};
   hosts_ = shown->hosts();
   return {};
 }
 
-Result<void> RemoteNode::send(client::Request request, client::Answer& answer,
+Result<void> RemoteNode::send(Request request, Answer& answer,
                               const std::function<bool()>& on_body) {
   DUNLIN_ASSIGN(const std::optional<Proxy> proxy,
                 options_.proxies.choose(server_, tls_ != nullptr));
@@ -138,7 +140,7 @@ Result<void> RemoteNode::send(client::Request request, client::Answer& answer,
   if (!socket.ok())
     return Error{socket.error().code,
                  "cannot connect to " + options_.url + ": " + socket.error().context,
-                 client::kNotRunning};
+                 kNotRunning};
   tune(socket->get(), 0, 0);  // Nagle's algorithm would delay the request by a round trip
   const std::string name = options_.url + (proxy ? " through the proxy " + proxy->address() : "");
   BIO* const plain = BIO_new_socket(socket->get(), BIO_NOCLOSE);
@@ -163,8 +165,8 @@ Result<void> RemoteNode::send(client::Request request, client::Answer& answer,
   };
   request.target.insert(0, prefix_);
   request.headers.try_emplace("Content-Type", "application/json");
-  if (client::exchange({write, read}, host_header_, request, answer, on_body)) return {};
-  return client::no_answer(name);
+  if (exchange({write, read}, host_header_, request, answer, on_body)) return {};
+  return no_answer(name);
 }
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::client
