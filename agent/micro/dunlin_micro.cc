@@ -75,6 +75,23 @@ const char* read_string(Reader& in, size_t size_max) {
   return reinterpret_cast<const char*>(text.data);
 }
 
+// `file` begins where `in` began.
+void read_checksum(Reader& in, const Bytes& file) {
+  const Hash checksum = hash_of(in.ok() ? in.since(file) : Bytes{});
+  in.require(equal(in.raw(4), {checksum.data, 4}));
+}
+
+void read_more_brokers(Reader& in, dunlin_micro_credentials& out) {
+  const size_t items = in.array();
+  in.require(items % 2 == 1 && items / 2 < UINT8_MAX && in.number() == 2);
+  const Bytes start = in.rest();
+  for (; in.ok() && out.broker_count <= items / 2; ++out.broker_count) {
+    read_string(in, 255);
+    in.number();
+  }
+  out.more_brokers = in.since(start);
+}
+
 }  // namespace
 
 const dunlin_micro_config* config_of(dunlin_micro* memory) {
@@ -134,29 +151,49 @@ dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
   Reader in(all);
   in.require(in.array() == 11 && equal(in.item().content, bytes_of("dunlin micro")) &&
              in.number() == 1);
-  *out = {read_string(in, 64),
-          read_string(in, 64),
-          read_string(in, 128),
-          read_string(in, 255),
-          static_cast<uint16_t>(in.number()),
-          {},
-          in.bytes(),
-          in.bytes(),
-          in.bytes(),
-          in.bytes()};
+  out->fleet = read_string(in, 64);
+  out->cell = read_string(in, 64);
+  out->name = read_string(in, 128);
+  out->broker_count = 1;
+  const Bytes before_host = in.rest();
+  out->broker_host = read_string(in, 255);
+  const Bytes host = in.since(before_host);
+  const bool has_more_brokers = in.ok() && host.data[host.size - 2] == 0;
+  out->broker_port = static_cast<uint16_t>(in.number());
+  out->key = in.bytes();
+  out->certificate = in.bytes();
+  out->authority = in.bytes();
+  out->gateways = in.bytes();
   in.require(out->key.size == 121 && equal({out->key.data, sizeof kKeyPrefix}, kKeyPrefix) &&
              out->certificate.size <= DUNLIN_MICRO_CERTIFICATE_MAX && out->gateways.size > 0 &&
              out->gateways.size % kPublicKeyBytes == 0 &&
              out->gateways.size / kPublicKeyBytes <= DUNLIN_MICRO_GATEWAYS_MAX);
   const HashMonitor hashes;
-  const Hash checksum = hash_of(in.ok() ? in.since(all) : Bytes{});
-  if (equal(in.raw(4), {checksum.data, 4})) {
+  read_checksum(in, all);
+  if (has_more_brokers) {
+    read_more_brokers(in, *out);
+    read_checksum(in, all);
+  }
+  if (in.ok()) {
     Writer(reinterpret_cast<uint8_t*>(out->node), sizeof out->node)
         .hex(node_id_of(public_key_of(out->key)));
     if (!hashes.failed()) return DUNLIN_MICRO_OK;
   }
   *out = {};
   return hashes.failed() ? DUNLIN_MICRO_CRYPTO_FAILED : DUNLIN_MICRO_BAD_CREDENTIALS;
+}
+
+const char* dunlin_micro_broker(const dunlin_micro_credentials* credentials, uint8_t index,
+                                uint16_t* port) {
+  const char* host = credentials->broker_host;
+  *port = credentials->broker_port;
+  Reader in(credentials->more_brokers);
+  for (int left = credentials->broker_count > 1 ? index % credentials->broker_count : 0; left > 0;
+       --left) {
+    host = read_string(in, 255);
+    *port = static_cast<uint16_t>(in.number());
+  }
+  return host;
 }
 
 dunlin_micro_result dunlin_micro_open(dunlin_micro* memory, const dunlin_micro_config* config) {

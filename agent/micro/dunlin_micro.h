@@ -59,19 +59,26 @@ typedef struct {
   const char* fleet;
   const char* cell;
   const char* name;
-  const char* broker_host;  // the name or address to connect to
+  const char* broker_host;  // the name or address to try first
   uint16_t broker_port;
-  char node[33];                   // the node id in hex
-  dunlin_micro_bytes key;          // the private key for TLS, in DER; keep it secret
-  dunlin_micro_bytes certificate;  // the client certificate for TLS, in DER
-  dunlin_micro_bytes authority;    // the only certificate that TLS may trust, in DER
-  dunlin_micro_bytes gateways;     // their public keys, 91 bytes each
+  char node[33];                    // the node id in hex
+  dunlin_micro_bytes key;           // the private key for TLS, in DER; keep it secret
+  dunlin_micro_bytes certificate;   // the client certificate for TLS, in DER
+  dunlin_micro_bytes authority;     // the only certificate that TLS may trust, in DER
+  dunlin_micro_bytes gateways;      // their public keys, 91 bytes each
+  dunlin_micro_bytes more_brokers;  // for dunlin_micro_broker()
+  uint8_t broker_count;             // of addresses, at least 1
 } dunlin_micro_credentials;
 
 // Checks and parses a file of credentials. Ignores bytes after its end, such as the rest of a
 // partition. The file must stay in place for as long as `out` is used.
 dunlin_micro_result dunlin_micro_read_credentials(const void* file, size_t size,
                                                   dunlin_micro_credentials* out);
+
+// Returns the host of one of the brokers' addresses, and sets its port. `index` counts from 0,
+// modulo `broker_count`. Try the addresses in turn: any server of the fleet takes the readings.
+const char* dunlin_micro_broker(const dunlin_micro_credentials* credentials, uint8_t index,
+                                uint16_t* port);
 
 // ---- what the application provides ----
 

@@ -1,6 +1,7 @@
 #pragma once
-// The optional client, which connects an agent to its broker with MQTT and mutual TLS. It
-// reconnects with back-off, and never waits for the network. Link dunlin::micro_client.
+// The optional client, which connects an agent to its broker with MQTT and mutual TLS. It tries
+// the credentials' addresses in turn, backs off after each round, and never waits for the network.
+// Link dunlin::micro_client.
 
 #include "dunlin_micro.h"
 
@@ -48,8 +49,12 @@ uint32_t dunlin_micro_client_poll(dunlin_micro_client* client);
 const char* dunlin_micro_client_explain(dunlin_micro_client* client);
 
 // Ends the connection and frees its memory. Call it before deep sleep, and before you open the
-// agent again. The next poll connects at once.
-void dunlin_micro_client_disconnect(dunlin_micro_client* client);
+// agent again. The next poll connects at once. Returns the index of the address to try next.
+uint8_t dunlin_micro_client_disconnect(dunlin_micro_client* client);
+
+// Makes a client that you have just opened begin with that address, and not with the first. A
+// sleeping device then need not wait for a dead server after each wake. Any value is safe.
+void dunlin_micro_client_resume(dunlin_micro_client* client, uint8_t broker);
 
 #ifdef __cplusplus
 }

@@ -2,6 +2,7 @@
 
 #include <span>
 #include <string>
+#include <vector>
 
 #include "cli/authority/fleet_folder.h"
 
@@ -9,8 +10,15 @@ namespace dunlin::cli {
 
 // The contents of a microcontroller's file (docs/reference/wire_format.md, "Credentials").
 struct MicroCredentials {
-  std::string fleet, cell, name, broker_host;
-  std::uint16_t broker_port = 0;
+  struct Broker {
+    std::string host;
+    std::uint16_t port = 0;
+    bool operator==(const Broker&) const = default;
+    std::string address() const;  // HOST:PORT
+  };
+
+  std::string fleet, cell, name;
+  std::vector<Broker> brokers;        // at least one, in the order in which the device tries them
   Bytes key, certificate, authority;  // DER
   Bytes gateways;                     // their public keys, one after the other
   bool operator==(const MicroCredentials&) const = default;
@@ -22,7 +30,9 @@ bool is_credentials(ByteView file);
 // Returns `corrupt` for a damaged file, and `unsupported` for a newer one.
 Result<MicroCredentials> read_credentials(ByteView file);
 
-// Makes credentials with the fleet's present broker, authority and gateways, and changes nothing.
+// Returns the addresses that new credentials get. The error is `config`.
+Result<std::vector<MicroCredentials::Broker>> brokers_for_micros(const Fleet& fleet);
+// Makes credentials with the fleet's present brokers, authority and gateways, and changes nothing.
 // Fails if a microcontroller could not work with them. The second form is for a renewal.
 Result<MicroCredentials> make_credentials(Fleet& fleet, const security::Bundle& bundle);
 Result<MicroCredentials> make_credentials(Fleet& fleet, const security::Certificate& certificate,
@@ -33,10 +43,11 @@ Result<void> check_micro_class(const security::Certificate& certificate, const s
 std::string credential_changes(Fleet& fleet, const MicroCredentials& before,
                                const MicroCredentials& after);
 
-// Notes in members.db that these members have credentials with the present broker and gateways.
+// Notes in members.db that these members have credentials with the present brokers and gateways.
 Result<void> record_credentials(Fleet& fleet, std::span<const security::Certificate> micros);
-// Returns a message that names the microcontrollers whose credentials have an outdated broker or
-// gateways, or "" if there are none. If the check fails, the message says why.
+// Returns a message that names the microcontrollers whose credentials have outdated gateways, or
+// no working address of some server; "" if there are none. If the check fails, the message says
+// why.
 std::string credentials_advice(Fleet& fleet);
 
 }  // namespace dunlin::cli

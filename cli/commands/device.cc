@@ -21,7 +21,6 @@
 #include "common/core/log/admission.h"
 #include "common/core/log/limits.h"
 #include "common/http/json_text.h"
-#include "common/node/transport/mqtt/broker_url.h"
 #include "common/query/output/format_table.h"
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
@@ -321,9 +320,11 @@ Result<std::string> file_of_member(Fleet& fleet, const security::Bundle& bundle,
 }
 
 Result<void> explain_credentials(const Fleet& fleet) {
-  DUNLIN_ASSIGN(const BrokerUrl broker, BrokerUrl::parse(fleet.addresses().broker));
-  std::printf("The device will connect to %s%s.\n", broker.address().c_str(),
-              HostPort{broker.host}.is_loopback() ? ", which works only on this machine" : "");
+  DUNLIN_ASSIGN(const auto brokers, brokers_for_micros(fleet));
+  std::vector<std::string> addresses;
+  for (const MicroCredentials::Broker& each : brokers) addresses.push_back(each.address());
+  std::printf("The device will connect to %s%s.\n", joined(addresses, " or ").c_str(),
+              HostPort{brokers[0].host}.is_loopback() ? ", which works only on this machine" : "");
   std::puts("Put its file on it, and keep a secret copy for `dunlin device renew`.");
   return {};
 }

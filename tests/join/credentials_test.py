@@ -35,7 +35,10 @@ class Micro(Joiner):
         path = rig.folder / f"{name}.credentials"
         same("the mode", path.stat().st_mode & 0o777, 0o600)
         self.bytes = path.read_bytes()
-        *self.head, self.port, self.key, der, self.authority, keys = read_cbor(io.BytesIO(self.bytes))
+        source = io.BytesIO(self.bytes)
+        *self.head, self.port, self.key, der, self.authority, keys = read_cbor(source)
+        source.read(4)
+        self.more_brokers = read_cbor(source)[1:] if self.head[-1].endswith(b"\0\0") else []
         self.certificate = x509.load_der_x509_certificate(der)
         self.id = self.certificate.subject.rfc4514_string().removeprefix("CN=")
         self.gateways = {hashlib.sha256(keys[at:at + 91]).hexdigest()[:32]
@@ -133,6 +136,33 @@ def renews_offline():
     refuses(renew, "are damaged")
 
 
+def carries_the_list_of_servers():
+    says("fleet init hill --broker one --dir hill")
+    says("device add gate --gateway --dir hill --out hill.bundle")
+    authority, renew = rig.folder / "hill/authority.crt", "device renew hut.credentials --dir hill"
+    text = authority.read_text()
+
+    def is_outdated_by(*servers):
+        words = [f"{number:032x},8883,7443,{hosts}" for number, hosts in enumerate(servers, 1)]
+        authority.write_text(f"servers: dunlin-servers/1 1 {' '.join(words)} {'00' * 64}\n{text}")
+        return "have changed: hut\n" in says("fleet show --dir hill")
+
+    is_outdated_by("one,10.0.0.1,one.local,localhost")
+    says("device add hut --micro --dir hill", "one:8883 or 10.0.0.1:8883 or one.local:8883.")
+    same("the further brokers", Micro("hut").more_brokers, [b"10.0.0.1\0", 8883, b"one.local\0", 8883])
+    for servers, outdated in [(["one,10.0.0.9,one.local"], False), (["new,10.0.0.1"], False),
+                              (["one.local"], False), (["10.0.0.9,one.local,localhost"], True),
+                              (["on"], True), (["one,10.0.0.1", "two"], True)]:
+        same(servers, is_outdated_by(*servers), outdated)
+    says(renew, "new broker: two:8883", "removed broker: one.local:8883")
+    expect(not is_outdated_by("one,10.0.0.1", "two") and not is_outdated_by("two"), "needless advice")
+
+    longest = [",".join(f"{server}{host}{'x' * 100}" for host in range(9)) for server in range(8)]
+    expect(is_outdated_by(*longest), "no advice")
+    says(renew, "new broker: 70x")
+    expect(len(Micro("hut").bytes) <= 4096 and not is_outdated_by(*longest), "a long list does not fit")
+
+
 def works_beside_a_server():
     server, renew = Server(rig).start(), "device renew well.credentials --dir server"
     says("device add well --micro --dir server", "works only on this machine")
@@ -161,4 +191,5 @@ def works_beside_a_server():
 with Rig() as rig:
     adds_offline()
     renews_offline()
+    carries_the_list_of_servers()
     works_beside_a_server()

@@ -242,6 +242,26 @@ TEST(MicroCredentials, ReadsTheVectorThatTheCommandLineWrites) {
   EXPECT_EQ(to_hex({pond.gateways.data, pond.gateways.size}), to_hex(known.at("public_key")));
 }
 
+TEST(MicroCredentials, ReadsFurtherBrokersAndRefusesTheirDamage) {
+  const Bytes stored = read_golden("credentials.txt").at("two_brokers");
+  dunlin_micro_credentials pond;
+  ASSERT_EQ(dunlin_micro_read_credentials(stored.data(), stored.size(), &pond), DUNLIN_MICRO_OK);
+  EXPECT_EQ(pond.broker_count, 2);
+  std::string addresses;
+  for (uint8_t index = 0; index < 3; ++index) {
+    uint16_t port = 0;
+    addresses += dunlin_micro_broker(&pond, index, &port);
+    addresses += ":" + std::to_string(port) + " ";
+  }
+  EXPECT_EQ(addresses, "10.0.0.1:8883 barn:443 10.0.0.1:8883 ");
+  for_each_flip(stored, [&](const Bytes& flipped, size_t bit) {
+    EXPECT_EQ(dunlin_micro_read_credentials(flipped.data(), flipped.size(), &pond),
+              DUNLIN_MICRO_BAD_CREDENTIALS);
+    EXPECT_EQ(dunlin_micro_read_credentials(stored.data(), bit / 8, &pond),
+              DUNLIN_MICRO_BAD_CREDENTIALS);
+  });
+}
+
 TEST_F(MicroApi, RefusesDamagedAndNewerCredentials) {
   for_each_flip(file, [&](const Bytes& flipped, size_t bit) {
     EXPECT_EQ(dunlin_micro_read_credentials(flipped.data(), flipped.size(), &credentials),

@@ -6,6 +6,7 @@ DUNLIN_BIN names the programs. RELEASE=trixie gives the board the lwIP and Mbed 
 import base64
 import collections
 import contextlib
+import hashlib
 import os
 import platform
 import re
@@ -164,6 +165,7 @@ class WithServer(unittest.TestCase):
     def pose_as_broker(self, identity):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(f"{identity}.crt", f"{identity}.key")
+        context.set_alpn_protocols(["mqtt"])
         with socket.create_server(("127.0.0.1", self.server.broker_port)) as listener:
             listener.settimeout(TIMEOUT_SECONDS)
             self.boot()
@@ -209,6 +211,22 @@ class Anywhere:
         self.expect_each_reading_once()
         self.expect_spare_memory()
 
+    def test_the_device_gets_past_a_dead_server(self):
+        def address(port, zeros):
+            host = self.host.encode() + bytes(zeros)
+            return bytes([0x40 + len(host)]) + host + b"\x19" + port.to_bytes(2)
+
+        def with_checksum(data):
+            return data + hashlib.sha256(data).digest()[:4]
+
+        # `device add` writes only one address of loopback.
+        file, alive = self.rig.folder / "board.credentials", address(self.server.broker_port, 1)
+        first = file.read_bytes()[:-4].replace(alive, address(self.rig.free_port(), 2))
+        file.write_bytes(with_checksum(with_checksum(first) + b"\x83\x02" + alive))
+        self.assertEqual(file.read_bytes().count(alive), 1)
+        self.boot()
+        self.expect_each_reading_once()
+
     def test_a_revoked_device_says_why_it_is_offline(self):
         self.boot()
         self.expect_each_reading_once()
@@ -236,6 +254,7 @@ class Anywhere:
 
         with self.pose_as_broker(genuine) as peer:
             peer.recv(4096)
+            self.assertEqual(peer.selected_alpn_protocol(), "mqtt")
             os.write(peer.fileno(), b"\x17\x03\x03\xff\xff" + bytes(100))
             self.says("ok; a TLS record is too large")
             self.cut_power()

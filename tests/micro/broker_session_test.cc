@@ -87,6 +87,39 @@ TEST(MicroBrokerSession, BacksOffUntilAConnectionLasts) {
   }
 }
 
+TEST(MicroBrokerSession, TriesTheBrokersInTurnAndBacksOffAfterEachRound) {
+  ConnectedBoard board;
+  const std::string more =
+      "\x42"
+      "b\0\1\x42"
+      "c\0\1"s;
+  board.credentials.more_brokers = {reinterpret_cast<const uint8_t*>(more.data()), more.size()};
+  board.credentials.broker_count = 3;
+  const auto after_failure = [&] {
+    board.broker.down = true;
+    board.say("");
+    board.broker.down = false;
+    const uint64_t waited = board.ms_until_next_attempt();
+    return board.broker.host + (waited > 1000 ? " later" : "");
+  };
+  for (const char* next : {"localhost", "b", "c", "localhost later", "b"})
+    EXPECT_EQ(after_failure(), next);
+  board.go_online();
+  board.say("\xd0\0"s);
+  EXPECT_EQ(after_failure(), "b") << "an address that has worked";
+  board.go_online();
+  board.wait(30'000);
+  EXPECT_EQ(board.wait(60'000), "the broker does not answer");
+  board.ms_until_next_attempt();
+  EXPECT_EQ(board.broker.host, "c");
+
+  EXPECT_EQ(board.session.disconnect(), 0) << "a sleeper has given up on c";
+  board.session.resume(1);
+  board.go_online();
+  EXPECT_EQ(board.broker.host, "b");
+  EXPECT_EQ(board.session.disconnect(), 1);
+}
+
 TEST(MicroBrokerSession, ReconnectsWhenTheClockRestarts) {
   ConnectedBoard board;
   board.broker.down = true;

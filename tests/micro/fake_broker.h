@@ -14,7 +14,7 @@ struct FakeBroker {
 
   dunlin_micro_transport transport() { return {this, connect, read, write, disconnect}; }
 
-  std::string to_device, from_device;
+  std::string to_device, from_device, host;
   size_t read_max = 4096, write_max = 4096;  // bytes of one call
   bool down = false, connected = false;
   int connections = 0;
@@ -25,7 +25,8 @@ struct FakeBroker {
     DUNLIN_CHECK(self.connected == expect_connected);
     return self;
   }
-  static void connect(void* context, const char*, uint16_t) {
+  static void connect(void* context, const char* host, uint16_t) {
+    of(context, false).host = host;
     of(context, false).connected = true;
     of(context).connections += 1;
   }

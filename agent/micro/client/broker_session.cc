@@ -69,7 +69,9 @@ void BrokerSession::connect() {
     write_string(out, will);
   }
   queue(kConnect, out);
-  transport_.connect(transport_.context, credentials.broker_host, credentials.broker_port);
+  uint16_t port = 0;
+  const char* const host = dunlin_micro_broker(&credentials, broker_, &port);
+  transport_.connect(transport_.context, host, port);
   phase_ = Phase::connecting;
   give_up_at_ = now_ + kAnswerTimeoutMs;
 }
@@ -81,22 +83,28 @@ void BrokerSession::fail(const char* reason) {
   if (reason == nullptr) reason = cause;
   explanation_ = reason != nullptr ? reason : "the connection has failed";
   dunlin_micro_set_connected(agent_, false);
+  // An address that has worked gets another attempt, unless it has fallen silent.
+  const bool moves_on =
+      phase_ != Phase::offline && (phase_ != Phase::online || now_ >= give_up_at_);
+  if (moves_on) resume(static_cast<uint8_t>(broker_ + 1));
+  const bool backs_off = !moves_on || broker_ == 0;
   phase_ = Phase::offline;
   incoming_ = {};
   unsent_ = {};
 
   // The random half keeps the devices of a fleet from returning all at once.
-  const uint32_t half_ms = (kFirstBackOffMs << failures_) / 2;
+  const uint32_t half_ms = (kFirstBackOffMs << (backs_off ? failures_ : 0)) / 2;
   uint64_t random = 0;
   draw_random(*config_.port, random);
   connect_at_ = now_ + half_ms + random % half_ms;
-  if (failures_ < kDoublingsMax) failures_ += 1;
+  if (backs_off && failures_ < kDoublingsMax) failures_ += 1;
 }
 
-void BrokerSession::disconnect() {
+uint8_t BrokerSession::disconnect() {
   fail("connecting");
   connect_at_ = 0;
   failures_ = 0;
+  return broker_;
 }
 
 // ---- sending ----

@@ -17,7 +17,8 @@ class BrokerSession {
                 uint16_t keep_alive_s);
 
   uint32_t poll();
-  void disconnect();
+  uint8_t disconnect();
+  void resume(uint8_t broker) { broker_ = broker < config_.credentials->broker_count ? broker : 0; }
   const char* explain() const { return explanation_; }
 
  private:
@@ -45,7 +46,8 @@ class BrokerSession {
 
   Phase phase_ = Phase::offline;
   const char* explanation_ = "connecting";
-  uint8_t failures_ = 0;  // since the last connection that lasted
+  uint8_t failures_ = 0;  // rounds through all addresses since the last connection that lasted
+  uint8_t broker_ = 0;    // the index of the address in use, or of the next one to try
   uint64_t now_ = 0, connect_at_ = 0, ping_at_ = 0, give_up_at_ = 0;
 
   struct {

@@ -59,6 +59,11 @@ const char* dunlin_micro_client_explain(dunlin_micro_client* memory) {
   return client == nullptr ? "the client is not open" : client->session.explain();
 }
 
-void dunlin_micro_client_disconnect(dunlin_micro_client* memory) {
-  if (Client* const client = client_in(memory)) client->session.disconnect();
+uint8_t dunlin_micro_client_disconnect(dunlin_micro_client* memory) {
+  Client* const client = client_in(memory);
+  return client == nullptr ? 0 : client->session.disconnect();
+}
+
+void dunlin_micro_client_resume(dunlin_micro_client* memory, uint8_t broker) {
+  if (Client* const client = client_in(memory)) client->session.resume(broker);
 }

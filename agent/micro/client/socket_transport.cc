@@ -63,11 +63,14 @@ class Resolver {
   addrinfo* found_ = nullptr;
 };
 
-// Tries one of the host's addresses in each attempt, and moves to the next one after a failure.
+// Tries one of the host's addresses in each attempt. Moves to the next one when a host that has
+// failed has its turn again, so that each host gets each of its addresses tried.
 class TcpConnection {
  public:
   void start(const char* host, uint16_t port) {
     failure_ = nullptr;
+    host_ = host;
+    if (host_ == failed_host_) address_index_ += 1;
     resolver_.start(host, port);
   }
 
@@ -84,7 +87,8 @@ class TcpConnection {
   const char* stop() {
     if (socket_ >= 0) close(socket_);
     socket_ = -1;
-    if (!connected_) address_index_ += 1;
+    if (!connected_ && failed_host_ == nullptr) failed_host_ = host_;
+    if (connected_ && failed_host_ == host_) failed_host_ = nullptr;
     connected_ = false;
     return failure_;
   }
@@ -133,7 +137,7 @@ class TcpConnection {
   int socket_ = -1;
   bool connected_ = false;
   uint8_t address_index_ = 0;
-  const char* failure_ = nullptr;
+  const char *host_ = nullptr, *failed_host_ = nullptr, *failure_ = nullptr;
 };
 
 TcpConnection connection;

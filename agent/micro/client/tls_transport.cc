@@ -83,6 +83,11 @@ int TlsTransport::set_up() {
 #ifdef MBEDTLS_SSL_MAX_FRAGMENT_LENGTH
   if (!error) error = mbedtls_ssl_conf_max_frag_len(&config, MBEDTLS_SSL_MAX_FRAG_LEN_4096);
 #endif
+#ifdef MBEDTLS_SSL_ALPN
+  // A proxy on port 443 tells MQTT from HTTPS by this name.
+  static const char* protocols[] = {"mqtt", nullptr};
+  if (!error) error = mbedtls_ssl_conf_alpn_protocols(&config, protocols);
+#endif
   if (!error) error = parse_certificate(authority, credentials_.authority);
   if (!error) error = parse_certificate(certificate, credentials_.certificate);
   if (!error) error = parse_key(key, credentials_.key);

@@ -64,19 +64,25 @@ TEST(MicroCredentialsFile, MatchesItsVectorAndRefusesDamage) {
       "06082a8648ce3d030107a1440342000460fed4ba255a9d31c961eb74c6356d68c049b8923b61fa6ce6"
       "69622e60f29fb67903fe1008b8bc99a41ae9e95628bc64f2f1b20c2d7e9f5177a3c294d4462299");
   const Bytes gateway = test::read_golden("keys.txt").at("public_key");
-  const MicroCredentials pond{"mountain", "north",   "pond",       "10.0.0.1", 8883,
+  const MicroCredentials pond{"mountain", "north",   "pond",       {{"10.0.0.1", 8883}},
                               *key,       {0xce, 1}, {0xca, 2, 3}, gateway};
-  Bytes file =
-      test::expect_golden(
-          "credentials.txt",
-          "The credentials of a microcontroller. Device and gateway both have the key of keys.txt.",
-          {{"pond", "mountain, north, pond, 10.0.0.1:8883; the certificates are placeholders",
-            write_credentials(pond)}})
-          .at("pond");
-  EXPECT_TRUE(read_credentials(file).value() == pond);
-  test::for_each_flip(file, [](ByteView damaged, std::size_t bit) {
-    EXPECT_FALSE(read_credentials(damaged).ok()) << bit;
-  });
+  MicroCredentials two = pond;
+  two.brokers.push_back({"barn", 443});
+  const auto files = test::expect_golden(
+      "credentials.txt",
+      "The credentials of a microcontroller. Device and gateway both have the key of keys.txt.",
+      {{"pond", "mountain, north, pond, 10.0.0.1:8883; the certificates are placeholders",
+        write_credentials(pond)},
+       {"two_brokers", "version 2: the same, and barn:443", write_credentials(two)}});
+  EXPECT_TRUE(read_credentials(files.at("pond")).value() == pond);
+  EXPECT_TRUE(read_credentials(files.at("two_brokers")).value() == two);
+  for (const auto& each : files) {
+    test::for_each_flip(each.second, [&](ByteView damaged, std::size_t bit) {
+      EXPECT_FALSE(read_credentials(damaged).ok()) << bit;
+      EXPECT_FALSE(read_credentials(ByteView(each.second).first(bit / 8)).ok()) << bit;
+    });
+  }
+  Bytes file = files.at("pond");
   file[14] = 2;  // the version
   EXPECT_EQ(read_credentials(file).error().code, Errc::unsupported);
 }
