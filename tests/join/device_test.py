@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from rig import BIN, Client, Rig, Server, expect, same
+from rig import BIN, TIMEOUT_SECONDS, Client, Rig, Server, expect, same
 
 HIDDEN = "plant.invalid"  # only the proxy resolves this name
 PASSWORD = "open-sesame"
@@ -143,7 +143,29 @@ def root_leaves_the_files_to_their_owner(rig, server):
     same("the owners", {file.stat().st_uid for file in data.iterdir()}, {61999})
 
 
-TESTS = [a_running_device_keeps_its_key_and_readings, each_failure_names_its_cause,
+def only_the_fleets_broker_is_offered_alpn(rig, server):
+    """The listener never speaks MQTT, so some connections are those of the agent's diagnosis."""
+    subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=foreign"
+                   " -addext subjectAltName=IP:127.0.0.1 -keyout foreign.key -out foreign.crt".split(),
+                   cwd=rig.folder, check=True, capture_output=True)
+    rig.dunlin("join", server.token, "--name", "alpn", "--data-dir", "alpn")
+    for identity, keys, wanted in [(server.dir / "authority/broker/broker", "", "mqtt"),
+                                   (rig.folder / "foreign", "broker.ca_file = 'foreign.crt'", None)]:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(f"{identity}.crt", f"{identity}.key")
+        context.set_alpn_protocols(["mqtt"])
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            listener.settimeout(TIMEOUT_SECONDS)
+            (rig.folder / "alpn.toml").write_text(
+                f"node.data_dir = 'alpn'\nbroker.url = 'mqtts://127.0.0.1:{listener.getsockname()[1]}'\n{keys}")
+            rig.start_node("agent", "alpn", "alpn.toml")
+            for _ in range(3):
+                with context.wrap_socket(listener.accept()[0], server_side=True) as peer:
+                    same(identity.name, peer.selected_alpn_protocol(), wanted)
+            rig.kill("alpn")
+
+
+TESTS = [only_the_fleets_broker_is_offered_alpn, a_running_device_keeps_its_key_and_readings, each_failure_names_its_cause,
          a_second_gateway_serves_https, all_goes_through_a_proxy,
          an_expired_device_asks_until_it_is_readmitted, root_leaves_the_files_to_their_owner]
 

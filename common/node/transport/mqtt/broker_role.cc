@@ -1,10 +1,14 @@
 #include "common/node/transport/mqtt/broker_role.h"
 
+#include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
 #include <atomic>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/owned.h"
 #include "common/node/transport/mqtt/tcp_sockets.h"
@@ -40,11 +44,9 @@ void on_new_context(void* context, void*, CRYPTO_EX_DATA*, int, long, void*) {
                                      nullptr);
 }
 
-}  // namespace
-
-Result<void> check_broker_role(const SSL* session, X509* certificate) {
-  const X509* const own = SSL_get_certificate(session);
-  if (own != nullptr && X509_cmp(own, certificate) == 0) return {};
+// Returns ROLE/NAME of each name dunlin://FLEET/CELL/ROLE/NAME in a certificate.
+std::vector<std::string> member_names_in(X509* certificate) {
+  std::vector<std::string> found;
   const Owned<GENERAL_NAMES, GENERAL_NAMES_free> names(static_cast<GENERAL_NAMES*>(
       X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)));
   for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
@@ -54,9 +56,39 @@ Result<void> check_broker_role(const SSL* session, X509* certificate) {
         reinterpret_cast<const char*>(ASN1_STRING_get0_data(name->d.uniformResourceIdentifier)),
         static_cast<std::size_t>(ASN1_STRING_length(name->d.uniformResourceIdentifier)));
     if (!uri.starts_with("dunlin://")) continue;
-    // In dunlin://FLEET/CELL/ROLE/NAME, the role follows the fourth slash.
     for (int slashes = 0; slashes < 4; ++slashes) uri.remove_prefix(uri.find('/') + 1);
-    if (!uri.starts_with("broker/"))
+    found.emplace_back(uri);
+  }
+  return found;
+}
+
+// Returns null at the end of the file, and for a file that is not open.
+Owned<X509, X509_free> next_certificate_in(const Owned<BIO, BIO_free>& file) {
+  return Owned<X509, X509_free>(file ? PEM_read_bio_X509(file.get(), nullptr, nullptr, nullptr)
+                                     : nullptr);
+}
+
+}  // namespace
+
+bool is_for_fleet_broker(const TransportOptions& options) {
+  if (options.cert_file.empty() || options.ca_file.empty()) return false;
+  const Owned<BIO, BIO_free> own_file(BIO_new_file(options.cert_file.c_str(), "r")),
+      trusted(BIO_new_file(options.ca_file.c_str(), "r"));
+  const auto own = next_certificate_in(own_file);
+  bool found = false;
+  if (own && !member_names_in(own.get()).empty()) {
+    while (const auto each = next_certificate_in(trusted))
+      found = found || X509_check_issued(each.get(), own.get()) == X509_V_OK;
+  }
+  ERR_clear_error();
+  return found;
+}
+
+Result<void> check_broker_role(const SSL* session, X509* certificate) {
+  const X509* const own = SSL_get_certificate(session);
+  if (own != nullptr && X509_cmp(own, certificate) == 0) return {};
+  for (const std::string& name : member_names_in(certificate)) {
+    if (!name.starts_with("broker/"))
       return {Errc::untrusted, "the server shows the certificate of a member that is no broker"};
   }
   return {};

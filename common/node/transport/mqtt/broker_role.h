@@ -3,10 +3,18 @@
 #include <openssl/ssl.h>
 
 #include <cstdint>
+#include <string_view>
 
 #include "dunlin/result.h"
+#include "dunlin/transport.h"
 
 namespace dunlin {
+
+// A proxy on port 443 tells MQTT from HTTPS by this protocol name in the TLS handshake (ALPN).
+inline constexpr std::string_view kMqttAlpn = "mqtt";
+// Returns whether the options show a member's certificate, and trust the authority that issued it.
+// Only such clients offer kMqttAlpn, because a foreign broker may refuse a name that it lacks.
+bool is_for_fleet_broker(const TransportOptions& options);
 
 // Returns `untrusted` if a certificate names a member of a fleet with another role than "broker".
 // The authority signs a gateway's certificate, too, and often for the broker's host name.

@@ -17,6 +17,7 @@
 #include "common/node/transport/mqtt/broker_role.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/node/transport/reasons.h"
+#include "dunlin/bytes.h"
 
 namespace dunlin {
 
@@ -93,6 +94,10 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
   if (X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(session.get()), host.c_str()) != 1) {
     SSL_set1_host(session.get(), host.c_str());
     SSL_set_tlsext_host_name(session.get(), host.c_str());
+  }
+  if (is_for_fleet_broker(options)) {
+    const std::string list = static_cast<char>(kMqttAlpn.size()) + std::string(kMqttAlpn);
+    SSL_set_alpn_protos(session.get(), as_bytes(list).data(), static_cast<unsigned>(list.size()));
   }
   const Duration round_trip = tcp_state(fd).value_or(TcpState()).round_trip;
   const auto slack = std::chrono::duration_cast<std::chrono::seconds>(4 * round_trip).count();

@@ -383,6 +383,7 @@ mqtt::connect_options MqttSession::connect_options(const Will& will,
       tls.set_key_store(options_.cert_file);
       tls.set_private_key(options_.key_file);
     }
+    if (is_for_fleet_broker(options_)) tls.set_alpn_protos({std::string(kMqttAlpn)});
     options.set_ssl(std::move(tls));
   }
   return options;
