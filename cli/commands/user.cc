@@ -170,8 +170,8 @@ Result<nlohmann::json> add_credential(const NodeClient& node, const std::string&
   }
   if (answer.ok() && answer->value("closed_loopback", false))
     std::fputs(
-        "From now on, programs on the node's machine need a token for HTTP, too,\n"
-        "unless you set allow_loopback = true in [http].\n",
+        "From now on, programs on the node's machine need a token for HTTP, too.\n"
+        "`dunlin token add NAME --read` or `--write` makes one.\n",
         stderr);
   if (answer.ok()) note_unused_labels(*answer);
   return answer;

@@ -472,8 +472,11 @@ NodeConfig read_node_config(config::Table& root, Role role) {
                    "for that, or remove the key");
   if (out.http_anonymous_writes && !allow_loopback)
     http.add_error("anonymous_writes", "has no effect with allow_loopback = false");
+  const Result<Networks> proxies = Networks::parse(http.texts("trusted_proxies"));
+  if (proxies.ok()) out.trusted_proxies = *proxies;
+  if (!proxies.ok()) http.add_error("trusted_proxies", proxies.error().context);
   if (role == Role::agent && !http.has("listen")) {
-    for (const char* const key : {"allow_loopback", "hosts", "anonymous_writes"})
+    for (const char* const key : {"allow_loopback", "hosts", "anonymous_writes", "trusted_proxies"})
       if (http.has(key)) http.add_error(key, "has no effect without listen");
   }
   read_readings(http, out);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/config/table.h"
+#include "common/base/networks.h"
 #include "common/base/telemetry/log.h"
 #include "common/security/bundle.h"
 #include "dunlin/database.h"
@@ -30,6 +31,7 @@ struct NodeConfig {
   // credentials. Nothing means: until the node has an account or a token.
   std::optional<bool> http_allow_loopback = {};
   bool http_anonymous_writes = false;    // they always may, and may change what an operator may
+  Networks trusted_proxies = {};         // they name their clients, over HTTP and HTTPS
   std::string https_listen;              // address for HTTPS; "" = none
   std::string own_certificate, own_key;  // PEM files for HTTPS; "" = none
   std::string issuer;                    // the path of the authority's Unix socket; "" = none

@@ -40,11 +40,17 @@ bool Connection::waits_for_tls(int code) {
   return reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE;
 }
 
-std::optional<char> Connection::peek() const {
-  char first = 0;
-  if (::recv(fd(), &first, 1, MSG_PEEK | MSG_DONTWAIT) < 0 && (errno == EAGAIN || errno == EINTR))
-    return std::nullopt;
-  return first;
+std::optional<std::string> Connection::peek(std::size_t size) const {
+  std::string bytes(size, '\0');
+  const ssize_t count = ::recv(fd(), bytes.data(), size, MSG_PEEK | MSG_DONTWAIT);
+  if (count < 0 && (errno == EAGAIN || errno == EINTR)) return std::nullopt;
+  bytes.resize(count < 0 ? 0 : static_cast<std::size_t>(count));
+  return bytes;
+}
+
+void Connection::skip(std::size_t size) {
+  std::string bytes(size, '\0');
+  if (size > 0) (void)::recv(fd(), bytes.data(), size, MSG_DONTWAIT);
 }
 
 Result<bool> Connection::shake_hands(TlsContext& context) {

@@ -21,8 +21,10 @@ class Connection {
   // Returns the events of poll() that the last call waits for.
   short events() const { return events_; }
 
-  // Returns the first unread byte without taking it, 0 at the end, or nothing if none has arrived.
-  std::optional<char> peek() const;
+  // Returns up to `size` unread bytes below TLS without taking them, "" at the end, or nothing if
+  // none has arrived. skip() takes bytes that peek() has returned.
+  std::optional<std::string> peek(std::size_t size) const;
+  void skip(std::size_t size);
   // Continues the TLS handshake; returns true once it is complete. Errors: `untrusted` or `expired`
   // (also if not valid yet) for the client's certificate, `malformed` when the client does not
   // speak TLS.

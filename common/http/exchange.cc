@@ -73,6 +73,11 @@ Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& 
       wake_(std::move(wake)),
       connection_(std::move(fd)),
       address_(std::move(address)) {
+  enter(Phase::proxy_header, options_.handshake_timeout);
+  if (!options_.trusted_proxies.contains(address_)) await_client();
+}
+
+void Exchange::await_client() {
   enter(Phase::handshake, options_.handshake_timeout);
   if (options_.tls == nullptr) await_request();
 }
@@ -140,6 +145,9 @@ Exchange::Next Exchange::advance() {
     if (steady_now() >= deadline_) return on_timeout();
     std::optional<Next> next;
     switch (phase_) {
+      case Phase::proxy_header:
+        next = read_proxy_header();
+        break;
       case Phase::handshake:
         next = shake_hands();
         break;
@@ -170,11 +178,29 @@ Exchange::Next Exchange::on_timeout() {
   return write_answer().value_or(Next::client);
 }
 
+std::optional<Exchange::Next> Exchange::read_proxy_header() {
+  constexpr std::size_t kPieceBytes = 512;
+  const std::optional<std::string> input = connection_.peek(kPieceBytes);
+  if (!input) return Next::client;
+  if (input->empty()) return Next::over;
+  connection_.skip(proxy_header_.read(*input));
+  if (proxy_header_.state() == ProxyHeader::State::incomplete) return Next::client;
+  input_ = proxy_header_.false_start();
+  if (proxy_header_.state() == ProxyHeader::State::invalid || (options_.tls && !input_.empty())) {
+    if (options_.on_no_handshake)
+      options_.on_no_handshake({Errc::malformed, "a proxy has sent an invalid PROXY header"});
+    return Next::over;
+  }
+  if (!proxy_header_.client().empty()) client_ = proxy_header_.client();
+  await_client();
+  return std::nullopt;
+}
+
 std::optional<Exchange::Next> Exchange::shake_hands() {
   if (!options_.plain_prefix.empty() && !connection_.has_tls()) {
-    const std::optional<char> first = connection_.peek();
+    const std::optional<std::string> first = connection_.peek(1);
     if (!first) return Next::client;
-    if (*first == 'G') {  // of GET; TLS begins with 0x16
+    if (*first == "G") {  // of GET; TLS begins with 0x16
       await_request();
       return std::nullopt;
     }
@@ -225,9 +251,14 @@ void Exchange::identify() {
   Request& asked = reader_.request();
   if (!admitted_) {
     asked.client_certificate = certificate_;
-    asked.client_address = address_;
     asked.client_user = user_of_peer(fd());
     asked.tls = connection_.has_tls();
+  }
+  if (asked.client_address.empty()) {
+    const bool named = !proxy_header_.client().empty();
+    asked.client_address = named ? proxy_header_.client() : address_;
+    if (named) asked.proxy = Request::Proxy::names_client;
+    follow_proxies(options_.trusted_proxies, asked);
   }
   if (options_.identify) options_.identify(asked);
   if (!asked.client.empty()) client_ = asked.client;

@@ -5,6 +5,7 @@
 
 #include "common/base/request_budget.h"
 #include "common/base/time.h"
+#include "common/http/client_address.h"
 #include "common/http/connection.h"
 #include "common/http/deferred.h"
 #include "common/http/request_reader.h"
@@ -65,9 +66,10 @@ class Exchange {
   std::size_t held() const;
 
  private:
-  enum class Phase { handshake, request, answer, stream, deferred, farewell };
+  enum class Phase { proxy_header, handshake, request, answer, stream, deferred, farewell };
 
   void enter(Phase phase, std::chrono::milliseconds timeout);
+  void await_client();
   void await_request();
   void refuse_unreadable(const Response& response);
   void identify();
@@ -81,6 +83,7 @@ class Exchange {
   void say_farewell();
   Next on_timeout();
   // Each function advances one phase of the exchange. Returns nullopt when the next phase begins.
+  std::optional<Next> read_proxy_header();
   std::optional<Next> shake_hands();
   std::optional<Next> read_request();
   std::optional<Next> write_answer();
@@ -99,7 +102,8 @@ class Exchange {
   const ServerOptions& options_;
   const std::function<void()> wake_;
   Connection connection_;
-  const std::string address_;  // the client's IP address, from address_of_peer()
+  const std::string address_;  // the peer's IP address, from address_of_peer()
+  ProxyHeader proxy_header_;
   std::string client_ = address_;
   Bytes certificate_;  // the client's certificate as DER; empty if it has none
   Phase phase_ = Phase::request;

@@ -30,7 +30,8 @@ bool is_own_host(std::string_view host, const std::vector<std::string>& names) {
 
 bool is_forwarded(const Request& request) {
   const auto has = [&request](const char* name) { return request.headers.contains(name); };
-  return has("forwarded") || has("x-forwarded-for") || has("x-real-ip");
+  return request.proxy == Request::Proxy::hides_client || has("forwarded") ||
+         has("x-forwarded-for") || has("x-real-ip");
 }
 
 bool is_from_browser(const Request& request) {

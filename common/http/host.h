@@ -14,7 +14,8 @@ namespace dunlin::http {
 // Accepts a missing Host, because browsers always send one.
 bool is_own_host(std::string_view host, const std::vector<std::string>& names);
 
-// Returns whether a header says that a proxy has passed the request on. Not all proxies say so.
+// Returns whether the request's address is a proxy's, so that the client's own is unknown. Not all
+// proxies reveal themselves.
 bool is_forwarded(const Request& request);
 // Returns whether a web page, even one of this server, may have made the request.
 bool is_from_browser(const Request& request);

@@ -27,12 +27,16 @@ struct Request {
   std::map<std::string, std::string> headers;     // lower-case names; the first duplicate wins
   std::string body;
   Bytes client_certificate;    // the verified certificate as DER; empty if the client sent none
-  std::string client_address;  // the IP address as bytes, from address_of_peer()
+  std::string client_address;  // the IP address as bytes; see client_address.h
   bool tls = false;
   std::optional<uid_t> client_user = {};  // set only for clients of a Unix socket
   // The name under which the node records what the client writes. Set only for routes that write.
   std::string user = {};
   bool administers = false;  // the client is an administrator; set with `user`
+  // Whether a trusted proxy has passed the request on. If the proxy does not name its client,
+  // `client_address` is the proxy's.
+  enum class Proxy { none, names_client, hides_client };
+  Proxy proxy = Proxy::none;
   // ServerOptions::identify sets the remaining members.
   std::string client = {};  // whose shares the request uses, such as "the token grafana"
   bool may_read = true;     // false if the client may only write

@@ -192,6 +192,8 @@ bool RequestReader::read_header(std::string_view line) {
   value = value.substr(0, value.find_last_not_of(" \t") + 1);
   const auto [at, added] = request_.headers.emplace(lower(line.substr(0, colon)), value);
   const std::string& name = at->first;
+  // HAProxy adds a line of its own after the one that its client has sent.
+  if (!added && name == "x-forwarded-for") at->second.append(",").append(value);
   if (!added && (name == "content-length" || name == "transfer-encoding" || name == "host"))
     unclear_ = true;
   return true;

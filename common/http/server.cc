@@ -24,6 +24,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/base/wall_clock.h"
+#include "common/http/client_address.h"
 #include "common/http/exchange.h"
 #include "common/http/sensor_port.h"
 #include "common/http/waiting.h"

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "common/base/file_descriptor.h"
+#include "common/base/networks.h"
 #include "common/http/message.h"
 #include "common/http/router.h"
 #include "common/http/tls.h"
@@ -55,6 +56,8 @@ struct ServerOptions {
   bool lenient = false;  // accepts the requests of careless firmware; see RequestReader
   // Called with the answer to a request that is invalid, too large or too slow. Must not block.
   std::function<void(const Response&)> on_unreadable = {};
+  // These peers may name their client, with the PROXY protocol or with X-Forwarded-For.
+  Networks trusted_proxies = {};
 };
 
 // A small HTTP/1.1 server for metrics, status and JSON. One thread does all socket I/O; a request

@@ -1,11 +1,6 @@
 #include "common/http/waiting.h"
 
-#include <netinet/in.h>
-#include <sys/socket.h>
-
 #include <algorithm>
-
-#include "common/http/message.h"
 
 namespace dunlin::http {
 
@@ -45,23 +40,6 @@ void Waiting::close() {
   closed_ = true;
   jobs_.clear();
   changed_.notify_all();
-}
-
-std::string address_of_peer(int fd) {
-  sockaddr_storage peer{};
-  socklen_t size = sizeof peer;
-  if (::getpeername(fd, reinterpret_cast<sockaddr*>(&peer), &size) != 0) return {};
-  const auto bytes = [](const auto& address, std::size_t from, std::size_t count) {
-    return std::string(reinterpret_cast<const char*>(&address) + from, count);
-  };
-  if (peer.ss_family == AF_UNIX) return {127, 0, 0, 1};  // a Unix socket counts as loopback
-  if (peer.ss_family == AF_INET)
-    return bytes(reinterpret_cast<const sockaddr_in&>(peer).sin_addr, 0, 4);
-  if (peer.ss_family != AF_INET6) return {};
-  const in6_addr& address = reinterpret_cast<const sockaddr_in6&>(peer).sin6_addr;
-  if (IN6_IS_ADDR_V4MAPPED(&address)) return bytes(address, 12, 4);
-  const bool looks_local = is_loopback(bytes(address, 0, 8)) && !IN6_IS_ADDR_LOOPBACK(&address);
-  return bytes(address, 0, looks_local ? 16 : 8);
 }
 
 }  // namespace dunlin::http

@@ -41,9 +41,4 @@ class Waiting {
   bool closed_ = false;
 };
 
-// Returns the address of a socket's peer as bytes, or "" if it is unknown. For IPv6, returns only
-// the first 64 bits, because one customer usually owns a whole /64. The other
-// addresses in the /64 of ::1 keep all bits, so that they do not pass for this machine.
-std::string address_of_peer(int fd);
-
 }  // namespace dunlin::http

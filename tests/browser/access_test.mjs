@@ -190,6 +190,30 @@ for (const [name, proxy] of Object.entries(PROXIES)) {
   }, { alone: true });
 }
 
+for (const [kind, trusted, lines] of [
+  ['passes its password on', '', ''],
+  ['is trusted and keeps its password', '127.0.0.2', `proxy_bind 127.0.0.2;
+    proxy_set_header X-Forwarded-For $remote_addr; proxy_set_header Authorization "";`],
+]) {
+  scenario(`the console works behind a proxy that ${kind}`, async (fleet, browser) => {
+    const gateway = await fleet.gateway({ locked: true, httpKeys: trusted && `trusted_proxies = ["${trusted}"]` });
+    const port = await freePort(), base = `http://home.test:${port}/dunlin/`;
+    const [command, config] = PROXIES.nginx(fleet.folder, port, `${HOST}:${gateway.port}`);
+    fs.writeFileSync(`${fleet.folder}/passwords`, 'family:{PLAIN}sesame\n');
+    fs.writeFileSync(`${fleet.folder}/proxy.conf`, config.replace(/ ssl; .*/, ';')
+      .replace('proxy_pass', () => `auth_basic home; auth_basic_user_file passwords; ${lines} proxy_pass`));
+    fleet.launch('proxy', 'env', command);
+    await eventually(() => fetch(`http://${HOST}:${port}/`));
+    const page = await browser.signedIn(gateway, { url: base, login: { username: 'family', password: 'sesame' } });
+    await page.reload();
+    await shows(page, '#session b, #connection', ['Live', 'owner']);
+    assert.equal(await statusOf(page, 'metrics'), 200);
+    await inAccount(page, 'Sign out');
+    await shows(page, '.sign-in h1', ['Sign in']);
+    assert.equal(await statusOf(page, 'metrics'), 401);
+  }, { alone: true });
+}
+
 scenario('clients get the own certificate, and members that of the fleet', async (fleet, browser) => {
   fleet.run('openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=console',
     '-addext', 'subjectAltName=DNS:console.localhost,DNS:localhost',

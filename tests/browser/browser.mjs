@@ -61,8 +61,9 @@ export class Browser {
 
   // Opens a page that shares no cookies with other pages. With `warns`, the browser must warn of an
   // unknown authority, and the user goes on.
-  async open(url, { phone = false, dark = false, timezoneId = 'UTC', warns = false } = {}) {
+  async open(url, { phone = false, dark = false, timezoneId = 'UTC', warns = false, login } = {}) {
     const context = await this.engine.newContext({
+      httpCredentials: login,
       viewport: phone ? { width: 375, height: 760 } : { width: 1280, height: 800 },
       hasTouch: phone, colorScheme: dark ? 'dark' : 'light', timezoneId,
     });

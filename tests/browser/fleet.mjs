@@ -139,6 +139,7 @@ export class Fleet {
       listen = "${HOST}:${member.port}"
       ${anonymous && !locked ? 'anonymous_writes = true' : ''}
       ${locked ? '' : 'allow_loopback = true'}
+      ${options.httpKeys ?? ''}
       [log]
       format = "json"
       level = "${level}"

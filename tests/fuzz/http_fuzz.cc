@@ -1,5 +1,6 @@
 // Parses an HTTP request in one piece and in chunks; the results must match. The first input byte
 // selects the chunk size, the line ending (LF or CRLF), and whether the reader is lenient.
+#include "common/http/client_address.h"
 #include "common/http/request_reader.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -43,6 +44,10 @@ void take(ByteView input) {
     if (byte == '\n' && input[0] % 2 == 0) text += '\r';
     text += static_cast<char>(byte);
   }
+  http::ProxyHeader header;
+  for (std::string_view rest = text;
+       header.state() == http::ProxyHeader::State::incomplete && !rest.empty();)
+    rest.remove_prefix(header.read(rest.substr(0, 1U + input[0] / 2)));
   const bool lenient = input[0] % 8 >= 6;
   Read whole = read(text, text.size() + 1, lenient), parts = read(text, 1 + input[0] / 2, lenient);
   DUNLIN_CHECK(whole.state == parts.state);
@@ -50,6 +55,8 @@ void take(ByteView input) {
   const http::Request &one = whole.reader.request(), &other = parts.reader.request();
   DUNLIN_CHECK(one.method == other.method && one.path == other.path && one.query == other.query);
   DUNLIN_CHECK(one.headers == other.headers && one.body == other.body);
+  whole.reader.request().client_address = {10, 0, 0, 1};
+  http::follow_proxies(*Networks::parse({"private"}), whole.reader.request());
 }
 
 }  // namespace dunlin::fuzz

@@ -14,6 +14,7 @@ from rig import BIN, Client, Node, Refused, Rig, expect, same
 MEMORY_BYTES = 256 * 10**6
 DISK_BYTES = 32 << 20
 DAILY_BYTES = DISK_BYTES // 100  # the default quota, without its minimum
+PROXY = "127.0.0.2"
 PASSWORD = "correct horse"
 
 
@@ -40,6 +41,7 @@ class Fleet(Rig):
         url, self.messages = self.receiver()
         self.gate = self.admit("gateway", "gate", "--manage", settings=f"""
             http.allow_loopback = true
+            http.trusted_proxies = ["{PROXY}"]
             https.listen = "{https}"
             authority.socket = "authority.sock"
             storage.max_bytes = {DISK_BYTES}
@@ -71,13 +73,13 @@ class Fleet(Rig):
         """Returns a client that seems to come from another machine, through a proxy."""
         secret = self.gate.dunlin("token", "add", name, right)
         return Client(self.gate.port, {"Authorization": f"Token {secret}",
-                                       "X-Forwarded-For": f"192.0.2.{next(self.addresses)}"})
+                                       "X-Forwarded-For": f"192.0.2.{next(self.addresses)}"}, PROXY)
 
     def account(self, name, role):
         """Returns a browser behind the proxy, with its session and its cookie."""
         login = {"name": name, "password": PASSWORD}
         self.gate.ask("/v1/users", {"role": role, **login})
-        browser = Client(self.gate.port, {"X-Forwarded-For": f"192.0.2.{next(self.addresses)}"})
+        browser = Client(self.gate.port, {"X-Forwarded-For": f"192.0.2.{next(self.addresses)}"}, PROXY)
         with browser.open("/v1/sign-in", login) as answer:
             browser.headers |= {"Authorization": f"Bearer {json.load(answer)['token']}",
                                 "Cookie": answer.headers["Set-Cookie"].partition(";")[0]}

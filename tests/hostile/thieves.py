@@ -13,7 +13,7 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 from forger import CONTROL_TRACK, SAMPLES_TRACK, Connection, Forger, definition_id
-from honest import DAILY_BYTES, DISK_BYTES, PASSWORD, influxql
+from honest import DAILY_BYTES, DISK_BYTES, PASSWORD, PROXY, influxql
 from joiner import Joiner
 from rig import Client, Refused, expect, same
 
@@ -69,12 +69,12 @@ def guess_passwords(fleet, me):
     address = me.owner.headers["X-Forwarded-For"]
     with contextlib.ExitStack() as held:
         for _ in range(40):
-            held.enter_context(socket.create_connection(("127.0.0.1", fleet.gate.port))).sendall(
+            held.enter_context(socket.create_connection(("127.0.0.1", fleet.gate.port), None, (PROXY, 0))).sendall(
                 f"POST /v1/sign-in HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: {address}\r\n"
                 f"Content-Length: {len(guess)}\r\n\r\n{guess}".encode())
         fleet.eventually(lambda: expect(address in str(fleet.gate.problems("password_guessing")),
                                         "the status does not name the guesser"))
-        for browser in me.owner, Client(fleet.gate.port, {"X-Forwarded-For": "198.51.100.1"}):
+        for browser in me.owner, Client(fleet.gate.port, {"X-Forwarded-For": "198.51.100.1"}, PROXY):
             browser.ask("/v1/sign-in", {"name": "owner", "password": PASSWORD})
 
 
@@ -307,7 +307,7 @@ class PasswordGuesser:
 
     def __init__(self, fleet):
         self.owner = fleet.account(self.name, "administrator")
-        self.client = Client(fleet.gate.port, {"X-Forwarded-For": "203.0.113.1"})
+        self.client = Client(fleet.gate.port, {"X-Forwarded-For": "203.0.113.1"}, PROXY)
 
     def recover(self, _):
         self.owner.ask("/v1/users")

@@ -58,6 +58,7 @@ def keys_without_effect_are_refused(rig):
         ("agent", "[broker]\n", f"ca_file = {pem}"),
         ("agent", "[broker]\nurl = ['mqtt://localhost', 'mqtt://[::1]']\n", f"ca_file = {pem}"),
         ("agent", "[http]\n", "allow_loopback = true"),
+        ("agent", "[http]\n", "trusted_proxies = ['10.0.0.1']"),
         ("agent", "[http]\n", "hosts = ['a']"),
         ("agent", "[http]\n", "anonymous_writes = true"),
         ("agent", "", "[[track]]\nname = 'sample'"),
@@ -361,6 +362,20 @@ def http_admits_the_configured_clients(rig):
                     client.status_of("/v1/status", headers={"X-Forwarded-For": "192.0.2.1"}),
                     client.status_of("/write?db=home", "air t=1"),
                     client.status_of("/v1/sql", {"sql": "DELETE FROM kv"})], statuses)
+
+
+@test
+def trusted_proxies_name_their_clients(rig):
+    gate = Node(rig, "gateway", "gate",
+                "http.allow_loopback = true\nhttp.trusted_proxies = ['127.0.0.2']").start()
+    gate.dunlin("token", "add", "cellar", "--write", "--from", "192.0.2.1")
+    gate.dunlin("token", "add", "any", "--write", "--from", "127.0.0.2")
+    for source, hops, status in [("127.0.0.2", "192.0.2.1", 204), ("127.0.0.2", "192.0.2.1, 192.0.2.2", 401),
+                                 ("127.0.0.2", "127.0.0.1", 401), ("127.0.0.2", None, 401),
+                                 ("127.0.0.3", "192.0.2.1", 401), ("127.0.0.3", None, 204)]:
+        client = Client(gate.port, {"X-Forwarded-For": hops} if hops else {}, source)
+        same((source, hops), client.status_of("/write?db=home", "air t=1"), status)
+    expect("192.0.2.2" in str(gate.problems("writes_refused")), "the status lacks the client")
 
 
 @test

@@ -160,10 +160,13 @@ class Rig(contextlib.ExitStack):
 
 
 class Client:
-    """Asks a node on a port of this machine, or on the path of a Unix socket."""
+    """Asks a node on a port of this machine, or on the path of a Unix socket.
 
-    def __init__(self, address, headers=None):
-        self.address, self.headers = address, headers or {}
+    `source` is the client's own address, such as 127.0.0.2.
+    """
+
+    def __init__(self, address, headers=None, source=None):
+        self.address, self.headers, self.source = address, headers or {}, source
 
     @contextlib.contextmanager
     def open(self, path, body=None, method=None, headers=None):
@@ -175,6 +178,8 @@ class Client:
             with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
                 connection.sock = socket.socket(socket.AF_INET if is_port else socket.AF_UNIX)
                 connection.sock.settimeout(TIMEOUT_SECONDS)
+                if self.source:
+                    connection.sock.bind((self.source, 0))
                 connection.sock.connect(("127.0.0.1", self.address) if is_port else self.address)
                 connection.request(method or ("POST" if body else "GET"), path, body,
                                    {"Content-Type": kind, **self.headers, **(headers or {})})

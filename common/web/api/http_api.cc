@@ -182,6 +182,7 @@ class Serving final : public HttpApi {
                                 .identify = std::bind_front(&Guard::identify, &guard_),
                                 .is_health_check = is_health_check};
     if (guarded) options.guard = std::bind_front(&Guard::refusal, &guard_);
+    if (guarded) options.trusted_proxies = config_.trusted_proxies;
     return options;
   }
 

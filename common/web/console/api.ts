@@ -59,7 +59,7 @@ function parse(text: string) {
 // A proxy may serve several nodes below different paths.
 const TOKEN_KEY = `token ${location.pathname}`;
 
-// Plain HTTP has a token in place of a cookie, because the browser keeps it apart for each port.
+// Plain HTTP without a proxy has a token in place of a cookie. Browsers keep it apart for each port.
 export function setToken(token?: string) {
   if (token) localStorage.setItem(TOKEN_KEY, token);
   else localStorage.removeItem(TOKEN_KEY);
@@ -85,6 +85,11 @@ export async function request<Answer>(
     const answer = json
       ? parse(await read(response).catch(noAnswer("The answer broke off."))) : {};
     if (response.ok) return answer;
+    // A proxy has got a password since the sign-in, and our token takes the place of that password.
+    if (response.status === 401 && !json && localStorage.getItem(TOKEN_KEY)) {
+      setToken();
+      location.reload();
+    }
     if ([401, 403].includes(response.status) && session.signed_in && path !== "v1/session") {
       await refreshSession();
       if (!session.signed_in) answer.detail = "Your session had ended. Try again.";

@@ -63,7 +63,7 @@ export function signInPage({ code, note, done }: SignIn) {
       else fill(lockOut, h("p", { class: "caution", role: "alert" },
         "These programs write without a token, and the first user locks them out: ",
         h("b", {}, writers.join(", ")),
-        prose(". Give each a token under Access, or first set `allow_loopback = true` in `[http]`.")),
+        ". Give each a token under Access afterwards."),
       h("label", { class: "row" }, consent, "Lock them out for now"));
     }
     submit.removeAttribute("aria-busy");

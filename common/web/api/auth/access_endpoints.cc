@@ -1,12 +1,11 @@
 #include "common/web/api/auth/access_endpoints.h"
 
-#include <arpa/inet.h>
-
 #include <nlohmann/json.hpp>
 
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/http/host.h"
 #include "common/http/json_text.h"
 #include "common/security/bundle.h"
 #include "common/security/certificate.h"
@@ -20,6 +19,7 @@ namespace dunlin::api {
 namespace {
 
 constexpr const char* kDeviceCookie = "dunlin-known-";
+constexpr std::int64_t kCookieSecondsMax = 400 * 86400;  // browsers keep no cookie for longer
 
 bool is_managing_gateway(const DatabaseOptions& database) {
   if (database.role != Role::gateway) return false;
@@ -27,20 +27,19 @@ bool is_managing_gateway(const DatabaseOptions& database) {
   return membership.ok() && (!*membership || (*membership)->certificate.member()->may_manage());
 }
 
-// Names the address from which somebody signs in. A proxy on this machine appends it to a header.
-// A client may forge that header, and then only meets the rate that all strangers share.
+// Names the address from which somebody signs in.
 std::string sign_in_source(const http::Request& request) {
-  if (!http::is_loopback(request.client_address)) return address_text(request);
-  const std::string hops = request.header("x-forwarded-for");
-  const std::string last =
-      hops.empty() ? request.header("x-real-ip") : hops.substr(hops.find_last_of(", ") + 1);
-  for (const int family : {AF_INET, AF_INET6}) {
-    char bytes[sizeof(in6_addr)] = {};
-    if (::inet_pton(family, last.c_str(), bytes) == 1)
-      return http::address_text(
-          {.client_address = std::string(bytes, family == AF_INET ? 4U : 8U)});
-  }
-  return "this machine, or a client of its proxy";
+  const bool may_be_proxy = http::is_loopback(request.client_address) ||
+                            request.proxy == http::Request::Proxy::hides_client;
+  return address_text(request) + (may_be_proxy ? ", or a client of its proxy" : "");
+}
+
+// Over plain HTTP, a session is a bearer token: a browser would also send a cookie to the ports on
+// which other users of the machine listen. But a proxy may need Authorization for its own password.
+bool needs_cookie(const http::Request& request) {
+  const bool has_proxy = request.proxy == http::Request::Proxy::names_client ||
+                         request.header("authorization").starts_with("Basic ");
+  return request.tls || (has_proxy && http::is_from_browser(request));
 }
 
 class AccessEndpoints {
@@ -86,7 +85,7 @@ class AccessEndpoints {
     }
     http::Response response = reply(session);
     // The browser must keep the cookie for as long as the node extends the session.
-    if (rights.account && cookie_of(request, kSessionCookie) == rights.session)
+    if (request.tls && has_session_cookie(request, rights))
       set_session_cookie(request, rights.session, response);
     return response;
   }
@@ -110,7 +109,8 @@ class AccessEndpoints {
       guard_.end_revoked_requests();
     }
     http::Response response{.status = 204};
-    if (request.tls) set_session_cookie(request, "", response);
+    if (request.tls || has_session_cookie(request, rights))
+      set_session_cookie(request, "", response);
     return response;
   }
 
@@ -326,21 +326,29 @@ class AccessEndpoints {
     http::Response response = http::problem(
         409, "would_lock_out", http::reason_phrase(409),
         "the first user or token locks out these writers, which send no token: " + names +
-            ". Give them a token afterwards, or first set allow_loopback = true in [http]");
+            ". Give each a token afterwards, from `dunlin token add NAME --write`");
     nlohmann::json body = nlohmann::json::parse(response.body);
     body["writers"] = writers;
     response.body = reply(body).body;
     return response;
   }
 
-  // An empty session deletes the cookie.
-  static void set_session_cookie(const http::Request& request, const std::string& session,
-                                 http::Response& response) {
+  bool has_session_cookie(const http::Request& request, const Rights& rights) const {
+    return rights.account && cookie_of(request, guard_.session_cookie(request)) == rights.session;
+  }
+
+  // An empty session deletes the cookie. Behind a proxy, only Origin tells whether the browser uses
+  // HTTPS, and a GET lacks it. So that cookie is never renewed, and outlasts the session instead.
+  void set_session_cookie(const http::Request& request, const std::string& session,
+                          http::Response& response) const {
+    const bool secure = request.tls || request.header("origin").starts_with("https://");
+    const std::int64_t seconds =
+        request.tls ? Accounts::kSessionLifetime / 1'000'000 : kCookieSecondsMax;
     response.headers.emplace_back(
-        "Set-Cookie",
-        cookie_name(request, kSessionCookie) + "=" + session +
-            "; Path=/; Secure; HttpOnly; SameSite=Strict; Max-Age=" +
-            std::to_string(session.empty() ? 0 : Accounts::kSessionLifetime / 1'000'000));
+        "Set-Cookie", cookie_name(request, guard_.session_cookie(request)) + "=" + session +
+                          "; Path=/" + (secure ? "; Secure" : "") +
+                          "; HttpOnly; SameSite=Strict; Max-Age=" +
+                          std::to_string(session.empty() ? 0 : seconds));
   }
 
   // Without Path, the cookie belongs to the request's folder. That also holds below a proxy's path.
@@ -348,16 +356,14 @@ class AccessEndpoints {
                          http::Response& response) const {
     response.headers.emplace_back(
         "Set-Cookie", cookie_name(request, kDeviceCookie) + "=" + accounts_.device_cookie(name) +
-                          "; HttpOnly; SameSite=Strict; Max-Age=34560000" +
-                          (request.tls ? "; Secure" : ""));
+                          "; HttpOnly; SameSite=Strict; Max-Age=" +
+                          std::to_string(kCookieSecondsMax) + (request.tls ? "; Secure" : ""));
   }
 
-  // Plain HTTP uses a bearer token. A browser would also send a cookie to the ports on which other
-  // users of the machine listen.
   http::Response begin_session(const http::Request& request, const std::string& name, bool bearer) {
     const std::string session = accounts_.open_session(name, utc_now());
     telemetry::info("signed_in", {{"name", name}, {"from", sign_in_source(request)}});
-    const bool cookie = request.tls && !bearer;
+    const bool cookie = needs_cookie(request) && !bearer;
     http::Response response =
         cookie ? reply(nlohmann::json::object()) : reply({{"token", session}});
     if (cookie) set_session_cookie(request, session, response);

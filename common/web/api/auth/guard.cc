@@ -45,14 +45,6 @@ bool is_proxied(const http::Request& request) {
   return has_other_origin(request) || http::is_forwarded(request);
 }
 
-// A session never counts in a URL, which proxies log.
-std::string session_of(const http::Request& request) {
-  constexpr std::string_view kScheme = "Bearer ";
-  const std::string header = request.header("authorization");
-  if (header.starts_with(kScheme)) return header.substr(kScheme.size());
-  return request.tls ? cookie_of(request, kSessionCookie) : "";
-}
-
 bool shows_credential_of_dunlin(const http::Request& request) {
   return std::ranges::any_of(secrets_of(request), [](const std::string& secret) {
     return secret.starts_with(kTokenPrefix) || secret.starts_with(Accounts::kSessionPrefix);
@@ -109,7 +101,8 @@ bool permits(const Rights& rights, feature::Permission needed, const http::Reque
 }
 
 // Explains why a client lacks a permission.
-Denial denial_of(const Rights& rights, feature::Permission needed, const http::Request& request) {
+Denial denial_of(const Rights& rights, feature::Permission needed, const http::Request& request,
+                 const std::string& session) {
   const std::string verb = needed == feature::Permission::append ? "write" : "read";
   const std::string role = needed == feature::Permission::admin ? "administrator" : "operator";
   if (!rights.labels.empty())
@@ -125,7 +118,7 @@ Denial denial_of(const Rights& rights, feature::Permission needed, const http::R
                 "DATA_DIR/dunlin.sock`"};
   if (rights.token) return {403, "not_allowed", rights.client + " may not " + verb};
   if (rights.flaw) return *rights.flaw;
-  if (session_of(request).starts_with(Accounts::kSessionPrefix))
+  if (session.starts_with(Accounts::kSessionPrefix))
     return {401, "bad_token", "your session has ended; sign in again, as with `dunlin login`"};
   if (!secrets_of(request).empty())
     return {401, "bad_token", "the password or token is unknown, or was revoked"};
@@ -160,9 +153,23 @@ Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::
       allow_loopback_(config.http_anonymous_writes ? std::optional(true)
                                                    : config.http_allow_loopback),
       anonymous_writes_(config.http_anonymous_writes),
+      // One proxy may serve several nodes, below different paths of one host.
+      plain_cookie_("dunlin-" + to_hex(sha256(as_bytes(config.database.name))).substr(0, 8) + "-"),
       tokens_(folder + "/" + kTokensFile),
       accounts_(folder + "/" + kUsersFile, config.database.role),
       on_revoked_(std::move(on_revoked)) {}
+
+std::string Guard::session_cookie(const http::Request& request) const {
+  return request.tls ? "__Host-dunlin-" : plain_cookie_;
+}
+
+// A session never counts in a URL, which proxies log.
+std::string Guard::session_of(const http::Request& request) const {
+  constexpr std::string_view kScheme = "Bearer ";
+  const std::string header = request.header("authorization");
+  if (header.starts_with(kScheme)) return header.substr(kScheme.size());
+  return cookie_of(request, session_cookie(request));
+}
 
 Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
   Rights rights;
@@ -181,7 +188,8 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
                     : is_proxied(request) ? "a client of the proxy"
                                           : address_text(request);
     if (!request.client_certificate.empty()) add_certificate(request, ask_node, rights);
-    if (local && !request.tls && admits_loopback()) add_loopback(request, rights);
+    if (local && !request.tls && request.proxy == http::Request::Proxy::none && admits_loopback())
+      add_loopback(request, rights);
   }
   rights.token = token_of(request, rights, ask_node);
   if (rights.token) {
@@ -364,7 +372,7 @@ std::optional<http::Response> Guard::check(const http::Request& request, const R
       loopback_writers_.add(request, "", utc_now());
     return std::nullopt;
   }
-  const Denial denied = denial_of(rights, needed, request);
+  const Denial denied = denial_of(rights, needed, request, session_of(request));
   if (appends) refused_writers_.add(request, denied.detail, utc_now());
   return refuse(request, denied);
 }

@@ -54,6 +54,8 @@ class Guard {
   // Works out a request's rights; all other functions rely on this one. Without `ask_node` it never
   // blocks, but overlooks revoked certificates.
   Rights rights_of(const http::Request& request, bool ask_node = true) const;
+  // Returns the prefix for cookie_name() of the cookie that holds a session.
+  std::string session_cookie(const http::Request& request) const;
   // Returns whether programs on this machine may read, and write readings, without credentials.
   bool admits_loopback() const { return allow_loopback_.value_or(!has_credentials()); }
   // Returns whether the next account or token ends those rights.
@@ -101,6 +103,7 @@ class Guard {
   };
 
   bool has_credentials() const { return tokens_.were_used() || accounts_.were_used(); }
+  std::string session_of(const http::Request& request) const;
   void add_certificate(const http::Request& request, bool ask_node, Rights& rights) const;
   void add_loopback(const http::Request& request, Rights& rights) const;
   std::optional<AccessToken> token_of(const http::Request& request, const Rights& others,
@@ -116,6 +119,7 @@ class Guard {
   const std::vector<std::string> cells_, hosts_;
   const std::optional<bool> allow_loopback_;
   const bool anonymous_writes_;
+  const std::string plain_cookie_;
   AccessTokens tokens_;
   Accounts accounts_;
   RecentWriters refused_writers_, loopback_writers_;
@@ -134,6 +138,5 @@ class Guard {
 std::string cookie_name(const http::Request& request, const std::string& prefix);
 // Returns the value of that cookie, or "".
 std::string cookie_of(const http::Request& request, const std::string& prefix);
-inline constexpr const char* kSessionCookie = "__Host-dunlin-";
 
 }  // namespace dunlin::api

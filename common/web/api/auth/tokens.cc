@@ -39,7 +39,7 @@ Result<void> check_sensor_token(const AccessToken& token,
   if (!password && token.from.overlaps(*Networks::parse({"127.0.0.1", "::1"})))
     return {Errc::invalid_argument,
             "these addresses include this machine, and so all clients of a proxy on it; name the "
-            "sensor's address, or set allow_loopback = true in [http]"};
+            "sensor's address, or give the token a password"};
   return {};
 }
 

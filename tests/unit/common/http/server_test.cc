@@ -18,6 +18,8 @@
 #include <thread>
 #include <vector>
 
+#include "common/http/host.h"
+
 namespace dunlin::http {
 namespace {
 
@@ -179,6 +181,21 @@ class HttpServer : public testing::Test {
   std::unique_ptr<Server> server_;
   int port_ = 0;
 };
+
+TEST_F(HttpServer, OnlyATrustedProxyNamesItsClient) {
+  const auto guard = [](const Request& request) {
+    return std::optional(Response{.body = "from " + address_text(request)});
+  };
+  const std::string header = "PROXY TCP4 192.0.2.7 127.0.0.1 4711 443\r\n";
+  const std::string request = "GET / HTTP/1.0\r\nX-Forwarded-For: 192.0.2.8\r\n";
+  start({.guard = guard, .trusted_proxies = Networks::parse({"127.0.0.1"}).value()});
+  EXPECT_TRUE(ask(header + request + "\r\n").ends_with("from 192.0.2.7"));
+  EXPECT_TRUE(ask(request + "\r\n").ends_with("from 192.0.2.8"));
+  EXPECT_TRUE(ask(request + "X-Forwarded-For: 192.0.2.9\r\n\r\n").ends_with("from 192.0.2.9"));
+  start({.guard = guard});
+  EXPECT_EQ(status_of(ask(header + request + "\r\n")), 400);
+  EXPECT_TRUE(ask(request + "\r\n").ends_with("from this machine"));
+}
 
 TEST_F(HttpServer, DecodesPathAndQuery) {
   start();
