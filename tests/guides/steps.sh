@@ -155,9 +155,88 @@ second_site_writes() {
 has_the_history_of_influxdb() {
   local port said=()
   for port in 8086 7380; do
-    said+=("$(inside influx -port $port -database home -format csv -execute 'SELECT * FROM "odd one"; SHOW FIELD KEYS')")
+    said+=("$(user "influx -port $port -database home -format csv -execute 'SELECT * FROM \"odd one\"; SHOW FIELD KEYS'")")
   done
   [[ ${said[0]} == *9007199254740993* && ${said[0]} == "${said[1]}" ]] || fail "the servers differ: ${said[*]}"
+}
+
+# ---- docs/guides/internet.md ----
+
+# Lets a device join, deliver, renew and explain its revocation, while it can reach only port 443.
+only_443_is_enough() {
+  local expected="" name=gate-1.example.org
+  installed greenhouse-7 agent
+  inside ip rule add to 192.0.2.0/24 prohibit priority 20
+  inside ip rule add ipproto tcp dport 443 lookup main priority 10
+  if inside curl -s $name:7443 || (($? != 7)); then fail "the device reaches another port"; fi
+  run_commands 'sudo dunlin join TOKEN && sudo dunlin node renew' ''
+  inside curl -sk https://$name/v1/sign-in -H 'X-Forwarded-For: 198.51.100.1' \
+    -d '{"name": "ada", "password": "a guess"}'
+  inside curl -sS http://$name:443/install/none | grep -F not_found  # plain HTTP, for bare devices
+  on gate-1
+  arrives host greenhouse-7
+  eventually journal_has dunlin-gateway 'sign_in_failed from=192.0.2.3$'
+  inside dunlin device revoke greenhouse-7
+  on greenhouse-7
+  eventually journal_has dunlin-agent 'the broker refuses our certificate'
+  on gate-1
+}
+journal_has() { inside journalctl -q -o cat -u "$1" | grep "$2"; }  # UNIT PATTERN
+
+# A stranger opens 4,000 connections, and a device joins meanwhile. Without HAProxy, the broker
+# answers all of them and takes over 500 MB.
+a_stranger_is_bounded() {
+  local expected="" broker kilobytes
+  run_commands 'sudo dunlin fleet token' ''
+  broker=$(inside systemctl show --value -p MainPID dunlin-broker)
+  installed pond agent
+  on laptop
+  save "$(<tests/guides/half_open.py)" /srv/half_open.py
+  inside python3 /srv/half_open.py gate-1 443 4000 sh -c 'touch /srv/open; until rm /srv/done; do sleep 1; done' \
+    >/run/answered 2>/dev/null &
+  local stranger=$!
+  eventually inside test -e /srv/open
+  on pond
+  run_commands 'sudo dunlin join TOKEN' ''
+  on laptop
+  inside touch /srv/done
+  wait $stranger
+  on gate-1
+  kilobytes=$(inside awk '/VmHWM/ { print $2 }' "/proc/$broker/status")
+  echo "the broker has answered $(</run/answered) connections, and has taken $kilobytes kB"
+  (($(</run/answered) == 1000 && kilobytes < 200000)) || fail "the proxy has another bound"
+}
+
+# Starts the test server of Let's Encrypt, which checks port 80 as the real one does.
+pebble_is_lets_encrypt() {
+  certificate console
+  save '{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000", "httpPort": 80,
+    "certificate": "/etc/dunlin/console.crt", "privateKey": "/etc/dunlin/console.key"}}' /srv/pebble.json
+  inside systemd-run -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_WFE_NONCEREJECT=0 pebble -config /srv/pebble.json
+  inside sh -c 'cat /etc/dunlin/console.crt >>/etc/ssl/certs/ca-certificates.crt'
+  save $'server = https://console.example.org:14000/dir\n' /etc/letsencrypt/cli.ini -a
+  eventually inside curl -fs https://console.example.org:15000/roots/0 -o /srv/public-root.crt
+}
+
+# Tells whether a client that trusts only the public authority gets certbot's latest certificate.
+shows_the_latest_certificate() {
+  local name=gate-1.example.org
+  inside openssl s_client -connect $name:443 -CAfile /srv/public-root.crt -verify_hostname $name \
+    -verify_return_error </dev/null | openssl x509 | inside cmp - /etc/letsencrypt/live/$name/cert.pem
+}
+
+a_renewal_needs_no_restart() {
+  local before
+  eventually shows_the_latest_certificate
+  before=$(inside systemctl show -p InvocationID dunlin-gateway)
+  inside certbot renew --force-renewal --no-random-sleep-on-renew
+  inside test -e /etc/letsencrypt/archive/gate-1.example.org/cert2.pem
+  eventually shows_the_latest_certificate
+  [[ $(inside systemctl show -p InvocationID dunlin-gateway) == "$before" ]] || fail "the gateway has restarted"
+  if journal_has dunlin-gateway certificate_not_read; then fail "the gateway warns"; fi
+  inside setpriv --reuid nobody --regid nogroup --clear-groups test ! -r /etc/dunlin/public.pem
+  on pond
+  inside dunlin node renew
 }
 
 # ---- docs/guides/inputs.md ----

@@ -13,7 +13,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
 
-from rig import BIN, Client, Node, Rig, Server, expect, same
+from rig import BIN, ROOT, Client, Node, Rig, Server, expect, same
 
 PASSWORD = "correct horse"
 READ, APPEND = ("/v1/status",), ("/write?db=home", "air t=1")
@@ -171,29 +171,49 @@ def https_with_a_generated_and_an_own_certificate(rig):
         rig.dunlin("logout")
 
 
-def proxies_with_their_defaults(rig):
-    gate = Node(rig, "gateway", "gate").start()
-    add(gate, "ada", "operator")
+def start_proxies(rig, nginx_lines, caddy_lines):
+    """Returns the ports of nginx and of Caddy."""
     nginx, caddy = rig.free_port(), rig.free_port()
     folders = "".join(f"{kind}_temp_path {rig.folder}/nginx;" for kind in "client_body proxy fastcgi uwsgi scgi".split())
     (rig.folder / "nginx.conf").write_text(f"""
         daemon off; master_process off; pid {rig.folder}/nginx.pid; events {{}}
         http {{ access_log {rig.folder}/access.log; {folders}
-          server {{ listen 127.0.0.1:{nginx};
-            location /dunlin/ {{ proxy_pass http://127.0.0.1:{gate.port}/; }} }} }}""")
+          server {{ listen 127.0.0.1:{nginx}; {nginx_lines} }} }}""")
     (rig.folder / "Caddyfile").write_text(f"""{{
           admin off
         }}
         :{caddy} {{
           bind 127.0.0.1
-          handle_path /dunlin/* {{
-            reverse_proxy 127.0.0.1:{gate.port}
-          }}
+          {caddy_lines}
         }}""")
     rig.start("nginx", shutil.which("nginx") or "/usr/sbin/nginx", "-e", "stderr", "-c", rig.folder / "nginx.conf")
     rig.start("caddy", "caddy", "run", XDG_DATA_HOME=str(rig.folder))
+    return nginx, caddy
+
+
+def proxies_as_the_guide_has_them(rig):
+    guide = (ROOT / "docs/guides/internet.md").read_text()
+    gate = Node(rig, "gateway", "gate", "http." + re.search(r"trusted_proxies = .*", guide)[0]).start()
+    recipes = [re.search(f"```{name} check=join\n(.*?)```", guide, re.S)[1].replace("7380", str(gate.port))
+               for name in ("nginx", "caddy")]
+    ports = start_proxies(rig, *recipes)
+    for port in ports:
+        rig.eventually(Client(port).ask, "/dunlin/ping")
+        same("a stranger before the first user", rights(Client(port), "/dunlin"), NOTHING)
+    # Clients on this machine all have one name, so a sensor's token tells their addresses apart.
+    gate.dunlin("token", "add", "cellar", "--write", "--from", "127.0.0.7")
+    for port in ports:
+        for source, status in ("127.0.0.7", 204), ("127.0.0.8", 401):
+            client = Client(port, {"X-Forwarded-For": "127.0.0.7"}, source)
+            same(source, client.status_of("/dunlin/write?db=home", "air t=1"), status)
+
+
+def proxies_with_their_defaults(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    add(gate, "ada", "operator")
     login = "/dunlin/v1/sign-in", {"name": "ada", "password": PASSWORD}
-    for port in nginx, caddy:
+    for port in start_proxies(rig, f"location /dunlin/ {{ proxy_pass http://127.0.0.1:{gate.port}/; }}",
+                              f"handle_path /dunlin/* {{\n reverse_proxy 127.0.0.1:{gate.port}\n }}"):
         page = Client(port, {"Host": "home.example.org"})
         rig.eventually(page.ask, "/dunlin/ping")
         same("the script", page.status_of("/dunlin/console.js"), 200)
@@ -236,7 +256,7 @@ def only_the_first_start_makes_a_join_token(rig):
 
 
 def passwords_resist_guessers_and_open_screens(rig):
-    gate = Node(rig, "gateway", "gate").start()
+    gate = Node(rig, "gateway", "gate", "http.trusted_proxies = ['127.0.0.1']").start()
     ada = add(gate, "ada", "administrator")
     for request in [("/v1/users", {"name": "bob", "role": "viewer", "password": "Password1!"}),
                     ("/v1/password", {"old": PASSWORD, "new": "12345678"}),
@@ -308,6 +328,7 @@ def an_operator_hides_no_change(rig):
 
 for test in (the_first_account_closes_loopback, rights_end_with_the_account,
              https_with_a_generated_and_an_own_certificate, proxies_with_their_defaults,
+             proxies_as_the_guide_has_them,
              join_tokens_end_with_their_maker, only_the_first_start_makes_a_join_token,
              passwords_resist_guessers_and_open_screens, a_wall_screen_stays_signed_in,
              an_operator_hides_no_change, only_an_administrator_gives_an_input_its_address):
