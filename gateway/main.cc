@@ -7,6 +7,7 @@
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
 #include "common/daemon/program.h"
+#include "common/feature/server_copies.h"
 #include "common/inputs/attach.h"
 #include "common/inputs/http/http.h"
 #include "common/inputs/sampler.h"
@@ -89,6 +90,8 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   Context context({node, config, database.path(), tables.get(), &database, &node.control_channel(),
                    &node.disk(), &node});
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
+  context.keep(std::make_unique<feature::ServerCopies>()).first_server =
+      config.follower.empty() ? "" : config.first_server;
   OwnInputs& own_inputs =
       context.keep(std::make_unique<OwnInputs>(sampler, context.problems(), config, own.outline));
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));

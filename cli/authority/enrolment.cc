@@ -21,14 +21,7 @@ using nlohmann::json;
 using security::Certificate;
 using security::Membership;
 
-// Returns the bytes that the authority signs. A fixed label prevents reuse of the signature for
-// another kind of message.
-Bytes statement(std::string_view text) {
-  constexpr std::string_view kLabel = "dunlin/1 answer";
-  Bytes bytes(kLabel.begin(), kLabel.end());
-  bytes.insert(bytes.end(), text.begin(), text.end());
-  return bytes;
-}
+constexpr char kAnswerLabel[] = "dunlin/1 answer";
 
 Result<Signature> read_signature(const std::string& hex) {
   DUNLIN_ASSIGN(const Bytes bytes, from_hex(hex));
@@ -100,14 +93,26 @@ Error refusal_of_gateway(const GatewayCall::Answer& answer) {
   return {passing ? Errc::not_connected : Errc::untrusted,
           text_of(problem, "detail") + " (HTTP " + std::to_string(answer.status) + " " +
               text_of(problem, "code") + ")",
-          kGatewayAnswered};
+          text_of(problem, "code") == "first_server_not_reached" ? "" : kGatewayAnswered};
 }
 
 HostPort server_in(const std::string& url) {
   return HostPort::parse(url.substr(url.rfind('/') + 1)).value_or(HostPort());
 }
 
-// Requests a certificate and installs it. The authority names each server by one host, which this
+// If the list of servers has the URL that has just worked, makes the node try that host first.
+bool prefer_listed(const std::string& gateway, security::Addresses& addresses) {
+  const std::string host = server_in(gateway).host;
+  for (const security::Server& each : addresses.servers.servers) {
+    if (std::ranges::count(each.hosts, host) == 0 || each.https_url(host) != gateway) continue;
+    addresses.broker = each.broker_url(host);
+    addresses.gateway = gateway;
+    return true;
+  }
+  return false;
+}
+
+// Requests a certificate and installs it. Without a list, the authority names one host, which this
 // node may not reach. So `adapt` may replace the addresses, knowing all hosts of the gateway.
 using AdaptAddresses = std::function<void(security::Addresses&, const std::vector<std::string>&)>;
 Result<Membership> ask(const GatewayCall& call, const ProxySettings& proxies,
@@ -119,7 +124,8 @@ Result<Membership> ask(const GatewayCall& call, const ProxySettings& proxies,
   if (!issued.ok()) return {issued.error().code, call.gateway + ": " + issued.error().context};
   DUNLIN_ASSIGN(std::string key_pem, key.to_pem());
   security::Bundle bundle{*std::move(issued), std::move(key_pem)};
-  adapt(bundle.membership.addresses, answer.hosts);
+  security::Addresses& addresses = bundle.membership.addresses;
+  if (!prefer_listed(call.gateway, addresses)) adapt(addresses, answer.hosts);
   DUNLIN_TRY(security::install(bundle, data_dir));
   return bundle.membership;
 }
@@ -145,12 +151,25 @@ std::string renewal_body(const std::string& request, const Certificate& certific
   return json{{"request", request}, {"certificate", certificate.to_pem()}}.dump();
 }
 
+// Returns the outcome at the first URL that leads to a gateway with an answer, or else all errors.
+// A further server that cannot reach the first one has no answer.
+Result<Membership> try_each(const std::vector<std::string>& gateways,
+                            const std::function<Result<Membership>(const std::string&)>& attempt) {
+  Error all{Errc::not_connected, ""};
+  for (const std::string& gateway : gateways) {
+    Result<Membership> done = attempt(gateway);
+    if (done.ok() || done.error().reason == kGatewayAnswered) return done;
+    if (done.error().code != Errc::not_connected) all.code = done.error().code;
+    all.context += (all.context.empty() ? "" : "; ") + done.error().context;
+  }
+  return all;
+}
+
 // Sends a request to the first address of the token that leads to the right gateway.
 Result<Membership> ask_any(const security::Token& token, const std::string& body,
                            const ProxySettings& proxies, const std::string& data_dir,
                            const NodeKey& key) {
-  Error all{Errc::not_connected, ""};
-  for (const std::string& gateway : token.gateways) {
+  const auto attempt = [&](const std::string& gateway) -> Result<Membership> {
     const auto adapt = [&](security::Addresses& addresses, const std::vector<std::string>&) {
       addresses.gateway = gateway;
       for (const std::string& each : token.gateways) {
@@ -158,14 +177,12 @@ Result<Membership> ask_any(const security::Token& token, const std::string& body
           use_host_for_broker(gateway, addresses);
       }
     };
-    const Result<Certificate> authority = fetch_authority(gateway, token.authority, proxies);
-    Result<Membership> joined = authority.ok() ? ask({gateway, "/v1/enrol", body, &*authority},
-                                                     proxies, data_dir, key, adapt)
-                                               : authority.error();
-    if (joined.ok() || joined.error().reason == kGatewayAnswered) return joined;
-    if (joined.error().code != Errc::not_connected) all.code = joined.error().code;
-    all.context += (all.context.empty() ? "" : "; ") + joined.error().context;
-  }
+    DUNLIN_ASSIGN(const Certificate authority, fetch_authority(gateway, token.authority, proxies));
+    return ask({gateway, "/v1/enrol", body, &authority}, proxies, data_dir, key, adapt);
+  };
+  Result<Membership> joined = try_each(token.gateways, attempt);
+  if (joined.ok() || joined.error().reason == kGatewayAnswered) return joined;
+  Error all = joined.error();
   if (all.code == Errc::not_connected && proxies.https_proxy.empty())
     all.context += "; check the server and its firewall, or name a proxy with --proxy";
   return all;
@@ -173,24 +190,34 @@ Result<Membership> ask_any(const security::Token& token, const std::string& body
 
 }  // namespace
 
+Result<json> make_signed(const json& content, std::string_view label, Signer& signer) {
+  const std::string text = content.dump();
+  DUNLIN_ASSIGN(const Signature signature, signer.sign(as_bytes(std::string(label) + text)));
+  return json{{"answer", text}, {"signature", to_hex(signature)}};
+}
+
+Result<json> open_signed(const json& message, std::string_view label, ByteView public_key) {
+  const std::string text = text_of(message, "answer");
+  DUNLIN_ASSIGN(const Signature signature, read_signature(text_of(message, "signature")));
+  DUNLIN_TRY(security::make_mbedtls_verifier()->verify(
+      public_key, as_bytes(std::string(label) + text), signature));
+  return json::parse(text, nullptr, false);
+}
+
 Result<std::string> write_answer(const Membership& membership, Signer& authority) {
-  const std::string text = json{{"certificate", membership.certificate.to_pem()},
-                                {"authority", membership.authority.to_pem()},
-                                {"broker", membership.addresses.broker},
-                                {"gateway", membership.addresses.gateway}}
-                               .dump();
-  DUNLIN_ASSIGN(const Signature signature, authority.sign(statement(text)));
-  return json{{"answer", text}, {"signature", to_hex(signature)}}.dump() + "\n";
+  const json content{{"certificate", membership.certificate.to_pem()},
+                     {"authority", membership.authority.to_pem()},
+                     {"broker", membership.addresses.broker},
+                     {"gateway", membership.addresses.gateway},
+                     {"servers", write_server_list(membership.addresses.servers)}};
+  DUNLIN_ASSIGN(const json answer, make_signed(content, kAnswerLabel, authority));
+  return answer.dump() + "\n";
 }
 
 Result<Membership> read_answer(std::string_view body, const Certificate& authority,
                                ByteView public_key) {
-  const json read = json::parse(body, nullptr, false);
-  const std::string text = text_of(read, "answer");
-  DUNLIN_ASSIGN(const Signature signature, read_signature(text_of(read, "signature")));
-  DUNLIN_TRY(security::make_mbedtls_verifier()->verify(authority.public_key(), statement(text),
-                                                       signature));
-  const json signed_by_it = json::parse(text, nullptr, false);
+  DUNLIN_ASSIGN(const json signed_by_it, open_signed(json::parse(body, nullptr, false),
+                                                     kAnswerLabel, authority.public_key()));
   DUNLIN_ASSIGN(Certificate certificate,
                 Certificate::from_pem(text_of(signed_by_it, "certificate")));
   DUNLIN_TRY(verify(certificate, authority, std::nullopt));
@@ -199,9 +226,12 @@ Result<Membership> read_answer(std::string_view body, const Certificate& authori
   // The answer may carry a newer certificate of the authority, with a longer validity.
   const Result<Certificate> newer = Certificate::from_pem(text_of(signed_by_it, "authority"));
   const bool takes = newer.ok() && succeeds(*newer, authority);
+  // A list of a newer format must not keep an old device from renewing.
+  const auto servers = security::read_server_list(text_of(signed_by_it, "servers"));
   return Membership{std::move(certificate),
                     takes ? *newer : authority,
-                    {text_of(signed_by_it, "broker"), text_of(signed_by_it, "gateway")}};
+                    {text_of(signed_by_it, "broker"), text_of(signed_by_it, "gateway"),
+                     servers.ok() ? *servers : security::ServerList()}};
 }
 
 Result<Membership> enrol(const security::Token& token, const std::string& data_dir, UtcMicros now,
@@ -242,25 +272,29 @@ Result<Membership> renew(const std::string& data_dir, const std::string& gateway
   DUNLIN_ASSIGN(const std::optional<Membership> there, security::load_membership(data_dir));
   if (!there)
     return {Errc::not_found, data_dir + " has no certificate to renew; use `dunlin join` first"};
-  const std::string& asked = gateway.empty() ? there->addresses.gateway : gateway;
-  if (asked.empty())
+  const auto gateways = gateway.empty() ? there->addresses.gateway_urls() : std::vector{gateway};
+  if (gateways.empty())
     return {Errc::invalid_argument,
             "the device knows no gateway for renewals; name one with --gateway"};
   DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::from_pem(pem));
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
-  const AdaptAddresses adapt = keep_working_hosts({there->addresses.broker, asked});
-  GatewayCall call{asked, "/v1/enrol", renewal_body(request, there->certificate),
-                   &there->authority};
-  // TLS refuses an expired certificate without a useful error, and our clock may not show that it
-  // has expired. So the second attempt presents none.
-  if (there->certificate.validity().until >= now) {
-    call.member = data_dir;
-    Result<Membership> renewed = ask(call, proxies, data_dir, *key, adapt);
-    if (renewed.ok() || renewed.error().reason == kGatewayAnswered) return renewed;
-    call.member.clear();
-  }
-  return ask(call, proxies, data_dir, *key, adapt);
+  return try_each(gateways, [&](const std::string& asked) {
+    const AdaptAddresses adapt = keep_working_hosts({there->addresses.broker, asked});
+    GatewayCall call{asked, "/v1/enrol", renewal_body(request, there->certificate),
+                     &there->authority};
+    // TLS refuses an expired certificate without a useful error, and our clock may not show that it
+    // has expired. So the second attempt presents none.
+    if (there->certificate.validity().until >= now) {
+      call.member = data_dir;
+      Result<Membership> renewed = ask(call, proxies, data_dir, *key, adapt);
+      if (renewed.ok() || renewed.error().reason == kGatewayAnswered ||
+          renewed.error().reason == client::kNotRunning)
+        return renewed;
+      call.member.clear();
+    }
+    return ask(call, proxies, data_dir, *key, adapt);
+  });
 }
 
 Result<Membership> ask_as_copy(const std::string& data_dir, const CardCopy& copy,
@@ -275,8 +309,10 @@ Result<Membership> ask_as_copy(const std::string& data_dir, const CardCopy& copy
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
   const json plain{{"request", request}};
   DUNLIN_ASSIGN(const std::string body, with_copy_claim(plain.dump(), copy, key->node()));
-  return ask({original.addresses.gateway, "/v1/enrol", body, &original.authority}, proxies,
-             data_dir, *key, keep_working_hosts(original.addresses));
+  return try_each(original.addresses.gateway_urls(), [&](const std::string& gateway) {
+    return ask({gateway, "/v1/enrol", body, &original.authority}, proxies, data_dir, *key,
+               keep_working_hosts({original.addresses.broker, gateway}));
+  });
 }
 
 }  // namespace dunlin::cli

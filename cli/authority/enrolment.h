@@ -1,5 +1,6 @@
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <string_view>
 
@@ -9,6 +10,14 @@
 #include "common/security/token.h"
 
 namespace dunlin::cli {
+
+// Returns {"answer": TEXT, "signature": HEX}. The signature covers a label and the JSON text of
+// `content`. The label prevents reuse of the signature for another kind of message.
+Result<nlohmann::json> make_signed(const nlohmann::json& content, std::string_view label,
+                                   Signer& signer);
+// Returns the content of such an untrusted message. Errors: `malformed` and `bad_signature`.
+Result<nlohmann::json> open_signed(const nlohmann::json& message, std::string_view label,
+                                   ByteView public_key);
 
 // Serialises the response to a device that enrols or renews its certificate
 // (docs/reference/http.md). The authority signs all of it, because gateways forward it. That
@@ -45,8 +54,8 @@ Result<security::Membership> enrol(const security::Token& token, const std::stri
                                    UtcMicros now, const Applicant& applicant = {},
                                    const ProxySettings& proxies = {});
 
-// Renews a member's certificate, authenticating with the current one. If `gateway` is "", asks the
-// gateway that the bundle or token named. The gateway may return the same certificate if it is far
+// Renews a member's certificate, authenticating with the current one. If `gateway` is "", tries
+// all addresses that the member knows. The gateway may return the same certificate if it is far
 // from expiry.
 Result<security::Membership> renew(const std::string& data_dir, const std::string& gateway,
                                    UtcMicros now, const ProxySettings& proxies = {});

@@ -11,9 +11,11 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <nlohmann/json.hpp>
 #include <tuple>
 
 #include "cli/authority/enrolment.h"
+#include "cli/authority/local_server.h"
 #include "cli/broker/broker.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -69,6 +71,10 @@ std::string log_path(const std::string& folder) {
 }
 std::string operator_path(const std::string& folder, const std::string& kind) {
   return folder + "/operator." + kind;
+}
+
+std::string broker_path(const std::string& folder, const NodeId& gateway) {
+  return folder + "/servers/" + gateway.to_string() + ".crt";
 }
 
 // The validity begins in 1970, because a device must trust its broker before it knows the time.
@@ -188,6 +194,10 @@ Result<Fleet> Fleet::open(const std::string& folder, Passphrase passphrase) {
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(folder));
   DUNLIN_ASSIGN(const std::string text, read_file(certificate_path(folder)));
   DUNLIN_ASSIGN(Certificate authority, Certificate::from_pem(text));
+  if (const Result<LocalServer> local = LocalServer::read(folder);
+      local.ok() && local->is_further())
+    return {Errc::not_found,
+            "this server lacks the authority's key; run the command on the first one"};
   DUNLIN_ASSIGN(MemberStore members, MemberStore::open(folder));
   return Fleet(std::move(lock), fs::absolute(folder).lexically_normal().string(),
                std::move(authority), security::read_addresses(text), std::move(passphrase),
@@ -235,8 +245,10 @@ Result<void> Fleet::write_broker_file(const std::string& name, std::string_view 
 
 std::string Fleet::broker_url() const {
   const std::string& url = addresses_.broker;
-  if (::access((folder_ + "/server").c_str(), F_OK) != 0) return url;
-  return "mqtts://127.0.0.1:" + url.substr(url.rfind(':') + 1);
+  const Result<LocalServer> local = LocalServer::read(folder_);
+  if (!local.ok()) return url;
+  return "mqtts://127.0.0.1:" + (local->broker_port == 0 ? url.substr(url.rfind(':') + 1)
+                                                         : std::to_string(local->broker_port));
 }
 
 Result<Certificate> Fleet::broker_certificate() const {
@@ -254,14 +266,90 @@ Result<std::vector<std::string>> Fleet::broker_hosts() const {
   return broker.hosts();
 }
 
-Result<void> Fleet::serve_here(const std::vector<std::string>& hosts,
-                               const security::Addresses& addresses, UtcMicros now) {
+Result<void> Fleet::write_servers(std::vector<security::Server> servers, UtcMicros now) {
   DUNLIN_TRY(unlock());
-  const Result<Certificate> broker = broker_certificate();
-  if (!broker.ok() || broker->hosts() != hosts)
+  const UtcMicros before = addresses_.servers.version;
+  security::ServerList list{before == 0 ? 1 : std::max(now, before + 1), std::move(servers)};
+  DUNLIN_TRY(list.sign(unlocked_->key()));
+  const security::Server& first = list.servers.front();
+  addresses_ = {first.broker_url(first.hosts.front()), first.https_url(first.hosts.front()), list};
+  DUNLIN_TRY(write_authority());
+  return write_rights();
+}
+
+Result<void> Fleet::certify_hosts(const security::Server& entry, UtcMicros now) {
+  DUNLIN_ASSIGN(const Certificate former, member(entry.gateway));
+  const std::vector<std::string> hosts = certified_hosts(entry);
+  if (former.hosts() == hosts) return {};
+  DUNLIN_ASSIGN(const Certificate issued,
+                issue(former.public_key(), *former.member(), now, 1, hosts));
+  return record({&issued, 1});
+}
+
+Result<void> Fleet::serve_here(const security::Server& entry, UtcMicros now) {
+  DUNLIN_TRY(unlock());
+  const std::vector<std::string> hosts = certified_hosts(entry);
+  if (const Result<Certificate> broker = broker_certificate(); !broker.ok()) {
     DUNLIN_TRY(make_login("broker", long_validity(now), hosts));
-  if (std::exchange(addresses_, addresses) != addresses) DUNLIN_TRY(write_authority());
-  return security::write_private_file(folder_ + "/server", "");
+  } else if (broker->hosts() != hosts) {
+    DUNLIN_ASSIGN(
+        const Certificate issued,
+        unlocked_->issue(broker->public_key(), *broker->member(), long_validity(now), hosts));
+    DUNLIN_TRY(write_broker_file("broker.crt", issued.to_pem()));
+  }
+  DUNLIN_TRY(certify_hosts(entry, now));
+  std::vector<security::Server> servers = addresses_.servers.servers;
+  if (servers.empty()) servers.emplace_back();
+  if (std::exchange(servers.front(), entry) == entry) return {};
+  return write_servers(std::move(servers), now);
+}
+
+Result<Certificate> Fleet::broker_of(const NodeId& gateway) const {
+  if (addresses_.servers.find(gateway) == nullptr)
+    return {Errc::not_found, gateway.to_string() + " is no server"};
+  return read_certificate(broker_path(folder_, gateway));
+}
+
+Result<Certificate> Fleet::put_server(const security::Server& entry, ByteView broker_key,
+                                      UtcMicros now) {
+  std::vector<security::Server> servers = addresses_.servers.servers;
+  auto listed = std::ranges::find(servers, entry.gateway, &security::Server::gateway);
+  if (listed == servers.end()) listed = servers.insert(listed, security::Server());
+  if (servers.size() > security::ServerList::kServersMax)
+    return {Errc::too_large, "a fleet has at most eight servers; revoke one"};
+  // The id of the key is the bridge's user name, so it must not be that of anybody else.
+  const NodeId id = node_id_of(broker_key);
+  DUNLIN_ASSIGN(const auto namesakes, members_.with_id(id.to_string()));
+  if (!namesakes.empty()) return {Errc::untrusted, "the broker has the key of a member"};
+  Result<Certificate> broker = broker_of(entry.gateway);
+  if (std::exchange(*listed, entry) == entry && broker.ok() && broker->node() == id &&
+      broker->validity().until > now + kYears * 365 * kUtcDay / 2)
+    return broker;
+  DUNLIN_TRY(unlock());
+  DUNLIN_ASSIGN(const Certificate issued,
+                unlocked_->issue(broker_key, {name(), "", "broker", "broker"}, long_validity(now),
+                                 certified_hosts(entry)));
+  ::mkdir((folder_ + "/servers").c_str(), 0700);
+  DUNLIN_TRY(security::write_private_file(broker_path(folder_, entry.gateway), issued.to_pem()));
+  DUNLIN_TRY(certify_hosts(entry, now));
+  DUNLIN_TRY(write_servers(std::move(servers), now));
+  return issued;
+}
+
+Result<void> Fleet::drop_revoked_servers(UtcMicros now) {
+  std::vector<security::Server> servers = addresses_.servers.servers;
+  if (servers.size() < 2) return {};
+  DUNLIN_ASSIGN(const auto gone, revocations());
+  servers.erase(std::remove_if(servers.begin() + 1, servers.end(),
+                               [&](const auto& each) { return gone.contains(each.gateway); }),
+                servers.end());
+  if (servers == addresses_.servers.servers) return {};
+  return write_servers(std::move(servers), now);
+}
+
+Result<nlohmann::json> Fleet::sign(const nlohmann::json& content, std::string_view label) {
+  DUNLIN_TRY(unlock());
+  return make_signed(content, label, unlocked_->key());
 }
 
 Result<void> Fleet::refresh(UtcMicros now) {
@@ -285,7 +373,7 @@ Result<void> Fleet::refresh(UtcMicros now) {
   };
   DUNLIN_ASSIGN(const Certificate of_broker, extend(broker));
   DUNLIN_TRY(write_broker_file("broker.crt", of_broker.to_pem()));
-  DUNLIN_TRY(reload_broker(broker_folder().path() + "/mosquitto.pid"));
+  DUNLIN_TRY(signal_broker(broker_folder().path() + "/mosquitto.pid"));
   DUNLIN_ASSIGN(const Certificate of_operator, extend(me));
   return security::write_private_file(operator_path(folder_, "crt"), of_operator.to_pem());
 }
@@ -523,8 +611,8 @@ Result<std::string> Fleet::rights_stamp() {
   struct stat file {};
   std::ignore = ::lstat((broker_folder().path() + "/acl").c_str(), &file);
   return std::string(kRevision) + " " + me.node().to_string() + " " + std::to_string(gone.size()) +
-         " " + std::to_string(file.st_size) + " " + std::to_string(file.st_ctim.tv_sec) + "." +
-         std::to_string(file.st_ctim.tv_nsec);
+         " " + std::to_string(addresses_.servers.version) + " " + std::to_string(file.st_size) +
+         " " + std::to_string(file.st_ctim.tv_sec) + "." + std::to_string(file.st_ctim.tv_nsec);
 }
 
 std::string Fleet::broker_advice() const {
@@ -539,20 +627,29 @@ std::string Fleet::broker_advice() const {
          ",\nand restart the broker:\n  max_queued_messages 100000\n";
 }
 
+Result<std::string> Fleet::rights() {
+  DUNLIN_ASSIGN(const std::vector<Certificate> known, unrevoked(members_.all()));
+  DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
+  std::string text = operator_rights(name(), authority().node(), me.node());
+  for (const Certificate& each : known) {
+    if (each.member()->role != "gateway") continue;
+    if (const Result<Certificate> broker = broker_of(each.node()); broker.ok())
+      text += bridge_rights(name(), broker->node());
+  }
+  return text + member_rights(name(), authority().node(), known, known);
+}
+
 Result<void> Fleet::write_rights(bool reloads_anyway) {
   DUNLIN_ASSIGN(const std::string stored, members_.stamp());
   DUNLIN_ASSIGN(std::string stamp, rights_stamp());
   if (stamp == stored && !reloads_anyway) return {};
   if (stamp != stored) {
-    DUNLIN_ASSIGN(const std::vector<Certificate> known, unrevoked(members_.all()));
-    DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
-    DUNLIN_TRY(
-        write_broker_file("acl", operator_rights(name(), authority().node(), me.node()) +
-                                     member_rights(name(), authority().node(), known, known)));
+    DUNLIN_ASSIGN(const std::string text, rights());
+    DUNLIN_TRY(write_broker_file("acl", text));
     DUNLIN_ASSIGN(stamp, rights_stamp());
     DUNLIN_TRY(members_.put({}, stamp));
   }
-  const Result<void> reloaded = reload_broker(broker_folder().path() + "/mosquitto.pid");
+  const Result<void> reloaded = signal_broker(broker_folder().path() + "/mosquitto.pid");
   if (!reloaded.ok())
     telemetry::warn("broker_not_reloaded", {{"reason", reloaded.error().message()}});
   return {};

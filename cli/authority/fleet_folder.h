@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <nlohmann/json_fwd.hpp>
 #include <optional>
 #include <set>
 #include <string>
@@ -30,7 +31,8 @@ inline constexpr char kBackupCurrent[] = "backup.current", kBackupOutdated[] = "
 //   operator.key, operator.crt     the operator's login for broker and gateways
 //   members.db                     the certificate of every member, and the join tokens
 //   broker/                        files for the broker, whose user may own them
-//   server                         an empty file, if `dunlin server` runs the broker
+//   server                         the LocalServer, if `dunlin server` runs the broker
+//   servers/GATEWAY.crt            the certificate of a further server's broker
 //   first-start                    an empty file, until that command has printed a join token
 //   backup.current                 an empty file after `dunlin server backup`; a revocation
 //   backup.outdated                renames it
@@ -105,10 +107,23 @@ class Fleet {
   // Renews the certificates of authority, broker and operator once one of them is outdated, or has
   // less than half of kYears left. All keys stay. Does nothing otherwise.
   Result<void> refresh(UtcMicros now);
-  // Makes this the folder of a server with a local broker. Devices reach it under `hosts`, which
-  // must include 127.0.0.1, and new members get `addresses`.
-  Result<void> serve_here(const std::vector<std::string>& hosts,
-                          const security::Addresses& addresses, UtcMicros now);
+  // Makes `entry` the first server of the list, and certifies its hosts for the local broker and
+  // for its gateway, which must be a member. A running broker reloads its certificate.
+  Result<void> serve_here(const security::Server& entry, UtcMicros now);
+  // Does the same for a further server, and lets its broker bridge to ours. Returns the certificate
+  // for the public key of that broker, or `too_large` if the list is full.
+  Result<security::Certificate> put_server(const security::Server& entry, ByteView broker_key,
+                                           UtcMicros now);
+  // Returns the certificate of a further server's broker; `not_found` if the list lacks the server.
+  Result<security::Certificate> broker_of(const NodeId& gateway) const;
+  // Takes the further servers whose gateways are revoked off the list.
+  Result<void> drop_revoked_servers(UtcMicros now);
+  // Calls make_signed() of enrolment.h with the authority's key.
+  Result<nlohmann::json> sign(const nlohmann::json& content, std::string_view label);
+  // Returns the access list, which is the same for all brokers.
+  Result<std::string> rights();
+  // Describes the file broker/acl and all else that it depends on, apart from the members.
+  Result<std::string> rights_stamp();
   // Returns the names in the broker's certificate, or `untrusted` unless the authority signed it.
   Result<std::vector<std::string>> broker_hosts() const;
   // Returns the address at which this machine reaches the broker.
@@ -146,8 +161,8 @@ class Fleet {
 
   // Returns the certificate of the node that now has this member's name. Ignores revoked nodes.
   Result<std::optional<security::Certificate>> holder(const security::Member& member);
-  // Describes the file broker/acl and all else that it depends on, apart from the members.
-  Result<std::string> rights_stamp();
+  Result<void> certify_hosts(const security::Server& entry, UtcMicros now);
+  Result<void> write_servers(std::vector<security::Server> servers, UtcMicros now);
   Result<AuthorityLog> log() const;
   OwnedFolder broker_folder() const { return OwnedFolder(folder_ + "/broker"); }
   Result<void> append(UtcMicros now, Revoke revoke);

@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "cli/authority/card_copy.h"
+#include "cli/authority/further_server.h"
 #include "cli/authority/micro_credentials.h"
 #include "cli/authority/revocation.h"
 #include "common/base/data_files.h"
@@ -556,6 +557,7 @@ Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMic
   try {
     const json body = json::parse(request.body);
     if (last == "join-tokens") return add_join_token(fleet, body, now);
+    if (last == "sync") return answer_server(fleet, body, now);
     if (last == "log") return take_back_log(fleet, body, now);
     if (last == "names") return take_names(fleet, body);
     if (last == "approve") return decide_on_copy(fleet, body, now, days);

@@ -35,7 +35,7 @@ class Issuer {
   // takes the folder's lock. Unless the sender is a stranger, the body has the further member
   // `device`, which tells the gateway who was admitted or refused.
   http::Response answer(const std::string& body, UtcMicros now, const std::string& client = "");
-  // Answers a request for /v1/join-tokens or /v1/members.
+  // Answers a request for /v1/join-tokens, /v1/members or /v1/servers/sync.
   http::Response administer(const http::Request& request, UtcMicros now);
   // Returns whether a gateway has asked for a revocation since the last call.
   bool take_unpublished() { return unpublished_.exchange(false); }
@@ -52,6 +52,7 @@ class Issuer {
 // Runs an Issuer on a Unix socket until SIGINT or SIGTERM, and returns an exit code. Whoever may
 // enter the socket's folder may ask. Publishes the revocations at the start, after each new one,
 // and when a broker on this machine has restarted. Asks for the passphrase once, at the start.
+// On a further server, it runs a Follower instead.
 // Drops the capabilities of the process, which must have no other thread.
 int serve_authority(const std::string& folder, const std::string& socket, int days,
                     const Fleet::Passphrase& passphrase);

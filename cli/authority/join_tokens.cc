@@ -14,9 +14,17 @@ namespace dunlin::cli {
 
 namespace {
 
-// A gateway on the broker's machine has the broker's other hosts, too.
+// Without a list of servers, a gateway on the broker's machine has the broker's other hosts, too.
 std::vector<std::string> gateway_addresses(const Fleet& fleet) {
-  std::vector<std::string> urls{fleet.addresses().gateway};
+  std::vector<std::string> urls = fleet.addresses().servers.https_urls();
+  // A token lives for a short time, so it needs no name that helps after a change of address.
+  if (!urls.empty())
+    urls.erase(
+        std::remove_if(urls.begin() + 1, urls.end(),
+                       [](const std::string& url) { return url.find(".local:") != url.npos; }),
+        urls.end());
+  if (!urls.empty()) return urls;
+  urls = {fleet.addresses().gateway};
   const HostPort first = HostPort::parse_url(urls[0], "https://").value_or(HostPort());
   const Result<std::vector<std::string>> hosts = fleet.broker_hosts();
   if (!hosts.ok() || std::ranges::count(*hosts, first.host) == 0) return urls;

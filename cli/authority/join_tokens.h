@@ -12,7 +12,7 @@ namespace dunlin::cli {
 inline constexpr Duration kJoinTokenLifetimeMax = std::chrono::days(366);
 
 // Stores a new token in the fleet's folder, and returns it. Fills in the plan's id, secret and
-// fleet. The token names `gateway`, or else the fleet's gateway under all hosts of its machine.
+// fleet. The token names `gateway`, or else all servers of the fleet.
 // Has the errors of check_join_token().
 Result<security::Token> make_join_token(Fleet& fleet, const JoinToken& plan, UtcMicros now,
                                         const std::string& gateway = "");

@@ -7,7 +7,10 @@
 #include <filesystem>
 #include <utility>
 
+#include "cli/authority/further_server.h"
 #include "cli/authority/issuer.h"
+#include "cli/authority/local_server.h"
+#include "common/base/files.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/http/server.h"
@@ -90,6 +93,64 @@ class BrokerUpdates {
   Result<void> last_, refreshed_;
 };
 
+// Keeps the list of servers current: the first one's address may change, and others get revoked.
+class ServerUpdates {
+ public:
+  ServerUpdates(std::string folder, Fleet::Passphrase passphrase)
+      : folder_(std::move(folder)), passphrase_(std::move(passphrase)) {
+    if (const auto local = LocalServer::read(folder_); local.ok() && !local->hosts.empty())
+      addresses_.emplace(folder_, *local);
+  }
+
+  void step() {
+    if (!addresses_ || steady_now() < due_) return;
+    const security::Server entry = addresses_->look();
+    const std::string state = write_server(entry) + stamp();
+    if (state == done_) return;
+    const Result<void> updated = update(entry);
+    if (updated.ok()) done_ = state;
+    if (!updated.ok())
+      telemetry::warn("servers_not_updated", {{"error", updated.error().message()}});
+    due_ = steady_now() + std::chrono::seconds(updated.ok() ? 1 : 60);
+  }
+
+  // Returns a text that changes with the list of servers and the access list. Thread-safe.
+  std::string stamp() const {
+    struct stat file {};
+    std::ignore = ::lstat((OwnedFolder(folder_ + "/broker").path() + "/acl").c_str(), &file);
+    return std::to_string(file.st_size) + " " + std::to_string(file.st_ctim.tv_sec) + "." +
+           std::to_string(file.st_ctim.tv_nsec);
+  }
+
+ private:
+  Result<void> update(const security::Server& entry) const {
+    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_, passphrase_));
+    const std::vector<security::Server>& servers = fleet.addresses().servers.servers;
+    if (servers.empty() || servers.front() != entry) DUNLIN_TRY(fleet.serve_here(entry, utc_now()));
+    return fleet.drop_revoked_servers(utc_now());
+  }
+
+  const std::string folder_;
+  const Fleet::Passphrase passphrase_;
+  std::optional<AddressWatch> addresses_;
+  std::string done_;
+  Instant due_{};
+};
+
+http::Response json_or_problem(const Result<nlohmann::json>& answer) {
+  return answer.ok() ? http::Response{.body = answer->dump() + "\n"}
+                     : http::problem(answer.error());
+}
+
+sigset_t block_stop_signals() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGINT);
+  sigaddset(&signals, SIGTERM);
+  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  return signals;
+}
+
 Result<node::LocalSocket> listen_for_gateway(const std::filesystem::path& path) {
   if (node::LocalSocket::connect(path.parent_path(), path.filename(), SOCK_STREAM).ok())
     return {Errc::exists, "another program listens on " + path.string()};
@@ -103,8 +164,36 @@ Result<node::LocalSocket> listen_for_gateway(const std::filesystem::path& path) 
   return listener;
 }
 
+Result<void> serve_follower(const std::string& folder, const std::string& socket,
+                            const LocalServer& local) {
+  const sigset_t signals = block_stop_signals();
+  DUNLIN_ASSIGN(const auto listener, listen_for_gateway(std::filesystem::path(".") / socket));
+  DUNLIN_TRY(drop_capabilities(folder + "/broker"));
+  DUNLIN_ASSIGN(Follower follower, Follower::open(folder));
+  AddressWatch addresses(folder, local);
+  // One thread answers, so the handlers need no lock. The access list of 10,000 devices has 12 MB.
+  http::Server server({.threads = 1, .body_bytes_max = 64 << 20});
+  server.route("GET", "/v1/servers/stamp", [&](const http::Request&) {
+    return json_or_problem(nlohmann::json{{"stamp", write_server(addresses.look())}});
+  });
+  server.route("GET", "/v1/servers/sync", [&](const http::Request&) {
+    return json_or_problem(follower.registration(addresses.look()));
+  });
+  server.route("POST", "/v1/servers/sync", [&](const http::Request& request) {
+    const Result<void> taken = follower.take(nlohmann::json::parse(request.body, nullptr, false));
+    return taken.ok() ? json_or_problem(nlohmann::json::object()) : http::problem(taken.error());
+  });
+  server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
+  telemetry::info("started", {{"fleet", follower.authority().common_name()}, {"socket", socket}});
+  for (int signal = 0; ::sigwait(&signals, &signal) != 0;) {
+  }
+  return {};
+}
+
 Result<void> serve_gateway(const std::string& folder, const std::string& socket, int days,
                            const Fleet::Passphrase& passphrase) {
+  if (const auto local = LocalServer::read(folder); local.ok() && local->is_further())
+    return serve_follower(folder, socket, *local);
   // Ask for the passphrase only once, although each request opens the fleet again.
   std::optional<std::string> known;
   const Fleet::Passphrase once = [&]() -> Result<std::string> {
@@ -119,11 +208,7 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
     DUNLIN_TRY(fleet.unlock());
     name = fleet.name();
   }
-  sigset_t signals;
-  sigemptyset(&signals);
-  sigaddset(&signals, SIGINT);
-  sigaddset(&signals, SIGTERM);
-  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  const sigset_t signals = block_stop_signals();
   DUNLIN_ASSIGN(const auto listener, listen_for_gateway(std::filesystem::path(".") / socket));
   DUNLIN_TRY(drop_capabilities(folder + "/broker"));
   if (!Fleet::open(folder).ok())
@@ -131,9 +216,13 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
             "the authority runs without capabilities; start it as the owner of " + folder};
   Issuer issuer(folder, days, once);
   BrokerUpdates broker(folder, once);
+  ServerUpdates servers(folder, once);
   // The report about a thief that has begun all its logs takes 5 MB.
   http::Server server({.threads = 6, .body_bytes_max = 8 << 20});
   server.route("GET", "/healthz", [&](const http::Request&) { return broker.health(); });
+  server.route("GET", "/v1/servers/stamp", [&](const http::Request&) {
+    return json_or_problem(nlohmann::json{{"stamp", servers.stamp()}});
+  });
   server.route("POST", "/v1/enrol", [&](const http::Request& request) {
     return issuer.answer(request.body, utc_now(), request.header("dunlin-client"));
   });
@@ -144,12 +233,15 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
   server.route("DELETE", "/v1/join-tokens/*", administer);
   for (const char* path :
        {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace", "/v1/members/readmit",
-        "/v1/members/approve", "/v1/members/log", "/v1/members/names"})
+        "/v1/members/approve", "/v1/members/log", "/v1/members/names", "/v1/servers/sync"})
     server.route("POST", path, administer);
   server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
   telemetry::info("started", {{"fleet", name}, {"socket", socket}});
   const timespec tick{0, 200'000'000};
-  while (::sigtimedwait(&signals, nullptr, &tick) < 0) broker.step(issuer.take_unpublished());
+  while (::sigtimedwait(&signals, nullptr, &tick) < 0) {
+    servers.step();
+    broker.step(issuer.take_unpublished());
+  }
   return {};
 }
 

@@ -20,6 +20,7 @@
 #include "common/fleet/question.h"
 #include "common/fleet/update/transfer.h"
 #include "common/node/history_topic.h"
+#include "common/node/known_servers.h"
 #include "common/node/topics.h"
 
 namespace dunlin::cli {
@@ -164,6 +165,41 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
          std::string(kOwnBrokerLines);
 }
 
+std::string bridge_configuration(const std::string& fleet, const security::Server& first,
+                                 const NodeId& own_gateway, const NodeId& broker) {
+  std::string addresses;
+  for (const std::string& host : first.hosts) {
+    // The broker's sandbox cannot reach an mDNS resolver.
+    if (addresses.empty() || !host.ends_with(".local"))
+      addresses += " " + host + ":" + std::to_string(first.broker_port);
+  }
+  const std::string id = broker.to_string();
+  return "# Made by dunlin, which replaces this file when the first server moves.\n"
+         "connection first-server\n"
+         "addresses" +
+         addresses +
+         "\n"
+         "round_robin true\n"
+         "restart_timeout 2\n"
+         "keepalive_interval 10\n"
+         "cleansession true\n"
+         "bridge_protocol_version mqttv50\n"
+         "bridge_alpn mqtt\n"
+         "bridge_cafile fleet.crt\n"
+         "bridge_certfile broker.crt\n"
+         "bridge_keyfile broker.key\n"
+         // mosquitto checks the rights of a retained message's sender by these names.
+         "local_username " +
+         id + "\nremote_username " + id + "\nremote_clientid " + id + "\nnotification_topic " +
+         node::bridge_topics(fleet) + own_gateway.to_string() + "\ntopic " +
+         node::fleet_root(fleet) + "# both 0\n";
+}
+
+std::string bridge_rights(const std::string& fleet, const NodeId& broker) {
+  return "\n# a bridge\nuser " + broker.to_string() + "\ntopic readwrite " +
+         node::fleet_root(fleet) + "#\n";
+}
+
 std::string operator_rights(const std::string& fleet, const NodeId& authority,
                             const NodeId& fleet_operator) {
   return "# Made by dunlin, which replaces this file when the members change.\n"
@@ -200,6 +236,8 @@ std::string member_rights(const std::string& fleet, const NodeId& authority,
       out += "topic read " + subscription.filter + "\n";
     if (gateway) {
       out += "topic read $SYS/broker/#\n";
+      out += "topic read " + node::bridge_topics(fleet) + "+\n";
+      out += "topic write " + node::sync_topic(fleet) + "\n";
       out += "topic read " + node::history_topics(fleet) + node.to_string() + "/+\n";
       out += "topic write " + node::history_topics(fleet) + "+/" + node.to_string() + "\n";
     }
@@ -236,6 +274,7 @@ std::string member_rights(const std::string& fleet, const NodeId& authority,
       if (!gateway) continue;
       all(TopicClass::hello);
       all(TopicClass::gate);
+      out += "topic write " + node::servers_topic(fleet, cell) + "\n";
       out += "topic write " + node::topic_name(fleet, cell, TopicClass::authority, authority);
       out += "\n";
     }
@@ -280,7 +319,7 @@ Result<void> try_broker(TransportOptions how) {
   return connected;
 }
 
-Result<void> reload_broker(const std::string& pid_file) {
+Result<void> signal_broker(const std::string& pid_file, int signal) {
   std::error_code unknown;
   if (!std::filesystem::exists(pid_file, unknown) && !unknown) return {};
   pid_t pid = 0;
@@ -294,8 +333,8 @@ Result<void> reload_broker(const std::string& pid_file) {
       return {Errc::io, "mosquitto is still starting; send it SIGHUP when it runs"};
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
   }
-  if (!catches_sighup(pid).has_value() || ::kill(pid, SIGHUP) == 0) return {};
-  return {Errc::io, "cannot send SIGHUP to mosquitto, process " + std::to_string(pid) + ": " +
+  if (!catches_sighup(pid).has_value() || ::kill(pid, signal) == 0) return {};
+  return {Errc::io, "cannot send a signal to mosquitto, process " + std::to_string(pid) + ": " +
                         std::generic_category().message(errno)};
 }
 

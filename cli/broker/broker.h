@@ -1,12 +1,13 @@
 #pragma once
 
+#include <csignal>
 #include <map>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/security/certificate.h"
+#include "common/security/server_list.h"
 #include "dunlin/bytes.h"
 #include "dunlin/transport.h"
 
@@ -25,6 +26,15 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
 // The last line of that configuration.
 inline constexpr std::string_view kOwnBrokerLines =
     "# Add your own lines below. Dunlin keeps them.\n";
+
+// The configuration of a further server includes this file of the broker's folder.
+inline constexpr char kBridgeFolder[] = "bridge", kBridgeFile[] = "bridge/first.conf";
+// Returns the bridge from a further server's broker, whose key has the id `broker`, to the `first`
+// server. The broker must run in its folder.
+std::string bridge_configuration(const std::string& fleet, const security::Server& first,
+                                 const NodeId& own_gateway, const NodeId& broker);
+// Returns the lines of the access list for that bridge, which may read and write everything.
+std::string bridge_rights(const std::string& fleet, const NodeId& broker);
 
 // Returns the beginning of the access list, with the rights of the operator. Our plugin reads it,
 // and it has the syntax of mosquitto's acl_file.
@@ -53,8 +63,8 @@ Result<void> publish(TransportOptions how, const std::string& fleet, const NodeI
 // Connects to the broker once, and returns the reason if that fails.
 Result<void> try_broker(TransportOptions how);
 
-// Makes a mosquitto on this machine reload its ACL, if the process in `pid_file` runs. Returns `io`
+// Sends a signal to a mosquitto on this machine, if the process in `pid_file` runs. Returns `io`
 // when the signal fails, or when the broker is still starting after five seconds.
-Result<void> reload_broker(const std::string& pid_file);
+Result<void> signal_broker(const std::string& pid_file, int signal = SIGHUP);
 
 }  // namespace dunlin::cli

@@ -5,6 +5,7 @@
 // wait for a socket. So the plugin watches the connections through callbacks of OpenSSL. All
 // functions run on the broker's only thread.
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
@@ -181,9 +182,31 @@ long on_socket(BIO* socket, int operation, const char*, std::size_t, int, long, 
   return result;
 }
 
+// Returns whether a certificate names a member that is no broker. A gateway's certificate may have
+// the host name of a broker.
+bool is_other_member(const X509* certificate) {
+  if (certificate == nullptr) return false;
+  auto* const names = static_cast<GENERAL_NAMES*>(
+      X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));
+  bool other = false;
+  for (int n = 0; n < sk_GENERAL_NAME_num(names); ++n) {
+    const GENERAL_NAME* const name = sk_GENERAL_NAME_value(names, n);
+    if (name->type != GEN_URI) continue;
+    const ASN1_STRING* const text = name->d.uniformResourceIdentifier;
+    const std::string uri(text->data, text->data + text->length);
+    other = other || (uri.starts_with("dunlin://") && !uri.ends_with("//broker/broker"));
+  }
+  GENERAL_NAMES_free(names);
+  return other;
+}
+
 void on_handshake(const SSL* shown, int step, int) {
   SSL* const connection = const_cast<SSL*>(shown);
-  if (SSL_is_server(connection) == 0) return;  // a bridge to another broker
+  if (SSL_is_server(connection) == 0) {  // a bridge to another broker
+    if (step == SSL_CB_HANDSHAKE_DONE && is_other_member(SSL_get0_peer_certificate(connection)))
+      hang_up(connection);
+    return;
+  }
   if (step == SSL_CB_HANDSHAKE_START)
     SSL_set_verify(connection, SSL_get_verify_mode(connection), verify_member);
   if (step != SSL_CB_HANDSHAKE_DONE || SSL_get0_peer_certificate(connection) == nullptr) return;
@@ -361,6 +384,14 @@ int on_access(int, void* data, void*) {
 
 int on_message(int, void* data, void*) {
   auto& event = *static_cast<mosquitto_evt_message*>(data);
+  // mosquitto does not ask on_access() about the messages that its own bridge brings.
+  const char* const node = mosquitto_client_username(event.client);
+  if (event.retain && node != nullptr && !broker.usage[node].uses_tls &&
+      broker.members.contains(node) && broker.members.at(node).name == "a bridge") {
+    set_retained(event.topic, {event.payloadlen == 0 ? nullptr : &broker.usage[node],
+                               event.payloadlen + kRetainedOverhead});
+    return kSuccess;
+  }
   // Clearing a topic without a message would only add the topic to mosquitto's tree.
   if (event.payloadlen == 0 && !broker.retained.contains(event.topic)) event.retain = false;
   // Properties for the recipient take memory that nobody counts, and Dunlin sends none.

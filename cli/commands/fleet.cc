@@ -157,6 +157,13 @@ Result<int> token(const FleetOptions& args) {
     return {Errc::not_found,
             "the server offers no packages; give it some with `dunlin server offer`"};
   std::vector<security::Member> members{args.member};
+  if (args.member.role == "server") {
+    // A further server stands in for the first one, so it serves the same cells.
+    const std::vector<security::Server>& servers = fleet.addresses().servers.servers;
+    if (servers.empty()) return {Errc::not_found, "run `dunlin server` here first"};
+    DUNLIN_ASSIGN(const security::Certificate first, fleet.member(servers.front().gateway));
+    members[0] = {"", first.member()->cell, "gateway", args.member.name, true};
+  }
   if (args.backbone) members[0].cell += "," + std::string(kBackboneName);
   if (!args.list.empty()) {
     DUNLIN_ASSIGN(members, listed_members(members[0], args.list));
@@ -208,11 +215,11 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
           rotate);
   add_passphrase(command, args->passphrase_file);
   add("publish", "Publish the authority's log to the broker again", publish);
-  command = add("token", "Print a token for `dunlin join`", token);
+  command = add("token", "Print a token for `dunlin join` or `dunlin server --join`", token);
   command->add_option("name", args->member.name,
                       "Name of the device (default: the device chooses)");
   command->add_option("--role", args->member.role, "Role of the new member (default: agent)")
-      ->check(CLI::IsMember({"agent", "gateway"}));
+      ->check(CLI::IsMember({"agent", "gateway", "server"}));
   command->add_flag("--manage", args->member.manages,
                     "Let the gateway give settings, rules, commands and updates to devices");
   command->add_option("--uses", args->uses, "Number of devices that may join; 0: any (default: 1)");

@@ -82,6 +82,11 @@ Result<std::optional<CardCopy>> claim_of_copy(const std::string& data_dir,
       {*membership, key}, board.own.configured_name, serial.substr(serial.find(':') + 1), ends});
 }
 
+bool knows_any_of(const security::Addresses& known, const std::vector<std::string>& gateways) {
+  return std::ranges::count(gateways, known.gateway) > 0 ||
+         std::ranges::find_first_of(gateways, known.gateway_urls()) != gateways.end();
+}
+
 void print_membership(const security::Certificate& certificate) {
   std::printf("%s is a member of the fleet %s as node %s, valid until %s.\n",
               certificate.member()->name.c_str(), certificate.member()->fleet.c_str(),
@@ -266,7 +271,7 @@ class Joining {
     const bool settled =
         !applicant_.copy &&
         (!token_ || (must_start && before->certificate.validity().until > utc_now() &&
-                     std::ranges::count(token_->gateways, before->addresses.gateway) > 0));
+                     knows_any_of(before->addresses, token_->gateways)));
     Result<security::Membership> after = settled ? *before : attempt();
     if (!after.ok() && must_start) {
       say(after.error().context);
@@ -442,7 +447,8 @@ Result<int> run_renew(const RenewOptions& args) {
   const auto step = [&](const std::string& data_dir) -> Result<security::Membership> {
     DUNLIN_ASSIGN(auto copy, claim_of_copy(data_dir, security::read_board(data_dir)));
     if (copy) {
-      if (!args.gateway.empty()) copy->original.membership.addresses.gateway = args.gateway;
+      security::Addresses& addresses = copy->original.membership.addresses;
+      if (!args.gateway.empty()) addresses = {addresses.broker, args.gateway};
       return ask_as_copy(data_dir, *copy, ProxySettings::current());
     }
     const auto there = security::load_membership(data_dir);
@@ -500,7 +506,7 @@ void add_enrol_commands(CLI::App& app, Command& chosen) {
   command->add_option("--data-dir", renewal->data_dir,
                       "Data directory of the node (default: /var/lib/dunlin-agent)");
   command->add_option("--gateway", renewal->gateway,
-                      "https://HOST:PORT of the gateway (default: from the bundle or token)");
+                      "https://HOST:PORT of the gateway (default: any server of the fleet)");
   command->add_flag("--now", renewal->now, "Ask even if the certificate stays valid for long");
   command->callback([&chosen, renewal] { chosen = [renewal] { return run_renew(*renewal); }; });
 }

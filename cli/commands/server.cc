@@ -1,8 +1,43 @@
 #include "cli/server/server.h"
 
+#include <cstdio>
+
 #include "cli/commands/commands.h"
+#include "cli/commands/node_command.h"
+#include "common/base/text.h"
+#include "common/daemon/print_sql.h"
+#include "common/http/json_text.h"
+#include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
+
+namespace {
+
+Result<int> list_servers(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto gateway, open_node(args.node));
+  DUNLIN_ASSIGN(const nlohmann::json answer, gateway->ask("/v1/servers"));
+  if (args.format == "json") {
+    std::puts(answer.dump(2).c_str());
+    return kOk;
+  }
+  SqlResult table{{"name", "role", "state", "https", "mqtt", "hosts"}, {}};
+  for (const nlohmann::json& each : answer.at("servers")) {
+    table.rows.push_back({text_of(each, "name"), table.rows.empty() ? "first" : "further",
+                          text_of(each, "state"), each.at("https_port").get<std::int64_t>(),
+                          each.at("broker_port").get<std::int64_t>(),
+                          joined(each.at("hosts").get<std::vector<std::string>>(), " ")});
+  }
+  DUNLIN_TRY(daemon::print_result(table, "text"));
+  std::vector<std::string> names;
+  for (const nlohmann::json& each : answer.at("outdated")) names.push_back(text_of(each, "name"));
+  const std::string summary =
+      names.empty() ? "All devices know this list."
+                    : "These devices do not know this list yet: " + joined(names) + ".";
+  std::printf("\n%s\n", query::printable(summary).c_str());
+  return kOk;
+}
+
+}  // namespace
 
 void add_server_commands(CLI::App& app, Command& chosen) {
   struct Arguments {
@@ -22,6 +57,13 @@ void add_server_commands(CLI::App& app, Command& chosen) {
   server->add_option("--broker-port", args->options.broker_port,
                      "Port of the broker (default: 8883)");
   server->add_option("--https-port", args->options.https_port, "Port for HTTPS (default: 7443)");
+  server->add_option("--public-port", args->options.public_port,
+                     "Port of a proxy that devices dial in place of both, such as 443; 0: none");
+  server
+      ->add_option("--join", args->options.join_token,
+                   "Become a further server, with a token from `dunlin fleet token --role server`")
+      ->option_text("TOKEN")
+      ->excludes("--fleet");
   server->add_option("--admit-gateway", args->options.admitted_gateway,
                      "Id of a new key that may become the gateway of this fleet");
   server->add_option("--dir", args->dir,
@@ -39,7 +81,13 @@ void add_server_commands(CLI::App& app, Command& chosen) {
       ->required();
   for (CLI::App* const each : {backup, restore, offer})
     each->add_option("--dir", args->dir, "Folder of a server without systemd");
-  server->callback([&chosen, args, backup, restore, offer] {
+  CLI::App* const list =
+      NodeCommand(*server, chosen, "list", "Show the servers, and which devices know them",
+                  list_servers, Needs::gateway)
+          .with_json()
+          .app;
+  server->callback([&chosen, args, backup, restore, offer, list] {
+    if (list->parsed()) return;
     chosen = [args, backup, restore, offer]() -> Result<int> {
       pause_progress();
       DUNLIN_ASSIGN(const ServerPaths paths, ServerPaths::of(args->dir));

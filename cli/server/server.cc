@@ -10,8 +10,10 @@
 #include <cstdio>
 #include <functional>
 
-#include "cli/authority/fleet_folder.h"
+#include "cli/authority/enrolment.h"
+#include "cli/authority/further_server.h"
 #include "cli/authority/join_tokens.h"
+#include "cli/authority/local_server.h"
 #include "cli/authority/micro_credentials.h"
 #include "cli/authority/owned_folder.h"
 #include "cli/broker/broker.h"
@@ -23,10 +25,12 @@
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/client/remote_node.h"
 #include "common/daemon/health.h"
 #include "common/daemon/node_config.h"
 #include "common/http/json_text.h"
 #include "common/node/transport/mqtt/proxy.h"
+#include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
 
@@ -41,7 +45,6 @@ using Texts = std::vector<std::string>;
 constexpr uid_t kGatewayUser = 7380, kBrokerUser = 7381;
 constexpr const char* kSocketName = "authority.sock";
 constexpr Duration kConnectTimeout = std::chrono::minutes(2);
-constexpr std::size_t kServerHostsMax = 8;
 
 bool is_there(const fs::path& path) {
   return ::access(path.c_str(), F_OK) == 0;
@@ -49,21 +52,6 @@ bool is_there(const fs::path& path) {
 
 bool is_local(const std::string& host) {
   return HostPort{host}.is_loopback();
-}
-
-bool is_host(const std::string& text) {
-  const auto fits = [](unsigned char c) {
-    return std::isalnum(c) != 0 || c == '.' || c == '-' || c == '_';
-  };
-  return !text.empty() && text.size() < 254 && text != "0.0.0.0" && std::ranges::all_of(text, fits);
-}
-
-// The name comes first, because it outlasts a new address from DHCP.
-Texts default_hosts() {
-  Texts hosts = hosts_of_this_machine();
-  std::erase_if(hosts, [](const std::string& host) { return !is_host(host) || is_local(host); });
-  hosts.resize(std::min(hosts.size(), kServerHostsMax));
-  return hosts;
 }
 
 // Returns the port at the end of a URL or an address, or 0.
@@ -130,9 +118,17 @@ class FleetServer {
       if (!is_there(file))
         return {Errc::not_found, file + " is missing; install the package dunlin-gateway"};
     }
-    if (options_.hosts.size() > kServerHostsMax || !std::ranges::all_of(options_.hosts, is_host))
+    if (options_.hosts.size() > LocalServer::kHostsMax ||
+        !std::ranges::all_of(options_.hosts, security::is_server_host))
       return {Errc::invalid_argument,
               "--host takes a host name or an IPv4 address without a port, at most eight times"};
+    if (!options_.join_token.empty()) {
+      DUNLIN_ASSIGN(token_, security::read_token(options_.join_token));
+      if (token_->role != "gateway")
+        return {Errc::invalid_argument,
+                "this token is for a device; run `dunlin fleet token --role server` on the first "
+                "server"};
+    }
     ::umask(077);
     DUNLIN_TRY(make_folder(paths_.config, 0755));
     const FileDescriptor lock(::open(paths_.config.c_str(), O_RDONLY | O_CLOEXEC));
@@ -177,12 +173,18 @@ class FleetServer {
     DUNLIN_ASSIGN(settings_, GatewaySettings::read(config_));
     const auto membership = read_as_gateway(security::load_membership);
     if (!membership.ok() && membership.error().code != Errc::not_found) return membership.error();
-    if (membership.ok() && *membership) {
+    if (token_ && is_there(paths_.authority / "authority.key"))
+      return {Errc::exists, "this is the first server of a fleet; run --join on another machine"};
+    if (membership.ok() && *membership && token_) {
+      if ((*membership)->authority.node() != token_->authority)
+        return {Errc::exists, "the gateway belongs to another fleet than the token"};
+    } else if (membership.ok() && *membership) {
       const auto authority = read_certificate(paths_.authority / "authority.crt");
       if (!authority.ok() && authority.error().code != Errc::not_found) return authority.error();
       if (!authority.ok() || authority->node() != (*membership)->authority.node())
         return {Errc::exists, "the gateway belongs to a fleet whose authority is not in " +
-                                  paths_.authority.string() + "; restore that folder"};
+                                  paths_.authority.string() +
+                                  "; restore that folder, or add --join TOKEN"};
     } else if (!settings_.broker.empty() && !is_there(drop_in_)) {
       return {Errc::config,
               "the gateway uses another broker. Remove [broker] from its configuration in " +
@@ -191,23 +193,25 @@ class FleetServer {
     return {};
   }
 
-  // Fills in the options that the user has left out. `former` is empty for a new fleet.
-  void complete_options(const security::Addresses& former) {
-    for (const char* const host : {"127.0.0.1", "localhost"}) {
-      if (std::ranges::count(options_.hosts, std::string(host)) == 0)
-        options_.hosts.emplace_back(host);
-    }
-    std::stable_partition(options_.hosts.begin(), options_.hosts.end(), std::not_fn(is_local));
-    if (options_.broker_port == 0) options_.broker_port = port_in(former.broker);
-    if (options_.broker_port == 0) options_.broker_port = 8883;
-    if (options_.https_port == 0) options_.https_port = port_in(settings_.https);
-    if (options_.https_port == 0) options_.https_port = port_in(former.gateway);
-    if (options_.https_port == 0) options_.https_port = 7443;
-  }
-
-  security::Addresses addresses_at(const std::string& host) const {
-    return {"mqtts://" + host + ":" + std::to_string(options_.broker_port),
-            "https://" + host + ":" + std::to_string(options_.https_port)};
+  // Combines the options with what the server had before. `former` is empty for a new fleet.
+  void choose_addresses(const security::Addresses& former, const Texts& former_hosts) {
+    Texts wanted = options_.hosts.empty() ? local_.chosen : options_.hosts;
+    if (wanted.empty()) wanted = former_hosts.empty() ? default_server_hosts() : former_hosts;
+    if (wanted.empty()) wanted = {"127.0.0.1"};
+    local_.choose(wanted);
+    if (const Texts lost = local_.follow_machine(); !lost.empty())
+      std::printf(
+          "This machine no longer has the address %s, so the server announces its new one.\n",
+          joined(lost, " or ").c_str());
+    const auto first_of = [](std::initializer_list<std::uint16_t> ports) {
+      return *std::ranges::find_if(ports, [](std::uint16_t port) { return port != 0; });
+    };
+    local_.broker_port =
+        first_of({options_.broker_port, local_.broker_port, port_in(former.broker), 8883});
+    local_.https_port = first_of({options_.https_port, local_.https_port, port_in(settings_.https),
+                                  port_in(former.gateway), 7443});
+    local_.public_port = options_.public_port.value_or(local_.public_port);
+    own_ = {{}, local_.broker_port, local_.https_port, {}};
   }
 
   Result<Fleet> open_fleet() {
@@ -216,31 +220,39 @@ class FleetServer {
       return {Errc::invalid_argument, "--fleet differs from the fleet in [node] of " + config_};
     if (!is_there(paths_.authority / "authority.key")) {
       if (name.empty()) name = "default";
-      if (options_.hosts.empty()) options_.hosts = default_hosts();
-      complete_options({});
-      return Fleet::create(paths_.authority, {name, options_.hosts, options_.broker_port, "", ""},
+      choose_addresses({}, {});
+      return Fleet::create(paths_.authority,
+                           {name, certified_hosts(local_.entry()), local_.broker_port, "", ""},
                            utc_now());
     }
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(paths_.authority));
     if (!name.empty() && name != fleet.name())
       return {Errc::invalid_argument, "the fleet is called " + fleet.name() + ", which is final"};
-    const Result<Texts> former = fleet.broker_hosts();
-    if (options_.hosts.empty()) {
-      if (!former.ok()) return former.error();
-      options_.hosts = *former;
-    }
-    complete_options(fleet.addresses());
-    Texts gone = former.ok() ? *former : Texts();
-    std::erase_if(gone, [&](const auto& host) { return std::ranges::count(options_.hosts, host); });
-    for (const std::string& url : {fleet.addresses().broker, fleet.addresses().gateway}) {
-      const std::uint16_t port = port_in(url);
-      if (port != 0 && port != options_.broker_port && port != options_.https_port)
-        gone.push_back("port " + std::to_string(port));
-    }
-    if (!gone.empty())
-      std::printf("Warning: devices that use %s no longer reach this server.\n",
-                  joined(gone, " or ").c_str());
+    const security::Addresses& addresses = fleet.addresses();
+    const Result<Texts> hosts = fleet.broker_hosts();
+    if (!hosts.ok() && options_.hosts.empty() && local_.chosen.empty()) return hosts.error();
+    former_ = addresses.servers;
+    if (former_.servers.empty())  // the fleet is older than the list
+      former_.servers = {{{},
+                          port_in(addresses.broker),
+                          port_in(addresses.gateway),
+                          hosts.ok() ? *hosts : Texts()}};
+    choose_addresses(addresses, former_.servers.front().hosts);
     return fleet;
+  }
+
+  // Makes the folders and their owners, and the gateway's configuration and key.
+  Result<std::unique_ptr<security::NodeKey>> prepare_programs() {
+    DUNLIN_TRY(make_folder(broker_, 0700));
+    if (paths_.systemd) DUNLIN_TRY(give_tree(broker_, 0));
+    if (!paths_.systemd) DUNLIN_TRY(make_folder(paths_.run, 0700));
+    if (!paths_.systemd) ::unlink((broker_ / "mosquitto.pid").c_str());
+    if (separates_) DUNLIN_TRY(separate_users());
+    DUNLIN_TRY(configure_gateway());
+    DUNLIN_ASSIGN(auto key, security::NodeKey::load_or_create(
+                                security::key_file(OwnedFolder(paths_.gateway).path())));
+    local_.gateway = key->node();
+    return key;
   }
 
   Result<void> set_up() {
@@ -248,20 +260,79 @@ class FleetServer {
     DUNLIN_TRY(make_folder(paths_.gateway, 0700));
     if (::chmod(paths_.authority.c_str(), 0700) != 0) return os_error(paths_.authority);
     if (::geteuid() == 0) DUNLIN_TRY(give_tree(paths_.authority / "", 0));
+    const Result<LocalServer> stored = LocalServer::read(paths_.authority);
+    if (!stored.ok() && stored.error().code != Errc::not_found) return stored.error();
+    if (stored.ok()) local_ = *stored;
+    DUNLIN_TRY(token_ || local_.is_further() ? set_up_further() : set_up_first(!stored.ok()));
+    return configure_broker();
+  }
+
+  Result<void> set_up_first(bool is_new) {
     DUNLIN_ASSIGN(Fleet fleet, open_fleet());
-    if (paths_.systemd) DUNLIN_TRY(give_tree(broker_, 0));
-    if (!paths_.systemd) DUNLIN_TRY(make_folder(paths_.run, 0700));
-    if (!paths_.systemd) ::unlink((broker_ / "mosquitto.pid").c_str());
-    if (separates_) DUNLIN_TRY(separate_users());
-    DUNLIN_TRY(configure_gateway());
-    if (!is_there(paths_.authority / "server"))
-      DUNLIN_TRY(security::write_private_file(first_start_, ""));
-    DUNLIN_TRY(fleet.serve_here(options_.hosts, addresses_at(options_.hosts[0]), utc_now()));
+    DUNLIN_ASSIGN(const auto key, prepare_programs());
+    if (is_new) DUNLIN_TRY(security::write_private_file(first_start_, ""));
+    DUNLIN_ASSIGN(const security::Certificate certificate, certify_gateway(fleet, *key));
+    DUNLIN_TRY(fleet.serve_here(local_.entry(), utc_now()));
+    DUNLIN_TRY(local_.write(paths_.authority));
     DUNLIN_TRY(fleet.refresh(utc_now()));
-    DUNLIN_TRY(configure_broker(fleet));
-    DUNLIN_TRY(certify_gateway(fleet));
+    DUNLIN_ASSIGN(const std::string pem, key->to_pem());
+    const security::Addresses addresses{own_.broker_url("127.0.0.1"), own_.https_url("127.0.0.1"),
+                                        fleet.addresses().servers};
+    DUNLIN_TRY(security::install({{certificate, fleet.authority(), addresses}, pem},
+                                 OwnedFolder(paths_.gateway).path()));
     std::fputs(credentials_advice(fleet).c_str(), stdout);
     return {};
+  }
+
+  // A further server starts without the first one, and tells it of changes later.
+  Result<void> set_up_further() {
+    choose_addresses({}, {});
+    DUNLIN_TRY(prepare_programs());
+    // A container repeats its token at each start.
+    if (token_ && token_->id != local_.join_token) {
+      DUNLIN_TRY(join_fleet());
+      local_.join_token = token_->id;
+    }
+    DUNLIN_ASSIGN(const Follower follower, Follower::open(paths_.authority));
+    former_ = follower.servers();
+    first_ = former_.servers.front();
+    DUNLIN_TRY(follower.write_bridge(local_.gateway));
+    return local_.write(paths_.authority);
+  }
+
+  Result<security::Membership> enrol_gateway() const {
+    const OwnedFolder folder(paths_.gateway);
+    Applicant applicant{settings_.name.empty() ? hosts_of_this_machine().front() : settings_.name,
+                        certified_hosts(local_.entry())};
+    Result<security::Membership> joined = enrol(*token_, folder.path(), utc_now(), applicant);
+    if (joined.ok() || !settings_.name.empty() ||
+        joined.error().context.find("name_taken") == std::string::npos)
+      return joined;
+    // Many machines have a host name such as "server" or "raspberrypi".
+    applicant.name += "-" + local_.gateway.to_string().substr(0, 4);
+    return enrol(*token_, folder.path(), utc_now(), applicant);
+  }
+
+  Result<void> join_fleet() const {
+    DUNLIN_ASSIGN(const security::Membership member, enrol_gateway());
+    DUNLIN_ASSIGN(Follower follower, Follower::open(paths_.authority, member.authority));
+    DUNLIN_ASSIGN(const nlohmann::json request, follower.registration(local_.entry(), &*token_));
+    const std::vector<security::Server>& servers = member.addresses.servers.servers;
+    if (servers.empty()) return {Errc::untrusted, "run `dunlin server` on the first server"};
+    Texts urls = security::ServerList{.servers = {servers.front()}}.https_urls();
+    std::stable_partition(urls.begin(), urls.end(),
+                          [&](const auto& url) { return url == member.addresses.gateway; });
+    const auto send = [&] {
+      const OwnedFolder folder(paths_.gateway);
+      return client::RemoteNode::send_to_any(
+          {"", client::RemoteNode::FleetGateway{member.authority, {}, servers.front().gateway},
+           security::certificate_file(folder.path()), security::key_file(folder.path())},
+          urls, {"POST", "/v1/servers/sync", request.dump()});
+    };
+    DUNLIN_ASSIGN(const client::Answer sent, send());
+    DUNLIN_ASSIGN(const nlohmann::json answer, client::object_in(sent));
+    DUNLIN_TRY(follower.take(answer));
+    return security::install(follower.servers(), OwnedFolder(paths_.gateway).path());
   }
 
   Result<void> separate_users() const {
@@ -283,37 +354,40 @@ class FleetServer {
   // lead to its network interface. Our image sets the variable.
   std::string listen_address() const {
     const bool in_container = environment_variable("container") == "docker";
-    return is_local(options_.hosts[0]) && !in_container ? "127.0.0.1" : "0.0.0.0";
+    return is_local(local_.hosts[0]) && !in_container ? "127.0.0.1" : "0.0.0.0";
   }
 
   Result<void> configure_gateway() {
     HostPort listen = HostPort::parse(settings_.https).value_or(HostPort());
     if (listen.host.empty() || listen.is_loopback()) listen.host = listen_address();
-    const std::string broker = addresses_at("127.0.0.1").broker;
+    const std::string broker = own_.broker_url("127.0.0.1");
     const std::string socket = paths_.systemd ? paths_.run / kSocketName : "run/authority.sock";
     DUNLIN_TRY(write_settings(
         drop_in_,
         "# `dunlin server` replaces this file. Put your settings into another one.\n"
         "broker.url = \"" +
             broker + "\"\nhttps.listen = \"" + listen.bracketed() + ":" +
-            std::to_string(options_.https_port) + "\"\nauthority.socket = \"" + socket + "\"\n"));
+            std::to_string(local_.https_port) + "\"\nauthority.socket = \"" + socket + "\"\n"));
     DUNLIN_ASSIGN(const GatewaySettings now, GatewaySettings::read(config_));
-    if (now.broker == broker && now.socket == socket && port_in(now.https) == options_.https_port)
+    if (now.broker == broker && now.socket == socket && port_in(now.https) == local_.https_port)
       return {};
     return {Errc::config,
             "another file or a variable overrides a setting of " + drop_in_ + "; remove it there"};
   }
 
   // Without systemd, the broker starts within its folder, since its user cannot enter the fleet's.
-  Result<void> configure_broker(const Fleet& fleet) const {
+  Result<void> configure_broker() const {
     std::string text = broker_configuration(
-        paths_.systemd ? broker_.string() : ".", {listen_address()}, options_.broker_port, "root",
+        paths_.systemd ? broker_.string() : ".", {listen_address()}, local_.broker_port, "root",
         paths_.systemd ? broker_plugin() : Supervisor::kPassedFile);
-    const Result<std::string> former =
-        read_small_file(OwnedFolder(broker_).path() + "/mosquitto.conf");
+    if (local_.is_further())
+      text.insert(text.find(kOwnBrokerLines), std::string("include_dir ") + kBridgeFolder + "\n");
+    const OwnedFolder folder(broker_);
+    const std::string path = folder.path() + "/mosquitto.conf";
+    const Result<std::string> former = read_small_file(path);
     if (former.ok() && former->find(kOwnBrokerLines) != std::string::npos)
       text += former->substr(former->find(kOwnBrokerLines) + kOwnBrokerLines.size());
-    return fleet.write_broker_file("mosquitto.conf", text);
+    return security::write_private_file(path, text);
   }
 
   // The gateway's user can replace the key, so only a fleet's first gateway needs no consent.
@@ -326,42 +400,38 @@ class FleetServer {
                                  id};
   }
 
-  Result<void> certify_gateway(Fleet& fleet) {
-    DUNLIN_ASSIGN(const auto key, security::NodeKey::load_or_create(
-                                      security::key_file(OwnedFolder(paths_.gateway).path())));
+  Result<security::Certificate> certify_gateway(Fleet& fleet, const security::NodeKey& key) {
     DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
-    if (revoked.contains(key->node()))
+    if (revoked.contains(key.node()))
       return {Errc::revoked, "the gateway is revoked; empty " + paths_.gateway.string()};
     // Readings carry the name of a gateway that has run alone. A new one leaves the machine's name
     // to an agent.
     const std::string name =
         is_there(paths_.gateway / kLogFile) ? hosts_of_this_machine().front() : "server";
     security::Member member{fleet.name(), "default", "gateway", name};
-    Result<security::Certificate> certificate = fleet.member(key->node());
+    Result<security::Certificate> certificate = fleet.member(key.node());
     if (!certificate.ok() && certificate.error().code != Errc::not_found)
       return certificate.error();
     if (certificate.ok()) member = *certificate->member();
     if (member.role != "gateway")
       return {Errc::untrusted, paths_.gateway.string() + " has the key of " + member.name};
-    if (!member.manages) DUNLIN_TRY(check_admitted(fleet, key->node().to_string()));
+    if (!member.manages) DUNLIN_TRY(check_admitted(fleet, key.node().to_string()));
     if (!settings_.name.empty()) member.name = settings_.name;
     if (!settings_.cells.empty()) member.cell = settings_.cells;
     member.manages = true;
     cell_ = security::cells_of(member.cell).front();
+    const Texts hosts = certified_hosts(local_.entry());
     // A server that was switched off for years must still start, so this lasts like the broker's.
     constexpr int kDays = Fleet::kYears * 365;
-    if (!certificate.ok() || *certificate->member() != member ||
-        certificate->hosts() != options_.hosts || certificate->is_outdated() ||
+    if (!certificate.ok() || *certificate->member() != member || certificate->hosts() != hosts ||
+        certificate->is_outdated() ||
         certificate->validity().until < utc_now() + kDays / 2 * kUtcDay)
-      certificate = fleet.admit(key->public_key(), member, utc_now(), kDays, options_.hosts);
+      certificate = fleet.admit(key.public_key(), member, utc_now(), kDays, hosts);
     if (!certificate.ok() && certificate.error().code == Errc::exists)
       return {Errc::exists, certificate.error().context + " with another key. Restore " +
                                 paths_.gateway.string() + ", or set another name in [node] of " +
                                 config_};
-    if (!certificate.ok()) return certificate.error();
-    DUNLIN_ASSIGN(const std::string pem, key->to_pem());
-    return security::install({{*certificate, fleet.authority(), addresses_at("127.0.0.1")}, pem},
-                             OwnedFolder(paths_.gateway).path());
+    return certificate;
   }
 
   // Returns whether devices can join, or the cause once the wait is too long. A gateway may need
@@ -380,6 +450,9 @@ class FleetServer {
   // Only the first start that succeeds makes a join token, so that a reboot opens the fleet to
   // nobody.
   Result<std::string> how_to_join() const {
+    if (local_.is_further())
+      return "Devices learn of it by themselves. Add devices and users at the first server, " +
+             first_.https_url(first_.hosts.front()) + ".";
     if (!is_there(first_start_))
       return "To add a device, use the console, or `" +
              (paths_.systemd ? "sudo dunlin fleet token"
@@ -399,21 +472,72 @@ class FleetServer {
                  : "\n\nFor a line that also installs Dunlin, see `dunlin server offer --help`.");
   }
 
+  // Warns of devices that know none of the remaining addresses.
+  void warn_of_stranded_devices(const nlohmann::json& servers) const {
+    const security::Server now = local_.entry();
+    const security::Server* before = former_.find(local_.gateway);
+    if (before == nullptr && !local_.is_further() && !former_.servers.empty())
+      before = &former_.servers.front();
+    if (before == nullptr) return;
+    Texts gone;
+    bool one_stays = false;
+    for (const std::string& host : before->hosts) {
+      if (is_local(host) || host == local_.mdns_name) continue;
+      const bool stays = std::ranges::count(now.hosts, host) > 0;
+      one_stays = one_stays || stays;
+      if (!stays && !host.ends_with(".local")) gone.push_back(host);
+    }
+    for (const std::uint16_t port : std::set{before->broker_port, before->https_port}) {
+      if (port == 0 || port == local_.broker_port || port == local_.https_port ||
+          port == local_.public_port)
+        continue;
+      gone.push_back("port " + std::to_string(port));
+      one_stays = false;
+    }
+    if (gone.empty()) return;
+    if (former_.version == 0 || (!one_stays && former_.servers.size() == 1)) {
+      std::printf("Warning: devices that use %s no longer reach this server.\n",
+                  joined(gone, " or ").c_str());
+      return;
+    }
+    Texts names;
+    for (const nlohmann::json& each : servers.at("outdated")) {
+      if (each.at("version") < former_.version) names.push_back(text_of(each, "name"));
+    }
+    if (!names.empty())
+      std::printf(
+          "Warning: these devices may know only %s, which no longer leads to this server: %s.\n",
+          joined(gone, " or ").c_str(), query::printable(joined(names)).c_str());
+  }
+
+  // Returns advice if devices depend on an address that a router may change.
+  std::string address_advice() const {
+    const auto is_name = [](const std::string& host) {
+      return host.find('.') != host.npos && host.find_first_not_of("0123456789.") != host.npos;
+    };
+    if (local_.own_addresses.empty() || std::ranges::any_of(local_.hosts, is_name)) return "";
+    return "Give this machine a fixed address in your router, or a name in DNS for --host.\n";
+  }
+
   Result<void> invite() const {
     DUNLIN_ASSIGN(const auto gateway, open_node({.data_dir = paths_.gateway}));
     DUNLIN_ASSIGN(const nlohmann::json session, gateway->ask("/v1/session"));
+    DUNLIN_ASSIGN(const nlohmann::json servers, gateway->ask("/v1/servers"));
     const std::string code = text_of(session, "setup_code");
     DUNLIN_TRY(from_hex(code));
     DUNLIN_ASSIGN(const std::string joining, how_to_join());
-    Texts hosts = options_.hosts;
-    std::erase_if(hosts, is_local);
-    if (hosts.empty()) hosts = {options_.hosts[0]};
-    std::printf("Devices reach this server at %s, on the ports %d and %d.\n%s\n\n%s\n\n",
-                joined(hosts, " or ").c_str(), options_.https_port, options_.broker_port,
+    warn_of_stranded_devices(servers);
+    const security::Server entry = local_.entry();
+    const std::string ports = local_.public_port != 0
+                                  ? "port " + std::to_string(local_.public_port)
+                                  : "ports " + std::to_string(local_.https_port) + " and " +
+                                        std::to_string(local_.broker_port);
+    std::printf("Devices reach this server at %s, on the %s.\n%s%s\n\n%s\n\n",
+                joined(local_.hosts, " or ").c_str(), ports.c_str(), address_advice().c_str(),
                 joining.c_str(),
                 code.empty() ? "Sign in to the console:" : "Create the first user in a browser:");
-    for (const std::string& host : hosts)
-      std::printf("  %s/%s%s\n", addresses_at(host).gateway.c_str(),
+    for (const std::string& host : local_.hosts)
+      std::printf("  %s/%s%s\n", entry.https_url(host).c_str(),
                   code.empty() ? "" : "#setup=", code.c_str());
     if (!code.empty())
       std::puts(
@@ -445,7 +569,7 @@ class FleetServer {
   }
 
   Result<void> supervise() {
-    if (!separates_)
+    if (!separates_ && !local_.is_further())
       std::puts(
           "Without root, one user runs everything: the gateway can read the authority's key.");
     std::fflush(stdout);
@@ -490,6 +614,11 @@ class FleetServer {
   const fs::path programs_ = fs::read_symlink("/proc/self/exe").parent_path();
   const bool separates_ = !paths_.systemd && ::geteuid() == 0;
   GatewaySettings settings_;
+  std::optional<security::Token> token_;
+  LocalServer local_;
+  security::Server own_;         // only has the ports on which we listen
+  security::Server first_;       // set on a further server
+  security::ServerList former_;  // the list before this start
   std::string mosquitto_, cell_;
   std::optional<Instant> deadline_;
 };

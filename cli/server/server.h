@@ -35,6 +35,8 @@ struct ServerOptions {
   std::vector<std::string> hosts;
   std::string fleet;
   std::uint16_t broker_port = 0, https_port = 0;
+  std::optional<std::uint16_t> public_port;  // of a proxy in front of both; 0: there is none
+  std::string join_token;                    // makes this a further server of that fleet
   std::string admitted_gateway;  // the id of a key that may become the gateway of an existing fleet
 };
 

@@ -184,6 +184,9 @@ inline constexpr ProblemKind kRows[] = {
     {"sink_lost", notice,
      "`dunlin sink check` names the devices, and `dunlin fleet gaps` the cause. If the readings "
      "are back, run `dunlin sink replay --from TIME --again`."},
+    {"servers_unknown", notice,
+     "Keep the former addresses working until `dunlin server list` shows that all devices know "
+     "the new ones."},
     {"history_copying", notice, "Keep the other gateways running until the copy has finished."},
     {"sending_summaries", notice, "`dunlin reading fetch` gets the raw readings of a time range."},
     {"rollout_paused", notice, "No further device updates until you resume the rollout."},

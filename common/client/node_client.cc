@@ -45,6 +45,13 @@ Error no_answer(const std::string& name) {
       kNoAnswer};
 }
 
+Result<nlohmann::json> object_in(const Answer& answer) {
+  nlohmann::json parsed = nlohmann::json::parse(answer.body, nullptr, false);
+  if (answer.status == 200 && parsed.is_object()) return parsed;
+  return http::error_in(answer.status, answer.body)
+      .value_or(Error{Errc::io, "another program than Dunlin answers"});
+}
+
 std::string escaped(std::string_view text) {
   return encoded(text, "-._~");
 }

@@ -52,6 +52,9 @@ struct Wire {
 bool exchange(const Wire& wire, const std::string& host, const Request& request, Answer& answer,
               const std::function<bool()>& on_body);
 
+// Returns the JSON object of an answer with the status 200, or else the node's error.
+Result<nlohmann::json> object_in(const Answer& answer);
+
 // Encodes a text as one part of a path, or as the value of a parameter.
 std::string escaped(std::string_view text);
 

@@ -65,6 +65,25 @@ Result<RemoteNode> RemoteNode::open(Options options) {
   return node;
 }
 
+Result<Answer> RemoteNode::send_to_any(Options options, std::vector<std::string>& urls,
+                                       const Request& request) {
+  constexpr std::size_t kAnswerBytesMax = 64 << 20;
+  Error all{Errc::not_connected, ""};
+  for (auto url = urls.begin(); url != urls.end() && !request.stop.stop_requested(); ++url) {
+    options.url = *url;
+    DUNLIN_ASSIGN(RemoteNode node, open(options));
+    Answer answer;
+    const Result<void> sent =
+        node.send(request, answer, [&] { return answer.body.size() < kAnswerBytesMax; });
+    if (sent.ok()) {
+      std::rotate(urls.begin(), url, url + 1);
+      return answer;
+    }
+    all.context += (all.context.empty() ? "" : "; ") + sent.error().context;
+  }
+  return all;
+}
+
 Result<void> RemoteNode::set_up_tls() {
   tls_.reset(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
   DUNLIN_CHECK(tls_ && SSL_CTX_set_min_proto_version(tls_.get(), TLS1_2_VERSION) == 1);
@@ -139,8 +158,7 @@ Result<void> RemoteNode::send(Request request, Answer& answer,
   const Result<FileDescriptor> socket = dial(server_, proxy, kStepTimeout);
   if (!socket.ok())
     return Error{socket.error().code,
-                 "cannot connect to " + options_.url + ": " + socket.error().context,
-                 kNotRunning};
+                 "cannot connect to " + options_.url + ": " + socket.error().context, kNotRunning};
   tune(socket->get(), 0, 0);  // Nagle's algorithm would delay the request by a round trip
   const std::string name = options_.url + (proxy ? " through the proxy " + proxy->address() : "");
   BIO* const plain = BIO_new_socket(socket->get(), BIO_NOCLOSE);

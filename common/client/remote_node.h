@@ -47,8 +47,13 @@ class RemoteNode {
   // Acts as a Transport. Waits 10 s for a connection, and 60 s for each part of an answer.
   // Errors name the node: `untrusted` if it fails the check or a proxy forbids it, `closed` without
   // a whole answer, and else `not_connected`.
-  Result<void> send(Request request, Answer& answer,
-                    const std::function<bool()>& on_body);
+  Result<void> send(Request request, Answer& answer, const std::function<bool()>& on_body);
+
+  // Sends a request to the first of `urls` that answers, and moves that URL to the front. Ignores
+  // the URL of `options`. The error has the causes for all URLs. Tries no further URL after the
+  // request's `stop`.
+  static Result<Answer> send_to_any(Options options, std::vector<std::string>& urls,
+                                    const Request& request);
 
   // Returns the fingerprint of the key in the last handshake, or "".
   const std::string& fingerprint() const { return fingerprint_; }

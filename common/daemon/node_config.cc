@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 #include "common/base/child_program.h"
 #include "common/base/data_files.h"
@@ -179,8 +180,10 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
   if (options.cells != cells)
     node.add_error(role == Role::gateway ? "cells" : "cell",
                    "differs from this node's certificate, which says \"" + cell + "\"");
-  if (const auto urls = membership->addresses.broker_urls(); !urls.empty())
-    options.broker_url = urls.front();
+  out.addresses = membership->addresses;
+  const std::vector<security::Server>& servers = out.addresses.servers.servers;
+  if (!servers.empty() && servers.front().gateway != membership->certificate.node())
+    out.first_server = servers.front().https_url(servers.front().hosts.front());
   out.member_files = {security::certificate_file(options.data_dir),
                       security::key_file(options.data_dir),
                       security::authority_file(options.data_dir)};
@@ -193,9 +196,9 @@ void read_broker(config::Table broker, NodeConfig& out) {
   DatabaseOptions& options = out.database;
   std::vector<std::string> urls = broker.text_or_texts("url");
   options.any_server = urls.empty();
-  // Default to the broker URL from the certificate bundle, or else to localhost.
-  if (urls.empty())
-    urls = {options.broker_url.empty() ? "mqtt://127.0.0.1:1883" : options.broker_url};
+  // Default to the brokers of the fleet, or else to localhost.
+  if (urls.empty()) urls = out.addresses.broker_urls();
+  if (urls.empty()) urls = {"mqtt://127.0.0.1:1883"};
   options.transport.url = options.broker_url = urls.front();
   options.transport.more_urls.assign(urls.begin() + 1, urls.end());
   options.transport.plain = broker.boolean("plain", false);
@@ -483,6 +486,7 @@ NodeConfig read_node_config(config::Table& root, Role role) {
     out.issuer = authority.path("socket");
     if (!out.issuer.empty() && out.https_listen.empty())
       authority.add_error("socket", "devices enrol over HTTPS; set listen in [https], too");
+    if (!out.first_server.empty()) out.follower = std::exchange(out.issuer, {});
   }
   config::Table logging = root.table("log");
   out.log_level =

@@ -33,6 +33,9 @@ struct NodeConfig {
   std::string https_listen;              // address for HTTPS; "" = none
   std::string own_certificate, own_key;  // PEM files for HTTPS; "" = none
   std::string issuer;                    // the path of the authority's Unix socket; "" = none
+  std::string follower;           // that socket on a further server, which then has no `issuer`
+  security::Addresses addresses;  // those of the fleet at the time of loading
+  std::string first_server;       // its https:// URL; "" on that server, and if there is none
   // Maps stream names to the fields whose latest values are exported at /metrics.
   std::map<std::string, std::vector<std::string>> http_readings;
   telemetry::Level log_level = telemetry::Level::info;

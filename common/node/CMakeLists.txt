@@ -7,7 +7,7 @@ dunlin_library(completeness COLD
 dunlin_library(node COLD
   SOURCES
     broker_link.cc database.cc disk.cc disk_queue.cc
-    control_channel.cc interest.cc link_problems.cc
+    control_channel.cc interest.cc known_servers.cc link_problems.cc
     local_socket.cc mailbox.cc muted.cc new_rows.cc node.cc process_clock.cc quotas.cc read_ahead.cc topics.cc
   DEPS dunlin::replication dunlin::query dunlin::transport dunlin::security dunlin::telemetry
        dunlin::completeness Threads::Threads)

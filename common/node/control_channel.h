@@ -25,6 +25,10 @@ class ControlChannel {
   void subscribe(const std::string& filter, OnMessage callback);
   // Sends a message and never blocks. After `not_connected` or `backpressure` nothing was sent.
   Result<void> publish(const std::string& topic, ByteView payload, PublishOptions options);
+  // See Transport::reconnect(). The node then finds out anew which peers are there.
+  void reconnect() {
+    if (transport_ != nullptr) transport_->reconnect();
+  }
 
   // The node calls the functions below.
   //

@@ -354,9 +354,10 @@ void adopt_membership(DatabaseOptions& options) {
 }
 
 // Loads the certificates from the data directory, if the node's fleet uses certificates.
-Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
+Result<void> join_fleet(const DatabaseOptions& options, const NodeId& self,
                         const security::Board& board, Verifier& verifier,
                         storage::LogStore::Options& file, node::NodeOptions& node) {
+  const std::string& data_dir = options.data_dir;
   DUNLIN_ASSIGN(const std::optional<security::Membership> membership,
                 security::load_membership(data_dir));
   std::string& name = node.replica.origin.name;
@@ -372,6 +373,10 @@ Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
   if (board.waits) return {};
   if (!board.formers.empty()) name = membership->certificate.member()->name;
   node.replica.certificate = membership->certificate.der();
+  if (membership->addresses.gateway.empty()) return {};
+  node.servers.emplace(data_dir, membership->addresses, options.any_server);
+  if (const std::string known = node.servers->capability(); !known.empty())
+    node.replica.capabilities.push_back(known);
   return {};
 }
 
@@ -470,7 +475,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
   for (const auto& former : board.formers) node.replica.former_nodes.insert(former.node);
-  DUNLIN_TRY(join_fleet(options.data_dir, self, board, *impl->verifier, file, node));
+  DUNLIN_TRY(join_fleet(options, self, board, *impl->verifier, file, node));
   storage::LogStore::free_room(impl->path);
   const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
   std::optional<storage::LogStore::Salvage> salvage;

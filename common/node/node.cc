@@ -497,6 +497,7 @@ void Node::on_connected() {
     link_.up();
     step(now, LinkUp{});
     leave_backbone();
+    publish_servers();
   });
 }
 
@@ -517,6 +518,14 @@ void Node::on_disconnected(const Error& reason) {
 void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   estimated_bytes_ += topic.size() + payload.size() + kHeaderBytes;
   const std::optional<ParsedTopic> parsed = parse_topic(options_.fleet, topic);
+  if (!parsed && options_.servers && topic == servers_filter()) {
+    std::unique_lock lock(mutex_);
+    const bool posted = heard_servers_.has_value();
+    heard_servers_ = as_text(payload).substr(0, KnownServers::kListBytesMax);
+    lock.unlock();
+    if (!posted) post([this](const Moment& moment) { on_servers(moment); });
+    return;
+  }
   if (!parsed) return control_channel_.deliver(topic, payload);
   telemetry::debug("received", {{"topic", topic}, {"bytes", payload.size()}});
   if (parsed->topic == TopicClass::inbox && parsed->reader != replica_.self()) return;
@@ -893,11 +902,41 @@ void Node::leave_backbone() {
   send_retained();
 }
 
+std::string Node::servers_filter() const {
+  return servers_topic(options_.fleet, is_gateway() ? kBackboneName : options_.replica.cells[0]);
+}
+
+void Node::on_servers(const Moment& now) {
+  std::unique_lock lock(mutex_);
+  const std::string text = *std::exchange(heard_servers_, std::nullopt);
+  lock.unlock();
+  KnownServers& servers = *options_.servers;
+  const KnownServers::Heard heard = servers.hear(text);
+  if (heard == KnownServers::Heard::unusable && server_corrections_.take(now.mono))
+    publish_servers();
+  if (heard != KnownServers::Heard::newer) return;
+  publish_servers();
+  transport_->set_urls(servers.broker_urls());
+  replica_.announce(now, kServersCapability, servers.capability());
+  carry_out(now);
+}
+
+// Makes a gateway retain its list of servers in all of its cells.
+void Node::publish_servers() {
+  const std::string text = is_gateway() && options_.servers ? options_.servers->text() : "";
+  if (text.empty()) return;
+  for (const std::string& cell : options_.replica.cells)
+    unsent_[servers_topic(options_.fleet, cell)] = Bytes(text.begin(), text.end());
+  send_retained();
+}
+
 std::vector<Transport::Subscription> Node::all_subscriptions() const {
   const ReplicaOptions& replica = options_.replica;
-  return subscriptions(options_.fleet, replica.cells, replica.role, replica_.self(),
-                       replica.interest.any(),
-                       replica.admission ? &replica.admission->authority() : nullptr);
+  std::vector<Transport::Subscription> all = subscriptions(
+      options_.fleet, replica.cells, replica.role, replica_.self(), replica.interest.any(),
+      replica.admission ? &replica.admission->authority() : nullptr);
+  if (options_.servers) all.push_back({servers_filter(), 0});
+  return all;
 }
 
 void Node::mute(const Muted::Writer& writer, const std::string& topic) {

@@ -17,6 +17,7 @@
 #include "common/node/change_log.h"
 #include "common/node/control_channel.h"
 #include "common/node/disk.h"
+#include "common/node/known_servers.h"
 #include "common/node/mailbox.h"
 #include "common/node/muted.h"
 #include "common/node/read_ahead.h"
@@ -34,6 +35,7 @@ struct NodeOptions {
   // True if this agent used to replicate the whole fleet. It must then delete the retained MQTT
   // message that announced this to the gateways.
   bool left_backbone = false;
+  std::optional<KnownServers> servers = {};  // set in a fleet that has a server
   replication::ReplicaOptions replica;
   DiskOptions disk;
   // Capacity of the incoming message queue. Requested backlog has a second queue of half this size.
@@ -155,6 +157,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void count_link();
   void steer_link();
   void leave_backbone();
+  std::string servers_filter() const;
+  void on_servers(const Moment& now);
+  void publish_servers();
   void report_problems();
   void mute(const Muted::Writer& writer, const std::string& topic);
   std::vector<Transport::Subscription> all_subscriptions() const;
@@ -187,6 +192,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool ended_ = false;               // the loop has ended
 
   std::vector<std::string> failing_;  // the last argument of set_failing(); guarded by mutex_
+  std::optional<std::string> heard_servers_;  // waits for on_servers(); guarded by mutex_
   std::condition_variable durable_changed_;
   replication::Ticket last_ticket_ = 0;     // guarded by mutex_
   replication::Ticket durable_ticket_ = 0;  // guarded by mutex_
@@ -216,6 +222,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool listens_narrowly_ = false;        // we subscribe to each peer separately, to omit muted ones
   bool listens_anew_ = false;            // the loop must renew its subscriptions
   std::map<std::string, Bytes> unsent_;  // retained messages that wait for the transport, by topic
+  TokenBucket server_corrections_{1, 5};  // bounds the answers to outdated lists of servers
   OnReplicated on_replicated_;
   OnReadings on_readings_;
   // The earliest timestamp among this node's readings that are on their way to the disk.

@@ -163,15 +163,13 @@ Result<void> install(const Bundle& bundle, const std::string& data_dir) {
   return write_private_file(certificate_file(data_dir), membership.certificate.to_pem());
 }
 
-Result<Addresses> install(const ServerList& servers, const std::string& data_dir) {
+Result<void> install(const ServerList& servers, const std::string& data_dir) {
   DUNLIN_ASSIGN(std::optional<Membership> membership, load_membership(data_dir));
   if (!membership) return {Errc::not_found, data_dir + " belongs to no fleet"};
-  if (servers.version <= membership->addresses.servers.version)
-    return {Errc::exists, "the list of servers is no news"};
   DUNLIN_TRY(servers.verify(membership->authority));
+  if (servers.version <= membership->addresses.servers.version) return {};
   membership->addresses.servers = servers;
-  DUNLIN_TRY(write_authority_file(*membership, data_dir));
-  return membership->addresses;
+  return write_authority_file(*membership, data_dir);
 }
 
 Result<std::optional<Membership>> load_membership(const std::string& data_dir) {

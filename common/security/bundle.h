@@ -52,9 +52,9 @@ Result<void> install(const Bundle& bundle, const std::string& data_dir);
 // its node has no fleet authority. Returns `not_found` when only some of the files exist: a member
 // that lost its certificate must not trust everybody. install() restores the files.
 Result<std::optional<Membership>> load_membership(const std::string& data_dir);
-// Stores a list of servers in a member's data directory, and returns the new addresses. Errors:
-// `exists` unless the list is newer than the stored one, and `bad_signature`.
-Result<Addresses> install(const ServerList& servers, const std::string& data_dir);
+// Stores an untrusted list of servers in a member's data directory, unless that has a newer one.
+// Returns `bad_signature` unless the member's authority has signed it.
+Result<void> install(const ServerList& servers, const std::string& data_dir);
 
 std::string key_file(const std::string& data_dir);
 std::string certificate_file(const std::string& data_dir);

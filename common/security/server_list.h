@@ -33,7 +33,9 @@ Result<Server> read_server(std::string_view text);
 struct ServerList {
   static constexpr std::size_t kServersMax = 8;
 
-  UtcMicros version = 0;  // the time of signing; a higher version replaces a lower one
+  // A higher version replaces a lower one. It is 1 for a fleet's first list, and later the time of
+  // signing, so that a restored authority goes on above the versions that it has forgotten.
+  UtcMicros version = 0;
   std::vector<Server> servers = {};
   Signature signature = {};
   bool operator==(const ServerList&) const = default;

@@ -79,9 +79,13 @@ http::Response with_retry_after(http::Response response) {
 }  // namespace
 
 AuthorityLink::AuthorityLink(Context& context, std::optional<security::Membership> membership,
-                             std::string own_url)
-    : context_(context), membership_(std::move(membership)), own_url_(std::move(own_url)) {
-  for (int n = 0; n < kRelayThreads && !context.config().issuer.empty(); ++n) {
+                             std::string own_url, ServerLink* servers)
+    : context_(context),
+      membership_(std::move(membership)),
+      own_url_(std::move(own_url)),
+      servers_(servers) {
+  const bool relays = !context.config().issuer.empty() || !context.config().follower.empty();
+  for (int n = 0; n < kRelayThreads && relays; ++n) {
     threads_.emplace_back([this] {
       while (const auto job = waiting_.pop()) {
         job->run();
@@ -110,6 +114,9 @@ AuthorityLink::~AuthorityLink() {
 
 Result<client::Answer> AuthorityLink::send(client::Request request) const {
   const std::string& path = context_.config().issuer;
+  if (const std::string& first = context_.config().first_server; path.empty() && !first.empty())
+    return Error{Errc::not_found, "only the first server adds and revokes devices; use " + first,
+                 "no_authority"};
   if (path.empty())
     return Error{Errc::not_found,
                  "this gateway does not have the fleet's authority; use the one that `dunlin "
@@ -127,10 +134,7 @@ AuthorityLink::Answer AuthorityLink::call(const http::Request& request, json bod
   const std::string text =
       request.method == "POST" ? body.dump(-1, ' ', false, json::error_handler_t::replace) : "";
   DUNLIN_ASSIGN(const client::Answer answer, send({request.method, request.path, text}));
-  json parsed = json::parse(answer.body, nullptr, false);
-  if (answer.status == 200 && parsed.is_object()) return parsed;
-  return http::error_in(answer.status, answer.body)
-      .value_or(Error{Errc::io, "another program than the authority answers on its socket"});
+  return client::object_in(answer);
 }
 
 // ---- devices ----
@@ -159,6 +163,13 @@ http::Response AuthorityLink::enrol(const http::Request& request) {
 }
 
 http::Response AuthorityLink::relay(const std::string& body, const std::string& sender) {
+  if (!context_.config().follower.empty()) {
+    Result<client::Answer> passed =
+        servers_->send_to_first({"POST", "/v1/enrol", body, {}, context_.stopping()});
+    if (passed.ok()) return {passed->status, passed->headers["content-type"], passed->body};
+    return http::problem(503, "first_server_not_reached", "No issuer",
+                         "the first server, which admits devices, does not answer");
+  }
   (void)send_names("");  // watch() reports an authority that does not answer
   Result<client::Answer> answer = send({"POST", "/v1/enrol", body, {{"Dunlin-Client", sender}}});
   if (!answer.ok())
@@ -491,6 +502,21 @@ Result<void> AuthorityLink::send_names(const std::string& run) {
   return {};
 }
 
+// We have such a device's logs from a further server, which has also brought us all revocations.
+void AuthorityLink::readmit_known(const node::NodeReport& report) {
+  if (membership_->addresses.servers.servers.size() < 2) return;
+  for (const RefusedDevice& each : refused_.all()) {
+    const auto known = std::ranges::find(report.nodes, each.node, &replication::NodeStatus::node);
+    if (each.reason != "unknown" || !each.may_readmit || known == report.nodes.end() ||
+        known->certified_until <= utc_now())
+      continue;
+    (void)readmit({.method = "POST",
+                   .path = "/v1/members/readmit",
+                   .body = json{{"node", each.node.to_string()}}.dump(),
+                   .user = "dunlin server"});
+  }
+}
+
 void AuthorityLink::watch() {
   constexpr int kFailuresTolerated = 5;  // the authority may start after the gateway
   std::condition_variable_any never;
@@ -506,6 +532,7 @@ void AuthorityLink::watch() {
       const node::NodeReport report = context_.node().gaps_report();
       refused_.review(
           report, [&](const NodeId& id) { return context_.node().revoked(id); }, utc_now());
+      readmit_known(report);
       review_at = steady_now() + node::routine_pause(report.nodes.size());
     }
     show_refusals();

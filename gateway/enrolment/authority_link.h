@@ -8,6 +8,7 @@
 #include "common/http/waiting.h"
 #include "common/security/bundle.h"
 #include "gateway/enrolment/refusals.h"
+#include "gateway/enrolment/server_link.h"
 #include "gateway/feature.h"
 
 namespace dunlin::gateway {
@@ -18,9 +19,9 @@ namespace dunlin::gateway {
 class AuthorityLink {
  public:
   // `membership` is empty in a fleet without certificates. `own_url` goes into join tokens if the
-  // authority knows no gateway's address.
+  // authority knows no gateway's address. A further server passes joins on through `servers`.
   AuthorityLink(Context& context, std::optional<security::Membership> membership,
-                std::string own_url);
+                std::string own_url, ServerLink* servers);
   ~AuthorityLink();
 
   // Answers later, from a thread of its own, so that anonymous clients hold no thread of the
@@ -56,6 +57,8 @@ class AuthorityLink {
   Result<void> send_names(const std::string& run);
   // Sends the authority our copy of its logs, if that or the authority's `run` has changed.
   Result<void> return_log(const std::string& run);
+  // Lets in the devices that a restore has made the authority forget, but not another server.
+  void readmit_known(const node::NodeReport& report);
   void watch();
   void show_refusals();
   void show_backup(const std::string& state);
@@ -63,6 +66,7 @@ class AuthorityLink {
   Context& context_;
   const std::optional<security::Membership> membership_;
   const std::string own_url_;
+  ServerLink* const servers_;  // null without `membership_`
   std::atomic<bool> expects_backup_ = false;
   std::string topic_;       // on which the broker reports refusals
   std::string returned_;    // describes what return_log() has sent

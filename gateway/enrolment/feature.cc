@@ -84,22 +84,30 @@ http::Response joining(const Context& context, const http::Request&) {
   return {.body = answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
 }
 
+http::Response json_response(const Result<nlohmann::json>& answer) {
+  if (!answer.ok()) return http::problem(answer.error());
+  if (answer->is_null()) return {.status = 204};
+  return {.body = answer->dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+}
+
 Result<void> start_enrolment(Context& context) {
   const daemon::NodeConfig& config = context.config();
   context.route("GET", "/v1/joining", Permission::read,
                 std::bind_front(joining, std::cref(context)));
   DUNLIN_ASSIGN(const auto member, security::load_membership(config.database.data_dir));
-  auto& link =
-      context.keep(std::make_unique<AuthorityLink>(context, member, own_url(config, member)));
+  ServerLink* const servers =
+      member ? &context.keep(std::make_unique<ServerLink>(context, *member)) : nullptr;
+  auto& link = context.keep(
+      std::make_unique<AuthorityLink>(context, member, own_url(config, member), servers));
   const auto offer = [&](const char* method, const char* path, Permission needed, auto handler) {
     context.route(method, path, needed, [&link, handler](const http::Request& request) {
-      const AuthorityLink::Answer answer = (link.*handler)(request);
-      if (!answer.ok()) return http::problem(answer.error());
-      if (answer->is_null()) return http::Response{.status = 204};
-      return http::Response{
-          .body = answer->dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+      return json_response((link.*handler)(request));
     });
   };
+  context.route("GET", "/v1/servers", Permission::read, [servers](const http::Request& request) {
+    if (servers != nullptr) return json_response(servers->describe(request));
+    return http::problem({Errc::not_found, "this gateway belongs to no fleet of `dunlin server`"});
+  });
   offer("GET", "/v1/refusals", Permission::read, &AuthorityLink::list_refusals);
   offer("GET", "/v1/join-tokens", Permission::admin, &AuthorityLink::list_tokens);
   offer("POST", "/v1/join-tokens", Permission::admin, &AuthorityLink::add_token);
@@ -108,11 +116,7 @@ Result<void> start_enrolment(Context& context) {
   offer("POST", "/v1/members/replace", Permission::admin, &AuthorityLink::revoke);
   offer("POST", "/v1/members/readmit", Permission::admin, &AuthorityLink::readmit);
   offer("POST", "/v1/members/approve", Permission::admin, &AuthorityLink::approve);
-  if (config.issuer.empty()) return {};
-  context.keep(std::make_unique<api::JoinTokenRemover>()).remove =
-      std::bind_front(&AuthorityLink::remove_tokens_of, &link);
-  context.route("GET", "/install/*", Permission::anybody,
-                std::bind_front(offered_file, offer::folder_beside(config.database.data_dir)));
+  if (config.issuer.empty() && config.follower.empty()) return {};
   // A request carries a secret token, so only HTTPS serves these routes.
   const auto add = [&](const char* method, const char* path, const http::Handler& handler) {
     context.route(method, path, Permission::anybody, [handler](const http::Request& request) {
@@ -123,13 +127,32 @@ Result<void> start_enrolment(Context& context) {
   add("GET", "/v1/authority",
       [&config](const http::Request&) { return authority(config.member_files.authority); });
   add("POST", "/v1/enrol", std::bind_front(&AuthorityLink::enrol, &link));
+  if (config.issuer.empty()) {
+    add("POST", "/v1/servers", [servers](const http::Request& request) {
+      return json_response(servers->take_list(request));
+    });
+    return {};
+  }
+  if (servers != nullptr)
+    add("POST", "/v1/servers/sync", [servers](const http::Request& request) {
+      return json_response(servers->answer_sync(request));
+    });
+  context.keep(std::make_unique<api::JoinTokenRemover>()).remove =
+      std::bind_front(&AuthorityLink::remove_tokens_of, &link);
+  context.route("GET", "/install/*", Permission::anybody,
+                std::bind_front(offered_file, offer::folder_beside(config.database.data_dir)));
   return {};
+}
+
+void serve_enrolment(Context& context) {
+  if (ServerLink* const servers = context.find<ServerLink>())
+    context.keep(std::make_unique<std::vector<std::jthread>>(servers->start()));
 }
 
 }  // namespace
 
 Feature enrolment_feature(config::Table&) {
-  return {.start = start_enrolment};
+  return {.start = start_enrolment, .serve = serve_enrolment};
 }
 
 }  // namespace dunlin::gateway

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <list>
 
+#include "common/feature/server_copies.h"
 #include "common/http/deferred.h"
 #include "common/web/api/fleet/audit.h"
 
@@ -17,6 +18,16 @@ class ChannelEndpoints {
   ChannelEndpoints(Context& context, Alerts& alerts, ChannelStore store)
       : context_(context), alerts_(alerts), store_(std::move(store)) {
     apply();
+    copies_.items["channels"] = {[this] {
+                                   const std::lock_guard lock(mutex_);
+                                   return store_.copy();
+                                 },
+                                 [this](const std::string& copy) {
+                                   const std::lock_guard lock(mutex_);
+                                   const Result<void> replaced = store_.replace(copy);
+                                   apply();
+                                   return replaced;
+                                 }};
   }
 
   http::Response list(const http::Request&) {
@@ -40,6 +51,7 @@ class ChannelEndpoints {
   }
 
   http::Response put(const http::Request& request) {
+    if (const auto may = copies_.check_changeable(); !may.ok()) return http::problem(may.error());
     const std::string name = name_in(request);
     const std::lock_guard lock(mutex_);
     const char* const action = store_.settings(name).ok() ? "changed" : "added";
@@ -52,6 +64,7 @@ class ChannelEndpoints {
   }
 
   http::Response remove(const http::Request& request) {
+    if (const auto may = copies_.check_changeable(); !may.ok()) return http::problem(may.error());
     const std::lock_guard lock(mutex_);
     const Result<void> done = store_.remove(name_in(request));
     if (!done.ok()) return http::problem(done.error());
@@ -111,6 +124,7 @@ class ChannelEndpoints {
 
   Context& context_;
   Alerts& alerts_;
+  feature::ServerCopies& copies_ = *context_.find<feature::ServerCopies>();
   std::mutex mutex_;  // guards the next two members
   ChannelStore store_;
   std::list<Test> tests_;

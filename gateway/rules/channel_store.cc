@@ -81,11 +81,17 @@ ChannelStore::ChannelStore(Channels configured, const std::string& data_dir, boo
       channels_(configured_) {
   const Result<std::string> text = read_small_file(file_);
   if (!text.ok() && text.error().code == Errc::not_found) return;
-  nlohmann::json all = nlohmann::json::parse(text.ok() ? *text : std::string(), nullptr, false);
+  load(text.ok() ? *text : std::string());
+}
+
+void ChannelStore::load(const std::string& text) {
+  nlohmann::json all = nlohmann::json::parse(text, nullptr, false);
   damaged_ = !all.is_object() || !std::all_of(all.begin(), all.end(),
                                               [](const auto& each) { return each.is_object(); });
   if (damaged_) return;
   stored_ = std::move(all);
+  channels_ = configured_;
+  unused_.clear();
   for (const auto& each : stored_.items()) {
     const Result<ConfiguredChannel> made = make(each.key(), each.value());
     if (made.ok()) channels_.emplace(each.key(), *made);
@@ -194,6 +200,17 @@ Result<void> ChannelStore::put(const std::string& name, const nlohmann::json& gi
   DUNLIN_TRY(save(std::move(stored)));
   channels_.insert_or_assign(name, made);
   unused_.erase(name);
+  return {};
+}
+
+Result<std::string> ChannelStore::copy() const {
+  if (damaged_) return {Errc::corrupt, "channels.json is damaged"};
+  return stored_.dump() + "\n";
+}
+
+Result<void> ChannelStore::replace(const std::string& copy) {
+  DUNLIN_TRY(security::write_private_file(file_, copy));
+  load(copy);
   return {};
 }
 

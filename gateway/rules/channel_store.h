@@ -27,12 +27,16 @@ class ChannelStore {
   // Errors: `invalid_argument`, `exists` for a configured name, and `io`. They change nothing.
   Result<void> put(const std::string& name, const nlohmann::json& given);
   Result<void> remove(const std::string& name);
+  // Returns the added channels with their secrets, for replace() on another server.
+  Result<std::string> copy() const;
+  Result<void> replace(const std::string& copy);
   // Returns the channel that put() would make, or the present one if `given` is {}.
   Result<ConfiguredChannel> draft(const std::string& name, const nlohmann::json& given) const;
 
  private:
   Result<nlohmann::json> with_secrets(const std::string& name, nlohmann::json given) const;
   Result<ConfiguredChannel> make(const std::string& name, const nlohmann::json& keys) const;
+  void load(const std::string& text);
   Result<void> save(nlohmann::json stored);
 
   const Channels configured_;

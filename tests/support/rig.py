@@ -138,7 +138,7 @@ class Rig(contextlib.ExitStack):
                     raise
                 time.sleep(min(0.03 + waited / 8, 1))
 
-    def receiver(self, answer=b""):
+    def receiver(self, answer=b"", host="127.0.0.1"):
         """Serves HTTP. Returns its URL, and the list of posted bodies. Refuses more than 1 MiB."""
         bodies = []
 
@@ -153,10 +153,10 @@ class Rig(contextlib.ExitStack):
                     self.end_headers()
                     self.wfile.write(answer)
 
-        server = self.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        server = self.enter_context(http.server.ThreadingHTTPServer((host, 0), Handler))
         threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
         self.callback(server.shutdown)
-        return f"http://127.0.0.1:{server.server_port}/", bodies
+        return f"http://{host}:{server.server_port}/", bodies
 
 
 class Client:

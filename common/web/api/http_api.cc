@@ -1,4 +1,5 @@
 #include "common/web/api/http_api.h"
+#include "common/feature/server_copies.h"
 
 #include <unistd.h>
 
@@ -127,6 +128,8 @@ class Serving final : public HttpApi {
       add_devices_that_cannot_renew(status.problems);
     });
     context_.admits_loopback = [this] { return guard_.admits_loopback(); };
+    offer_copy("users", guard_.accounts());
+    offer_copy("tokens", guard_.tokens());
     const DatabaseOptions& database = config_.database;
     if (database.role == Role::gateway || database.interest != InterestScope::own ||
         !database.follows.empty())
@@ -183,6 +186,17 @@ class Serving final : public HttpApi {
                                 .is_health_check = is_health_check};
     if (guarded) options.guard = std::bind_front(&Guard::refusal, &guard_);
     return options;
+  }
+
+  void offer_copy(const char* name, auto& store) {
+    feature::ServerCopies* const copies = context_.find<feature::ServerCopies>();
+    if (copies == nullptr) return;
+    copies->items[name] = {[&store] { return store.copy(); },
+                           [this, &store](const std::string& copy) {
+                             const Result<void> saved = store.replace(copy);
+                             guard_.end_revoked_requests();
+                             return saved;
+                           }};
   }
 
   void use_ballast(feature::Route& route) {

@@ -23,11 +23,10 @@ constexpr std::uint64_t kHandshakeVariationBytes = 8;
 
 }  // namespace
 
-Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options) {
-  std::vector<std::string> texts = options.more_urls;
-  texts.insert(texts.begin(), options.url);
+Result<std::vector<MqttTransport::Broker>> MqttTransport::brokers_at(
+    const std::vector<std::string>& urls, const TransportOptions& options) {
   std::vector<Broker> brokers;
-  for (const std::string& text : texts) {
+  for (const std::string& text : urls) {
     DUNLIN_ASSIGN(const BrokerUrl url, BrokerUrl::parse(text));
     if (url.is_exposed() && !options.plain) {
       return {Errc::invalid_argument,
@@ -36,6 +35,13 @@ Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options)
     }
     brokers.push_back({url, options.keep_alive});
   }
+  return brokers;
+}
+
+Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options) {
+  std::vector<std::string> urls = options.more_urls;
+  urls.insert(urls.begin(), options.url);
+  DUNLIN_ASSIGN(std::vector<Broker> brokers, brokers_at(urls, options));
   if (options.protocol != 4 && options.protocol != 5 && options.protocol != kAnyProtocol) {
     return {Errc::invalid_argument,
             "mqtt protocol " + std::to_string(options.protocol) + " is neither 5 nor 4 (3.1.1)"};
@@ -114,6 +120,20 @@ void MqttTransport::set_mode(Mode mode) {
   wake_.notify_all();
 }
 
+void MqttTransport::set_urls(const std::vector<std::string>& urls) {
+  Result<std::vector<Broker>> brokers = brokers_at(urls, options_);
+  const std::lock_guard lock(mutex_);
+  if (brokers.ok()) new_brokers_ = *std::move(brokers);
+}
+
+void MqttTransport::reconnect() {
+  const std::shared_lock sessions(session_mutex_);
+  if (!connected_) return;
+  const std::lock_guard lock(mutex_);
+  reconnecting_ = true;
+  connected_->cancel();
+}
+
 void MqttTransport::stop(bool graceful) {
   {
     const std::lock_guard lock(mutex_);
@@ -141,15 +161,12 @@ bool MqttTransport::interrupted() {
 void MqttTransport::run() {
   // Mix in the client id, so that nodes with the same seed reconnect at different times.
   ReconnectDelay backoff(options_.seed ^ std::hash<std::string>()(options_.client_id));
-  for (std::size_t turn = 0; await_open_mode();) {
-    const Ending ending = attempt(brokers_[turn % brokers_.size()]);
+  while (await_open_mode()) {
+    const Ending ending = attempt_all();
     if (stopping()) return;
     const bool closed = ending.reason.code == Errc::closed;
     if (ending.held || !closed) events_->on_disconnected(ending.reason);
-    // An attempt that was cancelled may have waited for a broker that is gone.
-    if (!ending.held) ++turn;
     if (closed || ending.reason.reason == kConnectionForgotten) continue;
-    if (ending.held) ++turn;
     const Duration delay =
         backoff.next(ending.held.value_or(Duration()), ending.reason.code == Errc::untrusted);
     std::unique_lock lock(mutex_);
@@ -169,6 +186,36 @@ bool MqttTransport::await_open_mode() {
   wake_.wait(lock, [this] { return stopping_ || mode_ != Mode::closed; });
   closing_ = false;
   return !stopping_;
+}
+
+void MqttTransport::take_new_brokers() {
+  const std::lock_guard lock(mutex_);
+  if (new_brokers_.empty()) return;
+  const Broker last = brokers_.front();
+  brokers_ = std::exchange(new_brokers_, {});
+  std::stable_partition(brokers_.begin(), brokers_.end(), [&](const Broker& each) {
+    return each.url.address() == last.url.address();
+  });
+  next_broker_ = 0;
+}
+
+// Tries each broker once, and holds the first connection until it ends. If all fail, returns the
+// first refusal, or else the first failure.
+MqttTransport::Ending MqttTransport::attempt_all() {
+  take_new_brokers();
+  Ending failed;
+  for (std::size_t tried = 0; tried < brokers_.size(); ++tried) {
+    const auto broker = brokers_.begin() + static_cast<std::ptrdiff_t>(next_broker_);
+    Ending ending = attempt(*broker);
+    // A cancelled attempt may have waited for a broker that is gone, so the next one skips it.
+    next_broker_ = ending.held ? 0 : (next_broker_ + 1) % brokers_.size();
+    if (ending.held) std::rotate(brokers_.begin(), broker, broker + 1);
+    if (ending.held || ending.reason.code == Errc::closed || !powered_) return ending;
+    const bool refused = ending.reason.code == Errc::untrusted;
+    if (tried == 0 || (refused && failed.reason.code != Errc::untrusted))
+      failed = std::move(ending);
+  }
+  return failed;
 }
 
 // Switches the modem on, connects, and waits until the connection ends.
@@ -203,7 +250,7 @@ MqttTransport::Ending MqttTransport::hold_one_connection(Broker& broker, int pro
   MqttSession session(options_, protocol, broker.url, *events_, meter_);
   std::vector<Subscription> subscriptions;
   {
-    const std::unique_lock lock(session_mutex_);
+    const std::unique_lock sessions(session_mutex_);
     session_ = &session;
     subscriptions = subscriptions_;
   }
@@ -229,16 +276,19 @@ MqttTransport::Ending MqttTransport::hold_one_connection(Broker& broker, int pro
     }
   }
   {
-    const std::unique_lock lock(session_mutex_);
+    const std::unique_lock sessions(session_mutex_);
     session_ = nullptr;
     connected_ = nullptr;
   }
-  if (ending.reason.code == Errc::closed && !stopping()) {
+  std::unique_lock lock(mutex_);
+  const bool reconnects = std::exchange(reconnecting_, false) && !closing_;
+  lock.unlock();
+  if (ending.reason.code == Errc::closed && !stopping() && !reconnects) {
     if (ending.held) session.close([this] { return stopping(); });
     session.abandon();
     ending.reason = {Errc::closed, "the link is closed"};
   }
-  const std::lock_guard lock(mutex_);
+  lock.lock();
   if (stopping_ && !graceful_) session.abandon();
   return ending;
 }

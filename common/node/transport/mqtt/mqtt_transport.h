@@ -25,10 +25,10 @@ class MqttSession;
 // arrival. Retained messages may arrive before on_connected. Event functions post a task and
 // return. They must not call stop(), and on_message must not call publish().
 //
-// on_disconnected follows every lost connection and every failed attempt (wrong password, refused
-// subscription, untrusted certificate), but neither stop() nor an attempt that
-// set_mode() has cancelled. The next attempt begins at least 250 ms later, unless the reason is
-// kConnectionForgotten or the mode has been `closed` since.
+// on_disconnected follows every lost connection, and every attempt in which all URLs have failed
+// (wrong password, refused subscription, untrusted certificate), but neither stop() nor an attempt
+// that set_mode() has cancelled. The next attempt begins at least 250 ms later, unless the reason
+// is kConnectionForgotten or the mode has been `closed` since.
 //
 // Use one client per process: with Paho, each additional client needs about 2 s to connect.
 class MqttTransport final : public Transport {
@@ -52,6 +52,8 @@ class MqttTransport final : public Transport {
   std::size_t unsent_bytes() override;
   std::uint64_t link_bytes() override { return meter_.total(); }
   void set_mode(Mode mode) override;
+  void set_urls(const std::vector<std::string>& urls) override;  // ignores a list with a bad URL
+  void reconnect() override;
   // Takes 0.1 to 0.2 s, until Paho's threads end; up to 3 s when the broker does not answer.
   void stop(bool graceful) override;
 
@@ -76,9 +78,13 @@ class MqttTransport final : public Transport {
 
   MqttTransport(TransportOptions options, std::vector<Broker> brokers);
 
+  static Result<std::vector<Broker>> brokers_at(const std::vector<std::string>& urls,
+                                                const TransportOptions& options);
   void bound(std::vector<Subscription>& subscriptions) const;
   void run();
   bool await_open_mode();
+  void take_new_brokers();
+  Ending attempt_all();
   Ending attempt(Broker& broker);
   Ending attempt(Broker& broker, int protocol);
   Ending hold_one_connection(Broker& broker, int protocol);
@@ -90,16 +96,19 @@ class MqttTransport final : public Transport {
   TransportEvents* events_ = nullptr;
   Will will_;
   LinkMeter meter_;
-  // Only the transport's thread uses these two members.
-  std::vector<Broker> brokers_;
+  // Only the transport's thread uses these three members.
+  std::vector<Broker> brokers_;  // the one that has worked last comes first
+  std::size_t next_broker_ = 0;
   std::optional<bool> powered_;  // whether the modem is on; unknown at first and after a failure
 
-  std::mutex mutex_;  // guards the four members below
+  std::mutex mutex_;  // guards the members below
   std::condition_variable wake_;
   bool stopping_ = false;
   bool graceful_ = true;
   Mode mode_ = Mode::open;
-  bool closing_ = false;  // the mode has been `closed` since the present attempt began
+  bool closing_ = false;             // the mode has been `closed` since the present attempt began
+  bool reconnecting_ = false;        // reconnect() has cancelled the present connection
+  std::vector<Broker> new_brokers_;  // from set_urls()
 
   // Other threads take a shared lock to use session_. Changing the members below needs an exclusive
   // lock. A thread that needs both locks takes this one first.

@@ -7,6 +7,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/feature/server_copies.h"
 #include "common/http/json_text.h"
 #include "common/security/bundle.h"
 #include "common/security/certificate.h"
@@ -79,8 +80,8 @@ class AccessEndpoints {
                            {"may_admin", rights.admin},
                            {"has_users", !accounts_.empty()}};
     if (!rights.labels.empty()) session["labels"] = rights.labels;
-    if (rights.admin) {
-      add_addresses_(session);
+    if (rights.admin) add_addresses_(session);
+    if (rights.admin && check_changeable().ok()) {
       const Result<std::string> code = accounts_.setup_code(utc_now(), true);
       if (code.ok() && !code->empty()) session["setup_code"] = *code;
     }
@@ -115,6 +116,7 @@ class AccessEndpoints {
   }
 
   Answer set_up(const http::Request& request, const Rights&) {
+    DUNLIN_TRY(check_changeable());
     Body body(request);
     const auto code = body.get<std::string>("code"), password = body.get<std::string>("password");
     const std::string name = lower(body.get<std::string>("name"));
@@ -134,6 +136,7 @@ class AccessEndpoints {
   }
 
   Answer change_password(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
     Body body(request);
     const auto old = body.get<std::string>("old"), password = body.get<std::string>("new");
     body.require(rights.account.has_value(), "sign in first, or use `dunlin user set`");
@@ -158,6 +161,7 @@ class AccessEndpoints {
   }
 
   Answer add_user(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
     Body body(request);
     const Account account{lower(body.get<std::string>("name")), body.get<std::string>("role"),
                           utc_now(), "", labels_in(body)};
@@ -171,6 +175,7 @@ class AccessEndpoints {
   }
 
   Answer set_user(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
     Body body(request);
     const std::optional<std::string> role = optional_text(body, "role"),
                                      password = optional_text(body, "password");
@@ -186,6 +191,7 @@ class AccessEndpoints {
   }
 
   Answer remove_user(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
     const std::string name = lower(name_in(request));
     if (is_own(rights, name))
       return {Errc::invalid_argument, "only another administrator can remove you"};
@@ -214,6 +220,7 @@ class AccessEndpoints {
   }
 
   Answer add_token(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
     Body body(request);
     using Texts = std::vector<std::string>;
     DUNLIN_ASSIGN(const Networks from, Networks::parse(body.get<Texts>("from", Texts())));
@@ -242,6 +249,7 @@ class AccessEndpoints {
   }
 
   Answer revoke_token(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
     const std::string name = name_in(request);
     const Result<void> saved = guard_.tokens().revoke(name);
     guard_.end_revoked_requests();
@@ -252,6 +260,9 @@ class AccessEndpoints {
   }
 
  private:
+  Result<void> check_changeable() const {
+    return copies_ == nullptr ? Result<void>() : copies_->check_changeable();
+  }
   static http::Response reply(const nlohmann::json& body) {
     return {.body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
   }
@@ -399,6 +410,7 @@ class AccessEndpoints {
   const feature::Context& context_;
   Guard& guard_;
   const std::function<void(nlohmann::json&)> add_addresses_;
+  const feature::ServerCopies* const copies_ = context_.find<feature::ServerCopies>();
   Accounts& accounts_ = guard_.accounts();
   // This node may change settings, rules and readings of the fleet.
   const bool manages_ = is_managing_gateway(context_.config().database);

@@ -60,13 +60,17 @@ Accounts::~Accounts() {
   if (unsaved_) (void)save(*all_);
 }
 
-Result<Accounts::ByName> Accounts::load() try {
-  ByName all;
+Result<Accounts::ByName> Accounts::load() {
   const Result<std::string> text = read_small_file(file_);
   used_ = text.ok() || text.error().code != Errc::not_found;
-  if (!used_) return all;
+  if (!used_) return ByName();
   if (!text.ok()) return text.error();
-  const nlohmann::json file = nlohmann::json::parse(*text);
+  return parse(*text);
+}
+
+Result<Accounts::ByName> Accounts::parse(const std::string& text) const try {
+  ByName all;
+  const nlohmann::json file = nlohmann::json::parse(text);
   bool valid = file.at("users").is_array();
   for (const nlohmann::json& each : file.at("users")) {
     const auto member = [&](const char* key) { return each.at(key).get<std::string>(); };
@@ -84,7 +88,7 @@ Result<Accounts::ByName> Accounts::load() try {
   return {Errc::corrupt, file_ + " is damaged"};
 }
 
-Result<void> Accounts::save(const ByName& all) {
+std::string Accounts::file_text(const ByName& all) {
   nlohmann::json file{{"users", nlohmann::json::array()}};
   for (const auto& [name, each] : all) {
     file["users"].push_back({{"name", name},
@@ -97,7 +101,11 @@ Result<void> Accounts::save(const ByName& all) {
                              {"hash", each.password.hash},
                              {"sessions", each.sessions}});
   }
-  DUNLIN_TRY(security::write_private_file(file_, file.dump(1) + "\n"));
+  return file.dump(1) + "\n";
+}
+
+Result<void> Accounts::save(const ByName& all) {
+  DUNLIN_TRY(security::write_private_file(file_, file_text(all)));
   unsaved_ = false;
   return {};
 }
@@ -182,6 +190,34 @@ Result<void> Accounts::set(const std::string& name, const Change& wanted,
 
 Result<void> Accounts::remove(const std::string& name) {
   return change(name, [&](Stored&) { all_->erase(name); });
+}
+
+Result<std::string> Accounts::copy() const {
+  const std::lock_guard lock(mutex_);
+  if (!used_) return std::string();
+  DUNLIN_ASSIGN(ByName all, all_);
+  for (auto& [name, each] : all) each.sessions.clear();
+  return file_text(all);
+}
+
+Result<void> Accounts::replace(const std::string& copy) {
+  if (copy.empty() && !were_used()) return {};
+  DUNLIN_ASSIGN(ByName all, copy.empty() ? ByName() : parse(copy));
+  const std::lock_guard lock(change_mutex_);
+  for (auto& [name, each] : all) {
+    if (!all_.ok() || !all_->contains(name)) continue;
+    const Stored& before = all_->at(name);
+    if (before.password.hash == each.password.hash &&
+        before.account.generation == each.account.generation)
+      each.sessions = before.sessions;
+  }
+  {
+    const std::lock_guard readers(mutex_);
+    all_ = std::move(all);
+    used_ = true;
+  }
+  unsaved_ = true;
+  return save(*all_);
 }
 
 Result<void> Accounts::verify(const std::string& name, const std::string& password) const {

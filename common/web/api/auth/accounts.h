@@ -55,6 +55,10 @@ class Accounts {
   // `not_found`.
   Result<void> set(const std::string& name, const Change& wanted, const std::string& kept_session);
   Result<void> remove(const std::string& name);
+  // Returns all accounts without their sessions, for replace() on another server; "" if unused.
+  Result<std::string> copy() const;
+  // Keeps the sessions of the accounts whose password and rights stay. Errors: `corrupt`.
+  Result<void> replace(const std::string& copy);
 
   // Returns `untrusted` for a wrong password or an unknown name, which takes as long.
   Result<void> verify(const std::string& name, const std::string& password) const;
@@ -94,6 +98,8 @@ class Accounts {
   using ByName = std::map<std::string, Stored>;
 
   Result<ByName> load();
+  Result<ByName> parse(const std::string& text) const;
+  static std::string file_text(const ByName& all);
   Result<void> save(const ByName& all);
   Result<Password> hashed(const std::string& name, const std::string& password) const;
   Result<void> change(const std::string& name, const std::function<void(Stored&)>& edit);

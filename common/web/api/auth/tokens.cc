@@ -75,12 +75,17 @@ AccessTokens::AccessTokens(std::string file)
       used_(::access(file_.c_str(), F_OK) == 0 || errno != ENOENT),
       tokens_(load(file_)) {}
 
-Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
-  ByHash tokens;
+Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) {
   const Result<std::string> text = read_small_file(file);
-  if (!text.ok() && text.error().code == Errc::not_found) return tokens;
+  if (!text.ok() && text.error().code == Errc::not_found) return ByHash();
   if (!text.ok()) return text.error();
-  const nlohmann::json stored = nlohmann::json::parse(*text);
+  return parse(*text, file);
+}
+
+Result<AccessTokens::ByHash> AccessTokens::parse(const std::string& text,
+                                                 const std::string& file) try {
+  ByHash tokens;
+  const nlohmann::json stored = nlohmann::json::parse(text);
   for (const nlohmann::json& each : stored.at("tokens")) {
     std::optional<NodeId> maker;
     if (each.contains("maker")) {
@@ -104,7 +109,7 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) try {
   return {Errc::corrupt, file + " is damaged"};
 }
 
-Result<void> AccessTokens::replace_all(ByHash tokens) {
+std::string AccessTokens::file_text(const ByHash& tokens) {
   nlohmann::json stored{{"tokens", nlohmann::json::array()}};
   for (const auto& [hash, token] : tokens) {
     stored["tokens"].push_back({{"name", token.name},
@@ -119,7 +124,11 @@ Result<void> AccessTokens::replace_all(ByHash tokens) {
     if (!token.salt.empty()) stored["tokens"].back()["salt"] = token.salt;
     if (token.maker) stored["tokens"].back()["maker"] = token.maker->to_string();
   }
-  const std::string text = stored.dump(1) + "\n";
+  return stored.dump(1) + "\n";
+}
+
+Result<void> AccessTokens::replace_all(ByHash tokens) {
+  const std::string text = file_text(tokens);
   // load() reads only 1 MiB.
   if (text.size() >= 1 << 20)
     return {Errc::too_large, "the device has too many tokens; revoke some"};
@@ -176,6 +185,25 @@ Result<void> AccessTokens::revoke(const std::string& name) {
   const std::lock_guard readers(mutex_);
   unsaved_ = saved.ok() ? "" : name;
   return saved;
+}
+
+Result<std::string> AccessTokens::copy() const {
+  if (!used_) return std::string();
+  const std::lock_guard lock(mutex_);
+  DUNLIN_ASSIGN(const ByHash tokens, tokens_);
+  return file_text(tokens);
+}
+
+Result<void> AccessTokens::replace(const std::string& copy) {
+  if (copy.empty() && !used_) return {};
+  DUNLIN_ASSIGN(ByHash tokens, copy.empty() ? ByHash() : parse(copy, "the copy of the tokens"));
+  const std::lock_guard lock(change_mutex_);
+  {
+    const std::lock_guard readers(mutex_);
+    tokens_ = tokens;
+    used_ = true;
+  }
+  return replace_all(std::move(tokens));
 }
 
 std::optional<AccessToken> AccessTokens::find(std::string_view secret) const {

@@ -58,6 +58,10 @@ class AccessTokens {
   // Deletes a token durably. Errors: `not_found`, `corrupt` and `io`. If the disk fails, the token
   // loses its rights in memory, and problems() says so.
   Result<void> revoke(const std::string& name);
+  // Returns all tokens, for replace() on another server; "" if unused.
+  Result<std::string> copy() const;
+  // Errors: `corrupt` and `io`. If the disk fails, the copy holds in memory.
+  Result<void> replace(const std::string& copy);
   std::optional<AccessToken> find(std::string_view secret) const;
   std::optional<AccessToken> named(const std::string& name) const;
   // Returns the sensor's token for a request: that of its password, or else that of its address.
@@ -73,6 +77,8 @@ class AccessTokens {
  private:
   using ByHash = std::map<std::string, AccessToken>;  // the keys are hex texts
   static Result<ByHash> load(const std::string& file);
+  static Result<ByHash> parse(const std::string& text, const std::string& file);
+  static std::string file_text(const ByHash& tokens);
   void save_revocations();
   Result<void> replace_all(ByHash tokens);
   std::optional<AccessToken> try_password(const http::Request& request,

@@ -513,7 +513,7 @@ TEST_F(FleetTest, ABrokerThatIsStillStartingIsNotKilled) {
   const std::string pid = std::to_string(broker->pid());
   ASSERT_TRUE(test::eventually([&] { return read("/proc/" + pid + "/comm") == "mosquitto\n"; }));
   std::ofstream(folder_.file("pid")) << pid;
-  EXPECT_FALSE(reload_broker(folder_.file("pid")).ok());
+  EXPECT_FALSE(signal_broker(folder_.file("pid")).ok());
   EXPECT_TRUE(broker->running());
 }
 

@@ -1,0 +1,380 @@
+#include "gateway/enrolment/server_link.h"
+
+#include <signal.h>
+#include <unistd.h>
+
+#include "common/base/problem_table.h"
+#include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/client/remote_node.h"
+#include "common/core/replication/peers/micro_peer.h"
+#include "common/http/json_text.h"
+#include "common/node/control_channel.h"
+#include "common/node/known_servers.h"
+#include "common/security/private_file.h"
+#include "common/web/api/status/replaced_nodes.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using nlohmann::json;
+using security::Server;
+using security::ServerList;
+using std::chrono::seconds;
+
+constexpr char kSyncPath[] = "/v1/servers/sync", kStampPath[] = "/v1/servers/stamp";
+
+std::string digest_of_copies(const json& copies) {
+  return to_hex(sha256(as_bytes(copies.dump())));
+}
+
+// Returns the version of the list that a node uses; 0 if it uses none.
+UtcMicros known_version(const replication::NodeStatus& status) {
+  if (status.speaks == nullptr) return 0;
+  for (const std::string_view each : status.speaks->capabilities) {
+    if (each.starts_with(node::kServersCapability))
+      return number_from<UtcMicros>(each.substr(sizeof node::kServersCapability - 1)).value_or(0);
+  }
+  return 0;
+}
+
+// A microcontroller gets the list with its credentials, which the authority keeps track of.
+bool needs_list(const replication::NodeStatus& status, const ServerList& list) {
+  return !status.revoked && !status.authority && list.find(status.node) == nullptr &&
+         status.speaks != nullptr && !replication::says_micro(status.speaks.get());
+}
+
+}  // namespace
+
+ServerLink::ServerLink(Context& context, security::Membership membership)
+    : context_(context), membership_(std::move(membership)) {}
+
+ServerLink::~ServerLink() {
+  if (!subscribed_) return;
+  context_.control_channel().subscribe(node::bridge_topics(fleet_) + "+", {});
+  context_.control_channel().subscribe(node::sync_topic(fleet_), {});
+}
+
+std::vector<std::jthread> ServerLink::start() {
+  std::vector<std::jthread> threads;
+  threads.emplace_back(std::bind_front(&ServerLink::watch, this));
+  if (!context_.config().follower.empty())
+    threads.emplace_back(std::bind_front(&ServerLink::follow, this));
+  if (!context_.config().issuer.empty())
+    threads.emplace_back(std::bind_front(&ServerLink::find_lost_servers, this));
+  return threads;
+}
+
+bool ServerLink::pause(const std::stop_token& stop, Duration time) {
+  std::unique_lock lock(mutex_);
+  never_.wait_for(lock, stop, time, [] { return false; });
+  return !stop.stop_requested();
+}
+
+ServerList ServerLink::servers() const {
+  const auto text = security::read_private_file(context_.config().member_files.authority);
+  const ServerList list = text.ok() ? security::read_addresses(*text).servers : ServerList();
+  return list.servers.empty() ? membership_.addresses.servers : list;
+}
+
+Result<client::Answer> ServerLink::send_to(const Server& server, const client::Request& request) {
+  std::vector<std::string> urls = ServerList{.servers = {server}}.https_urls();
+  std::unique_lock lock(mutex_);
+  std::stable_partition(urls.begin(), urls.end(), [&](const std::string& url) {
+    return url == working_urls_[server.gateway];
+  });
+  lock.unlock();
+  const daemon::NodeConfig::Files& files = context_.config().member_files;
+  const client::RemoteNode::FleetGateway only_that{membership_.authority, {}, server.gateway};
+  DUNLIN_ASSIGN(client::Answer answer,
+                client::RemoteNode::send_to_any({.url = "",
+                                                 .trust = only_that,
+                                                 .certificate_file = files.certificate,
+                                                 .key_file = files.key},
+                                                urls, request));
+  lock.lock();
+  working_urls_[server.gateway] = urls.front();
+  return answer;
+}
+
+Result<client::Answer> ServerLink::send_to_first(const client::Request& request) {
+  return send_to(servers().servers.at(0), request);
+}
+
+// Asks the authority, or the follower that has its place on a further server.
+Result<json> ServerLink::ask_socket(const std::string& method, const std::string& path,
+                                    const json& body) const {
+  const daemon::NodeConfig& config = context_.config();
+  const client::Request request{
+      method, path, body.is_null() ? "" : body.dump(), {}, context_.stopping()};
+  client::Answer answer;
+  DUNLIN_TRY(
+      client::socket_transport(config.issuer + config.follower, "the service dunlin-authority")(
+          request, answer, [] { return true; }));
+  return client::object_in(answer);
+}
+
+// The node hears the list back from the broker, and passes it on to its cells.
+Result<void> ServerLink::adopt_list(const std::string& text) {
+  DUNLIN_ASSIGN(const ServerList list, security::read_server_list(text));
+  std::unique_lock lock(mutex_);
+  if (list.version <= published_) return {};
+  lock.unlock();
+  DUNLIN_TRY(security::install(list, context_.config().database.data_dir));
+  DUNLIN_TRY(context_.control_channel().publish(node::servers_topic(fleet_, kBackboneName),
+                                                as_bytes(text), {.qos = 1, .retain = true}));
+  lock.lock();
+  published_ = std::max(published_, list.version);
+  return {};
+}
+
+// Takes the list and our certificate from the answer to a sync. New hosts need a reload.
+Result<void> ServerLink::adopt(const json& answer) {
+  DUNLIN_TRY(adopt_list(text_of(answer, "servers")));
+  security::Membership next = membership_;
+  DUNLIN_ASSIGN(next.certificate, security::Certificate::from_pem(text_of(answer, "certificate")));
+  const security::Certificate& own = membership_.certificate;
+  if (next.certificate.hosts() == own.hosts() || next.certificate.node() != self_ ||
+      next.certificate.validity().until <= own.validity().until)
+    return {};
+  DUNLIN_TRY(verify(next.certificate, membership_.authority, std::nullopt));
+  DUNLIN_TRY(security::write_private_file(context_.config().member_files.certificate,
+                                          next.certificate.to_pem()));
+  telemetry::info("certificate_renewed", {{"hosts", joined(next.certificate.hosts())}});
+  ::kill(::getpid(), SIGHUP);
+  return {};
+}
+
+// ---- all gateways ----
+
+Result<json> ServerLink::describe(const http::Request&) {
+  const ServerList list = servers();
+  const node::NodeReport report =
+      api::in_service(context_.node().gaps_report(), context_.log_path());
+  json answer{{"version", list.version},
+              {"servers", json::array()},
+              {"devices", 0},
+              {"outdated", json::array()}};
+  for (const Server& each : list.servers) {
+    const auto found =
+        std::ranges::find(report.nodes, each.gateway, &replication::NodeStatus::node);
+    const bool known = found != report.nodes.end();
+    const bool up = each.gateway == self_ || (known && found->state == replication::PeerState::up);
+    answer["servers"].push_back({{"node", each.gateway.to_string()},
+                                 {"name", known ? found->name : ""},
+                                 {"state", up ? "up" : "down"},
+                                 {"hosts", each.hosts},
+                                 {"broker_port", each.broker_port},
+                                 {"https_port", each.https_port}});
+  }
+  int devices = 0;
+  for (const replication::NodeStatus& each : report.nodes) {
+    if (!needs_list(each, list)) continue;
+    devices += 1;
+    if (const UtcMicros version = known_version(each); version < list.version)
+      answer["outdated"].push_back({{"name", each.name}, {"version", version}});
+  }
+  answer["devices"] = devices;
+  return answer;
+}
+
+void ServerLink::show_unaware_devices(const ServerList& list) {
+  constexpr std::size_t kNamesMax = 5;
+  if (list.version <= 1 || steady_now() < review_at_) return;
+  const json now = describe({}).value();
+  review_at_ = steady_now() + seconds(5) + 10 * node::routine_pause(now.at("devices"));
+  std::vector<std::string> names;
+  for (const json& each : now.at("outdated")) names.push_back(each.at("name"));
+  if (names.empty()) return context_.problems().clear("servers");
+  const std::size_t all = names.size();
+  if (all > kNamesMax) {
+    names.resize(kNamesMax);
+    names.push_back("and " + std::to_string(all - kNamesMax) + " more");
+  }
+  context_.problems().set(
+      "servers",
+      make_problem("servers_unknown",
+                   "These devices still depend on the former addresses of the servers: " +
+                       joined(names) + ".",
+                   {.since = list.version}));
+}
+
+bool ServerLink::is_bridged(const NodeId& server) {
+  const std::lock_guard lock(mutex_);
+  return bridged_.contains(server) && bridged_.at(server);
+}
+
+// No will crosses a broken bridge, and a mended one brings outdated Hellos. So the node connects
+// anew after each change, and then counts only those peers that speak.
+void ServerLink::watch_bridges() {
+  node::ControlChannel& channel = context_.control_channel();
+  channel.subscribe(
+      node::bridge_topics(fleet_) + "+", [this](std::string_view topic, ByteView payload) {
+        const Result<NodeId> server = NodeId::from_string(topic.substr(topic.rfind('/') + 1));
+        const bool up = as_text(payload) == "1";
+        const std::lock_guard lock(mutex_);
+        if (!server.ok() || bridged_.size() > 1000) return;
+        bool& known = bridged_.try_emplace(*server, up).first->second;
+        if (std::exchange(known, up) != up) reconnect_at_ = steady_now() + seconds(1);
+      });
+  channel.subscribe(node::sync_topic(fleet_), [this](std::string_view, ByteView payload) {
+    const std::lock_guard lock(mutex_);
+    asked_to_sync_ = asked_to_sync_ || as_text(payload) == self_.to_string();
+  });
+}
+
+void ServerLink::watch(const std::stop_token& stop) {
+  do {
+    const ServerList list = servers();
+    if (list.servers.size() > 1 && !std::exchange(subscribed_, true)) watch_bridges();
+    std::unique_lock lock(mutex_);
+    const bool reconnects = reconnect_at_ && steady_now() >= *reconnect_at_;
+    if (reconnects) reconnect_at_.reset();
+    lock.unlock();
+    if (reconnects) {
+      telemetry::info("bridge_changed");
+      context_.control_channel().reconnect();
+    }
+    // AuthorityLink reports an authority that does not answer.
+    if (!context_.config().issuer.empty() && !list.servers.empty()) (void)lead(list);
+    show_unaware_devices(list);
+  } while (pause(stop, seconds(1)));
+}
+
+// ---- the first server ----
+
+// Leaves out a damaged item, so that further servers keep their good copy.
+json ServerLink::read_copies() const {
+  json all = json::object();
+  for (const auto& [name, item] : copies_.items) {
+    if (const Result<std::string> text = item.read(); text.ok()) all[name] = *text;
+  }
+  return all;
+}
+
+Result<void> ServerLink::lead(const ServerList& list) {
+  DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
+  const std::string stamp = text_of(stamped, "stamp");
+  if (stamp != own_stamp_) {
+    DUNLIN_ASSIGN(const json answer,
+                  ask_socket("POST", kSyncPath, {{"gateway", self_.to_string()}}));
+    DUNLIN_TRY(adopt(answer));
+    own_stamp_ = stamp;
+  }
+  if (list.servers.size() < 2) return {};
+  const std::string state = stamp + digest_of_copies(read_copies());
+  for (const Server& each : list.servers) {
+    std::unique_lock lock(mutex_);
+    const bool behind = each.gateway != self_ && handed_out_[each.gateway] != state;
+    lock.unlock();
+    if (behind && is_bridged(each.gateway))
+      (void)context_.control_channel().publish(node::sync_topic(fleet_),
+                                               as_bytes(each.gateway.to_string()), {});
+  }
+  return {};
+}
+
+Result<json> ServerLink::answer_sync(const http::Request& request) {
+  const auto sender = security::Certificate::from_der(request.client_certificate);
+  if (!sender.ok() || !sender->member() || sender->member()->role != "gateway" ||
+      sender->node() == self_ || context_.node().revoked(sender->node()))
+    return {Errc::untrusted,
+            "only the gateway of a further server may ask this, unless it is revoked"};
+  json body = json::parse(request.body, nullptr, false);
+  if (!body.is_object()) return {Errc::malformed, "the body must be a JSON object"};
+  body["gateway"] = sender->node().to_string();
+  DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
+  // The authority refuses every gateway that is not a server's.
+  DUNLIN_ASSIGN(json answer, ask_socket("POST", kSyncPath, body));
+  if (body.contains("token")) return answer;  // `dunlin server --join` needs no copies
+  json copies = read_copies();
+  const std::string digest = digest_of_copies(copies);
+  if (digest != text_of(body, "copies")) answer["copies"] = std::move(copies);
+  const std::lock_guard lock(mutex_);
+  handed_out_[sender->node()] = text_of(stamped, "stamp") + digest;
+  return answer;
+}
+
+// A further server dials the first one. If that has moved meanwhile, it must say where it is now.
+void ServerLink::find_lost_servers(const std::stop_token& stop) {
+  while (pause(stop, seconds(5))) {
+    const ServerList list = servers();
+    for (const Server& each : list.servers) {
+      if (each.gateway == self_ || is_bridged(each.gateway)) continue;
+      const json body{{"servers", write_server_list(list)}};
+      (void)send_to(each, {"POST", "/v1/servers", body.dump(), {}, stop});
+    }
+  }
+}
+
+// ---- a further server ----
+
+Result<json> ServerLink::take_list(const http::Request& request) {
+  const UtcMicros before = servers().version;
+  const json body = json::parse(request.body, nullptr, false);
+  DUNLIN_TRY(adopt_list(text_of(body, "servers")));
+  const bool news = servers().version != before;
+  const std::lock_guard lock(mutex_);
+  asked_to_sync_ = asked_to_sync_ || news;
+  return json::object();
+}
+
+Result<void> ServerLink::sync(const std::stop_token& stop) {
+  DUNLIN_ASSIGN(json registration, ask_socket("GET", kSyncPath));
+  registration["copies"] = copies_digest_;
+  DUNLIN_ASSIGN(const client::Answer sent,
+                send_to_first({"POST", kSyncPath, registration.dump(), {}, stop}));
+  DUNLIN_ASSIGN(json answer, client::object_in(sent));
+  if (answer.contains("copies")) {
+    const json copies = answer["copies"];
+    answer.erase("copies");  // the follower has no use for these secrets
+    for (const auto& [name, item] : copies_.items) {
+      const std::string wanted = text_of(copies, name.c_str());
+      const Result<std::string> present = item.read();
+      // Without the digest we may have a copy in memory that the disk has refused.
+      if (copies.contains(name) &&
+          (copies_digest_.empty() || !present.ok() || *present != wanted)) {
+        const Result<void> replaced = item.replace(wanted);
+        if (!replaced.ok()) copies_digest_.clear();
+        DUNLIN_TRY(replaced);
+      }
+    }
+    copies_digest_ = digest_of_copies(copies);
+  }
+  // The list goes first, because the follower may restart the broker.
+  const Result<void> adopted = adopt(answer);
+  DUNLIN_TRY(ask_socket("POST", kSyncPath, answer));
+  return adopted;
+}
+
+void ServerLink::follow(const std::stop_token& stop) {
+  constexpr int kFailuresTolerated = 5;
+  std::string synced;  // our own entry at the last attempt
+  Instant due{};
+  int failures = 0;
+  do {
+    const Result<json> stamped = ask_socket("GET", kStampPath);
+    const std::string entry = stamped.ok() ? text_of(*stamped, "stamp") : synced;
+    std::unique_lock lock(mutex_);
+    const bool asked = std::exchange(asked_to_sync_, false) && failures == 0;
+    lock.unlock();
+    if (std::exchange(synced, entry) == entry && !asked && steady_now() < due) continue;
+    const Result<void> done = sync(stop);
+    due = steady_now() + seconds(done.ok() ? 300 : 3);
+    failures = done.ok() ? 0 : failures + 1;
+    // The status already names a first server that is down.
+    const bool away = !done.ok() && done.error().code == Errc::not_connected && stamped.ok() &&
+                      !is_bridged(self_);
+    if (done.ok() || away) context_.problems().clear("first server");
+    if (failures <= kFailuresTolerated || away) continue;
+    context_.problems().set(
+        "first server",
+        make_problem("authority_failing",
+                     "This server gets no new devices, revocations or users from the first one: " +
+                         foreign_text(done.error().context, 400) + "."));
+  } while (pause(stop, std::chrono::milliseconds(500)));
+}
+
+}  // namespace dunlin::gateway
