@@ -119,6 +119,15 @@ std::vector<std::string> https_names(const daemon::NodeConfig& config) {
   return names;
 }
 
+// Returns the port at which other machines reach HTTPS. A server may have a proxy in front.
+int public_https_port(const daemon::NodeConfig& config, int own_port) {
+  const auto membership = security::load_membership(config.database.data_dir);
+  if (!membership.ok() || !*membership) return own_port;
+  const security::Server* const server =
+      (*membership)->addresses.servers.find((*membership)->certificate.node());
+  return server == nullptr ? own_port : server->https_port;
+}
+
 class Serving final : public HttpApi {
  public:
   explicit Serving(feature::Context& context) : context_(context) {
@@ -313,8 +322,8 @@ class Serving final : public HttpApi {
     add_routes(*https_);
     DUNLIN_ASSIGN(https_port_, https_->start(config_.https_listen));
     const std::lock_guard lock(urls_mutex_);
-    https_url_ = "https://" +
-                 reachable_address(config_.https_listen, https_names(config_).front(), https_port_);
+    https_url_ = "https://" + reachable_address(config_.https_listen, https_names(config_).front(),
+                                                public_https_port(config_, https_port_));
     return {};
   }
 
