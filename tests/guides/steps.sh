@@ -169,11 +169,12 @@ only_443_is_enough() {
   inside ip rule add to 192.0.2.0/24 prohibit priority 20
   inside ip rule add ipproto tcp dport 443 lookup main priority 10
   if inside curl -s $name:7443 || (($? != 7)); then fail "the device reaches another port"; fi
-  run_commands 'sudo dunlin join TOKEN && sudo dunlin node renew' ''
+  run_commands 'sudo dunlin join TOKEN && sudo dunlin node renew --now' ''
   inside curl -sk https://$name/v1/sign-in -H 'X-Forwarded-For: 198.51.100.1' \
     -d '{"name": "ada", "password": "a guess"}'
   inside curl -sS http://$name:443/install/none | grep -F not_found  # plain HTTP, for bare devices
   on gate-1
+  inside dunlin console 2>&1 | grep -F "https://$name:443/"
   arrives host greenhouse-7
   eventually journal_has dunlin-gateway 'sign_in_failed from=192.0.2.3$'
   inside dunlin device revoke greenhouse-7
@@ -186,6 +187,7 @@ journal_has() { inside journalctl -q -o cat -u "$1" | grep "$2"; }  # UNIT PATTE
 # A stranger opens 4,000 connections, and a device joins meanwhile. Without HAProxy, the broker
 # answers all of them and takes over 500 MB.
 a_stranger_is_bounded() {
+  # shellcheck disable=SC2034  # run_commands reads it
   local expected="" broker kilobytes
   run_commands 'sudo dunlin fleet token' ''
   broker=$(inside systemctl show --value -p MainPID dunlin-broker)
@@ -202,7 +204,7 @@ a_stranger_is_bounded() {
   inside touch /srv/done
   wait $stranger
   on gate-1
-  kilobytes=$(inside awk '/VmHWM/ { print $2 }' "/proc/$broker/status")
+  kilobytes=$(inside grep -oP 'VmHWM:\s*\K\d+' "/proc/$broker/status")
   echo "the broker has answered $(</run/answered) connections, and has taken $kilobytes kB"
   (($(</run/answered) == 1000 && kilobytes < 200000)) || fail "the proxy has another bound"
 }
@@ -236,7 +238,7 @@ a_renewal_needs_no_restart() {
   if journal_has dunlin-gateway certificate_not_read; then fail "the gateway warns"; fi
   inside setpriv --reuid nobody --regid nogroup --clear-groups test ! -r /etc/dunlin/public.pem
   on pond
-  inside dunlin node renew
+  inside dunlin node renew --now
 }
 
 # ---- docs/guides/inputs.md ----
