@@ -165,6 +165,11 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
          std::string(kOwnBrokerLines);
 }
 
+std::string bridge_include(const std::string& fleet, const NodeId& own_gateway) {
+  return "plugin_opt_bridge_topic " + node::bridge_topics(fleet) + own_gateway.to_string() +
+         "\ninclude_dir bridge\n";
+}
+
 std::string bridge_configuration(const std::string& fleet, const security::Server& first,
                                  const NodeId& own_gateway, const NodeId& broker) {
   std::string addresses;

@@ -27,8 +27,10 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
 inline constexpr std::string_view kOwnBrokerLines =
     "# Add your own lines below. Dunlin keeps them.\n";
 
-// The configuration of a further server includes this file of the broker's folder.
-inline constexpr char kBridgeFolder[] = "bridge", kBridgeFile[] = "bridge/first.conf";
+// Returns the lines that a further server adds to the configuration. They include kBridgeFile of
+// the broker's folder.
+std::string bridge_include(const std::string& fleet, const NodeId& own_gateway);
+inline constexpr char kBridgeFile[] = "bridge/first.conf";
 // Returns the bridge from a further server's broker, whose key has the id `broker`, to the `first`
 // server. The broker must run in its folder.
 std::string bridge_configuration(const std::string& fleet, const security::Server& first,

@@ -97,6 +97,9 @@ using FileStamp = std::tuple<ino_t, off_t, time_t, long>;
 
 struct Broker {
   std::string path;
+  std::string bridge_topic;     // set on a further server
+  const SSL* bridge = nullptr;  // the connection to the first server
+  bool bridge_ended = false;
   FileStamp loaded{}, seen{}, searched{};
   int stale_looks = 0;
   std::vector<std::string> gateway_topics;  // each lacks its last level
@@ -182,29 +185,29 @@ long on_socket(BIO* socket, int operation, const char*, std::size_t, int, long, 
   return result;
 }
 
-// Returns whether a certificate names a member that is no broker. A gateway's certificate may have
-// the host name of a broker.
-bool is_other_member(const X509* certificate) {
+// Returns whether a certificate has the role of a broker. A gateway's may have the same host name.
+bool is_broker(const X509* certificate) {
   if (certificate == nullptr) return false;
   auto* const names = static_cast<GENERAL_NAMES*>(
       X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));
-  bool other = false;
+  bool found = false;
   for (int n = 0; n < sk_GENERAL_NAME_num(names); ++n) {
     const GENERAL_NAME* const name = sk_GENERAL_NAME_value(names, n);
     if (name->type != GEN_URI) continue;
     const ASN1_STRING* const text = name->d.uniformResourceIdentifier;
     const std::string uri(text->data, text->data + text->length);
-    other = other || (uri.starts_with("dunlin://") && !uri.ends_with("//broker/broker"));
+    found = found || (uri.starts_with("dunlin://") && uri.ends_with("//broker/broker"));
   }
   GENERAL_NAMES_free(names);
-  return other;
+  return found;
 }
 
 void on_handshake(const SSL* shown, int step, int) {
   SSL* const connection = const_cast<SSL*>(shown);
   if (SSL_is_server(connection) == 0) {  // a bridge to another broker
-    if (step == SSL_CB_HANDSHAKE_DONE && is_other_member(SSL_get0_peer_certificate(connection)))
-      hang_up(connection);
+    if (step != SSL_CB_HANDSHAKE_DONE || broker.bridge_topic.empty()) return;
+    broker.bridge = connection;
+    if (!is_broker(SSL_get0_peer_certificate(connection))) hang_up(connection);
     return;
   }
   if (step == SSL_CB_HANDSHAKE_START)
@@ -235,6 +238,11 @@ void on_new_connection(void* connection, void*, CRYPTO_EX_DATA*, int, long, void
 void on_freed_connection(void* connection, void* data, CRYPTO_EX_DATA*, int, long, void*) {
   Usage* const usage = static_cast<Usage*>(data);
   if (usage != nullptr && usage->connection == connection) usage->connection = nullptr;
+  // mosquitto itself does not report a bridge that has ended for lack of answers.
+  if (connection == broker.bridge) {
+    broker.bridge = nullptr;
+    broker.bridge_ended = true;
+  }
 }
 
 // ---- the access list ----
@@ -284,6 +292,8 @@ int on_reload(int, void*, void*) {
 // never rests.
 int on_tick(int, void*, void*) {
   broker.round += 1;
+  if (std::exchange(broker.bridge_ended, false))
+    mosquitto_broker_publish_copy(nullptr, broker.bridge_topic.c_str(), 1, "0", 0, true, nullptr);
   if (Clock::now() < broker.look_at) return kSuccess;
   broker.look_at = Clock::now() + std::chrono::seconds(1);
   const FileStamp before = std::exchange(broker.seen, stamp_of_list());
@@ -401,7 +411,10 @@ int on_message(int, void* data, void*) {
 }
 
 int start(void* plugin, const mosquitto_opt* options, int count) {
-  if (count == 1 && std::string_view(options->key) == "acl_file") broker.path = options->value;
+  for (const mosquitto_opt* each = options; each != options + count; ++each) {
+    if (std::string_view(each->key) == "acl_file") broker.path = each->value;
+    if (std::string_view(each->key) == "bridge_topic") broker.bridge_topic = each->value;
+  }
   broker.slot = SSL_get_ex_new_index(0, nullptr, on_new_connection, nullptr, on_freed_connection);
   const auto listen = [&](int event, int (*callback)(int, void*, void*)) {
     return mosquitto_callback_register(plugin, event, callback, nullptr, nullptr) == kSuccess;

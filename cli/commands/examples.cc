@@ -102,7 +102,9 @@ dunlin rollout resume 1a1f2c3d4e5f60
 dunlin rollout stop 1a1f2c3d4e5f60
 dunlin server
 dunlin server --host fleet.example.org --dir /srv/dunlin
+dunlin server --join TOKEN --host second.example.org
 dunlin server backup /backup/monday
+dunlin server list
 dunlin server offer build/packages
 dunlin server restore /backup/monday
 dunlin fleet init mountain --broker broker.example.org

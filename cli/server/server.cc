@@ -295,6 +295,7 @@ class FleetServer {
     }
     DUNLIN_ASSIGN(const Follower follower, Follower::open(paths_.authority));
     former_ = follower.servers();
+    fleet_ = follower.authority().common_name();
     first_ = former_.servers.front();
     DUNLIN_TRY(follower.write_bridge(local_.gateway));
     return local_.write(paths_.authority);
@@ -381,7 +382,7 @@ class FleetServer {
         paths_.systemd ? broker_.string() : ".", {listen_address()}, local_.broker_port, "root",
         paths_.systemd ? broker_plugin() : Supervisor::kPassedFile);
     if (local_.is_further())
-      text.insert(text.find(kOwnBrokerLines), std::string("include_dir ") + kBridgeFolder + "\n");
+      text.insert(text.find(kOwnBrokerLines), bridge_include(fleet_, local_.gateway));
     const OwnedFolder folder(broker_);
     const std::string path = folder.path() + "/mosquitto.conf";
     const Result<std::string> former = read_small_file(path);
@@ -619,7 +620,7 @@ class FleetServer {
   security::Server own_;         // only has the ports on which we listen
   security::Server first_;       // set on a further server
   security::ServerList former_;  // the list before this start
-  std::string mosquitto_, cell_;
+  std::string mosquitto_, cell_, fleet_;
   std::optional<Instant> deadline_;
 };
 

@@ -1401,6 +1401,21 @@ paths:
               required: [request]
               properties: {request: {type: string}, token: {type: string}, proof: {type: string}, name: {type: string}, hosts: {type: array, items: {type: string}}, certificate: {type: string}, copy: {type: string}, signature: {type: string}}
       responses: *object
+  /v1/servers:
+    get: {operationId: listServers, tags: [status, gateway, enrolment], summary: Lists the servers and the devices that have an older list., responses: *object}
+    post:
+      operationId: takeServers
+      tags: [access, gateway, servers]
+      summary: Gives a further server a newer signed list. It needs HTTPS.
+      requestBody: {required: true, content: {application/json: {schema: {type: object, required: [servers], properties: {servers: {type: string}}}}}}
+      responses: *object
+  /v1/servers/sync:
+    post:
+      operationId: syncServer
+      tags: [access, gateway, servers]
+      summary: Gives a further server the state of the first one. It needs the certificate of that server's gateway.
+      requestBody: {required: true, content: {application/json: {schema: {type: object}}}}
+      responses: *object
   /v1/join-tokens:
     get: {operationId: listJoinTokens, tags: [access, gateway, enrolment], summary: Lists the valid join tokens without their secrets., responses: *object}
     post:

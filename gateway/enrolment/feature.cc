@@ -127,16 +127,15 @@ Result<void> start_enrolment(Context& context) {
   add("GET", "/v1/authority",
       [&config](const http::Request&) { return authority(config.member_files.authority); });
   add("POST", "/v1/enrol", std::bind_front(&AuthorityLink::enrol, &link));
-  if (config.issuer.empty()) {
+  if (servers != nullptr) {
     add("POST", "/v1/servers", [servers](const http::Request& request) {
       return json_response(servers->take_list(request));
     });
-    return {};
-  }
-  if (servers != nullptr)
     add("POST", "/v1/servers/sync", [servers](const http::Request& request) {
       return json_response(servers->answer_sync(request));
     });
+  }
+  if (config.issuer.empty()) return {};
   context.keep(std::make_unique<api::JoinTokenRemover>()).remove =
       std::bind_front(&AuthorityLink::remove_tokens_of, &link);
   context.route("GET", "/install/*", Permission::anybody,

@@ -216,8 +216,7 @@ void ServerLink::watch_bridges() {
         const bool up = as_text(payload) == "1";
         const std::lock_guard lock(mutex_);
         if (!server.ok() || bridged_.size() > 1000) return;
-        bool& known = bridged_.try_emplace(*server, up).first->second;
-        if (std::exchange(known, up) != up) reconnect_at_ = steady_now() + seconds(1);
+        if (std::exchange(bridged_[*server], up) != up) reconnect_at_ = steady_now() + seconds(1);
       });
   channel.subscribe(node::sync_topic(fleet_), [this](std::string_view, ByteView payload) {
     const std::lock_guard lock(mutex_);
@@ -277,6 +276,7 @@ Result<void> ServerLink::lead(const ServerList& list) {
 }
 
 Result<json> ServerLink::answer_sync(const http::Request& request) {
+  if (context_.config().issuer.empty()) return {Errc::not_found, "this is not the first server"};
   const auto sender = security::Certificate::from_der(request.client_certificate);
   if (!sender.ok() || !sender->member() || sender->member()->role != "gateway" ||
       sender->node() == self_ || context_.node().revoked(sender->node()))

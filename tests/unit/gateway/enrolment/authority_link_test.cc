@@ -17,7 +17,7 @@ TEST(AuthorityLink, RelaysEnrolmentsAndListsOnlyProvenRefusals) {
   test::FakeNode fake;
   const daemon::NodeConfig config{.issuer = folder.file("socket")};
   Context context({fake, config, ""});
-  AuthorityLink link(context, std::nullopt, "");
+  AuthorityLink link(context, std::nullopt, "", nullptr);
   http::Server front, authority;
   front.route("POST", "/v1/enrol", std::bind_front(&AuthorityLink::enrol, &link));
   const auto port = static_cast<std::uint16_t>(front.start("127.0.0.1:0").value());
