@@ -87,13 +87,18 @@ Result<Certificate> fetch_authority(const std::string& gateway, const NodeId& au
 // The reason of an error that the right gateway has answered. Its other addresses would not help.
 constexpr const char* kGatewayAnswered = "gateway_answered";
 
+bool is_answer(const Error& error) {
+  return error.reason == kGatewayAnswered || error.reason == kNameTaken;
+}
+
 Error refusal_of_gateway(const GatewayCall::Answer& answer) {
   const json problem = json::parse(answer.body, nullptr, false);
+  const std::string code = text_of(problem, "code");
   const bool passing = answer.status == 408 || answer.status == 429 || answer.status >= 500;
   return {passing ? Errc::not_connected : Errc::untrusted,
           text_of(problem, "detail") + " (HTTP " + std::to_string(answer.status) + " " +
-              text_of(problem, "code") + ")",
-          text_of(problem, "code") == "first_server_not_reached" ? "" : kGatewayAnswered};
+              code + ")",
+          code == kNameTaken ? kNameTaken : code == "first_server_not_reached" ? "" : kGatewayAnswered};
 }
 
 HostPort server_in(const std::string& url) {
@@ -158,7 +163,7 @@ Result<Membership> try_each(const std::vector<std::string>& gateways,
   Error all{Errc::not_connected, ""};
   for (const std::string& gateway : gateways) {
     Result<Membership> done = attempt(gateway);
-    if (done.ok() || done.error().reason == kGatewayAnswered) return done;
+    if (done.ok() || is_answer(done.error())) return done;
     if (done.error().code != Errc::not_connected) all.code = done.error().code;
     all.context += (all.context.empty() ? "" : "; ") + done.error().context;
   }
@@ -181,7 +186,7 @@ Result<Membership> ask_any(const security::Token& token, const std::string& body
     return ask({gateway, "/v1/enrol", body, &authority}, proxies, data_dir, key, adapt);
   };
   Result<Membership> joined = try_each(token.gateways, attempt);
-  if (joined.ok() || joined.error().reason == kGatewayAnswered) return joined;
+  if (joined.ok() || is_answer(joined.error())) return joined;
   Error all = joined.error();
   if (all.code == Errc::not_connected && proxies.https_proxy.empty())
     all.context += "; check the server and its firewall, or name a proxy with --proxy";
@@ -288,7 +293,7 @@ Result<Membership> renew(const std::string& data_dir, const std::string& gateway
     if (there->certificate.validity().until >= now) {
       call.member = data_dir;
       Result<Membership> renewed = ask(call, proxies, data_dir, *key, adapt);
-      if (renewed.ok() || renewed.error().reason == kGatewayAnswered ||
+      if (renewed.ok() || is_answer(renewed.error()) ||
           renewed.error().reason == client::kNotRunning)
         return renewed;
       call.member.clear();

@@ -32,6 +32,9 @@ Result<security::Membership> read_answer(std::string_view body,
                                          const security::Certificate& authority,
                                          ByteView public_key);
 
+// The reason of enrol()'s error if another member has the name.
+inline constexpr const char* kNameTaken = "name_taken";
+
 // What a node asks for when it enrols.
 struct Applicant {
   std::string name = {};                // a token with a name overrides it

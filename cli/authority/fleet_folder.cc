@@ -535,7 +535,11 @@ Result<Certificate> Fleet::readmit(const Certificate& former, UtcMicros now, int
 
 Result<std::string> Fleet::answer(const Certificate& certificate) {
   DUNLIN_TRY(unlock());
-  return write_answer({certificate, authority_, addresses_}, unlocked_->key());
+  // Devices of 0.3.0 ignore the list. They cannot use a proxy's port, because they send no ALPN.
+  security::Addresses addresses = addresses_;
+  if (const auto local = LocalServer::read(folder_); local.ok() && local->public_port != 0)
+    addresses.broker = "mqtts://" + local->hosts.at(0) + ":" + std::to_string(local->broker_port);
+  return write_answer({certificate, authority_, addresses}, unlocked_->key());
 }
 
 Result<std::vector<Certificate>> Fleet::unrevoked(Result<std::vector<Certificate>> certificates) {

@@ -7,6 +7,7 @@
 #include "cli/broker/broker.h"
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
 #include "common/http/json_text.h"
 #include "common/security/private_file.h"
 
@@ -53,11 +54,13 @@ Result<json> register_server(Fleet& fleet, const json& body, const Certificate& 
     DUNLIN_TRY(use_server_token(fleet, body, gateway, now));
   DUNLIN_ASSIGN(const Certificate broker, fleet.put_server(entry, key, now));
   DUNLIN_ASSIGN(const std::string stamp, fleet.rights_stamp());
+  DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   json state{{"nonce", text_of(registration, "nonce")},
              {"gateway", entry.gateway.to_string()},
              {"servers", write_server_list(fleet.addresses().servers)},
              {"authority", fleet.authority().to_pem()},
              {"broker", broker.to_pem()},
+             {"revocations", revoked.size()},
              {"rights_stamp", stamp}};
   if (text_of(registration, "rights_stamp") != stamp) {
     DUNLIN_ASSIGN(state["rights"], fleet.rights());
@@ -142,9 +145,16 @@ Result<void> Follower::take(const json& answer) {
   DUNLIN_ASSIGN(auto servers, security::read_server_list(text_of(state, "servers")));
   if (broker.node() != key_->node() || servers.find(gateway) == nullptr)
     return {Errc::untrusted, "the answer is for another server"};
-  // The plugin notices a new access list by itself.
-  if (state.contains("rights")) DUNLIN_TRY(update("acl", text_of(state, "rights")));
-  rights_stamp_ = text_of(state, "rights_stamp");
+  // A restored authority first has to get its later revocations back from the gateways.
+  const std::size_t revocations = state.value("revocations", std::size_t{0});
+  if (revocations >= revocations_) forgetful_since_.reset();
+  if (revocations < revocations_ && !forgetful_since_) forgetful_since_ = steady_now();
+  if (!forgetful_since_ || steady_now() - *forgetful_since_ > std::chrono::minutes(2)) {
+    // The plugin notices a new access list by itself.
+    if (state.contains("rights")) DUNLIN_TRY(update("acl", text_of(state, "rights")));
+    rights_stamp_ = text_of(state, "rights_stamp");
+    revocations_ = revocations;
+  }
   DUNLIN_ASSIGN(const bool new_authority, update("fleet.crt", authority.to_pem()));
   DUNLIN_ASSIGN(const bool new_certificate, update("broker.crt", broker.to_pem()));
   if (servers != servers_ || authority.der() != authority_.der()) {

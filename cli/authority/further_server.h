@@ -48,6 +48,8 @@ class Follower {
   // The answer repeats it, so that a hostile gateway cannot bring back an older access list.
   std::uint64_t nonce_ = security::random_u64();
   std::string rights_stamp_;  // of the access list that we have
+  std::size_t revocations_ = 0;             // that list has so many
+  std::optional<Instant> forgetful_since_;  // since when the authority has had fewer
 };
 
 }  // namespace dunlin::cli

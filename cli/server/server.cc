@@ -307,7 +307,7 @@ class FleetServer {
                         certified_hosts(local_.entry())};
     Result<security::Membership> joined = enrol(*token_, folder.path(), utc_now(), applicant);
     if (joined.ok() || !settings_.name.empty() ||
-        joined.error().context.find("name_taken") == std::string::npos)
+        joined.error().reason != kNameTaken)
       return joined;
     // Many machines have a host name such as "server" or "raspberrypi".
     applicant.name += "-" + local_.gateway.to_string().substr(0, 4);

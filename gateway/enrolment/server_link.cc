@@ -8,7 +8,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/client/remote_node.h"
-#include "common/core/replication/peers/micro_peer.h"
+#include "common/fleet/micro_devices.h"
 #include "common/http/json_text.h"
 #include "common/node/control_channel.h"
 #include "common/node/known_servers.h"
@@ -43,7 +43,7 @@ UtcMicros known_version(const replication::NodeStatus& status) {
 // A microcontroller gets the list with its credentials, which the authority keeps track of.
 bool needs_list(const replication::NodeStatus& status, const ServerList& list) {
   return !status.revoked && !status.authority && list.find(status.node) == nullptr &&
-         status.speaks != nullptr && !replication::says_micro(status.speaks.get());
+         status.speaks != nullptr && !is_micro(status);
 }
 
 }  // namespace

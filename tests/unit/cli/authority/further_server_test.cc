@@ -109,6 +109,19 @@ TEST_F(FurtherServer, ItsGatewayCannotUndoARevocation) {
   EXPECT_THAT(access_list(), Not(HasSubstr(pond.to_string())));
 }
 
+TEST_F(FurtherServer, ARestoredAuthorityDoesNotUndoARevocation) {
+  const NodeId pond = admit("pond", "agent");
+  join();
+  std::filesystem::copy(folder_.file("one"), folder_.file("backup"), std::filesystem::copy_options::recursive);
+  ASSERT_TRUE(fleet_.lock_out(pond, now_).ok());
+  ASSERT_TRUE(follower_.take(ask(follower_).value()).ok());
+  Fleet restored = Fleet::open(folder_.file("backup")).value();
+  json body = follower_.registration(entry_).value();
+  body["gateway"] = entry_.gateway.to_string();
+  ASSERT_TRUE(follower_.take(answer_server(restored, body, now_).value()).ok());
+  EXPECT_THAT(access_list(), Not(HasSubstr(pond.to_string())));
+}
+
 TEST_F(FurtherServer, ARevokedOneLosesItsBridgeAndItsPlace) {
   join();
   ASSERT_TRUE(fleet_.lock_out(entry_.gateway, now_).ok());

@@ -19,8 +19,8 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parent / "support"))
-from rig import Failure, Rig, Server, expect, same
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from rig import Rig, Server, expect, same
 
 if "INSIDE" not in os.environ:
     plain = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
@@ -284,8 +284,22 @@ def the_servers_are_partitioned():
 
 
 def the_first_server_gets_a_new_name():
+    def names_the_south():
+        listed = re.findall(r"pond-\d+", one.dunlin("server", "list"))
+        same("devices with an old list", sorted(listed), [each.name for each in devices if each.machine == "south"])
+        expect("pond-1" in json.dumps(one.problems("servers_unknown")), "the status names no device")
+
+    both = "--host", "new.example.org", "--host", "one.example.org"
+    cut("south", "one", "two")
     one.stop()
-    start(one, "--host", "new.example.org", "--host", "one.example.org")
+    start(one, *both)
+    rig.eventually(names_the_south)
+    one.stop()
+    warning = re.findall("Warning.*", one.start_with("--host", "new.example.org").said)
+    same("warned of", sorted(re.findall(r"pond-\d+", str(warning))), [f"pond-{n}" for n in range(10, 20)])
+    one.stop()
+    start(one, *both)
+    cut("south", "one", "two", mend=True)
     all_know(one, "new.example.org", "gate")
     one.stop()
     (rig.folder / "hosts").write_text((rig.folder / "hosts").read_text().replace("one.example.org", ""))
@@ -320,6 +334,8 @@ def the_first_server_is_restored_elsewhere():
     rig.dunlin("server", "restore", rig.folder / "backup", "--dir", spare.dir)
     start(spare, "--host", "spare.example.org")
     is_one_fleet(spare, two)
+    same("readings of a revoked device", *(
+        each.sql(f"SELECT count(*) FROM air WHERE device = '{stolen.name}'") for each in (spare, two)))
     all_know(spare, "spare.example.org", "gate")
     for machine in "spare", "two":
         is_locked_out(stolen, machine)
