@@ -462,8 +462,6 @@ Result<AuthorityLog> Fleet::log() const {
 }
 
 Result<void> Fleet::append(UtcMicros now, Revoke revoke) {
-  std::error_code no_backup;
-  fs::rename(folder_ + "/" + kBackupCurrent, folder_ + "/" + kBackupOutdated, no_backup);
   DUNLIN_TRY(unlock());
   DUNLIN_ASSIGN(AuthorityLog written, log());
   DUNLIN_ASSIGN(const auto found, members_.with_id(revoke.node.to_string()));

@@ -21,8 +21,6 @@ Result<security::Certificate> read_certificate(const std::string& path);
 // Returns `invalid_argument` if no member can have this name, cell or class.
 Result<void> check_member(const security::Member& member);
 
-inline constexpr char kBackupCurrent[] = "backup.current", kBackupOutdated[] = "backup.outdated";
-
 // The operator's folder, which defines a fleet. It contains:
 //
 //   authority.key, authority.crt   the authority's key (0600, perhaps with a passphrase)
@@ -32,8 +30,6 @@ inline constexpr char kBackupCurrent[] = "backup.current", kBackupOutdated[] = "
 //   broker/                        files for the broker, whose user may own them
 //   server                         an empty file, if `dunlin server` runs the broker
 //   first-start                    an empty file, until that command has printed a join token
-//   backup.current                 an empty file after `dunlin server backup`; a revocation
-//   backup.outdated                renames it
 //
 // Anybody with the authority's key can make members, so never put it on a device. Only functions
 // that sign read it: make_bundle, admit, renew, answer, revoke, rotate. They return `untrusted` for

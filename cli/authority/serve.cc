@@ -49,22 +49,12 @@ class BrokerUpdates {
     if (!refreshed_.ok())
       return http::problem(
           {Errc::io, "the broker's certificate cannot be renewed: " + refreshed_.error().context});
-    if (last_.ok())
-      return {.body = R"({"run": ")" + run_ + R"(", "backup": ")" + backup_state() + "\"}\n"};
+    if (last_.ok()) return {.body = R"({"run": ")" + run_ + "\"}\n"};
     return http::problem(
         {Errc::io, "the revocations have not reached the broker: " + last_.error().context});
   }
 
  private:
-  const char* backup_state() const {
-    const auto has = [this](const char* name) {
-      std::error_code absent;
-      return std::filesystem::exists(folder_ + "/" + name, absent);
-    };
-    if (!has("server")) return "unknown";  // its operator copies the folder
-    return has(kBackupCurrent) ? "current" : has(kBackupOutdated) ? "outdated" : "none";
-  }
-
   void refresh() {
     Result<Fleet> fleet = Fleet::open(folder_, passphrase_);
     const Result<void> done = fleet.ok() ? fleet->refresh(utc_now()) : Result<void>(fleet.error());

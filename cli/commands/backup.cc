@@ -9,7 +9,7 @@
 #include <map>
 
 #include "cli/commands/node_command.h"
-#include "cli/server/server.h"
+#include "cli/server/backup.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
@@ -17,7 +17,6 @@
 #include "common/http/message.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
-#include "common/series/snapshot_note.h"
 #include "common/storage/backup.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
@@ -34,20 +33,17 @@ namespace fs = std::filesystem;
 // ---- snapshots ----
 
 Result<int> save_snapshot(const NodeArguments& args) {
-  DUNLIN_TRY(check_room_for_backup(args.node.config, args.node.data_dir, args.file));
-  DUNLIN_ASSIGN(const storage::KnownLosses lost,
-                storage::save_snapshot(args.node.data_dir, args.file,
-                                       series::snapshot_note(args.node.data_dir)));
+  auto db = storage::Connection::open(log_file_in(args.node.data_dir), SQLITE_OPEN_READONLY);
+  const Result<bool> of_gateway = db.ok() ? storage::has_history(*db) : db.error();
+  // A gateway has only one kind of backup.
+  if (of_gateway.ok() && *of_gateway) {
+    DUNLIN_TRY(back_up(Installation::of(args.node), args.file));
+    return kOk;
+  }
+  DUNLIN_TRY(check_room_for_backup(args.node.config, args.node.data_dir, args.file, Role::agent));
+  DUNLIN_TRY(storage::save_snapshot(args.node.data_dir, args.file));
   std::printf("Saved a snapshot in %s, and verified it. It contains the node's secret key.\n",
               args.file.c_str());
-  std::fputs(series::omitted_files_note(args.node.data_dir).c_str(), stderr);
-  if (lost.places > 0) {
-    std::printf(
-        "It lacks readings that damage had destroyed in %s; see `dunlin fleet gaps`. Keep your "
-        "older "
-        "backups.\n",
-        count_of(lost.places, "place").c_str());
-  }
   return kOk;
 }
 
@@ -59,17 +55,17 @@ bool counts_link(const std::string& snapshot) {
 }
 
 Result<int> restore_snapshot(const NodeArguments& args) {
-  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(args.file, args.node.data_dir));
+  const bool of_gateway = ::access(log_file_in(args.file + "/gateway").c_str(), F_OK) == 0;
+  const std::string data = of_gateway ? args.file + "/gateway" : args.file;
+  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(data, args.node.data_dir));
   if (!sound)
     std::puts("The snapshot is damaged. The program will repair it; then see `dunlin fleet gaps`.");
-  if (counts_link(args.file))
+  if (counts_link(data))
     std::puts(
         "The count of the link's bytes goes back to the snapshot. If this agent has a budget, "
         "lower it for this month by the bytes used since.");
-  if (const std::string warning = storage::restore_warning(args.file); !warning.empty())
-    std::printf(
-        "%sChannels, sinks and `max_age` are in the configuration, which a snapshot lacks.\n",
-        warning.c_str());
+  std::fputs(storage::restore_warning(data).c_str(), stdout);
+  if (of_gateway) std::puts("`dunlin server restore` also restores configuration and authority.");
   std::printf("Restored %s. You can start the program now.\n", args.node.data_dir.c_str());
   return kOk;
 }
@@ -149,7 +145,7 @@ Result<int> export_segments(const NodeArguments& args) {
   if (truncated > 0) {
     std::fprintf(stderr,
                  "The file lacks %s, which this gateway no longer has with signatures. "
-                 "`dunlin snapshot save` saves all readings.\n",
+                 "`dunlin server backup` saves all readings.\n",
                  count_of(truncated, "older entry", "older entries").c_str());
   }
   return kOk;
@@ -223,8 +219,9 @@ Result<int> import_segments(const NodeArguments& args) {
 
 void add_backup_commands(CLI::App& app, Command& chosen) {
   CLI::App& snapshot = noun(app, "snapshot");
-  NodeCommand(snapshot, chosen, "save", "Copy the key and the data of a node, which may be running",
-              save_snapshot, Needs::files)
+  NodeCommand(snapshot, chosen, "save",
+              "Copy the key and the data of an agent, which may be running", save_snapshot,
+              Needs::files)
       .with("folder", &NodeArguments::file, "New folder for the snapshot");
   NodeCommand(snapshot, chosen, "restore", "Fill an empty data directory from a snapshot",
               restore_snapshot, Needs::files)

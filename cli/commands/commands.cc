@@ -4,6 +4,7 @@
 
 #include "cli/commands/card.h"
 #include "cli/commands/help.h"
+#include "cli/server/backup.h"
 #include "common/base/files.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
@@ -31,7 +32,7 @@ constexpr std::pair<const char*, const char*> kNouns[] = {
     {"rollout", "Update the software of devices"},
     {"image", "Make and use disk images for devices"},
     {"node", "Maintain the agent or gateway on this machine"},
-    {"snapshot", "Back up a node, or restore it"},
+    {"snapshot", "Back up an agent, or restore it"},
     {"user", "Manage the users who may sign in"},
     {"token",
      "Let programs read or write over HTTP. For a device that joins a fleet, use `dunlin fleet "
@@ -119,6 +120,11 @@ int run_dunlin(std::vector<std::string> arguments) {
     std::fputs((arguments.back() == "problems" ? problems_page() : reference_page(*app)).c_str(),
                stdout);
     return kOk;
+  }
+  if (!arguments.empty() && arguments[0] == "__backup") {
+    const Result<void> served = serve_backups({arguments.begin() + 1, arguments.end()});
+    if (!served.ok()) std::fprintf(stderr, "dunlin: %s\n", served.error().context.c_str());
+    return served.ok() ? kOk : kFailure;
   }
   if (arguments.empty() || arguments[0] == "help") {
     std::erase(arguments, "help");

@@ -1,13 +1,14 @@
 #include "cli/server/server.h"
 
-#include "cli/commands/commands.h"
+#include "cli/commands/node_command.h"
+#include "cli/server/backup.h"
 
 namespace dunlin::cli {
 
 void add_server_commands(CLI::App& app, Command& chosen) {
   struct Arguments {
     ServerOptions options;
-    std::string dir, folder;
+    std::string dir, folder, config;
     std::vector<std::string> files;
   };
   const auto args = std::make_shared<Arguments>();
@@ -26,11 +27,13 @@ void add_server_commands(CLI::App& app, Command& chosen) {
                      "Id of a new key that may become the gateway of this fleet");
   server->add_option("--dir", args->dir,
                      "Keep everything in this folder, and stay in the foreground without systemd");
-  CLI::App* const backup =
-      server->add_subcommand("backup", "Copy authority, data and settings of a running server");
+  CLI::App* const backup = server->add_subcommand(
+      "backup", "Copy data, users, settings and authority of a server or gateway");
   backup->add_option("folder", args->folder, "New folder; - prints a tar archive")->required();
-  CLI::App* const restore = server->add_subcommand("restore", "Fill an empty server from a backup");
-  restore->add_option("folder", args->folder, "Folder of the backup")->required();
+  CLI::App* const restore =
+      server->add_subcommand("restore", "Fill an empty machine from a backup");
+  restore->add_option("folder", args->folder, "Folder of the backup; - reads a tar archive")
+      ->required();
   CLI::App* const offer = server->add_subcommand(
       "offer", "Offer packages and archives, so that one line installs and joins a device");
   offer
@@ -39,14 +42,28 @@ void add_server_commands(CLI::App& app, Command& chosen) {
       ->required();
   for (CLI::App* const each : {backup, restore, offer})
     each->add_option("--dir", args->dir, "Folder of a server without systemd");
+  backup->add_option("--config", args->config, "Configuration of a gateway without systemd")
+      ->excludes("--dir");
   server->callback([&chosen, args, backup, restore, offer] {
     chosen = [args, backup, restore, offer]() -> Result<int> {
       pause_progress();
-      DUNLIN_ASSIGN(const ServerPaths paths, ServerPaths::of(args->dir));
-      DUNLIN_TRY(backup->parsed()    ? back_up_server(paths, args->folder)
-                 : restore->parsed() ? restore_server(paths, args->folder)
-                 : offer->parsed()   ? offer_files(paths, args->files)
-                                     : run_server(paths, args->options));
+      const Result<ServerPaths> paths = ServerPaths::of(args->dir);
+      if (backup->parsed() && (!paths.ok() || !args->config.empty())) {
+        DUNLIN_ASSIGN(
+            const Target gateway,
+            find_node(
+                {.url = "", .context = Contexts::kLocal, .config = args->config, .data_dir = ""},
+                Needs::gateway));
+        if (!gateway.has_files())
+          return {Errc::invalid_argument, "run the command with sudo, or add --dir or --config"};
+        DUNLIN_TRY(back_up(Installation::of(gateway), args->folder));
+        return kOk;
+      }
+      if (!paths.ok()) return paths.error();
+      DUNLIN_TRY(backup->parsed()    ? back_up(Installation::of(*paths), args->folder)
+                 : restore->parsed() ? restore_backup(*paths, args->folder)
+                 : offer->parsed()   ? offer_files(*paths, args->files)
+                                     : run_server(*paths, args->options));
       return kOk;
     };
   });

@@ -1,4 +1,5 @@
 dunlin_units(cli dunlin-attach@.path dunlin-attach@.service)
+dunlin_units(gateway dunlin-backup.socket dunlin-backup@.service)
 dunlin_units(cli dunlin-broker.service dunlin-authority.service)
 install(FILES allow-gpio.conf DESTINATION ${DUNLIN_DATADIR} COMPONENT cli)
 

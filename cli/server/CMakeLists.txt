@@ -1,5 +1,5 @@
 dunlin_library(server COLD
-  SOURCES backup.cc offer.cc server.cc supervisor.cc
+  SOURCES backup.cc backup_folder.cc offer.cc server.cc supervisor.cc
   DEPS dunlin::image dunlin::node_client dunlin::retention)
 
 # offer.cc includes the script as a string.

@@ -1,4 +1,7 @@
+#include "cli/server/backup.h"
+
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -8,17 +11,19 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/authority/fleet_folder.h"
-#include "cli/server/server.h"
+#include "cli/server/backup_folder.h"
+#include "common/base/background_thread.h"
 #include "common/base/child_program.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
-#include "common/base/wall_clock.h"
+#include "common/base/sha256.h"
+#include "common/daemon/backup_request.h"
 #include "common/daemon/node_config.h"
 #include "common/fleet/restore_times.h"
+#include "common/node/local_socket.h"
 #include "common/security/private_file.h"
-#include "common/series/snapshot_note.h"
+#include "common/series/retention.h"
 #include "common/storage/backup.h"
-#include "common/storage/history.h"
 #include "common/storage/page_checksums.h"
 
 namespace dunlin::cli {
@@ -27,33 +32,64 @@ namespace {
 
 namespace fs = std::filesystem;
 
+constexpr uid_t kNoUser = static_cast<uid_t>(-1);
+
+bool is_present(const fs::path& path) {
+  return ::access(path.c_str(), F_OK) == 0;
+}
+
+// Compares the names only, and follows no link.
+bool is_within(const fs::path& path, const fs::path& folder) {
+  const auto text = [](const fs::path& each) { return (each / "").lexically_normal().string(); };
+  return !folder.empty() && text(path).starts_with(text(folder));
+}
+
+// Returns the user of a gateway that has fewer rights than this process, or else kNoUser.
+uid_t foreign_user(const fs::path& data_dir) {
+  struct stat info {};
+  return ::stat(data_dir.c_str(), &info) == 0 && info.st_uid != ::geteuid() && info.st_uid != 0
+             ? info.st_uid
+             : kNoUser;
+}
+
+// What a copy of the settings leaves out, besides the folders of file sinks.
+struct Omitted {
+  std::vector<fs::path> paths = {};
+  uid_t folders_of = kNoUser;  // this user could replace their contents by links meanwhile
+};
+
 // Copies files and folders with their modes, and links as links. Root also keeps their owners.
-Result<void> copy_tree(const fs::path& from, const fs::path& to) {
+Result<void> copy_tree(const fs::path& from, const fs::path& to, const Omitted& omitted = {}) {
   const std::string name = from.filename();
   if (name.find(".db-") != std::string::npos || name.ends_with(".pid")) return {};
-  if (name == kBackupCurrent || name == kBackupOutdated) return {};
+  if (std::ranges::any_of(omitted.paths, std::bind_front(is_within, from))) return {};
   struct stat info {};
   if (::lstat(from.c_str(), &info) != 0) return os_error(from);
+  const bool of_broker = from.parent_path().filename() == "broker";
   std::error_code error;
-  if (from.parent_path().filename() == "broker") {
+  if (S_ISREG(info.st_mode) && (of_broker || !name.ends_with(".db"))) {
     // The broker's user can put a link in the place of a file at any time.
-    if (!S_ISREG(info.st_mode)) return {};
     const FileDescriptor file(::open(from.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
     if (file.get() < 0) return os_error(from);
-    fs::copy_file("/proc/self/fd/" + std::to_string(file.get()), to,
-                  fs::copy_options::overwrite_existing, error);
+    ::unlink(to.c_str());
+    fs::copy_file("/proc/self/fd/" + std::to_string(file.get()), to, error);
+  } else if (of_broker) {
+    return {};
   } else if (S_ISDIR(info.st_mode)) {
-    // The folder of a file sink has newer files than its backup.
-    if (::access((to / ".dunlin").c_str(), F_OK) == 0) return {};
+    if (is_present(from / ".dunlin") || info.st_uid == omitted.folders_of) {
+      std::fprintf(stderr, "Warning: this leaves out %s; copy it yourself.\n", from.c_str());
+      return {};
+    }
     if (::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) return os_error(to);
     for (const auto& each : fs::directory_iterator(from, error))
-      DUNLIN_TRY(copy_tree(each.path(), to / each.path().filename()));
-  } else if (S_ISREG(info.st_mode) && name.ends_with(".db")) {
+      DUNLIN_TRY(copy_tree(each.path(), to / each.path().filename(), omitted));
+  } else if (S_ISREG(info.st_mode)) {
     DUNLIN_ASSIGN(auto db, storage::Connection::open(from, SQLITE_OPEN_READONLY));
-    DUNLIN_TRY(storage::vacuum_into(db, to));
-  } else if (S_ISREG(info.st_mode) || S_ISLNK(info.st_mode)) {
     ::unlink(to.c_str());
-    fs::copy(from, to, fs::copy_options::copy_symlinks, error);
+    DUNLIN_TRY(storage::vacuum_into(db, to));
+  } else if (S_ISLNK(info.st_mode)) {
+    ::unlink(to.c_str());
+    fs::copy_symlink(from, to, error);
   } else {
     return {};
   }
@@ -64,29 +100,58 @@ Result<void> copy_tree(const fs::path& from, const fs::path& to) {
   return {};
 }
 
-Result<void> copy_settings(const fs::path& from, const fs::path& to) {
-  const std::set<std::string> data{
-      "authority", "authority.unfinished", "authority.backup", "gateway", "agent", "run", "offer",
-      "lost+found"};
+Result<void> copy_settings(const fs::path& from, const fs::path& to, Omitted omitted = {}) {
+  for (const char* const name : {"authority", "authority.unfinished", "authority.backup", "gateway",
+                                 "agent", "run", "offer", "backups", "lost+found"})
+    omitted.paths.push_back(from / name);
   std::error_code error;
-  for (const auto& each : fs::directory_iterator(from, error)) {
-    const std::string name = each.path().filename();
-    if (!data.contains(name)) DUNLIN_TRY(copy_tree(each.path(), to / name));
-  }
+  for (const auto& each : fs::directory_iterator(from, error))
+    DUNLIN_TRY(copy_tree(each.path(), to / each.path().filename(), omitted));
   if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
   return {};
 }
 
-// Call this last. Then the authority knows all that the gateway has heard from it, and a copy
-// without an authority is known to be incomplete.
+Result<void> save_settings(const Installation& from, const fs::path& to) {
+  if (from.config.empty()) return {};
+  DUNLIN_ASSIGN(config::Document document, daemon::load_document(from.config));
+  const fs::path beside = from.config.parent_path();
+  const fs::path nightly = document.root().table("backup").path("folder");
+  const Omitted omitted{{from.gateway, is_within(beside, nightly) ? "" : nightly, to},
+                        foreign_user(from.gateway)};
+  if (!from.authority.empty()) return copy_settings(beside, to, omitted);
+  // The folder may have any other files, so take only the small ones that the settings name.
+  std::error_code ignored;
+  DUNLIN_TRY(copy_tree(fs::canonical(from.config, ignored), to / "gateway.toml"));
+  for (const auto& [folder, name] : {std::pair(beside / "conf.d", "conf.d"),
+                                     {fs::path(from.config).replace_extension("d"), "gateway.d"}}) {
+    if (is_present(folder)) DUNLIN_TRY(copy_tree(folder, to / name));
+  }
+  for (const config::Document::Value& value : document.values()) {
+    const fs::path file = (beside / value.text).lexically_normal();
+    if (!is_within(file, beside) || is_within(file, from.gateway) ||
+        fs::file_size(file, ignored) > 1 << 20)
+      continue;
+    const fs::path copy = to / file.lexically_relative(beside);
+    fs::create_directories(copy.parent_path(), ignored);
+    DUNLIN_TRY(copy_tree(file, copy));
+  }
+  return {};
+}
+
+// A further server has only the authority's certificate, and the files of its broker.
+bool is_first_server(const fs::path& authority) {
+  return is_present(authority / "authority.key") || is_present(authority / "members.db");
+}
+
+// Call this last. Then the authority knows all that the gateway has heard from it.
 Result<void> copy_authority(const fs::path& from, const fs::path& to) {
   const std::string unfinished = to.string() + ".unfinished";
   std::error_code ignored;
   fs::remove_all(unfinished, ignored);
   DUNLIN_TRY(copy_tree(from / "", unfinished));
-  {
+  if (is_first_server(unfinished)) {
     DUNLIN_ASSIGN(Fleet copy, Fleet::open(unfinished));
-    DUNLIN_TRY(copy.unlock());
+    if (is_present(from / "server")) DUNLIN_TRY(copy.unlock());  // others may have a passphrase
     DUNLIN_TRY(copy.members().all());
     DUNLIN_TRY(copy.revocations());
     // A token may be revoked or used up by the time of a restore.
@@ -95,6 +160,41 @@ Result<void> copy_authority(const fs::path& from, const fs::path& to) {
     DUNLIN_TRY(members.execute("PRAGMA secure_delete = ON; DELETE FROM uses; DELETE FROM tokens"));
   }
   return storage::put_in_place(unfinished, to);
+}
+
+// Returns a warning for each folder of a file sink within a data directory.
+std::string omitted_files_note(const fs::path& data_dir) {
+  std::string note;
+  std::error_code error;
+  for (fs::recursive_directory_iterator
+           each(data_dir, fs::directory_options::skip_permission_denied, error),
+       end;
+       each != end; each.increment(error)) {
+    if (!is_present(each->path() / ".dunlin")) continue;
+    each.disable_recursion_pending();
+    note += "Warning: the backup lacks the files of a sink in " +
+            foreign_text(each->path().string(), 1000) +
+            ".\nKeep your own copy of that folder, and put it back before a restored gateway "
+            "starts.\nOtherwise the sink writes only the readings that the gateway still has.\n";
+  }
+  return note;
+}
+
+// A restore cannot read the rules of retention, because a backup has no tables.db.
+std::string retention_note(const fs::path& data_dir) {
+  const char* const unknown =
+      "The backup's retention is unknown; run `dunlin retention list` at once.\n";
+  if (std::error_code absent; fs::is_symlink(data_dir / kTablesFile, absent)) return unknown;
+  const auto read = series::RetentionWatch(log_file_in(data_dir)).get();
+  if (!read.ok()) return unknown;
+  if ((*read)->rules.empty()) return "The backup has no rule of retention.\n";
+  std::string note = "The gateway will delete readings by these rules of retention:\n";
+  for (const series::RetentionRule& rule : (*read)->rules) {
+    note += "  " + foreign_text(rule.streams, 128) +
+            (rule.database.empty() ? "" : " in " + foreign_text(rule.database, 128)) + ": " +
+            rule.keep.describe() + "\n";
+  }
+  return note;
 }
 
 Result<void> need_empty(const fs::path& folder) {
@@ -107,7 +207,7 @@ Result<void> need_empty(const fs::path& folder) {
 }
 
 Result<void> drop_sessions(const std::string& path) {
-  if (::access(path.c_str(), F_OK) != 0) return {};
+  if (!is_present(path)) return {};
   DUNLIN_ASSIGN(const std::string text, read_small_file(path));
   const auto drop = [](int, nlohmann::json::parse_event_t, nlohmann::json& value) {
     if (value.contains("sessions") && value.contains("role")) value["sessions"].clear();
@@ -116,11 +216,6 @@ Result<void> drop_sessions(const std::string& path) {
   const auto accounts = nlohmann::json::parse(text, drop, false);
   if (accounts.is_discarded()) return {};  // a damaged file admits nobody
   return security::write_private_file(path, accounts.dump() + "\n");
-}
-
-// If this fails, the backup is still good, and the status goes on asking for one.
-void note_backup(const fs::path& authority) {
-  (void)security::write_private_file(authority / kBackupCurrent, "");
 }
 
 // Lets the gateway find the changes that devices have got since the backup.
@@ -136,117 +231,292 @@ Result<void> note_restore(const fs::path& gateway) {
   return {};
 }
 
-Result<void> copy_back(const ServerPaths& paths, const std::string& folder) {
-  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder + "/gateway", paths.gateway));
-  if (!sound)
-    std::puts("The backup is damaged. The gateway will repair it; then see `dunlin fleet gaps`.");
-  DUNLIN_TRY(note_restore(paths.gateway));
-  DUNLIN_TRY(copy_settings(folder, paths.config));
-  DUNLIN_TRY(copy_authority(folder + "/authority", paths.authority));
-  note_backup(paths.authority);
+// Makes the configuration name the restored data, which may have been elsewhere.
+Result<void> adjust_data_dir(const ServerPaths& paths, const Installation& to) {
+  const Result<std::string> named = daemon::data_dir_of(to.config);
+  if (named.ok() && is_within(*named, to.gateway) && is_within(to.gateway, *named)) return {};
+  const fs::path file =
+      is_present(to.config) ? paths.config / "gateway.d/zz-restored.toml" : to.config;
+  if (::mkdir(file.parent_path().c_str(), 0755) == 0) ::chmod(file.parent_path().c_str(), 0755);
+  const nlohmann::json data_dir = paths.systemd ? to.gateway.string() : "gateway";
+  DUNLIN_TRY(security::write_private_file(file, "node.data_dir = " + data_dir.dump() + "\n"));
+  return ::chmod(file.c_str(), 0644) == 0 ? Result<void>() : os_error(file);
+}
+
+Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
+  Installation to = Installation::of(paths);
+  if (!paths.systemd) to.gateway = paths.gateway;
+  const bool only_data = is_present(folder / kLogFile);
+  const fs::path data = only_data ? folder : folder / "gateway";
+  const bool has_authority = is_present(folder / "authority/authority.crt");
+  if (!is_present(data / kLogFile) ||
+      (!has_authority && is_present(folder / "gateway.d/00-server.toml")))
+    return {Errc::not_found, folder.string() + " is no complete backup: " + last_os_error()};
+  if (!only_data) DUNLIN_TRY(need_empty(to.authority));
+  DUNLIN_TRY(need_empty(to.gateway));
+  std::error_code ignored;
+  fs::create_directories(paths.config, ignored);
+  const Result<void> copied = [&]() -> Result<void> {
+    DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(data, to.gateway));
+    if (!sound)
+      std::puts("The backup is damaged. The gateway will repair it; then see `dunlin fleet gaps`.");
+    DUNLIN_TRY(note_restore(to.gateway));
+    if (!only_data) DUNLIN_TRY(copy_settings(folder, paths.config));
+    DUNLIN_TRY(adjust_data_dir(paths, to));
+    return has_authority ? copy_authority(folder / "authority", to.authority) : Result<void>();
+  }();
+  if (!copied.ok()) {
+    fs::remove_all(to.authority.string() + ".unfinished", ignored);
+    for (const auto& each : fs::directory_iterator(to.gateway, ignored)) {
+      if (each.path().filename() != "lost+found") fs::remove_all(each.path(), ignored);
+    }
+    return copied;
+  }
+  const std::string start =
+      is_present(to.authority / "server")
+          ? "dunlin server" + (paths.systemd ? "" : " --dir " + paths.config.string())
+      : paths.systemd ? "systemctl enable --now dunlin-gateway"
+                      : "dunlin-gateway run --config " + to.config.string();
+  std::printf(
+      "Restored the backup. Start it with `%s`.\n"
+      "Members, users, passwords and access tokens are those of the backup.\n"
+      "Repeat every later revocation, removal and change of a password.\n%s%s",
+      start.c_str(),
+      only_data ? "This snapshot has no configuration and no authority.\n"
+                : "All join tokens and sessions have ended.\n"
+                  "The configuration is the backup's, with its channels, sinks, `max_age` and "
+                  "`max_bytes`.\n",
+      storage::restore_warning(data).c_str());
   return {};
 }
 
-Result<void> save_server(const ServerPaths& paths, const fs::path& folder) {
-  DUNLIN_TRY(need_empty(folder));
-  DUNLIN_TRY(check_room_for_backup(paths.config / "gateway.toml", paths.gateway, folder));
-  std::error_code ignored;
-  fs::create_directories(folder, ignored);
-  if (::chmod(folder.c_str(), 0700) != 0 && errno != EPERM) return os_error(folder);
-  const std::string began = std::to_string(utc_now());
-  DUNLIN_ASSIGN(const auto lost, storage::save_snapshot(paths.gateway, folder / "gateway",
-                                                        series::snapshot_note(paths.gateway)));
-  std::fputs(series::omitted_files_note(paths.gateway).c_str(), stderr);
+// Fills an empty folder. Returns in how many places damage had destroyed readings.
+Result<std::uint64_t> write_backup(const Installation& from, const fs::path& folder) {
+  struct stat info {};
+  ::chmod(folder.c_str(), 0700);
+  if (::stat(folder.c_str(), &info) != 0) return os_error(folder);
+  if ((info.st_mode & 077) != 0)
+    return {Errc::untrusted, "other users could read the keys in " + folder.string() +
+                                 "; mount its disk with umask=077, or choose another"};
+  // The data gets its name last, which marks the backup as complete.
+  const fs::path data = folder / "gateway.unfinished";
+  const std::string began = std::to_string(utc_now()), sinks = omitted_files_note(from.gateway);
+  DUNLIN_ASSIGN(const auto lost,
+                storage::save_snapshot(from.gateway, data, retention_note(from.gateway) + sinks));
+  std::fputs(sinks.c_str(), stderr);
   if (lost.places > 0)
     std::fputs("Damage has cost readings; see `dunlin fleet gaps`. Keep your older backups.\n",
                stderr);
-  DUNLIN_TRY(security::write_private_file(folder / "gateway" / fleet::kRestoreTimesFile, began));
-  DUNLIN_TRY(drop_sessions(folder / "gateway" / kUsersFile));
-  DUNLIN_TRY(copy_settings(paths.config, folder));
-  DUNLIN_ASSIGN(const Fleet locked, Fleet::open(paths.authority));
-  DUNLIN_TRY(copy_authority(locked.folder(), folder / "authority"));
-  note_backup(paths.authority);
+  DUNLIN_TRY(security::write_private_file(data / fleet::kRestoreTimesFile, began));
+  DUNLIN_TRY(drop_sessions(data / kUsersFile));
+  DUNLIN_TRY(save_settings(from, folder));
+  if (!from.authority.empty() && is_first_server(from.authority)) {
+    DUNLIN_ASSIGN(const Fleet locked, Fleet::open(from.authority));
+    DUNLIN_TRY(copy_authority(from.authority, folder / "authority"));
+  } else if (!from.authority.empty() && is_present(from.authority / "authority.crt")) {
+    DUNLIN_TRY(copy_authority(from.authority, folder / "authority"));
+  } else if (is_present(folder / "gateway.d/00-server.toml")) {
+    return {Errc::not_found, "this gateway belongs to a server, whose authority is missing"};
+  }
+  DUNLIN_TRY(storage::put_in_place(data, folder / "gateway"));
+  return lost.places;
+}
+
+Result<void> save_backup(const Installation& from, const fs::path& folder) {
+  DUNLIN_TRY(need_empty(folder));
+  DUNLIN_TRY(check_room_for_backup(from.config, from.gateway, folder, Role::gateway));
+  std::error_code ignored;
+  fs::create_directories(folder, ignored);
+  DUNLIN_TRY(write_backup(from, folder));
   return {};
 }
 
-Result<void> print_archive(const ServerPaths& paths, const std::string& stage) {
-  DUNLIN_TRY(save_server(paths, stage));
-  DUNLIN_ASSIGN(const pid_t tar, spawn({.command = {"tar", "-cf", "-", "-C", stage, "."},
-                                        .environment = {},
-                                        .out = STDOUT_FILENO,
-                                        .err = STDERR_FILENO}));
+Result<void> run_tar(std::vector<std::string> command) {
+  DUNLIN_ASSIGN(const pid_t tar,
+                spawn({std::move(command), {}, STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}));
   int status = 0;
   if (::waitpid(tar, &status, 0) == tar && status == 0) return {};
   return {Errc::io, "tar has failed, so the backup is incomplete"};
 }
 
+// Waits for other backups of a gateway, and keeps further ones out while the result lives.
+FileDescriptor lock_backups(const Installation& of) {
+  FileDescriptor lock(::open(of.gateway.c_str(), O_RDONLY | O_CLOEXEC));
+  ::flock(lock.get(), LOCK_EX);
+  return lock;
+}
+
+std::uint64_t free_min_of(config::Document& document, Role role) {
+  return daemon::read_node_config(document.root(), role).database.disk_free_min;
+}
+
+// Returns whether `user` could redirect a path, or replace what root has put there.
+bool can_steer(uid_t user, fs::path path) {
+  for (struct stat info{}; path.has_relative_path(); path = path.parent_path()) {
+    if (::lstat(path.c_str(), &info) != 0) continue;
+    const bool open = S_ISDIR(info.st_mode) && (info.st_mode & 022) != 0;
+    if (info.st_uid == user || (open && (info.st_mode & S_ISVTX) == 0)) return true;
+  }
+  return false;
+}
+
+// Makes the folder, and returns its real path. Returns `untrusted` unless it is safe from `user`.
+Result<fs::path> safe_folder(const fs::path& folder, uid_t user) {
+  const Error unsafe{Errc::untrusted, "users other than root may change " + folder.string() +
+                                          " or a folder above it"};
+  if (user != kNoUser && can_steer(user, folder.parent_path())) return unsafe;
+  if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return os_error(folder);
+  struct stat info {};
+  if (::lstat(folder.c_str(), &info) != 0) return os_error(folder);
+  if (user == kNoUser) return folder;
+  // For 0.3.0, the gateway had to write here. It may go on deleting its own snapshots.
+  if (S_ISDIR(info.st_mode) && (info.st_uid == user || (info.st_mode & 022) != 0)) {
+    const bool taken = info.st_uid == user && ::lchown(folder.c_str(), 0, info.st_gid) == 0;
+    ::chmod(folder.c_str(), (info.st_mode & 0777) | S_ISVTX | (taken ? 070 : 0));
+  }
+  std::error_code error;
+  const fs::path real = fs::canonical(folder, error);
+  if (error || can_steer(user, folder) || can_steer(user, real)) return unsafe;
+  return real;
+}
+
+// Nothing that the gateway can write decides the folder, the names or the number of backups.
+Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlohmann::json& out) {
+  DUNLIN_ASSIGN(config::Document document, daemon::load_document(from.config));
+  config::Table table = document.root().table("backup");
+  const uid_t user = foreign_user(from.gateway);
+  fs::path named = table.path("folder");
+  if (named.string().find("${") != std::string::npos)
+    return {Errc::config, "the folder of [backup] uses a variable that root does not have"};
+  std::error_code ignored;
+  if (named.empty() || (user != kNoUser && is_within(named, from.gateway))) named = from.backups;
+  named = (fs::absolute(named, ignored) / "").lexically_normal().parent_path();
+  if (request == daemon::BackupRequest::prune && !is_present(named)) return {};
+  const Result<fs::path> wanted = safe_folder(named, user);
+  const bool unsafe = !wanted.ok() && wanted.error().code == Errc::untrusted;
+  DUNLIN_ASSIGN(const fs::path folder, unsafe ? safe_folder(from.backups, user) : wanted);
+  out["folder"] = folder;
+  const Result<std::string> machine = read_small_file("/etc/machine-id");
+  const std::string identity = (machine.ok() ? *machine : "") + from.gateway.string();
+  const BackupFolder backups{from.gateway,
+                             folder,
+                             "dunlin-" + to_hex(sha256(as_bytes(identity))).substr(0, 8) + "-",
+                             static_cast<std::size_t>(table.integer("keep", 7, 1, 10'000)),
+                             std::bind_front(write_backup, from),
+                             free_min_of(document, Role::gateway)};
+  const FileDescriptor lock = lock_backups(from);
+  Result<void> done = backups.prune();
+  if (done.ok() && request != daemon::BackupRequest::prune)
+    done = backups.save(daemon::backup_date(), request == daemon::BackupRequest::now);
+  for (const fs::path& each : backups.list()) {
+    if (struct stat info{}; ::stat(each.c_str(), &info) == 0)
+      out["saved"] = std::max(out["saved"].get<std::int64_t>(), std::int64_t{info.st_mtime});
+  }
+  if (!done.ok() || !unsafe) return done;
+  return {Errc::untrusted, wanted.error().context + ", so the backups go to " + folder.string()};
+}
+
+void answer_request(const Installation& from, int client) {
+  daemon::BackupRequest request{};
+  pollfd readable{client, POLLIN, 0};
+  if (::poll(&readable, 1, 60'000) != 1 || ::read(client, &request, 1) != 1) return;
+  nlohmann::json out{{"saved", 0}};
+  if (const Result<void> done = fulfil(from, request, out); !done.ok()) {
+    out["error"] = done.error().context;
+    out["full"] = done.error().code == Errc::storage_full;
+  }
+  const std::string text = out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  (void)::send(client, text.data(), text.size(), MSG_NOSIGNAL);
+}
+
 }  // namespace
 
+Installation Installation::of(const ServerPaths& paths) {
+  const fs::path config = paths.config / "gateway.toml";
+  const Result<std::string> named = daemon::data_dir_of(config);
+  return {config, named.ok() ? fs::path(*named) : paths.gateway,
+          paths.systemd ? "/var/lib/dunlin-backups" : paths.config / "backups", paths.authority};
+}
+
+Installation Installation::of(const Target& gateway) {
+  std::error_code none;
+  const fs::path config = fs::absolute(gateway.config, none).lexically_normal();
+  const bool of_dir = is_present(config.parent_path() / "authority/authority.crt");
+  const Result<ServerPaths> paths = ServerPaths::of(of_dir ? config.parent_path() : "");
+  if (paths.ok() && config == paths->config / "gateway.toml") return of(*paths);
+  const fs::path data_dir = fs::absolute(gateway.data_dir, none);
+  return {config, data_dir, data_dir / "backups", {}};
+}
+
 Result<void> check_room_for_backup(const std::string& config, const std::string& data_dir,
-                                   const std::string& folder) {
-  auto db = storage::Connection::open(fs::path(data_dir) / kLogFile, SQLITE_OPEN_READONLY);
-  const Result<bool> of_gateway = db.ok() ? storage::has_history(*db) : db.error();
-  if (!of_gateway.ok()) return {};  // saving the snapshot explains that
-  auto document = config::Document::load({config, config::process_environment()});
+                                   const std::string& folder, Role role) {
+  auto document = daemon::load_document(config);
   if (!document.ok()) document = config::Document::parse("", "defaults", {});
-  const daemon::NodeConfig node =
-      daemon::read_node_config(document->root(), *of_gateway ? Role::gateway : Role::agent);
   const std::uint64_t lacking =
-      storage::room_lacking(data_dir, folder, node.database.disk_free_min / 8 * 9);
+      storage::room_lacking(data_dir, folder, free_min_of(*document, role) / 8 * 9);
   if (lacking == 0) return {};
   return {Errc::storage_full, folder + " needs " + std::to_string((lacking >> 20) + 1) +
                                   " MiB more for a backup; make room, or choose another disk"};
 }
 
-Result<void> back_up_server(const ServerPaths& paths, const std::string& folder) {
-  DUNLIN_TRY(Fleet::open(paths.authority));
+Result<void> back_up(const Installation& from, const std::string& folder) {
   std::error_code ignored;
   if (folder == "-") {
-    const std::string stage = paths.authority.string() + ".backup";
-    // The lock keeps a second backup out of the stage.
-    const FileDescriptor lock(::open(paths.gateway.c_str(), O_RDONLY | O_CLOEXEC));
-    if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) return {Errc::exists, "another backup runs"};
+    DUNLIN_ASSIGN(const fs::path room, safe_folder(from.backups, foreign_user(from.gateway)));
+    const fs::path stage = room / "archive-unfinished";
+    const FileDescriptor lock = lock_backups(from);
     fs::remove_all(stage, ignored);
-    const bool was_current = fs::exists(paths.authority / kBackupCurrent, ignored);
-    const Result<void> printed = print_archive(paths, stage);
-    if (!printed.ok() && !was_current) fs::remove(paths.authority / kBackupCurrent, ignored);
+    Result<void> printed = save_backup(from, stage);
+    if (printed.ok()) printed = run_tar({"tar", "-cf", "-", "-C", stage, "."});
     fs::remove_all(stage, ignored);
     return printed;
   }
-  const std::string to = fs::weakly_canonical(fs::absolute(folder), ignored);
-  for (const fs::path& each : {paths.config, paths.authority, paths.gateway}) {
-    if (to.starts_with(fs::weakly_canonical(each, ignored).string() + "/"))
+  const fs::path to = fs::weakly_canonical(fs::absolute(folder), ignored);
+  const bool apart = foreign_user(from.gateway) != kNoUser;
+  for (const fs::path& each : {from.authority.empty() ? "" : from.config.parent_path(),
+                               from.authority, apart ? from.gateway : ""}) {
+    if (!each.empty() && is_within(to, fs::weakly_canonical(each, ignored)))
       return {Errc::invalid_argument, "name a folder outside of " + each.string()};
   }
-  DUNLIN_TRY(save_server(paths, folder));
-  std::printf("Saved the server in %s, and verified it. It contains the fleet's secret keys.\n",
+  DUNLIN_TRY(save_backup(from, to));
+  std::printf("Saved a backup in %s, and verified it. It contains secret keys and passwords.\n",
               folder.c_str());
   return {};
 }
 
-Result<void> restore_server(const ServerPaths& paths, const std::string& folder) {
-  if (::access((folder + "/authority/authority.key").c_str(), R_OK) != 0)
-    return {Errc::not_found, folder + " is no complete backup of a server: " + last_os_error()};
-  DUNLIN_TRY(need_empty(paths.authority));
-  DUNLIN_TRY(need_empty(paths.gateway));
+Result<void> restore_backup(const ServerPaths& paths, const std::string& folder) {
+  if (folder != "-") return restore_folder(paths, folder);
+  const fs::path stage = paths.authority.string() + ".backup";
   std::error_code ignored;
-  fs::create_directories(paths.config, ignored);
-  if (Result<void> copied = copy_back(paths, folder); !copied.ok()) {
-    fs::remove_all(paths.authority.string() + ".unfinished", ignored);
-    for (const auto& each : fs::directory_iterator(paths.gateway, ignored)) {
-      if (each.path().filename() != "lost+found") fs::remove_all(each.path(), ignored);
-    }
-    return copied;
+  fs::remove_all(stage, ignored);
+  fs::create_directories(stage.parent_path(), ignored);
+  if (::mkdir(stage.c_str(), 0700) != 0) return os_error(stage);
+  Result<void> done = run_tar({"tar", "-xf", "-", "--no-overwrite-dir", "-C", stage});
+  if (done.ok()) done = restore_folder(paths, stage);
+  fs::remove_all(stage, ignored);
+  return done;
+}
+
+Result<void> serve_backups(const std::vector<std::string>& arguments) {
+  lower_priority(::getpid(), kBackgroundNiceness);
+  if (arguments.size() == 2) {
+    answer_request(Installation::of(Target{.data_dir = arguments[0], .config = arguments[1]}),
+                   STDIN_FILENO);
+    return {};
   }
-  std::puts(
-      "Restored the server. Start it with `dunlin server`.\n"
-      "Members, users, passwords and access tokens are those of the backup.\n"
-      "Repeat every later revocation, removal and change of a password.\n"
-      "All join tokens and sessions have ended.\n"
-      "The configuration is the backup's, with its channels, sinks, `max_age` and `max_bytes`.\n"
-      "`dunlin status` will list what each device loses, including budgets and storage limits.");
-  std::fputs(storage::restore_warning(folder + "/gateway").c_str(), stdout);
-  return {};
+  DUNLIN_ASSIGN(const ServerPaths paths, ServerPaths::of(arguments.empty() ? "" : arguments[0]));
+  if (paths.systemd) {
+    answer_request(Installation::of(paths), STDIN_FILENO);
+    return {};
+  }
+  DUNLIN_ASSIGN(const auto socket,
+                node::LocalSocket::listen(paths.run, "backup.sock", SOCK_STREAM));
+  ::chmod((paths.run / "backup.sock").c_str(), 0666);  // the folder admits only the gateway
+  for (pollfd readable{socket.fd(), POLLIN, 0};;) {
+    if (::poll(&readable, 1, -1) != 1) continue;
+    if (const FileDescriptor client = socket.accept(); client.get() >= 0)
+      answer_request(Installation::of(paths), client.get());
+  }
 }
 
 }  // namespace dunlin::cli

@@ -23,6 +23,7 @@
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/backup_request.h"
 #include "common/daemon/health.h"
 #include "common/daemon/node_config.h"
 #include "common/http/json_text.h"
@@ -450,7 +451,11 @@ class FleetServer {
           "Without root, one user runs everything: the gateway can read the authority's key.");
     std::fflush(stdout);
     const auto user = [&](uid_t id) { return separates_ ? std::optional(id) : std::nullopt; };
+    ::setenv(daemon::kBackupSocketVariable, "run/backup.sock", 1);
     Supervisor supervisor(std::vector<Supervisor::Program>{
+        {.name = "backup service",
+         .command = {programs_ / "dunlin", "__backup", paths_.config},
+         .folder = paths_.config},
         {.name = "broker",
          .command = {mosquitto_, "-c", "mosquitto.conf"},
          .folder = broker_,

@@ -25,11 +25,6 @@ struct ServerPaths {
   std::filesystem::path run;        // the folder with the authority's socket
 };
 
-// Returns `storage_full` if a snapshot in `folder` would stop the node's recording. Assumes the
-// defaults if it cannot read the configuration file `config`.
-Result<void> check_room_for_backup(const std::string& config, const std::string& data_dir,
-                                   const std::string& folder);
-
 // An empty or zero value keeps what the server has, or else takes the default.
 struct ServerOptions {
   std::vector<std::string> hosts;
@@ -54,11 +49,5 @@ struct AppArmorDenial {
 };
 // Returns nothing if there is no denial, or if the user may not read the kernel's messages.
 std::optional<AppArmorDenial> latest_apparmor_denial();
-
-// Copies a server, which may be running, into a new or empty folder with the layout of `--dir`.
-// The folder "-" stands for a tar archive on standard output.
-Result<void> back_up_server(const ServerPaths& paths, const std::string& folder);
-// Does the reverse, and starts nothing. Returns `exists` if there is an authority or a gateway.
-Result<void> restore_server(const ServerPaths& paths, const std::string& folder);
 
 }  // namespace dunlin::cli

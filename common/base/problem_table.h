@@ -135,13 +135,10 @@ inline constexpr ProblemKind kRows[] = {
     {"database_damaged", warning,
      "Check or replace the disk. `dunlin fleet gaps` lists what is missing, and an older backup "
      "may still have it."},
-    {"file_damaged", warning,
-     "Restore the file from a snapshot, or delete it. Then restart Dunlin."},
+    {"file_damaged", warning, "Restore the file from a backup, or delete it. Then restart Dunlin."},
     {"backup_failed", warning,
-     "Check that the folder of [backup] has room, and that the service may write there. The "
-     "gateway tries again each hour."},
-    {"backup_incomplete", warning,
-     "Run `dunlin server backup FOLDER`, and copy that folder to another machine."},
+     "Check that the folder of [backup] has room, and that only root may change it. The gateway "
+     "tries again each hour."},
     {"gateway_missing", warning,
      "Check the broker and the other gateways, and revoke gateways that are gone."},
     {"retention_renamed", warning, "Confirm or change the policy with `dunlin retention set`."},

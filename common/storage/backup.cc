@@ -4,9 +4,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <functional>
+
 #include "common/base/data_files.h"
 #include "common/base/files.h"
-#include "common/base/stop_event.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
 #include "common/storage/log_store.h"
@@ -25,23 +26,14 @@ Error cannot_make(const std::string& path) {
   return {Errc::io, "cannot make " + path + ": " + last_os_error()};
 }
 
-// `stop` must outlive the connection.
-void interrupt_at(Connection& db, std::stop_token& stop) {
-  const auto is_stopped = [](void* token) {
-    return static_cast<std::stop_token*>(token)->stop_requested() ? 1 : 0;
-  };
-  sqlite3_progress_handler(db.raw(), 1000, is_stopped, &stop);
-}
-
 // Reads the copy of a log.db back from its disk.
-Result<KnownLosses> verify_copy(const std::string& path, std::stop_token stop) {
+Result<KnownLosses> verify_copy(const std::string& path) {
   {
     const FileDescriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (::fsync(file.get()) != 0) return os_error(path);
     ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_DONTNEED);
   }
   DUNLIN_ASSIGN(auto db, Connection::open(path, SQLITE_OPEN_READONLY));
-  interrupt_at(db, stop);
   DUNLIN_ASSIGN(const std::string verdict, db.query_text("PRAGMA quick_check(1)"));
   if (verdict != "ok") return Error{Errc::corrupt, "it is damaged: " + verdict};
   KnownLosses lost;
@@ -90,15 +82,13 @@ Result<bool> copy_plain_file(const fs::path& from, const fs::path& to, bool foll
 }
 
 // Copies a consistent snapshot of a database, even while a node writes to it.
-Result<void> copy_database(const std::string& from, const std::string& to, bool follows,
-                           std::stop_token stop = {}) {
+Result<void> copy_database(const std::string& from, const std::string& to, bool follows) {
   auto opened = Connection::open(from, SQLITE_OPEN_READONLY | (follows ? 0 : SQLITE_OPEN_NOFOLLOW));
   if (std::error_code gone; !opened.ok())
     return !follows && fs::is_symlink(from, gone) ? refused_link(from) : opened.error();
   Connection& db = *opened;
   if (const auto read = db.query_integer("SELECT count(*) FROM sqlite_schema"); !read.ok())
     return {read.error().code, "cannot read " + from + ": " + sqlite3_errmsg(db.raw())};
-  interrupt_at(db, stop);
   const Result<void> done = vacuum_into(db, to);
   if (done.ok()) return {};
   return {done.error().code, "cannot copy " + from + ": " + done.error().context};
@@ -197,11 +187,11 @@ Result<void> put_in_place(const std::string& unfinished, const std::string& path
 }
 
 Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& folder,
-                                  const std::string& note, std::stop_token stop) {
+                                  const std::string& note) {
   KnownLosses lost;
   const auto copy_log = [&](const fs::path& from, const fs::path& to,
                             bool follows) -> Result<void> {
-    if (Result<void> copied = copy_database(from, to, follows, stop); !copied.ok()) {
+    if (Result<void> copied = copy_database(from, to, follows); !copied.ok()) {
       if (copied.error().code != Errc::corrupt) return copied;
       return {Errc::corrupt, from.string() +
                                  " is damaged, so no snapshot was saved. Keep your older backups, "
@@ -212,7 +202,7 @@ Result<KnownLosses> save_snapshot(const fs::path& data_dir, const fs::path& fold
       DUNLIN_ASSIGN(auto db, Connection::open(to, SQLITE_OPEN_READWRITE));
       DUNLIN_TRY(write_meta(db, kSnapshotNoteKey, note));
     }
-    const Result<KnownLosses> verified = verify_copy(to, stop);
+    const Result<KnownLosses> verified = verify_copy(to);
     if (!verified.ok())
       return {verified.error().code,
               "cannot verify " + to.string() + ": " + verified.error().context};

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <filesystem>
-#include <stop_token>
 
 #include "dunlin/result.h"
 
@@ -18,8 +17,8 @@ struct KnownLosses {
 // damage. The folder gets its log.db last, so an incomplete snapshot has none.
 // The snapshot keeps `note` for restore_warning().
 Result<KnownLosses> save_snapshot(const std::filesystem::path& data_dir,
-                                  const std::filesystem::path& folder, const std::string& note,
-                                  std::stop_token stop = {});
+                                  const std::filesystem::path& folder,
+                                  const std::string& note = "");
 // Returns how many bytes the disk of `folder` lacks for `count` further snapshots. If that is the
 // disk of `data_dir`, `reserve` bytes must stay free, too. `folder` need not exist.
 std::uint64_t room_lacking(const std::filesystem::path& data_dir, std::filesystem::path folder,

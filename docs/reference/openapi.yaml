@@ -646,6 +646,15 @@ paths:
               properties: {segment: {type: string, description: hex}, certificate: {type: string, description: hex}}
       responses: *object
 
+  /v1/backup:
+    get: {operationId: getBackup, tags: [status, gateway], summary: Says when the last backup was saved., responses: *object}
+    post:
+      operationId: startBackup
+      tags: [status, gateway]
+      summary: Starts a backup, and returns the same state. No route returns a backup.
+      responses:
+        "202": {description: The backup has begun., content: {application/json: {schema: {type: object}}}}
+
   /v1/streams:
     get: {operationId: listStreams, tags: [readings, gateway], summary: Lists the size and the retention of each stream., responses: *rows}
   /v1/retention:

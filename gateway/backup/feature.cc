@@ -1,112 +1,215 @@
 #include "gateway/feature.h"
 
-#include <sys/stat.h>
+#include <poll.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
-#include <atomic>
 #include <condition_variable>
-#include <ctime>
+#include <filesystem>
 
 #include "common/base/background_thread.h"
+#include "common/base/child_program.h"
 #include "common/base/data_files.h"
+#include "common/base/files.h"
 #include "common/base/problem_table.h"
-#include "common/base/telemetry/log.h"
-#include "common/base/wall_clock.h"
-#include "gateway/backup/backups.h"
-#include "gateway/enrolment/authority_link.h"
+#include "common/daemon/backup_request.h"
+#include "common/http/json_text.h"
+#include "common/node/local_socket.h"
 
 namespace dunlin::gateway {
 
 namespace {
 
-// Returns the local date, where a day begins at 03:00.
-std::string backup_date() {
-  const std::time_t now = std::time(nullptr);
-  std::tm local{};
-  ::localtime_r(&now, &local);
-  return utc_second_text(utc_now() + (UtcMicros{local.tm_gmtoff} - 3 * 3600) * 1'000'000)
-      .substr(0, 10);
+namespace fs = std::filesystem;
+using daemon::BackupRequest;
+using nlohmann::json;
+
+// Sends the request, and waits for the answer. Returns `closed` if there is none.
+Result<json> exchange(const FileDescriptor& socket, BackupRequest request,
+                      const std::stop_token& stop) {
+  (void)::send(socket.get(), &request, 1, MSG_NOSIGNAL);
+  const StopEvent stopped(stop);
+  std::string text;
+  while (!stop.stop_requested()) {
+    pollfd both[] = {{socket.get(), POLLIN, 0}, {stopped.fd(), POLLIN, 0}};
+    if (::poll(both, 2, stopped.timeout_ms()) <= 0 || both[0].revents == 0) continue;
+    char part[1024];
+    const ssize_t size = ::read(socket.get(), part, sizeof part);
+    if (size <= 0) break;
+    text.append(part, static_cast<std::size_t>(size));
+  }
+  json answer = json::parse(text, nullptr, false);
+  if (answer.is_object()) return answer;
+  return {Errc::closed, "`dunlin __backup` has ended without an answer; see the log"};
 }
 
-class NightlyBackup {
+// Decides when a backup is due, and asks for it. The gateway itself never opens a backup.
+class BackupSchedule {
  public:
-  NightlyBackup(Context& context, Backups backups)
+  // An empty `folder` turns the nightly backups off.
+  BackupSchedule(Context& context, fs::path folder, std::int64_t keep)
       : context_(context),
-        backups_(std::move(backups)),
-        thread_(background_thread(std::bind_front(&NightlyBackup::run, this))) {}
+        folder_(std::move(folder)),
+        keep_(keep),
+        thread_(background_thread(std::bind_front(&BackupSchedule::run, this))) {}
 
-  void add_metrics(telemetry::MetricsPage& page) const {
+  // With `start`, first begins a backup unless one is running.
+  http::Response describe(bool start) {
+    const std::lock_guard lock(mutex_);
+    wanted_ = wanted_ || start;
+    wake_.notify_all();
+    const json state{{"nightly", !folder_.empty()},
+                     {"running", wanted_},
+                     {"saved", saved_ * 1'000'000},
+                     {"folder", place_},
+                     {"error", error_}};
+    return {.status = start ? 202 : 200, .body = state.dump() + "\n"};
+  }
+
+  void add_metrics(telemetry::MetricsPage& page) {
+    const std::lock_guard lock(mutex_);
     page.gauge("dunlin_backup_timestamp_seconds", "When the newest backup was saved; 0: never.")
-        .add(saved_.load());
-    page.counter("dunlin_backup_failures_total", "Nightly backups that failed.")
-        .add(failures_.load());
+        .add(saved_);
+    page.counter("dunlin_backup_failures_total", "Backups that failed.").add(failures_);
   }
 
  private:
-  void find_newest() {
-    const std::vector<std::filesystem::path> all = backups_.list();
-    struct stat file {};
-    saved_ = !all.empty() && ::stat((all[0] / kLogFile).c_str(), &file) == 0 ? file.st_mtime : 0;
+  Result<json> ask(BackupRequest request, const std::stop_token& stop) const {
+    if (!socket_.empty()) {
+      DUNLIN_ASSIGN(
+          const FileDescriptor socket,
+          node::LocalSocket::connect(socket_.parent_path(), socket_.filename(), SOCK_STREAM));
+      return exchange(socket, request, stop);
+    }
+    int ends[2];
+    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return os_error("socket");
+    FileDescriptor ours(ends[0]), theirs(ends[1]);
+    std::error_code unknown;
+    const fs::path program = fs::read_symlink("/proc/self/exe", unknown).replace_filename("dunlin");
+    DUNLIN_ASSIGN(const pid_t child,
+                  spawn({.command = {program, "__backup", data_dir_, context_.config().file},
+                         .environment = own_environment(),
+                         .in = theirs.get(),
+                         .err = STDERR_FILENO}));
+    theirs.reset();
+    Result<json> answer = exchange(ours, request, stop);
+    ::kill(child, SIGKILL);
+    ::waitpid(child, nullptr, 0);
+    return answer;
   }
 
-  void report(const Error& error) {
+  // Deletes the nightly snapshots of 0.3.0 as backups take their place, or need their room.
+  void expire_snapshots(bool replaced, bool full) const {
+    const std::string prefix = "dunlin-" + context_.database().node_id().substr(0, 8) + "-";
+    std::set<fs::path> all;
+    std::error_code error, ignored;
+    for (fs::directory_iterator each(folder_, error), end; each != end; each.increment(error)) {
+      if (each->path().filename().string().starts_with(prefix) &&
+          fs::exists(each->path() / kLogFile, ignored))
+        all.insert(each->path());
+    }
+    for (const fs::path& each : all) {
+      if ((replaced && each <= folder_ / (prefix + daemon::backup_date(keep_))) ||
+          (full && each != *all.rbegin()))
+        fs::remove_all(each, ignored);
+    }
+    // A job that copies the former folder must go on getting backups.
+    if (replaced && folder_.parent_path() == data_dir_ && ::rmdir(folder_.c_str()) == 0)
+      fs::create_symlink(place_, folder_, ignored);
+  }
+
+  // Returns whether the request has succeeded.
+  bool take(BackupRequest request, const Result<json>& answer) {
+    const std::lock_guard lock(mutex_);
+    if (answer.ok()) saved_ = answer->value("saved", std::int64_t{0});
+    if (answer.ok()) place_ = text_of(*answer, "folder");
+    if (request == BackupRequest::now) wanted_ = false;
+    const std::string error = answer.ok() ? text_of(*answer, "error") : answer.error().context;
+    if (error.empty() && request == BackupRequest::prune) return true;
+    error_ = error;
+    if (error.empty()) {
+      context_.problems().clear("backup");
+      return true;
+    }
     failures_ += 1;
-    telemetry::warn("backup_failed", {{"error", error.message()}});
+    telemetry::warn("backup_failed", {{"error", error}});
     const std::string last =
         saved_ == 0 ? "No backup was found."
                     : "The last backup is from " + utc_second_text(saved_ * 1'000'000) + ".";
-    context_.problems().set(
-        "backup", make_problem("backup_failed",
-                               "The nightly backup has failed: " + error.context + ". " + last));
+    if (!folder_.empty())
+      context_.problems().set(
+          "backup", make_problem("backup_failed", "The backup has failed: " + error + ". " + last));
+    return false;
   }
 
   void run(const std::stop_token& stop) {
-    std::mutex mutex;
-    std::condition_variable_any wake;
-    find_newest();
+    const std::uint64_t low = context_.config().database.disk_free_min + daemon::kRecordingBytes;
+    std::error_code ignored;
+    // The first answer tells of the backups that the button has made.
+    bool first = !socket_.empty() || fs::exists(data_dir_ / "backups", ignored);
+    std::uint64_t most_free = UINT64_MAX;  // since the last request
     Instant retry_at{};
+    int unanswered = 0;
     for (std::string done; !stop.stop_requested();) {
-      const std::string date = backup_date();
-      Result<void> outcome = backups_.prune();
-      const bool lost_last = !outcome.ok() && outcome.error().code == Errc::storage_full;
-      if (lost_last || ((date != done || !outcome.ok()) && steady_now() >= retry_at)) {
-        if (outcome.ok()) outcome = backups_.save(date, stop);
-        if (stop.stop_requested()) return;
-        find_newest();
-        done = outcome.ok() ? date : "";
-        if (outcome.ok()) {
-          context_.problems().clear("backup");
-        } else {
-          report(outcome.error());
+      const std::string date = daemon::backup_date();
+      const std::uint64_t free = fs::space(data_dir_, ignored).available;
+      most_free = std::max(most_free, free);
+      std::optional<BackupRequest> request;
+      if (first || (saved_ != 0 && free < low && most_free - free >= 1 << 20))
+        request = BackupRequest::prune;
+      if (!folder_.empty() && date != done && steady_now() >= retry_at)
+        request = BackupRequest::nightly;
+      if (const std::lock_guard lock(mutex_); wanted_) request = BackupRequest::now;
+      const Result<json> answer = request ? ask(*request, stop) : json();
+      // The program may be starting.
+      unanswered = answer.ok() || unanswered == 5 ? 0 : unanswered + 1;
+      if (request && unanswered == 0 && !stop.stop_requested()) {
+        first = false;
+        if (!take(*request, answer)) {
+          done.clear();
           retry_at = steady_now() + std::chrono::hours(1);
+        } else if (request != BackupRequest::prune) {
+          done = date;
         }
+        if (answer.ok()) expire_snapshots(done == date, answer->value("full", false));
+        most_free = fs::space(data_dir_, ignored).available;
       }
-      std::unique_lock lock(mutex);
-      wake.wait_for(lock, stop, std::chrono::seconds(5), [] { return false; });
+      std::unique_lock lock(mutex_);
+      wake_.wait_for(lock, stop, std::chrono::seconds(unanswered > 0 ? 1 : 5),
+                     [&] { return wanted_ && unanswered == 0; });
     }
   }
 
   Context& context_;
-  const Backups backups_;
-  std::atomic<std::int64_t> saved_ = 0, failures_ = 0;
+  const fs::path folder_;
+  const std::int64_t keep_;
+  const fs::path data_dir_ = fs::path(context_.log_path()).parent_path();
+  const fs::path socket_ = environment_variable(daemon::kBackupSocketVariable);
+  std::mutex mutex_;  // guards the next five members; only `thread_` writes the last four
+  bool wanted_ = false;
+  std::int64_t saved_ = 0, failures_ = 0;
+  std::string place_, error_;
+  std::condition_variable_any wake_;
   std::jthread thread_;
 };
 
 }  // namespace
 
-// Saves a snapshot each night (docs/guides/operate.md).
+// Asks for a backup each night, and when a user wants one (docs/guides/operate.md).
 Feature backup_feature(config::Table& root) {
   config::Table table = root.table("backup");
   const std::string folder = table.path("folder");
-  const auto keep = static_cast<std::size_t>(table.integer("keep", 7, 1, 10'000));
+  const std::int64_t keep = table.integer("keep", 7, 1, 10'000);
   if (folder.empty() && table.has("keep")) table.add_error("keep", "needs a folder");
   return {.start = [folder, keep](Context& context) -> Result<void> {
-    if (folder.empty()) return {};
-    if (auto* const authority = context.find<AuthorityLink>()) authority->expect_backup();
-    const Backups backups{std::filesystem::path(context.log_path()).parent_path(), folder,
-                          "dunlin-" + context.database().node_id().substr(0, 8) + "-", keep,
-                          context.config().database.disk_free_min};
-    NightlyBackup& nightly = context.keep(std::make_unique<NightlyBackup>(context, backups));
-    context.on_metrics(std::bind_front(&NightlyBackup::add_metrics, &nightly));
+    BackupSchedule& schedule =
+        context.keep(std::make_unique<BackupSchedule>(context, folder, keep));
+    context.route("GET", "/v1/backup", Permission::read,
+                  [&schedule](const http::Request&) { return schedule.describe(false); });
+    context.route("POST", "/v1/backup", Permission::admin,
+                  [&schedule](const http::Request&) { return schedule.describe(true); });
+    if (!folder.empty())
+      context.on_metrics(std::bind_front(&BackupSchedule::add_metrics, &schedule));
     return {};
   }};
 }

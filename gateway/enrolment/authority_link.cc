@@ -416,17 +416,6 @@ void AuthorityLink::show_refusals() {
   context_.problems().set("refused devices", refused_.problems());
 }
 
-void AuthorityLink::show_backup(const std::string& state) {
-  if (state != "outdated" && !(state == "none" && expects_backup_))
-    return context_.problems().clear("server backup");
-  context_.problems().set(
-      "server backup",
-      make_problem("backup_incomplete",
-                   state == "none"
-                       ? "The nightly backups lack the fleet's authority."
-                       : "A restore of the server's last backup would undo a revocation."));
-}
-
 // The report has the reason, a line break, and the certificate (cli/broker/mosquitto_plugin.cc).
 void AuthorityLink::note_broker_refusal(const std::string& report) {
   const std::string_view der = std::string_view(report).substr(report.find('\n') + 1);
@@ -511,7 +500,6 @@ void AuthorityLink::watch() {
     show_refusals();
     if (context_.config().issuer.empty()) continue;
     const Answer alive = call({.method = "GET", .path = "/healthz"});
-    if (alive.ok()) show_backup(text_of(*alive, "backup"));
     Result<void> health =
         alive.ok() ? return_log(text_of(*alive, "run")) : Result<void>(alive.error());
     if (health.ok()) health = send_names(text_of(*alive, "run"));

@@ -28,8 +28,6 @@ class AuthorityLink {
   http::Response enrol(const http::Request& request);
   // Removes the valid join tokens that a person has made.
   Result<void> remove_tokens_of(const std::string& person, const std::string& user);
-  // Makes the status warn while the authority has no backup at all.
-  void expect_backup() { expects_backup_ = true; }
 
   // These handlers return the body of the answer, or null for 204.
   using Answer = Result<nlohmann::json>;
@@ -58,12 +56,10 @@ class AuthorityLink {
   Result<void> return_log(const std::string& run);
   void watch();
   void show_refusals();
-  void show_backup(const std::string& state);
 
   Context& context_;
   const std::optional<security::Membership> membership_;
   const std::string own_url_;
-  std::atomic<bool> expects_backup_ = false;
   std::string topic_;       // on which the broker reports refusals
   std::string returned_;    // describes what return_log() has sent
   std::mutex names_mutex_;  // guards `names_sent_`

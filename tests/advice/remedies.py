@@ -302,10 +302,8 @@ def a_restored_server_catches_up(rig):
 
     server = Server(rig).start()
     joined(server, "pond")
-    reconfigured(server, '[backup]\nfolder = "nightly"\n')
     server.dunlin("setting", "set", "--label", "south", "log.format=json")
-    rig.dunlin(*advised(server, "backup_incomplete", "server backup", FOLDER="saved"), "--dir", server.dir)
-    ends(server, "backup_incomplete")
+    rig.dunlin("server", "backup", "saved", "--dir", server.dir)
 
     kept, stolen = joined(server, "kept"), joined(server, "stolen")
     change()

@@ -110,7 +110,7 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
   const std::string data = gateway_.data_dir();
   ASSERT_THAT(sh("touch " + data +
                  "/desired.new && dunlin snapshot save copy &&"
-                 " ! test -e copy/desired.new && rm -r " +
+                 " ! test -e copy/gateway/desired.new && rm -r " +
                  data + " && dunlin snapshot restore copy --config gateway.toml"),
               Not(HasSubstr("exit ")));
   DUNLIN_ASSERT_OK(gateway_.start());

@@ -224,7 +224,7 @@ TEST_F(CrowdedGateway, BackupsLeaveRoomForRecording) {
   DUNLIN_SMALL_DISK(disk, fleet.folder().file("small"), 450 << 20);
   ASSERT_NO_FATAL_FAILURE(start(fleet));
   const std::string folder = data_ + "/backups";
-  const std::string prefix = folder + "/dunlin-" + gateway_->node().substr(0, 8);
+  std::string prefix;
   const auto backups = [&] { return std::set<fs::path>(fs::directory_iterator(folder), {}); };
   gateway_->configure([&](auto& options) { options.more = "[backup]\nfolder = '" + folder + "'"; });
   fs::create_directory(folder);
@@ -234,6 +234,7 @@ TEST_F(CrowdedGateway, BackupsLeaveRoomForRecording) {
     DUNLIN_ASSERT_OK(gateway_->start());
     ASSERT_TRUE(test::eventually([&] {
       const auto all = backups();
+      if (!all.empty()) prefix = all.begin()->string().substr(0, folder.size() + 16);
       return !all.empty() && *all.rbegin() > prefix + "-2021" && *all.rbegin() < prefix + "-u";
     })) << gateway_->log();
   }
@@ -247,7 +248,7 @@ TEST_F(CrowdedGateway, BackupsLeaveRoomForRecording) {
   std::ofstream(*backups().begin() / "more") << std::string(50 << 20, 'x');
   EXPECT_TRUE(test::eventually([&] { return shows("the room of the last backup"); }));
   EXPECT_TRUE(recovers());
-  EXPECT_THAT(gateway_->dunlin({"snapshot", "save", data_ + "/by-hand"}).text,
+  EXPECT_THAT(gateway_->dunlin({"server", "backup", data_ + "/by-hand"}).text,
               testing::HasSubstr("choose another disk"));
 }
 

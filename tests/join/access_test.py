@@ -88,7 +88,7 @@ def the_first_account_closes_loopback(rig):
     expect("Telegraf" in str(gate.problems("writes_refused")), "the status lacks the writer")
     same("a second use", local.status_of("/v1/setup", setup | {"name": "eve"}), 403)
 
-    gate.dunlin("snapshot", "save", "copy")
+    gate.dunlin("server", "backup", "copy")
     gate.kill()
     (gate.data / "users.json").write_text("{")
     gate.start()
@@ -98,6 +98,8 @@ def the_first_account_closes_loopback(rig):
     shutil.rmtree(gate.data)
     gate.dunlin("snapshot", "restore", "copy")
     gate.start()
+    same("a session of the backup", rights(ada), NOTHING)
+    ada = bearer(gate.port, local.ask("/v1/sign-in", {"name": "ada", "password": PASSWORD}))
     same("after a restore", rights(ada), [200, 204, 200, 200])
     for file in [*gate.data.glob("*.json"), *gate.data.glob("*.db*"), rig.folder / "gate.log"]:
         expect(not re.search(b"dunlin-session|" + PASSWORD.encode(), file.read_bytes()), file)

@@ -145,19 +145,17 @@ def a_restore_shows_retention_and_spares_or_names_the_files_of_sinks():
     for each in inside, beside:
         (each / ".dunlin").mkdir(parents=True)
         (each / "day.csv").write_text("old")
-    for command in (["server", "backup", "whole", "--dir", server.dir],
-                    ["snapshot", "save", "part", "--config", server.config]):
-        expect(str(inside) in rig.run("dunlin", *command).stderr, f"{command} is silent")
+    said = rig.run("dunlin", "server", "backup", "whole", "--dir", server.dir).stderr
+    expect(str(inside) in said and str(beside) in said, said)
     (beside / "day.csv").write_text("new")
     server.stop()
     shutil.rmtree(server.dir / "authority")
-    for command in (["server", "restore", "whole", "--dir", server.dir],
-                    ["snapshot", "restore", "part", "--config", server.config]):
-        fails("not empty", *command)
-        shutil.rmtree(server.dir / "gateway")
-        said = rig.dunlin(*command)
-        for words in "corrections, retention, dashboards", '"air": raw 1d, hourly 2d', str(inside):
-            expect(words in said, said)
+    command = ["server", "restore", "whole", "--dir", server.dir]
+    fails("not empty", *command)
+    shutil.rmtree(server.dir / "gateway")
+    said = rig.dunlin(*command)
+    for words in "corrections, retention, dashboards", '"air": raw 1d, hourly 2d', str(inside):
+        expect(words in said, said)
     same("the sink's file", (beside / "day.csv").read_text(), "new")
 
 
@@ -181,9 +179,6 @@ with Rig() as rig:
     for gone in "stolen", "a":
         at_authority("device", "revoke", gone, "--invalidate-all")
     both_show(*"bcde")
-    rig.eventually(lambda: expect(server.problems("backup_incomplete"), "the status is silent"))
-    rig.dunlin("server", "backup", "newer", "--dir", server.dir)
-    rig.eventually(lambda: same("after a backup", server.problems("backup_incomplete"), []))
     server.stop()
     shutil.rmtree(server.dir)
     for step in [a_failed_restore_blocks_no_other,

@@ -136,7 +136,7 @@ TEST(Architecture, ForeignSqlRunsOnlyInTheSandbox) {
       {"sqlite3_set_authorizer", {"sandbox.cc"}},
       {"SQLITE_DBCONFIG_TRUSTED_SCHEMA", {"sandbox.cc"}},
       {"\":memory:\"", {"sandbox.cc", "slow_functions.cc"}},
-      {"sqlite3_progress_handler", {"sandbox.cc", "sqlite.cc", "backup.cc"}},
+      {"sqlite3_progress_handler", {"sandbox.cc", "sqlite.cc"}},
       {"sqlite3_prepare", {"sqlite.cc", "slow_functions.cc"}},
       {"sqlite3_exec", {"sqlite.cc", "page_file.cc"}},
       {"sqlite3_open", {"sqlite.h", "sqlite.cc", "page_file.cc", "file_version.cc"}}};

@@ -1,8 +1,8 @@
 // Shows the size of each stream, and changes the policies of retention.
-import { Rows, records, request, requestHeaders, send, session } from "../api";
+import { Rows, records, request, send, session } from "../api";
 import { ask, copyable, field, notify } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
-import { ago, isAlone, isGateway, status } from "../fleet";
+import { ago, isGateway, status } from "../fleet";
 import { bytes, count, number } from "../format";
 import { Page } from "../page";
 import { restart, saveFile } from "./joining";
@@ -81,16 +81,20 @@ function quota() {
     `a day, in ${number(room.quota_series)} series. [quota] in the configuration changes that.`);
 }
 
-// Tells when the nightly backup last ran, or how to turn it on.
-async function backupState(): Promise<Child> {
-  const response = await fetch("metrics", { headers: requestHeaders() });
-  if (!response.ok) throw new Error(`The state of the backup is unknown: HTTP ${response.status}.`);
-  const saved = /^dunlin_backup_timestamp_seconds\S* (.+)/m.exec(await response.text())?.[1];
-  return [h("h2", {}, "Nightly backup"), saved
-    ? h("p", {}, +saved ? `The last backup was saved ${ago(+saved * 1000)}.` : "None is saved yet.")
-    : [h("p", {}, "It is off. To turn it on, run this on this machine:"),
+interface Backup { nightly: boolean; running: boolean; saved: number; folder: string; error: string }
+
+// Tells when the last backup was saved, and how to get one now or each night.
+function backupState(state: Backup, changed: () => unknown): Child {
+  const start = () => send("POST", "v1/backup", {}).then(changed, error => notify(error.message));
+  return [h("h2", {}, "Backup"),
+    h("p", { role: "status" }, state.running ? "A backup is running." : state.saved
+      ? `The last backup was saved ${ago(state.saved / 1000)}, in ${state.folder} on the gateway's machine.`
+      : "None is saved yet."),
+    !state.running && state.error !== "" && h("p", { class: "error" }, `The backup has failed: ${state.error}.`),
+    session.may_admin && h("div", { class: "row" }, button("Back up now", start, { disabled: state.running })),
+    !state.nightly && [h("p", {}, "For a backup each night, run this on that machine:"),
       copyable(saveFile("gateway.d/backup.toml",
-        ["[backup]", 'folder = "/var/lib/dunlin-gateway/backups"']) + `\n${restart("dunlin-gateway")}`)]];
+        ["[backup]", 'folder = "/var/lib/dunlin-backups"']) + `\n${restart("dunlin-gateway")}`)]];
 }
 
 export function storage(page: Page) {
@@ -99,16 +103,17 @@ export function storage(page: Page) {
       placeholder("Only a gateway has retention policies", "Open the console of a gateway."));
   }
   const content = h("div", { class: "page" }), short = shortLists(show);
-  let policies: Policy[] = [], streams: Stream[] = [], partial = false, backup: Child;
+  let policies: Policy[] = [], streams: Stream[] = [], partial = false, backup: Backup | undefined;
+  const loadBackup = page.task(async () => {
+    backup = await request<Backup>("GET", "v1/backup");
+    show();
+  });
   const load = page.task(async () => {
     policies = records(await request<Rows>("GET", "v1/retention"));
     const sizes = await request<Rows>("GET", "v1/streams");
     partial = sizes.truncated;
     streams = records<Stream>(sizes)
       .sort((a, b) => b.raw_bytes + b.rollup_bytes - a.raw_bytes - a.rollup_bytes);
-    show();
-    if (!isAlone()) return;  // a fleet needs `dunlin server backup`, and has far more metrics
-    backup = await backupState();
     show();
   });
 
@@ -127,7 +132,7 @@ export function storage(page: Page) {
         policies.map(policy => [policy.streams, policy.database || "all",
           policy.raw + (policy.strict ? " (strict)" : ""), policy.hourly, controls(policy)]))
         : placeholder("There are no retention policies", "No reading expires by age."),
-      backup, h("h2", {}, "Streams"),
+      backup && backupState(backup, loadBackup.now), h("h2", {}, "Streams"),
       partial && muted("The sizes leave out some readings that arrived in the last day."),
       short("streams", streams, 50, shown => table("Sizes of streams",
         ["Stream", "Raw readings", "Raw size", "Rollups", "Retention"],
@@ -139,4 +144,6 @@ export function storage(page: Page) {
     session.may_manage && button("Add a policy", () => editPolicy(load.now), { class: "primary" })), content);
   page.on("tables", tables => (!tables.length || tables.includes("fleet_retention")) && load.soon());
   page.every(60_000, load.soon);
+  page.every(60_000, loadBackup.soon);
+  page.every(1000, () => backup?.running && loadBackup.soon());
 }
