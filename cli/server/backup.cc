@@ -380,6 +380,11 @@ Result<fs::path> safe_folder(const fs::path& folder, uid_t user) {
   return real;
 }
 
+// The default folder of a server is as safe as its authority.
+Result<fs::path> default_folder(const Installation& of) {
+  return safe_folder(of.backups, of.authority.empty() ? foreign_user(of.gateway) : kNoUser);
+}
+
 // Nothing that the gateway can write decides the folder, the names or the number of backups.
 Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlohmann::json& out) {
   DUNLIN_ASSIGN(config::Document document, daemon::load_document(from.config));
@@ -392,9 +397,10 @@ Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlo
   if (named.empty() || (user != kNoUser && is_within(named, from.gateway))) named = from.backups;
   named = (fs::absolute(named, ignored) / "").lexically_normal().parent_path();
   if (request == daemon::BackupRequest::prune && !is_present(named)) return {};
-  const Result<fs::path> wanted = safe_folder(named, user);
+  const Result<fs::path> wanted =
+      named == from.backups ? default_folder(from) : safe_folder(named, user);
   const bool unsafe = !wanted.ok() && wanted.error().code == Errc::untrusted;
-  DUNLIN_ASSIGN(const fs::path folder, unsafe ? safe_folder(from.backups, user) : wanted);
+  DUNLIN_ASSIGN(const fs::path folder, unsafe ? default_folder(from) : wanted);
   out["folder"] = folder;
   const Result<std::string> machine = read_small_file("/etc/machine-id");
   const std::string identity = (machine.ok() ? *machine : "") + from.gateway.string();
@@ -462,7 +468,7 @@ Result<void> check_room_for_backup(const std::string& config, const std::string&
 Result<void> back_up(const Installation& from, const std::string& folder) {
   std::error_code ignored;
   if (folder == "-") {
-    DUNLIN_ASSIGN(const fs::path room, safe_folder(from.backups, foreign_user(from.gateway)));
+    DUNLIN_ASSIGN(const fs::path room, default_folder(from));
     const fs::path stage = room / "archive-unfinished";
     const FileDescriptor lock = lock_backups(from);
     fs::remove_all(stage, ignored);

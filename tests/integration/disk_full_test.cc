@@ -248,7 +248,7 @@ TEST_F(CrowdedGateway, BackupsLeaveRoomForRecording) {
   std::ofstream(*backups().begin() / "more") << std::string(50 << 20, 'x');
   EXPECT_TRUE(test::eventually([&] { return shows("the room of the last backup"); }));
   EXPECT_TRUE(recovers());
-  EXPECT_THAT(gateway_->dunlin({"server", "backup", data_ + "/by-hand"}).text,
+  EXPECT_THAT(gateway_->dunlin({"snapshot", "save", data_ + "/by-hand"}).text,
               testing::HasSubstr("choose another disk"));
 }
 

@@ -108,7 +108,7 @@ TEST(OneProcess, KeepsAndPacksItsOwnReadingsAndAwaitsNobody) {
   EXPECT_THAT(gateway.dunlin({"reading", "tail", "-n", "1", "--count", "1"}).text,
               HasSubstr("n=2019"));
   const std::string backup = folder.file("backup");
-  const Member::Printed saved = gateway.dunlin({"server", "backup", backup});
+  const Member::Printed saved = gateway.dunlin({"snapshot", "save", backup});
   EXPECT_EQ(saved.code, 0) << saved.text;
 }
 
