@@ -498,7 +498,7 @@ struct ReplaceArguments {
 
 struct Board {
   std::string node, name, cell, replaced_by;
-  bool up = false, revoked = false;
+  bool up = false, revoked = false, gateway = false;
   nlohmann::json listed = {};  // its item of GET /v1/nodes
 };
 
@@ -507,17 +507,21 @@ Result<std::vector<Board>> boards_of(const NodeArguments& args) {
   DUNLIN_ASSIGN(const nlohmann::json report, call_gateway(args, "GET", "/v1/nodes"));
   std::vector<Board> boards;
   for (const nlohmann::json& each : report.at("nodes")) {
-    if (each.at("role") != "agent") continue;
+    const bool gateway = each.at("role") == "gateway";
+    if (each.at("role") != "agent" && !gateway) continue;
     const nlohmann::json successor = each.value("replaced_by", nlohmann::json());
-    boards.push_back(
-        {each.at("node"), each.at("name"), each.at("cell"), successor.is_null() ? "" : successor,
-         each.at("state") == "up" || each.at("state") == "asleep", each.at("revoked"), each});
+    boards.push_back({each.at("node"), each.at("name"), each.at("cell"),
+                      successor.is_null() ? "" : successor,
+                      each.at("state") == "up" || each.at("state") == "asleep", each.at("revoked"),
+                      gateway, each});
   }
   return boards;
 }
 
 // Finds a board by its id or name. Of several with one name, the new one is the connected one.
-Result<Board> find_board(const std::vector<Board>& boards, const std::string& word, bool is_new) {
+// An agent and a gateway may share the name of their machine; `gateway` chooses between them.
+Result<Board> find_board(const std::vector<Board>& boards, const std::string& word, bool is_new,
+                         bool gateway = false) {
   std::vector<Board> found;
   std::vector<std::string> names;
   std::string ids;
@@ -533,6 +537,8 @@ Result<Board> find_board(const std::vector<Board>& boards, const std::string& wo
     return {Errc::not_found, "no device is called \"" + word + "\"" +
                                  (is_new ? "; start the new board first, so that a gateway sees it"
                                          : config::did_you_mean(word, names))};
+  if (std::ranges::count(found, gateway, &Board::gateway) > 0)
+    std::erase_if(found, [&](const Board& board) { return board.gateway != gateway; });
   if (found.size() > 1)
     std::erase_if(found,
                   [&](const Board& board) { return (board.up && !board.revoked) != is_new; });
@@ -543,6 +549,8 @@ Result<Board> find_board(const std::vector<Board>& boards, const std::string& wo
 Result<void> check_boards(const std::vector<Board>& boards, const Board& old, const Board& next) {
   const auto refuse = [](const std::string& why) { return Error{Errc::invalid_argument, why}; };
   if (old.node == next.node) return refuse("a device cannot replace itself; name the new board");
+  if (old.gateway != next.gateway)
+    return refuse("only a gateway can replace a gateway, and only an agent an agent");
   if (next.revoked) return refuse("the new board " + next.node + " is revoked");
   if (!old.replaced_by.empty())
     return refuse(old.node + " was replaced already; replace its successor " + old.replaced_by);
@@ -557,14 +565,37 @@ Result<void> check_boards(const std::vector<Board>& boards, const Board& old, co
   return {};
 }
 
+// A gateway's inputs stay on their machine, because their addresses and passwords belong to it.
+void explain_replaced_gateway(const Board& old, const Board& next) {
+  std::printf(
+      "The gateway %s now continues %s under that name, with its sensors and their rules.\n"
+      "Inputs stay with their machine, so add those that the new gateway lacks.\n"
+      "`dunlin device replace %s --undo` takes this back.\n",
+      next.node.c_str(), query::printable(old.name).c_str(), next.node.c_str());
+  if (old.up) {
+    std::puts(
+        "The old gateway goes on keeping copies and serving devices. What it records itself joins "
+        "the same series, but no rule watches that. So move its inputs and writers to the new "
+        "one.");
+  } else if (!old.revoked && old.listed.at("certified_until_us") != 0) {
+    std::printf(
+        "If the old one is gone for good, run `dunlin device revoke %s` at the authority.\n",
+        old.node.c_str());
+  }
+}
+
 Result<int> replace_board(const NodeArguments& args, const ReplaceArguments& given) {
   if (given.new_board.empty()) return {Errc::invalid_argument, "name the old and the new board"};
   DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(args));
   DUNLIN_ASSIGN(const Board old, find_board(boards, given.old_board, false));
-  DUNLIN_ASSIGN(const Board next, find_board(boards, given.new_board, true));
+  DUNLIN_ASSIGN(const Board next, find_board(boards, given.new_board, true, old.gateway));
   DUNLIN_TRY(check_boards(boards, old, next));
   DUNLIN_TRY(call_gateway(args, "PUT", "/v1/replacements/" + old.node,
                           {{"new_node", next.node}, {"name", old.name}}));
+  if (old.gateway) {
+    explain_replaced_gateway(old, next);
+    return kOk;
+  }
   std::printf("The board %s now continues %s, with its readings, settings and rules.\n",
               next.node.c_str(), query::printable(old.name).c_str());
   if (old.up) std::puts("The old board is still connected. Its readings join the same series.");
@@ -808,7 +839,7 @@ void add_replace_command(CLI::App& device, Command& chosen) {
   const auto given = std::make_shared<ReplaceArguments>();
   const NodeCommand replace(
       device, chosen, "replace",
-      "Let a new board continue the name, readings, settings and rules of a broken one",
+      "Let a new board or gateway continue the name, readings and rules of an old one",
       [given](const NodeArguments& args) {
         return given->undo ? undo_replacement(args, *given) : replace_board(args, *given);
       },

@@ -292,10 +292,16 @@ void Controller::read_nodes(const Moment& now) {
   nodes_at_ = now.mono;
   tables_behind_ = table_wait_.lasts(report);
   view_.gateways.clear();
+  const auto continues_another = [&](const NodeId& node) {
+    return std::ranges::any_of(
+        view_.replacements.successors,
+        [id = node.to_string()](const auto& each) { return each.second == id; });
+  };
   for (const replication::NodeStatus& status : report.nodes) {
     // A `missing` rule must see this gateway even before the first reading of its inputs.
     const bool measures = status.is_device() || (status.node == report.self && has_own_inputs_());
-    if (status.role == Role::gateway && measures && !status.revoked)
+    if (status.role == Role::gateway && !status.revoked &&
+        (measures || continues_another(status.node)))
       describe(status, view_.gateways[status.node]);
     if (status.role == Role::agent && !status.authority && !status.revoked) {
       fleet::Device& device = view_.devices[status.node];

@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/storage/log_file.h"
+#include "common/web/api/status/replaced_nodes.h"
 
 namespace dunlin::gateway::retention {
 
@@ -123,7 +124,7 @@ Result<void> Rules::check_current() {
   if (!awaited_.empty()) return {Errc::backpressure, awaited_};
   const node::NodeReport report = context_.node().gaps_report();
   next_check_ = steady_now() + node::routine_pause(report.nodes.size());
-  awaited_ = catch_up_.awaited(report);
+  awaited_ = catch_up_.awaited(api::in_service(report, context_.log_path()));
   if (!awaited_.empty()) return {Errc::backpressure, awaited_};
   DUNLIN_ASSIGN(storage::Connection tables,
                 storage::open_for_reading(tables_file_in(context_.config().database.data_dir)));
@@ -153,7 +154,7 @@ void Rules::tick() {
   const bool keeps_all = rules.ok() && rules->shortest() == Duration();
   if (!(keeps_all && catch_up_.is_done()) && now >= next_report_) {
     const node::NodeReport report = context_.node().gaps_report();
-    awaited_ = catch_up_.awaited(report);
+    awaited_ = catch_up_.awaited(api::in_service(report, context_.log_path()));
     next_report_ = now + node::routine_pause(report.nodes.size());
   }
   if (doubt_.empty() && rules.ok()) sure_at_ = now;
