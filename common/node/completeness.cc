@@ -75,14 +75,16 @@ Completeness::Completeness(const MissingReadings& missing, const series::Catalog
   if (!doubt_.empty() && catalog.scope().is_limited())  // the sentence may name other nodes
     doubt_ = "The gateway cannot tell now whether it has all readings.";
   std::unordered_set<std::string_view> devices = devices_of(catalog, read_set_), affected;
-  std::unordered_map<std::string_view, std::size_t> places[std::size(kGapKinds)];
+  std::unordered_map<std::string_view, std::size_t> places[std::size(kGapKinds)], uncounted;
   for (const Gap& gap : missing.gaps) {
     if (!is_touched(gap, read_set_) || !(gap.any_stream || devices.contains(gap.node))) continue;
     if (!catalog.scope().has(gap.node)) continue;
     devices.insert(gap.node);
     affected.insert(gap.node);
-    const auto [place, first] =
-        places[static_cast<std::size_t>(gap.kind)].emplace(gap.node, gaps_.size());
+    auto& alike = gap.kind == GapKind::lost && gap.readings == 0
+                      ? uncounted
+                      : places[static_cast<std::size_t>(gap.kind)];
+    const auto [place, first] = alike.emplace(gap.node, gaps_.size());
     if (first) {
       gaps_.push_back(gap);
       continue;
@@ -112,7 +114,9 @@ std::string Completeness::describe(const Gap& gap) const {
     return gap.name + " is " + kGapKinds[static_cast<std::size_t>(gap.kind)] +
            (bounded ? " since " + after : "") + ".";
   const bool within = read_set_.time_min <= gap.after && gap.before <= read_set_.time_max;
-  return gap.name + " lost " + (within ? "" : "up to ") + count_of(gap.readings, "reading") +
+  return (gap.readings == 0 ? "The gateway has lost readings of " + gap.name
+                            : gap.name + " lost " + (within ? "" : "up to ") +
+                                  count_of(gap.readings, "reading")) +
          (bounded ? " between " + after + " and " : " before ") + utc_second_text(gap.before) + ".";
 }
 
@@ -175,7 +179,7 @@ std::string Completeness::to_json() const {
                       {"kind", kGapKinds[kind]},
                       {"after_us", time_or_null(gap.after)},
                       {"before_us", time_or_null(gap.before)}});
-    if (gap.kind == GapKind::lost) listed.back()["readings"] = gap.readings;
+    if (gap.readings > 0) listed.back()["readings"] = gap.readings;
   }
   const std::optional<UtcMicros> from = may_change_from();
   json question;

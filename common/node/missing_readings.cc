@@ -224,7 +224,8 @@ Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vecto
     for (Gap& gap : found) {
       gap.node = replaced->present(id);
       gap.name = replaced->name_of(gap.node, node.name.empty() ? id : node.name);
-      if (gap.node == id || node.revoked || gap.kind == Gap::Kind::lost)
+      const bool arrives = gap.kind == Gap::Kind::behind && !is_away(node);
+      if (gap.node == id || node.revoked || arrives || gap.kind == Gap::Kind::lost)
         gaps.push_back(std::move(gap));
     }
   }
@@ -301,6 +302,12 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
 Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros now,
                                             std::vector<Gap>& gaps) {
   for (const LogStatus& log : node.logs) {
+    for (const Interval& entries : log.gone.intervals()) {
+      DUNLIN_ASSIGN(Gap gap, gap_of(log.log, entries, now));
+      gap.kind = Gap::Kind::lost;
+      gap.before = std::min(gap.before, now);
+      gaps.push_back(std::move(gap));
+    }
     if (log.lost_readings == 0) continue;
     Losses& losses = losses_[log.log];
     if (losses.entries != log.lost_entries || losses.readings != log.lost_readings) {

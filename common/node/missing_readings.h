@@ -29,7 +29,7 @@ struct MissingReadings {
     std::string node, name;  // as queries show them, so those of the successor of a replaced board
     // The times of the stored readings on both sides of the gap, which are not part of it.
     UtcMicros after = kEver, before = kOpen;
-    std::uint64_t readings = 0;  // only if they are `lost`
+    std::uint64_t readings = 0;  // only if they are `lost`; 0 if nobody knows their number
     bool any_stream = false;     // we do not know all the streams of the device yet
     bool operator==(const Gap&) const = default;
   };

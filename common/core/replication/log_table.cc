@@ -95,6 +95,11 @@ void LogRecord::say_let_go(const IntervalSet& entries) {
   if (all.intervals().size() <= kIntervalsMax) pending_->let_go = std::move(all);
 }
 
+void LogRecord::set_let_go(IntervalSet entries, Instant now) {
+  pending().let_go = std::move(entries);
+  settle(now);
+}
+
 void LogRecord::claim(Seq head, Instant now) {
   if (head > state.head() || pending_) {
     pending().claimed = head;
@@ -118,11 +123,11 @@ void LogRecord::end_write(Interval entries, Instant now) {
 }
 
 void LogRecord::settle(Instant now) {
-  const Seq complete = state.complete();
+  const Seq complete = first_absent() - 1;
   if (known_head() > complete) pending().times.learned(known_head(), now);
   if (!pending_) return;
   pending_->times.forget_up_to(complete);
-  if (claimed() <= state.head() && pending_->writing.empty() && pending_->times.empty())
+  if (known_head() <= state.complete() && pending_->writing.empty() && pending_->times.empty())
     pending_.reset();
 }
 

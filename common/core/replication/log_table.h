@@ -52,11 +52,13 @@ class LogRecord {
   // Returns the entries to fetch: all known entries except those that are stored, being written,
   // declared lost or deleted by retention. Withheld readings are never wanted.
   IntervalSet wanted() const;
-  // Returns the entries of this log that a gateway is known to have deleted. If we miss them, they
-  // may no longer exist on any node.
+  // Returns the entries that we no longer wait for, although we still want them. At a mirror, a
+  // gateway has deleted them. At a gateway, readings among them are lost for good.
   IntervalSet let_go() const { return pending_ ? pending_->let_go : IntervalSet(); }
   // Records that a gateway has deleted these entries.
   void say_let_go(const IntervalSet& entries);
+  // Replaces let_go(). The log must be incomplete.
+  void set_let_go(IntervalSet entries, Instant now);
   // Returns when this node first heard of a missing entry.
   std::optional<Instant> heard_of(Seq seq) const;
   // Returns whether some wanted entries may still exist on another node.

@@ -90,6 +90,30 @@ Lane lane_of(const Message& message) {
   return std::holds_alternative<Fetch>(message) ? Lane::bulk : Lane::live;
 }
 
+// Tells a gateway which of the readings that it wants we have deleted after an Ack. Leaves out
+// those that are still acknowledged, because then another gateway has them.
+void name_deleted(Context& c, const NodeId& gateway, const Fetch& fetch) {
+  constexpr std::size_t kRangesMax = 64;
+  Digest::Leaf leaf{{}, true, {}};
+  for (const Fetch::Want& want : fetch.wants) {
+    const LogRecord* const log = c.table.find(want.log);
+    if (log == nullptr || want.log.node != c.self() || is_kept_whole(want.log.track) ||
+        want.log.track == kWithheldTrack)
+      continue;
+    const LogState& state = log->state;
+    IntervalSet deleted = state.released();
+    for (const IntervalSet& other : {state.held(), state.acked(), state.lost()})
+      deleted.erase(other);
+    if (std::ranges::none_of(want.wanted.intervals(),
+                             [&](Interval each) { return deleted.intersects(each); }))
+      continue;
+    if (deleted.intervals().size() > kRangesMax)
+      deleted.erase({deleted.intervals()[kRangesMax].first, kSeqMax});
+    leaf.logs.push_back({{want.log, state.head(), state.head_hash(), {}}, 1, std::move(deleted)});
+  }
+  if (!leaf.logs.empty()) c.send(TopicClass::inbox, gateway, Lane::live, Digest{{}, {}, {leaf}});
+}
+
 }  // namespace
 
 Result<void> Replica::on_received(const Moment& now, const Received& received) {
@@ -286,8 +310,11 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       std::vector<Vector::Item> excluded;
       for (const Digest::Log& log : digest.leaves[0].logs) {
         const LogId& id = log.item.log;
-        if (is_kept_whole(id.track) || id.track == kWithheldTrack || id.node != sender)
+        if (is_kept_whole(id.track) || id.track == kWithheldTrack || id.node != sender) {
           fetcher_.on_offer(now, sender, log);
+        } else {
+          fetcher_.on_deleted(now, log);
+        }
         if (id.node != sender && of_others.size() < kFollowAnswerLogs) of_others.insert(id);
         const auto end = context_.members.end_of(id);
         if (end && id.track != kControlTrack && log.item.head > end->last)
@@ -396,6 +423,8 @@ Result<void> Replica::on_fetch(const Moment& now, const NodeId& requester, const
   for (Fetch::Want& want : allowed.wants) {
     if (want.log.track == kControlTrack && want.wanted.contains(1)) complete_key_request(want);
   }
+  if (options_.role == Role::agent && context_.peers.is_gateway(requester))
+    name_deleted(context_, requester, allowed);
   return responder_.on_fetch(now, requester, allowed);
 }
 

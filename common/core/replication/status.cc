@@ -31,7 +31,7 @@ std::vector<std::pair<Seq, Hash>> entries_before_gaps(const LogState& state, std
   return entries;
 }
 
-LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bool own) {
+LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bool own, Role role) {
   const LogState& state = log.state;
   LogStatus status{.log = id, .missing = {}, .behind_since = {}};
   status.head = log.known_head(now.mono - kClaimLifetime);
@@ -57,10 +57,15 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   if (status.complete < status.head) {
     status.missing = state.missing();
     if (status.head > status.proven) status.missing.insert({status.proven + 1, status.head});
-    const std::uint64_t absent = status.missing.count();
+    IntervalSet absent = status.missing;
     status.missing.erase(log.let_go());
     status.missing_entries = status.missing.count();
-    status.released_entries = absent - status.missing_entries;
+    absent.erase(status.missing);
+    if (role == Role::gateway && !is_kept_whole(id.track)) {
+      status.gone = std::move(absent);
+    } else {
+      status.released_entries = absent.count();
+    }
     status.complete = status.missing.empty() ? status.head : *status.missing.first() - 1;
     if (!status.missing.empty()) status.behind_since = log.heard_of(status.complete + 1);
   }
@@ -74,6 +79,7 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
     status.lost_entries = lost.count();
     status.lost_readings = status.lost_entries > 0 ? state.lost_readings() : 0;
   }
+  status.lost_entries += status.gone.count();
   return status;
 }
 
@@ -192,7 +198,7 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
     std::size_t further_gaps = kFurtherGapsMax;
     for (; log != context_.table.logs.end() && log->first.node == node; ++log) {
       const bool awaits_acks = node == self() && options_.role == Role::agent;
-      status.logs.push_back(status_of(now, log->first, log->second, awaits_acks));
+      status.logs.push_back(status_of(now, log->first, log->second, awaits_acks, options_.role));
       status.logs.back().complete_until = log->second.complete_until(complete_until);
       status.logs.back().before_gaps = entries_before_gaps(log->second.state, further_gaps);
       status.logs.back().forked = context_.table.forked.contains(log->first);

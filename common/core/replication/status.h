@@ -35,6 +35,9 @@ struct LogStatus {
   std::uint64_t unacked_entries = 0;
   std::uint64_t lost_entries = 0;  // entries that their author dropped and that we do not have
   std::uint64_t lost_readings = 0;
+  // Those of `lost_entries` that a gateway had acknowledged, and that no node has any more.
+  // `lost_readings` leaves them out, because nobody knows their number of readings.
+  IntervalSet gone = {};
   std::optional<Instant> behind_since;  // when we learned of the oldest entry that we lack
   // All entries that were written before this time are here; 0: unknown. The lag counts from it.
   UtcMicros complete_until = 0;

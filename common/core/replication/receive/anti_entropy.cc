@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/backoff.h"
+#include "common/core/log/limits.h"
 
 namespace dunlin::replication {
 
@@ -215,6 +216,14 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   const DigestPair roots = scope.trie.roots();
   const bool bare = digest.places.empty() && digest.leaves.empty();
   const bool to_all = received.topic == TopicClass::gossip;
+  // The peer has the same gaps as we have, so no walk may ever list these logs.
+  if (digest.roots.missing == roots.missing) {
+    for (const LogId& log : fetcher_.logs_with_deleted()) {
+      Vector::Item item = counted(log);
+      if (digest.roots != roots) item.head = kSeqMax;
+      if (belongs(received.cell, log)) fetcher_.on_compared(now, peer, item);
+    }
+  }
   if (digest.roots == roots) {
     c_.stats.vectors_equal += 1;
     // The peer's hashes equal ours, so cancel our pending reply, which would only repeat them.
@@ -302,6 +311,7 @@ void AntiEntropy::compare(const Moment& now, const Scope& scope, const NodeId& p
     if (!leaf.path.holds(trie_key(log.item.log))) continue;
     theirs.emplace(log.item.log, &log);
     fetcher_.on_offer(now, peer, log);
+    fetcher_.on_compared(now, peer, log.item);
   }
   if (leaf.last) return;
   if (scope.trie.count(leaf.path) > kCountedMax && leaf.path.depth() < TriePath::kDepthMax) {

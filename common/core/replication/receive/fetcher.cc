@@ -164,6 +164,51 @@ IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const 
   return wanted;
 }
 
+// ---- readings that are lost for good ----
+
+void Fetcher::on_deleted(const Moment& now, const Digest::Log& log) {
+  if (log.deleted.empty() || c_.table.find(log.item.log) == nullptr ||
+      log.deleted.intervals().size() > kWantIntervalsMax)
+    return;
+  deleted_[log.item.log].entries = log.deleted;
+  review_deleted(now, log.item.log);
+}
+
+void Fetcher::on_compared(const Moment& now, const NodeId& gateway, const Vector::Item& theirs) {
+  const auto found = deleted_.find(theirs.log);
+  if (found == deleted_.end() || !c_.peers.is_gateway(gateway)) return;
+  IntervalSet& lacking = found->second.lacking[gateway] = theirs.missing;
+  if (theirs.head < kSeqMax) lacking.insert({theirs.head + 1, kSeqMax});
+  review_deleted(now, theirs.log);
+}
+
+std::vector<LogId> Fetcher::logs_with_deleted() const {
+  std::vector<LogId> logs;
+  for (const auto& [log, deleted] : deleted_) logs.push_back(log);
+  return logs;
+}
+
+// Gives up the deleted entries that every other gateway lacks, too. A gateway that is away may
+// have them, however long it stays away.
+void Fetcher::review_deleted(const Moment& now, const LogId& log) {
+  Deleted& deleted = deleted_.at(log);
+  LogRecord& record = c_.table.log(log);
+  IntervalSet gone = deleted.entries;
+  gone.erase(record.wanted().complement({1, kSeqMax}));
+  if (gone.empty()) return void(deleted_.erase(log));
+  const auto ask = [&](const NodeId& node, Role role) {
+    if (role == Role::gateway && node != c_.self() && !c_.members.revoked(node))
+      gone.erase(deleted.lacking[node].complement({1, kSeqMax}));
+  };
+  for (const auto& [node, presence] : c_.peers.presence) ask(node, presence.role);
+  for (const auto& [node, peer] : c_.peers.all()) ask(node, peer.role);
+  for (const auto& [node, known] : c_.table.nodes) {
+    if (c_.members.is_gateway(node)) ask(node, Role::gateway);
+  }
+  record.set_let_go(std::move(gone), now.mono);
+  c_.check_complete(log.node);
+}
+
 // ---- building a request for missing entries ----
 
 // Returns `wanted` without the entries that we are already fetching from another peer. Disregards

@@ -59,6 +59,15 @@ class Fetcher {
   // Returns the peers that have completed a Fetch with new entries since the last call.
   std::set<NodeId> take_fetched() { return std::exchange(fetched_, {}); }
 
+  // ---- readings that are lost for good (replication.md, "After a gateway's restore") ----
+
+  // Records the entries that the author of a log says it has deleted.
+  void on_deleted(const Moment& now, const Digest::Log& log);
+  // Records which entries of a log another gateway lacks.
+  void on_compared(const Moment& now, const NodeId& gateway, const Vector::Item& theirs);
+  // Returns the logs of which we lack entries that their author has deleted.
+  std::vector<LogId> logs_with_deleted() const;
+
   // ---- answers to our requests ----
 
   // Returns whether `answer` belongs to our running request to `peer`, and if so resets its
@@ -111,7 +120,12 @@ class Fetcher {
     Instant deadline() const { return reminded_at.value_or(heard_at) + patience; }
   };
   using Offer = FetchState::Offer;
+  struct Deleted {
+    IntervalSet entries;                    // the author has deleted them
+    std::map<NodeId, IntervalSet> lacking;  // the entries that each other gateway lacks
+  };
 
+  void review_deleted(const Moment& now, const LogId& log);
   // Returns the state of fetching from a peer, or null if the peer is offline.
   FetchState* state_of(const NodeId& peer);
   IntervalSet wanted_of_offer(const LogId& log, const Offer& offer) const;
@@ -133,6 +147,7 @@ class Fetcher {
   std::set<std::pair<Instant, NodeId>> fetches_;
   std::map<NodeId, Session> sessions_;  // the running request to each peer
   std::set<NodeId> fetched_;
+  std::map<LogId, Deleted> deleted_;
   std::deque<Waiting> waiting_;
   std::size_t waiting_bytes_ = 0;  // total size of the buffered segments
 };

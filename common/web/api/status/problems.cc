@@ -76,6 +76,10 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
     out.push_back(make_notice("lost", "The device dropped " + count_of(lost, "reading") +
                                           (self ? " before a gateway had confirmed them."
                                                 : " before a gateway had them.")));
+  if (std::ranges::any_of(node.logs, [](const auto& log) { return !log.gone.empty(); }))
+    out.push_back(make_notice(
+        "lost", "The gateway has lost readings that the device had delivered and then deleted.",
+        {.advice = "Only a newer backup of the gateway may still have them."}));
   if (const std::uint64_t reduced = reduced_readings_of(node); reduced > 0)
     out.push_back(make_notice("lost", "The device has reduced " +
                                           count_of(reduced, "withheld reading") +
