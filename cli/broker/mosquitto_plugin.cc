@@ -5,6 +5,7 @@
 // wait for a socket. So the plugin watches the connections through callbacks of OpenSSL. All
 // functions run on the broker's only thread.
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 
@@ -96,6 +97,9 @@ using FileStamp = std::tuple<ino_t, off_t, time_t, long>;
 
 struct Broker {
   std::string path;
+  std::string bridge_topic;     // set on a further server
+  const SSL* bridge = nullptr;  // the connection to the first server
+  bool bridge_ended = false;
   FileStamp loaded{}, seen{}, searched{};
   int stale_looks = 0;
   std::vector<std::string> gateway_topics;  // each lacks its last level
@@ -181,9 +185,31 @@ long on_socket(BIO* socket, int operation, const char*, std::size_t, int, long, 
   return result;
 }
 
+// Returns whether a certificate has the role of a broker. A gateway's may have the same host name.
+bool is_broker(const X509* certificate) {
+  if (certificate == nullptr) return false;
+  auto* const names = static_cast<GENERAL_NAMES*>(
+      X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr));
+  bool found = false;
+  for (int n = 0; n < sk_GENERAL_NAME_num(names); ++n) {
+    const GENERAL_NAME* const name = sk_GENERAL_NAME_value(names, n);
+    if (name->type != GEN_URI) continue;
+    const ASN1_STRING* const text = name->d.uniformResourceIdentifier;
+    const std::string uri(text->data, text->data + text->length);
+    found = found || (uri.starts_with("dunlin://") && uri.ends_with("//broker/broker"));
+  }
+  GENERAL_NAMES_free(names);
+  return found;
+}
+
 void on_handshake(const SSL* shown, int step, int) {
   SSL* const connection = const_cast<SSL*>(shown);
-  if (SSL_is_server(connection) == 0) return;  // a bridge to another broker
+  if (SSL_is_server(connection) == 0) {  // a bridge to another broker
+    if (step != SSL_CB_HANDSHAKE_DONE || broker.bridge_topic.empty()) return;
+    broker.bridge = connection;
+    if (!is_broker(SSL_get0_peer_certificate(connection))) hang_up(connection);
+    return;
+  }
   if (step == SSL_CB_HANDSHAKE_START)
     SSL_set_verify(connection, SSL_get_verify_mode(connection), verify_member);
   if (step != SSL_CB_HANDSHAKE_DONE || SSL_get0_peer_certificate(connection) == nullptr) return;
@@ -212,6 +238,11 @@ void on_new_connection(void* connection, void*, CRYPTO_EX_DATA*, int, long, void
 void on_freed_connection(void* connection, void* data, CRYPTO_EX_DATA*, int, long, void*) {
   Usage* const usage = static_cast<Usage*>(data);
   if (usage != nullptr && usage->connection == connection) usage->connection = nullptr;
+  // mosquitto itself does not report a bridge that has ended for lack of answers.
+  if (connection == broker.bridge) {
+    broker.bridge = nullptr;
+    broker.bridge_ended = true;
+  }
 }
 
 // ---- the access list ----
@@ -261,6 +292,8 @@ int on_reload(int, void*, void*) {
 // never rests.
 int on_tick(int, void*, void*) {
   broker.round += 1;
+  if (std::exchange(broker.bridge_ended, false))
+    mosquitto_broker_publish_copy(nullptr, broker.bridge_topic.c_str(), 1, "0", 0, true, nullptr);
   if (Clock::now() < broker.look_at) return kSuccess;
   broker.look_at = Clock::now() + std::chrono::seconds(1);
   const FileStamp before = std::exchange(broker.seen, stamp_of_list());
@@ -361,6 +394,14 @@ int on_access(int, void* data, void*) {
 
 int on_message(int, void* data, void*) {
   auto& event = *static_cast<mosquitto_evt_message*>(data);
+  // mosquitto does not ask on_access() about the messages that its own bridge brings.
+  const char* const node = mosquitto_client_username(event.client);
+  if (event.retain && node != nullptr && !broker.usage[node].uses_tls &&
+      broker.members.contains(node) && broker.members.at(node).name == "a bridge") {
+    set_retained(event.topic, {event.payloadlen == 0 ? nullptr : &broker.usage[node],
+                               event.payloadlen + kRetainedOverhead});
+    return kSuccess;
+  }
   // Clearing a topic without a message would only add the topic to mosquitto's tree.
   if (event.payloadlen == 0 && !broker.retained.contains(event.topic)) event.retain = false;
   // Properties for the recipient take memory that nobody counts, and Dunlin sends none.
@@ -370,7 +411,10 @@ int on_message(int, void* data, void*) {
 }
 
 int start(void* plugin, const mosquitto_opt* options, int count) {
-  if (count == 1 && std::string_view(options->key) == "acl_file") broker.path = options->value;
+  for (const mosquitto_opt* each = options; each != options + count; ++each) {
+    if (std::string_view(each->key) == "acl_file") broker.path = each->value;
+    if (std::string_view(each->key) == "bridge_topic") broker.bridge_topic = each->value;
+  }
   broker.slot = SSL_get_ex_new_index(0, nullptr, on_new_connection, nullptr, on_freed_connection);
   const auto listen = [&](int event, int (*callback)(int, void*, void*)) {
     return mosquitto_callback_register(plugin, event, callback, nullptr, nullptr) == kSuccess;
