@@ -10,7 +10,7 @@
 #include "cli/authority/further_server.h"
 #include "cli/authority/issuer.h"
 #include "cli/authority/local_server.h"
-#include "common/base/files.h"
+#include "common/base/host_port.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/http/server.h"
@@ -88,8 +88,9 @@ class ServerUpdates {
  public:
   ServerUpdates(std::string folder, Fleet::Passphrase passphrase)
       : folder_(std::move(folder)), passphrase_(std::move(passphrase)) {
-    if (const auto local = LocalServer::read(folder_); local.ok() && !local->hosts.empty())
-      addresses_.emplace(folder_, *local);
+    Result<LocalServer> local = LocalServer::read(folder_);
+    if (local.ok() && local->hosts.empty()) local = describe_upgraded_server();
+    if (local.ok()) addresses_.emplace(folder_, *local);
   }
 
   void step() {
@@ -113,6 +114,25 @@ class ServerUpdates {
   }
 
  private:
+  // An upgrade from 0.3.0 restarts the services without `dunlin server`. That version gave the
+  // broker and its gateway the same hosts.
+  Result<LocalServer> describe_upgraded_server() const {
+    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_));
+    DUNLIN_ASSIGN(const std::vector<std::string> hosts, fleet.broker_hosts());
+    DUNLIN_ASSIGN(auto gateways, fleet.unrevoked(fleet.members().gateways_and_mirrors()));
+    std::erase_if(gateways, [&](const auto& each) { return each.hosts() != hosts; });
+    const auto broker = HostPort::parse_url(fleet.addresses().broker, "mqtts://");
+    const auto https = HostPort::parse_url(fleet.addresses().gateway, "https://");
+    if (gateways.size() != 1 || !broker || !https)
+      return {Errc::not_found, "only `dunlin server` can tell which gateway is this server's"};
+    LocalServer local{.gateway = gateways[0].node(),
+                      .broker_port = broker->port.value_or(8883),
+                      .https_port = https->port.value_or(443)};
+    local.choose(hosts);
+    DUNLIN_TRY(local.write(folder_));
+    return local;
+  }
+
   Result<void> update(const security::Server& entry) const {
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_, passphrase_));
     const std::vector<security::Server>& servers = fleet.addresses().servers.servers;

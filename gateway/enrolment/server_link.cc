@@ -237,7 +237,7 @@ void ServerLink::watch(const std::stop_token& stop) {
       context_.control_channel().reconnect();
     }
     // AuthorityLink reports an authority that does not answer.
-    if (!context_.config().issuer.empty() && !list.servers.empty()) (void)lead(list);
+    if (!context_.config().issuer.empty()) (void)lead(list);
     show_unaware_devices(list);
   } while (pause(stop, seconds(1)));
 }
@@ -257,9 +257,10 @@ Result<void> ServerLink::lead(const ServerList& list) {
   DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
   const std::string stamp = text_of(stamped, "stamp");
   if (stamp != own_stamp_) {
-    DUNLIN_ASSIGN(const json answer,
-                  ask_socket("POST", kSyncPath, {{"gateway", self_.to_string()}}));
-    DUNLIN_TRY(adopt(answer));
+    const Result<json> answer = ask_socket("POST", kSyncPath, {{"gateway", self_.to_string()}});
+    // An authority without `dunlin server` refuses this request.
+    if (!answer.ok() && answer.error().code != Errc::untrusted) return answer.error();
+    if (answer.ok()) DUNLIN_TRY(adopt(*answer));
     own_stamp_ = stamp;
   }
   if (list.servers.size() < 2) return {};

@@ -70,7 +70,7 @@ function addToFleet(page: Page, joining: Joining) {
   if (!joining.enrols) {
     return steps(
       step("Admit it where the fleet is managed", say("This gateway cannot admit devices. Use the " +
-        "console of the machine that runs `dunlin server`. If you run your own broker, follow " +
+        "console of the fleet's first server. If you run your own broker, follow " +
         "the guide `docs/guides/certificates.md`.")),
       step("See it arrive", awaitDevice(page)));
   }
