@@ -96,9 +96,10 @@ Error refusal_of_gateway(const GatewayCall::Answer& answer) {
   const std::string code = text_of(problem, "code");
   const bool passing = answer.status == 408 || answer.status == 429 || answer.status >= 500;
   return {passing ? Errc::not_connected : Errc::untrusted,
-          text_of(problem, "detail") + " (HTTP " + std::to_string(answer.status) + " " +
-              code + ")",
-          code == kNameTaken ? kNameTaken : code == "first_server_not_reached" ? "" : kGatewayAnswered};
+          text_of(problem, "detail") + " (HTTP " + std::to_string(answer.status) + " " + code + ")",
+          code == kNameTaken                   ? kNameTaken
+          : code == "first_server_not_reached" ? ""
+                                               : kGatewayAnswered};
 }
 
 HostPort server_in(const std::string& url) {

@@ -20,6 +20,12 @@ using security::Certificate;
 
 constexpr char kRegistrationLabel[] = "dunlin/1 registration", kStateLabel[] = "dunlin/1 state";
 
+// Returns the second in which a file was last written, or 0.
+std::int64_t changed_at(const std::string& path) {
+  struct stat file {};
+  return ::stat(path.c_str(), &file) == 0 ? file.st_mtime : 0;
+}
+
 // A gateway that has joined with the token may use it once more, to become a server.
 Result<void> use_server_token(Fleet& fleet, const json& body, const Certificate& gateway,
                               UtcMicros now) {
@@ -134,6 +140,12 @@ Result<bool> Follower::write_bridge(const NodeId& own_gateway) const {
                                      own_gateway, key_->node()));
 }
 
+Result<void> Follower::close_broker() {
+  rights_stamp_.clear();
+  DUNLIN_TRY(update("acl", "# This server is revoked, so its broker admits nobody.\n"));
+  return {};
+}
+
 Result<void> Follower::take(const json& answer) {
   DUNLIN_ASSIGN(const json state, open_signed(answer, kStateLabel, authority_.public_key()));
   if (text_of(state, "nonce") != std::to_string(nonce_))
@@ -147,9 +159,9 @@ Result<void> Follower::take(const json& answer) {
     return {Errc::untrusted, "the answer is for another server"};
   // A restored authority first has to get its later revocations back from the gateways.
   const std::size_t revocations = state.value("revocations", std::size_t{0});
-  if (revocations >= revocations_) forgetful_since_.reset();
-  if (revocations < revocations_ && !forgetful_since_) forgetful_since_ = steady_now();
-  if (!forgetful_since_ || steady_now() - *forgetful_since_ > std::chrono::minutes(2)) {
+  if (revocations >= revocations_) outdated_since_.reset();
+  if (revocations < revocations_ && !outdated_since_) outdated_since_ = steady_now();
+  if (!outdated_since_ || steady_now() - *outdated_since_ > std::chrono::minutes(2)) {
     // The plugin notices a new access list by itself.
     if (state.contains("rights")) DUNLIN_TRY(update("acl", text_of(state, "rights")));
     rights_stamp_ = text_of(state, "rights_stamp");
@@ -164,7 +176,13 @@ Result<void> Follower::take(const json& answer) {
     servers_ = std::move(servers);
     authority_ = std::move(authority);
   }
-  DUNLIN_ASSIGN(const bool new_bridge, write_bridge(gateway));
+  DUNLIN_ASSIGN(bool new_bridge, write_bridge(gateway));
+  // The broker's sandbox keeps the resolver's files of its start, which DHCP may replace later.
+  if (answer.contains("bridged") && answer["bridged"] == false) {
+    const auto started = changed_at(OwnedFolder(folder_ + "/broker").path() + "/mosquitto.pid");
+    const auto changed = std::max(changed_at("/etc/resolv.conf"), changed_at("/etc/hosts"));
+    new_bridge = new_bridge || (started < changed && changed <= utc_now() / 1'000'000);
+  }
   if (!new_bridge && !new_certificate && !new_authority) return {};
   telemetry::info(new_bridge ? "restarting_broker" : "reloading_broker");
   return signal_broker(OwnedFolder(folder_ + "/broker").path() + "/mosquitto.pid",

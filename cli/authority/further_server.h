@@ -31,6 +31,8 @@ class Follower {
   // Verifies the answer to the last registration, and updates the broker's files. A running broker
   // reloads them, or ends if its bridge has changed, so that its supervisor starts it anew.
   Result<void> take(const nlohmann::json& answer);
+  // Makes the broker refuse all members until the next take(), so that they turn to other servers.
+  Result<void> close_broker();
   // Writes the bridge to the first server. Returns whether the file has changed.
   Result<bool> write_bridge(const NodeId& own_gateway) const;
 
@@ -47,9 +49,9 @@ class Follower {
   security::ServerList servers_;
   // The answer repeats it, so that a hostile gateway cannot bring back an older access list.
   std::uint64_t nonce_ = security::random_u64();
-  std::string rights_stamp_;  // of the access list that we have
-  std::size_t revocations_ = 0;             // that list has so many
-  std::optional<Instant> forgetful_since_;  // since when the authority has had fewer
+  std::string rights_stamp_;               // of the access list that we have
+  std::size_t revocations_ = 0;            // that list has so many
+  std::optional<Instant> outdated_since_;  // since when the authority has had fewer
 };
 
 }  // namespace dunlin::cli

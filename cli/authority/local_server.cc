@@ -57,6 +57,7 @@ Result<LocalServer> LocalServer::read(const std::string& folder) try {
   file.at("chosen").get_to(server.chosen);
   file.at("hosts").get_to(server.hosts);
   file.at("own_addresses").get_to(server.own_addresses);
+  file.at("other_addresses").get_to(server.other_addresses);
   file.at("mdns_name").get_to(server.mdns_name);
   file.at("broker_port").get_to(server.broker_port);
   file.at("https_port").get_to(server.https_port);
@@ -68,10 +69,16 @@ Result<LocalServer> LocalServer::read(const std::string& folder) try {
 }
 
 Result<void> LocalServer::write(const std::string& folder) const {
-  const nlohmann::json file{
-      {"gateway", gateway.to_string()}, {"chosen", chosen},           {"hosts", hosts},
-      {"own_addresses", own_addresses}, {"mdns_name", mdns_name},     {"broker_port", broker_port},
-      {"https_port", https_port},       {"public_port", public_port}, {"join_token", join_token}};
+  const nlohmann::json file{{"gateway", gateway.to_string()},
+                            {"chosen", chosen},
+                            {"hosts", hosts},
+                            {"own_addresses", own_addresses},
+                            {"other_addresses", other_addresses},
+                            {"mdns_name", mdns_name},
+                            {"broker_port", broker_port},
+                            {"https_port", https_port},
+                            {"public_port", public_port},
+                            {"join_token", join_token}};
   return security::write_private_file(folder + "/server", file.dump(1) + "\n");
 }
 
@@ -89,7 +96,8 @@ void LocalServer::choose(const Texts& wanted) {
     if (!std::ranges::all_of(hosts, is_loopback_host)) std::erase_if(hosts, is_loopback_host);
     if (hosts.empty()) hosts = {"127.0.0.1"};
     hosts.resize(std::min(hosts.size(), kHostsMax));
-    own_addresses = machine_addresses();
+    own_addresses = other_addresses = machine_addresses();
+    std::erase_if(other_addresses, [&](const auto& each) { return is_among(hosts, each); });
     std::erase_if(own_addresses, [&](const auto& each) { return !is_among(hosts, each); });
   }
   // The host name of a container is not that of its machine.
@@ -101,7 +109,8 @@ void LocalServer::choose(const Texts& wanted) {
 }
 
 LocalServer::Texts LocalServer::follow_machine() {
-  const Texts present = machine_addresses();
+  Texts present = machine_addresses();
+  std::erase_if(present, [&](const auto& each) { return is_among(other_addresses, each); });
   Texts lost = own_addresses, found = present;
   std::erase_if(lost, [&](const auto& each) { return is_among(present, each); });
   std::erase_if(found, [&](const auto& each) { return is_among(own_addresses, each); });

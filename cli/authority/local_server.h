@@ -18,6 +18,7 @@ struct LocalServer {
   Texts chosen = {};           // the hosts that the user has named, or the defaults
   Texts hosts = {};            // the chosen hosts, and the addresses to which the machine has moved
   Texts own_addresses = {};    // the hosts that were addresses of this machine at the last look
+  Texts other_addresses = {};  // addresses of this machine that the user has left out
   std::string mdns_name = {};  // HOST.local, or ""
   std::uint16_t broker_port = 0, https_port = 0;  // on which the programs listen
   std::uint16_t public_port = 0;                  // of a proxy in front of both; 0: none

@@ -193,6 +193,10 @@ Result<void> serve_follower(const std::string& folder, const std::string& socket
     const Result<void> taken = follower.take(nlohmann::json::parse(request.body, nullptr, false));
     return taken.ok() ? json_or_problem(nlohmann::json::object()) : http::problem(taken.error());
   });
+  server.route("DELETE", "/v1/servers/sync", [&](const http::Request&) {
+    const Result<void> closed = follower.close_broker();
+    return closed.ok() ? json_or_problem(nlohmann::json::object()) : http::problem(closed.error());
+  });
   server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
   telemetry::info("started", {{"fleet", follower.authority().common_name()}, {"socket", socket}});
   for (int signal = 0; ::sigwait(&signals, &signal) != 0;) {

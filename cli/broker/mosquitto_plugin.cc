@@ -207,7 +207,10 @@ void on_handshake(const SSL* shown, int step, int) {
   if (SSL_is_server(connection) == 0) {  // a bridge to another broker
     if (step != SSL_CB_HANDSHAKE_DONE || broker.bridge_topic.empty()) return;
     broker.bridge = connection;
-    if (!is_broker(SSL_get0_peer_certificate(connection))) hang_up(connection);
+    // Two machines may share a host name or Docker's address, which then leads to ourselves.
+    const X509* const peer = SSL_get0_peer_certificate(connection);
+    const X509* const own = SSL_get_certificate(connection);
+    if (!is_broker(peer) || (own != nullptr && node_of(peer) == node_of(own))) hang_up(connection);
     return;
   }
   if (step == SSL_CB_HANDSHAKE_START)

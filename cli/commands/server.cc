@@ -31,9 +31,10 @@ Result<int> list_servers(const NodeArguments& args) {
   DUNLIN_TRY(daemon::print_result(table, "text"));
   std::vector<std::string> names;
   for (const nlohmann::json& each : answer.at("outdated")) names.push_back(text_of(each, "name"));
-  const std::string summary =
-      names.empty() ? "All devices know this list."
-                    : "These devices do not know this list yet: " + joined(names) + ".";
+  const bool has_micros = answer.value("microcontrollers", 0) > 0;
+  std::string summary = has_micros ? "All agents know this list." : "All devices know this list.";
+  if (!names.empty()) summary = "These devices do not know this list yet: " + joined(names) + ".";
+  if (has_micros) summary += " Microcontrollers know only the list in their credentials.";
   std::printf("\n%s\n", query::printable(summary).c_str());
   return kOk;
 }

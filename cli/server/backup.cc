@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/authority/fleet_folder.h"
+#include "cli/authority/local_server.h"
 #include "cli/server/backup_folder.h"
 #include "common/base/background_thread.h"
 #include "common/base/child_program.h"
@@ -280,7 +281,8 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
   std::printf(
       "Restored the backup. Start it with `%s`.\n"
       "Members, users, passwords and access tokens are those of the backup.\n"
-      "Repeat every later revocation, removal and change of a password.\n%s%s",
+      "Repeat every later revocation, removal and change of a password, unless a further "
+      "server\nhas them.\n%s%s",
       start.c_str(),
       only_data ? "This snapshot has no configuration and no authority.\n"
                 : "All join tokens and sessions have ended.\n"
@@ -351,7 +353,7 @@ std::uint64_t free_min_of(config::Document& document, Role role) {
 }
 
 // Returns whether `user` could redirect a path, or replace what root has put there.
-bool can_steer(uid_t user, fs::path path) {
+bool can_redirect(uid_t user, fs::path path) {
   for (struct stat info{}; path.has_relative_path(); path = path.parent_path()) {
     if (::lstat(path.c_str(), &info) != 0) continue;
     const bool open = S_ISDIR(info.st_mode) && (info.st_mode & 022) != 0;
@@ -364,7 +366,7 @@ bool can_steer(uid_t user, fs::path path) {
 Result<fs::path> safe_folder(const fs::path& folder, uid_t user) {
   const Error unsafe{Errc::untrusted, "users other than root may change " + folder.string() +
                                           " or a folder above it"};
-  if (user != kNoUser && can_steer(user, folder.parent_path())) return unsafe;
+  if (user != kNoUser && can_redirect(user, folder.parent_path())) return unsafe;
   if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return os_error(folder);
   struct stat info {};
   if (::lstat(folder.c_str(), &info) != 0) return os_error(folder);
@@ -376,7 +378,7 @@ Result<fs::path> safe_folder(const fs::path& folder, uid_t user) {
   }
   std::error_code error;
   const fs::path real = fs::canonical(folder, error);
-  if (error || can_steer(user, folder) || can_steer(user, real)) return unsafe;
+  if (error || can_redirect(user, folder) || can_redirect(user, real)) return unsafe;
   return real;
 }
 
@@ -403,7 +405,10 @@ Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlo
   DUNLIN_ASSIGN(const fs::path folder, unsafe ? default_folder(from) : wanted);
   out["folder"] = folder;
   const Result<std::string> machine = read_small_file("/etc/machine-id");
-  const std::string identity = (machine.ok() ? *machine : "") + from.gateway.string();
+  std::string identity = (machine.ok() ? *machine : "") + from.gateway.string();
+  // Containers of one image have equal machine ids and paths, and may share the folder.
+  if (const auto server = LocalServer::read(from.authority); server.ok() && server->is_further())
+    identity += server->gateway.to_string();
   const BackupFolder backups{from.gateway,
                              folder,
                              "dunlin-" + to_hex(sha256(as_bytes(identity))).substr(0, 8) + "-",

@@ -307,8 +307,7 @@ class FleetServer {
     Applicant applicant{settings_.name.empty() ? hosts_of_this_machine().front() : settings_.name,
                         certified_hosts(local_.entry())};
     Result<security::Membership> joined = enrol(*token_, folder.path(), utc_now(), applicant);
-    if (joined.ok() || !settings_.name.empty() ||
-        joined.error().reason != kNameTaken)
+    if (joined.ok() || !settings_.name.empty() || joined.error().reason != kNameTaken)
       return joined;
     // Many machines have a host name such as "server" or "raspberrypi".
     applicant.name += "-" + local_.gateway.to_string().substr(0, 4);

@@ -145,9 +145,13 @@ http::Response AuthorityLink::enrol(const http::Request& request) {
   if (queued_ >= kQueuedEnrolmentsMax)
     return with_retry_after(
         http::problem(503, http::kBusy, "Busy", "too many devices ask at once"));
-  const std::string sender = request.client_certificate.empty()
-                                 ? to_hex(as_bytes(request.client_address))
-                                 : to_hex(sha256(request.client_certificate));
+  std::string sender = request.client_certificate.empty()
+                           ? to_hex(as_bytes(request.client_address))
+                           : to_hex(sha256(request.client_certificate));
+  // The failures of one client of a further server must not hold up its other clients.
+  if (const std::string client = request.header("dunlin-client");
+      !client.empty() && servers_ != nullptr && servers_->is_from_server(request))
+    sender = to_hex(sha256(as_bytes(sender + client)));
   const auto deferred = std::make_shared<http::Deferred>();
   const auto job = [this, deferred, sender, body = request.body] {
     queued_ -= 1;
@@ -164,8 +168,8 @@ http::Response AuthorityLink::enrol(const http::Request& request) {
 
 http::Response AuthorityLink::relay(const std::string& body, const std::string& sender) {
   if (!context_.config().follower.empty()) {
-    Result<client::Answer> passed =
-        servers_->send_to_first({"POST", "/v1/enrol", body, {}, context_.stopping()});
+    Result<client::Answer> passed = servers_->send_to_first(
+        {"POST", "/v1/enrol", body, {{"Dunlin-Client", sender}}, context_.stopping()});
     if (passed.ok()) return {passed->status, passed->headers["content-type"], passed->body};
     return http::problem(503, "first_server_not_reached", "No issuer",
                          "the first server, which admits devices, does not answer");

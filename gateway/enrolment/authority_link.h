@@ -64,10 +64,10 @@ class AuthorityLink {
   const std::optional<security::Membership> membership_;
   const std::string own_url_;
   ServerLink* const servers_;  // null without `membership_`
-  std::string topic_;       // on which the broker reports refusals
-  std::string returned_;    // describes what return_log() has sent
-  std::mutex names_mutex_;  // guards `names_sent_`
-  std::string names_sent_;  // describes what send_names() has sent
+  std::string topic_;          // on which the broker reports refusals
+  std::string returned_;       // describes what return_log() has sent
+  std::mutex names_mutex_;     // guards `names_sent_`
+  std::string names_sent_;     // describes what send_names() has sent
   RefusedDevices refused_;
   std::mutex mutex_;  // guards `reports_`, and orders the changes of the status
   std::vector<std::string> reports_;

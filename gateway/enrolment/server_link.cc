@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include "common/base/problem_table.h"
-#include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/client/remote_node.h"
@@ -25,10 +24,7 @@ using security::ServerList;
 using std::chrono::seconds;
 
 constexpr char kSyncPath[] = "/v1/servers/sync", kStampPath[] = "/v1/servers/stamp";
-
-std::string digest_of_copies(const json& copies) {
-  return to_hex(sha256(as_bytes(copies.dump())));
-}
+constexpr std::size_t kReturnedBytesMax = 1'000'000;  // a request has at most 1 MiB
 
 // Returns the version of the list that a node uses; 0 if it uses none.
 UtcMicros known_version(const replication::NodeStatus& status) {
@@ -97,6 +93,11 @@ Result<client::Answer> ServerLink::send_to(const Server& server, const client::R
   lock.lock();
   working_urls_[server.gateway] = urls.front();
   return answer;
+}
+
+bool ServerLink::is_from_server(const http::Request& request) const {
+  const auto sender = security::Certificate::from_der(request.client_certificate);
+  return sender.ok() && servers().find(sender->node()) != nullptr;
 }
 
 Result<client::Answer> ServerLink::send_to_first(const client::Request& request) {
@@ -177,6 +178,8 @@ Result<json> ServerLink::describe(const http::Request&) {
       answer["outdated"].push_back({{"name", each.name}, {"version", version}});
   }
   answer["devices"] = devices;
+  answer["microcontrollers"] = std::ranges::count_if(
+      report.nodes, [](const auto& each) { return !each.revoked && is_micro(each); });
   return answer;
 }
 
@@ -206,7 +209,7 @@ bool ServerLink::is_bridged(const NodeId& server) {
   return bridged_.contains(server) && bridged_.at(server);
 }
 
-// No will crosses a broken bridge, and a mended one brings outdated Hellos. So the node connects
+// No will crosses a broken bridge, and a restored one brings outdated Hellos. So the node connects
 // anew after each change, and then counts only those peers that speak.
 void ServerLink::watch_bridges() {
   node::ControlChannel& channel = context_.control_channel();
@@ -216,7 +219,9 @@ void ServerLink::watch_bridges() {
         const bool up = as_text(payload) == "1";
         const std::lock_guard lock(mutex_);
         if (!server.ok() || bridged_.size() > 1000) return;
-        if (std::exchange(bridged_[*server], up) != up) reconnect_at_ = steady_now() + seconds(1);
+        if (std::exchange(bridged_[*server], up) == up) return;
+        reconnect_at_ = steady_now() + seconds(1);
+        asked_to_sync_ = asked_to_sync_ || *server == self_;
       });
   channel.subscribe(node::sync_topic(fleet_), [this](std::string_view, ByteView payload) {
     const std::lock_guard lock(mutex_);
@@ -244,15 +249,6 @@ void ServerLink::watch(const std::stop_token& stop) {
 
 // ---- the first server ----
 
-// Leaves out a damaged item, so that further servers keep their good copy.
-json ServerLink::read_copies() const {
-  json all = json::object();
-  for (const auto& [name, item] : copies_.items) {
-    if (const Result<std::string> text = item.read(); text.ok()) all[name] = *text;
-  }
-  return all;
-}
-
 Result<void> ServerLink::lead(const ServerList& list) {
   DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
   const std::string stamp = text_of(stamped, "stamp");
@@ -264,7 +260,8 @@ Result<void> ServerLink::lead(const ServerList& list) {
     own_stamp_ = stamp;
   }
   if (list.servers.size() < 2) return {};
-  const std::string state = stamp + digest_of_copies(read_copies());
+  DUNLIN_ASSIGN(const json copy, credentials_.sign());
+  const std::string state = stamp + text_of(copy, "signature");
   for (const Server& each : list.servers) {
     std::unique_lock lock(mutex_);
     const bool behind = each.gateway != self_ && handed_out_[each.gateway] != state;
@@ -280,21 +277,23 @@ Result<json> ServerLink::answer_sync(const http::Request& request) {
   if (context_.config().issuer.empty()) return {Errc::not_found, "this is not the first server"};
   const auto sender = security::Certificate::from_der(request.client_certificate);
   if (!sender.ok() || !sender->member() || sender->member()->role != "gateway" ||
-      sender->node() == self_ || context_.node().revoked(sender->node()))
-    return {Errc::untrusted,
-            "only the gateway of a further server may ask this, unless it is revoked"};
+      sender->node() == self_)
+    return {Errc::untrusted, "only the gateway of a further server may ask this"};
+  if (context_.node().revoked(sender->node()))
+    return {Errc::revoked, "this server is revoked, and has closed its broker"};
   json body = json::parse(request.body, nullptr, false);
   if (!body.is_object()) return {Errc::malformed, "the body must be a JSON object"};
+  const json returned = std::exchange(body["credentials"], nullptr);
   body["gateway"] = sender->node().to_string();
   DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
   // The authority refuses every gateway that is not a server's.
   DUNLIN_ASSIGN(json answer, ask_socket("POST", kSyncPath, body));
-  if (body.contains("token")) return answer;  // `dunlin server --join` needs no copies
-  json copies = read_copies();
-  const std::string digest = digest_of_copies(copies);
-  if (digest != text_of(body, "copies")) answer["copies"] = std::move(copies);
+  if (body.contains("token")) return answer;  // `dunlin server --join` needs no credentials
+  DUNLIN_TRY(credentials_.take_back(returned));
+  DUNLIN_ASSIGN(const json copy, credentials_.sign());
+  if (text_of(copy, "signature") != text_of(body, "installed")) answer["credentials"] = copy;
   const std::lock_guard lock(mutex_);
-  handed_out_[sender->node()] = text_of(stamped, "stamp") + digest;
+  handed_out_[sender->node()] = text_of(stamped, "stamp") + text_of(copy, "signature");
   return answer;
 }
 
@@ -324,26 +323,30 @@ Result<json> ServerLink::take_list(const http::Request& request) {
 
 Result<void> ServerLink::sync(const std::stop_token& stop) {
   DUNLIN_ASSIGN(json registration, ask_socket("GET", kSyncPath));
-  registration["copies"] = copies_digest_;
-  DUNLIN_ASSIGN(const client::Answer sent,
-                send_to_first({"POST", kSyncPath, registration.dump(), {}, stop}));
-  DUNLIN_ASSIGN(json answer, client::object_in(sent));
-  if (answer.contains("copies")) {
-    const json copies = answer["copies"];
-    answer.erase("copies");  // the follower has no use for these secrets
-    for (const auto& [name, item] : copies_.items) {
-      const std::string wanted = text_of(copies, name.c_str());
-      const Result<std::string> present = item.read();
-      // Without the digest we may have a copy in memory that the disk has refused.
-      if (copies.contains(name) &&
-          (copies_digest_.empty() || !present.ok() || *present != wanted)) {
-        const Result<void> replaced = item.replace(wanted);
-        if (!replaced.ok()) copies_digest_.clear();
-        DUNLIN_TRY(replaced);
-      }
-    }
-    copies_digest_ = digest_of_copies(copies);
+  registration["installed"] = installed_;
+  const auto ask = [&]() -> Result<json> {
+    DUNLIN_ASSIGN(const client::Answer sent,
+                  send_to_first({"POST", kSyncPath, registration.dump(), {}, stop}));
+    Result<json> said = client::object_in(sent);
+    // Devices must not go on delivering to a server that the fleet no longer hears.
+    if (!said.ok() && said.error().code == Errc::revoked)
+      DUNLIN_TRY(ask_socket("DELETE", kSyncPath));
+    return said;
+  };
+  DUNLIN_ASSIGN(json answer, ask());
+  // An older version means that the first server was restored.
+  if (const json own = credentials_.last();
+      answer.contains("credentials") && own.dump().size() < kReturnedBytesMax &&
+      SharedCredentials::version_of(answer["credentials"]) < SharedCredentials::version_of(own)) {
+    registration["credentials"] = own;
+    DUNLIN_ASSIGN(answer, ask());
   }
+  if (const json copy = std::exchange(answer["credentials"], nullptr); copy.is_object()) {
+    installed_.clear();
+    DUNLIN_TRY(credentials_.install(copy));
+    installed_ = text_of(copy, "signature");
+  }
+  answer["bridged"] = is_bridged(self_);
   // The list goes first, because the follower may restart the broker.
   const Result<void> adopted = adopt(answer);
   DUNLIN_TRY(ask_socket("POST", kSyncPath, answer));
@@ -363,7 +366,7 @@ void ServerLink::follow(const std::stop_token& stop) {
     lock.unlock();
     if (std::exchange(synced, entry) == entry && !asked && steady_now() < due) continue;
     const Result<void> done = sync(stop);
-    due = steady_now() + seconds(done.ok() ? 300 : 3);
+    due = steady_now() + seconds(!done.ok() ? 3 : is_bridged(self_) ? 300 : 30);
     failures = done.ok() ? 0 : failures + 1;
     // The status already names a first server that is down.
     const bool away = !done.ok() && done.error().code == Errc::not_connected && stamped.ok() &&

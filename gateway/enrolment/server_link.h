@@ -6,8 +6,8 @@
 #include <thread>
 
 #include "common/client/node_client.h"
-#include "common/feature/server_copies.h"
 #include "common/security/bundle.h"
+#include "gateway/enrolment/shared_credentials.h"
 #include "gateway/feature.h"
 
 namespace dunlin::gateway {
@@ -28,6 +28,7 @@ class ServerLink {
   Result<nlohmann::json> answer_sync(const http::Request& request);  // on the first server
   Result<nlohmann::json> take_list(const http::Request& request);    // on a further one
 
+  bool is_from_server(const http::Request& request) const;  // by its client certificate
   // Sends a request to the first server's gateway with our certificate. Blocks for up to 20 s for
   // each of its addresses. The error is `not_connected`.
   Result<client::Answer> send_to_first(const client::Request& request);
@@ -39,7 +40,6 @@ class ServerLink {
                                     const nlohmann::json& body = {}) const;
   Result<void> adopt_list(const std::string& text);
   Result<void> adopt(const nlohmann::json& answer);
-  nlohmann::json read_copies() const;
   bool is_bridged(const NodeId& server);
 
   void watch(const std::stop_token& stop);
@@ -56,11 +56,12 @@ class ServerLink {
   const security::Membership membership_;
   const NodeId self_ = membership_.certificate.node();
   const std::string& fleet_ = context_.config().database.fleet;
-  const feature::ServerCopies& copies_ = *context_.find<feature::ServerCopies>();
+  SharedCredentials credentials_{*context_.find<feature::ServerCopies>(),
+                                 context_.config().database.data_dir};
   bool subscribed_ = false;  // belongs to watch(), as do the next two members
   std::string own_stamp_;    // the authority's stamp at our last own sync
   Instant review_at_{};
-  std::string copies_digest_;  // belongs to follow()
+  std::string installed_;  // the signature of our credentials; belongs to follow()
 
   std::mutex mutex_;  // guards the remaining members
   std::condition_variable_any never_;

@@ -4,6 +4,7 @@
 Each machine has a network namespace. Once a device has joined, the test only feeds it readings,
 or cuts its power.
 After each step, both servers must have each reading once, and know who is there. Needs root.
+With the argument `home`, two machines of the same name run with default settings and DHCP instead.
 """
 import collections
 import json
@@ -42,7 +43,7 @@ def on(machine):
 
 def build_network():
     (rig.folder / "hosts").write_text(
-        "127.0.0.1 localhost\n" + "".join(f"{ADDRESSES[each]} {NAMES[each]}\n" for each in NAMES))
+        "127.0.0.1 localhost\n127.0.1.1 gate\n" + "".join(f"{ADDRESSES[each]} {NAMES[each]}\n" for each in NAMES))
     (rig.folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")
     sh(f"hostname gate && mount --bind {rig.folder}/hosts /etc/hosts && mkdir -p /run/netns && "
        f"mount --bind {rig.folder}/resolv.conf /etc/resolv.conf && mount -t tmpfs none /run/netns && "
@@ -59,6 +60,11 @@ def cut(machine, *others, mend=False):
         for here, there in (machine, other), (other, machine):
             how = f"del {ADDRESSES[there]}" if mend else f"replace {ADDRESSES[there]} lladdr 02:00:00:00:00:99"
             sh(f"ip -n {here} neighbour {how} dev eth0")
+
+
+def move(machine, address):
+    ADDRESSES[machine] = address
+    sh(f"ip -n {machine} address flush dev eth0 && ip -n {machine} address add {address}/24 dev eth0")
 
 
 class Device:
@@ -167,7 +173,7 @@ def https(machine, path, body=None, token=None):
     """Returns the status and the answer of a request from another machine."""
     tls = ssl.create_default_context(cadata=authority)
     headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
-    request = urllib.request.Request(f"https://{ADDRESSES[machine]}:7443{path}",
+    request = urllib.request.Request(f"https://{NAMES.get(machine, ADDRESSES[machine])}:7443{path}",
                                      body and json.dumps(body).encode(), headers)
     try:
         with urllib.request.urlopen(request, context=tls, timeout=30) as answer:
@@ -313,8 +319,7 @@ def the_first_server_gets_a_new_name():
 
 
 def the_second_server_gets_a_new_address():
-    ADDRESSES["two"] = "10.7.0.22"
-    sh("ip -n two address flush dev eth0 && ip -n two address add 10.7.0.22/24 dev eth0")
+    move("two", "10.7.0.22")
     rig.eventually(lambda: same("the new address", one.ask("/v1/servers")["servers"][1]["hosts"][1], "10.7.0.22"))
     all_know(one, "new.example.org", "gate")
     is_one_fleet(one, two)
@@ -322,7 +327,15 @@ def the_second_server_gets_a_new_address():
 
 
 def the_first_server_is_restored_elsewhere():
+    def only_the_new_token_works(machine):
+        same("tokens", [https(machine, "/v1/status", token=each)[0] for each in (old, new)], [401, 200])
+
+    old = one.ask("/v1/tokens", {"name": "old", "read": True})["token"]
+    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=old)[0], 200))
     rig.dunlin("server", "backup", rig.folder / "backup", "--dir", one.dir)
+    one.ask("/v1/tokens/old", method="DELETE")
+    new = one.ask("/v1/tokens", {"name": "new", "read": True})["token"]
+    rig.eventually(only_the_new_token_works, "two")
     newcomer, stolen = Device("newcomer", "north", rig.dunlin("fleet", "token", "--dir", one.dir)), devices[3]
     with feeding:
         devices.append(newcomer)
@@ -339,31 +352,47 @@ def the_first_server_is_restored_elsewhere():
     all_know(spare, "spare.example.org", "gate")
     for machine in "spare", "two":
         is_locked_out(stolen, machine)
+        rig.eventually(only_the_new_token_works, machine)
     expect(newcomer.renews(), "the restored authority does not renew a later device")
 
 
 def the_second_server_is_revoked():
-    kill(two)
-    gets_live_readings(spare, devices)
+    """It still runs, and all devices are connected to it."""
     run_on(spare, "device", "revoke", "gate")
     all_know(spare, "spare.example.org")
     expect("a bridge" not in (spare.dir / "authority/broker/acl").read_text(), "the bridge keeps its rights")
     is_one_fleet(spare)
 
 
-with Rig() as rig:
-    build_network()
-    one, two, spare = (Server(rig, name, on(name)) for name in ("one", "two", "spare"))
-    start(one, "--host", "one.example.org")
+def start_fleet(size, *options):
+    global authority
+    start(one, *options)
     authority = rig.dunlin("fleet", "export", "--dir", one.dir)
-    devices = [Device(f"pond-{n:02}", "north" if n < 10 else "south", one.token) for n in range(20)]
-    revoked, feeding = set(), threading.Lock()
+    devices.extend(Device(f"pond-{n:02}", "north" if n < 10 else "south", one.token) for n in range(size))
     threading.Thread(target=feed, daemon=True).start()
-    url, posted = rig.receiver(host=OBSERVER)
     one.ask("/v1/users", {"name": "ada", "role": "administrator", "password": PASSWORD})
     one.ask("/v1/channels/ops", {"type": "webhook", "url": url, "plain": True}, "PUT")
     one.dunlin("rule", "add", "hot", "air.heat > 40", "--notify", "ops")
     is_one_fleet(one)
+
+
+def home():
+    start_fleet(3)
+    start(two, "--join", rig.dunlin("fleet", "token", "--role", "server", "--dir", one.dir))
+    is_one_fleet(one, two)
+    print("the second server tells of the first one's new address")
+    move("one", "10.7.0.21")
+    is_one_fleet(one, two)
+    print("devices find a lone server as HOST.local")
+    kill(two)
+    move("one", "10.7.0.31")
+    (rig.folder / "hosts").write_text((rig.folder / "hosts").read_text() + "10.7.0.31 gate.local\n")
+    gets_live_readings(one, devices)
+    expect(devices[0].renews(), "a renewal does not work under HOST.local")
+
+
+def mountain():
+    start_fleet(20, "--host", "one.example.org")
     for step in (a_second_server_joins, users_and_tokens_work_at_both, the_first_server_is_killed,
                  the_second_server_is_unplugged, the_servers_are_partitioned,
                  the_first_server_gets_a_new_name, the_second_server_gets_a_new_address,
@@ -371,5 +400,13 @@ with Rig() as rig:
         print(step.__name__.replace("_", " "))
         step()
     same("messages", len(posted), 8)
+
+
+with Rig() as rig:
+    build_network()
+    one, two, spare = (Server(rig, name, on(name)) for name in ("one", "two", "spare"))
+    devices, revoked, feeding = [], set(), threading.Lock()
+    url, posted = rig.receiver(host=OBSERVER)
+    (home if sys.argv[1:] == ["home"] else mountain)()
     feeding.acquire()
     print(f"ok: {sum(each.count for each in devices)} readings")

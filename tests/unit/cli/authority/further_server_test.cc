@@ -112,7 +112,8 @@ TEST_F(FurtherServer, ItsGatewayCannotUndoARevocation) {
 TEST_F(FurtherServer, ARestoredAuthorityDoesNotUndoARevocation) {
   const NodeId pond = admit("pond", "agent");
   join();
-  std::filesystem::copy(folder_.file("one"), folder_.file("backup"), std::filesystem::copy_options::recursive);
+  std::filesystem::copy(folder_.file("one"), folder_.file("backup"),
+                        std::filesystem::copy_options::recursive);
   ASSERT_TRUE(fleet_.lock_out(pond, now_).ok());
   ASSERT_TRUE(follower_.take(ask(follower_).value()).ok());
   Fleet restored = Fleet::open(folder_.file("backup")).value();
