@@ -56,8 +56,12 @@ Result<json> register_server(Fleet& fleet, const json& body, const Certificate& 
   if (entry.gateway != gateway.node())
     return {Errc::untrusted, "the registration is for another gateway"};
   const Result<Certificate> known = fleet.broker_of(entry.gateway);
-  if (!known.ok() || known->public_key() != key)
-    DUNLIN_TRY(use_server_token(fleet, body, gateway, now));
+  // The gateway's user can see the token in the command line, so no token may change that key.
+  if (known.ok() && known->public_key() != key)
+    return {Errc::untrusted,
+            "this server has joined with another key for its broker; restore its backup, or revoke "
+            "it and join with empty folders"};
+  if (!known.ok()) DUNLIN_TRY(use_server_token(fleet, body, gateway, now));
   DUNLIN_ASSIGN(const Certificate broker, fleet.put_server(entry, key, now));
   DUNLIN_ASSIGN(const std::string stamp, fleet.rights_stamp());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());

@@ -314,11 +314,26 @@ void ServerLink::find_lost_servers(const std::stop_token& stop) {
 Result<json> ServerLink::take_list(const http::Request& request) {
   const UtcMicros before = servers().version;
   const json body = json::parse(request.body, nullptr, false);
-  DUNLIN_TRY(adopt_list(text_of(body, "servers")));
+  const Result<void> adopted = adopt_list(text_of(body, "servers"));
+  if (!adopted.ok() && adopted.error().code == Errc::bad_signature)
+    return {Errc::untrusted, "the fleet's authority has not signed this list"};
+  DUNLIN_TRY(adopted);
   const bool news = servers().version != before;
   const std::lock_guard lock(mutex_);
   asked_to_sync_ = asked_to_sync_ || news;
   return json::object();
+}
+
+// A revoked server must take no readings that the fleet would never get. It also learns of no
+// removed user, and would report all devices as missing.
+Result<void> ServerLink::retire() {
+  constexpr char kNone[] = "none";
+  DUNLIN_TRY(ask_socket("DELETE", kSyncPath));
+  if (installed_ == kNone) return {};
+  const json nothing{{"users", ""}, {"tokens", ""}, {"channels", "{}"}};
+  DUNLIN_TRY(credentials_.install({{"items", nothing.dump()}}));
+  installed_ = kNone;
+  return {};
 }
 
 Result<void> ServerLink::sync(const std::stop_token& stop) {
@@ -328,9 +343,7 @@ Result<void> ServerLink::sync(const std::stop_token& stop) {
     DUNLIN_ASSIGN(const client::Answer sent,
                   send_to_first({"POST", kSyncPath, registration.dump(), {}, stop}));
     Result<json> said = client::object_in(sent);
-    // Devices must not go on delivering to a server that the fleet no longer hears.
-    if (!said.ok() && said.error().code == Errc::revoked)
-      DUNLIN_TRY(ask_socket("DELETE", kSyncPath));
+    if (!said.ok() && said.error().code == Errc::revoked) DUNLIN_TRY(retire());
     return said;
   };
   DUNLIN_ASSIGN(json answer, ask());

@@ -48,6 +48,7 @@ class ServerLink {
   void show_unaware_devices(const security::ServerList& list);
   void find_lost_servers(const std::stop_token& stop);
   void follow(const std::stop_token& stop);
+  Result<void> retire();
   Result<void> sync(const std::stop_token& stop);
   // Returns false after a stop.
   bool pause(const std::stop_token& stop, Duration time);

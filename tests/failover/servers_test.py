@@ -358,7 +358,10 @@ def the_first_server_is_restored_elsewhere():
 
 def the_second_server_is_revoked():
     """It still runs, and all devices are connected to it."""
+    token = spare.ask("/v1/tokens", {"name": "last", "read": True})["token"]
+    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=token)[0], 200))
     run_on(spare, "device", "revoke", "gate")
+    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=token)[0], 401))
     all_know(spare, "spare.example.org")
     expect("a bridge" not in (spare.dir / "authority/broker/acl").read_text(), "the bridge keeps its rights")
     is_one_fleet(spare)

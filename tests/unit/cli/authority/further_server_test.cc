@@ -84,10 +84,12 @@ TEST_F(FurtherServer, OneTokenMakesOneServer) {
 }
 
 TEST_F(FurtherServer, OnlyItsBrokersKeyChangesItsEntry) {
-  join();
+  const security::Token proof = token("gateway", true);
+  ASSERT_TRUE(ask(follower_, &proof).ok());
   entry_.hosts = {"thief"};
   Follower thief = follower_in("thief");
   EXPECT_FALSE(ask(thief).ok());
+  EXPECT_FALSE(ask(thief, &proof).ok());
   sender_ = admit("third", "gateway");
   EXPECT_FALSE(ask(follower_).ok());
   EXPECT_THAT(write_server_list(fleet_.addresses().servers), Not(HasSubstr("thief")));
