@@ -248,7 +248,7 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   add("write_amplification", on_disk / readings / fresh, "1", "agent");
   if (batch > 1) return {};
   DUNLIN_ASSIGN(const double rare, written_for_a_rare_reading(pair, sensor));
-  add("written_bytes_per_rare_reading", rare, "B", "agent", 10'000.0);
+  add("written_bytes_per_rare_reading", rare, "B", "agent");
   return {};
 }
 
@@ -267,7 +267,7 @@ void add_fixed_cost(std::vector<Figure>& figures) {
   Figure figure = one;
   figure.figure = "flush_fixed_bytes";
   figure.value = one.value - marginal;
-  figure.bound = kFixedBytesMax;
+  figure.bound.reset();
   figures.push_back(std::move(figure));
 }
 

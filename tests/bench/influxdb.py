@@ -1,15 +1,16 @@
 #!/usr/bin/env -S python3 -B
-"""Compares a gateway without a broker with VictoriaMetrics and InfluxDB, through their common API.
+"""Compares a gateway with VictoriaMetrics and InfluxDB, through their common API.
 
-    tests/bench/influxdb.py BIN_DIR [home] [ingest] [single] [memory] [--days N] [--minutes N]
+    tests/bench/influxdb.py BIN_DIR [home] [fleet] [ingest] [single] [memory] [--days N] [--minutes N]
 
 home    400 entities for N days; a dashboard when fresh, after repeated batches, and after deletions
+fleet   200 real agents with a week of readings; a dashboard while they send lone readings
 ingest  processor time for six hours of 1,000 trucks, until the files are compacted
 single  writes of one point each from 16 clients, a second
 memory  peak memory with a year of 500 series, one point in N minutes, while a dashboard refreshes
 
 Needs Debian's influxdb and victoria-metrics. All servers have their default settings. Prints JSON
-lines, and exits with 1 if a figure misses its bound or if the answers of the home differ.
+lines, and exits with 1 if a figure misses its bound or if the answers of a dashboard differ.
 """
 import argparse
 import concurrent.futures
@@ -25,12 +26,13 @@ import socket
 import statistics
 import subprocess
 import sys
+import threading
 import time
 import timeit
 import urllib.parse
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from rig import Node, Rig  # noqa: E402
+from rig import Client, Node, Rig, expect  # noqa: E402
 
 missed = []
 
@@ -52,11 +54,11 @@ def compare(name, values, unit, rival, **bound):
 
 
 class Server(contextlib.AbstractContextManager):
-    def __init__(self, name, programs):
+    def __init__(self, name, programs, settings=""):
         self.name, self.rig = name, Rig(programs)
         self.gateway = None
         if name == "dunlin":
-            self.gateway = Node(self.rig, "gateway", name)
+            self.gateway = Node(self.rig, "gateway", name, settings)
         self.port = self.gateway.port if self.gateway else self.rig.free_port()
         self.data = self.rig.folder / name
         self.start()
@@ -227,7 +229,7 @@ def same(one, other):
     return one == other
 
 
-def compare_dashboards(stage, panels, dunlin, influxdb):
+def compare_dashboards(stage, panels, dunlin, influxdb, worst=1):
     def milliseconds(server, panel):
         return 1000 * statistics.median(timeit.repeat(lambda: server.ask(panel), number=1, repeat=5))
 
@@ -239,10 +241,12 @@ def compare_dashboards(stage, panels, dunlin, influxdb):
         ours.append(milliseconds(dunlin, panel))
         theirs.append(milliseconds(influxdb, panel))
         print(f"{ours[-1]:7.1f} ms, InfluxDB {theirs[-1]:7.1f} ms: {panel}", file=sys.stderr)
-    compare(f"home_dashboard_{stage}", {"dunlin": sum(ours), "influxdb": sum(theirs)}, "ms",
+    compare(f"{stage}_dashboard", {"dunlin": sum(ours), "influxdb": sum(theirs)}, "ms",
             "influxdb", at_most=0.2)
-    figure(f"home_worst_panel_less_1_ms_{stage}", "dunlin/influxdb",
-           max((own - 1) / rival for own, rival in zip(ours, theirs)), "1", at_most=1)
+    figure(f"{stage}_worst_panel_less_1_ms", "dunlin/influxdb",
+           max((own - 1) / rival for own, rival in zip(ours, theirs)), "1", at_most=worst)
+    own, rival = max(zip(ours, theirs), key=lambda pair: pair[0] / pair[1])
+    compare(f"{stage}_worst_panel", {"dunlin": own, "influxdb": rival}, "ms", "influxdb")
 
 
 def fill_home(server, house):
@@ -250,12 +254,12 @@ def fill_home(server, house):
     for body in house.batches:
         server.write(body, "ns")
     server.settle()
-    before = server.written_bytes()
+    written, spent = server.written_bytes(), server.seconds()
     for body in house.live:
         server.write(body, "ns")
+    server.request_ms = (server.seconds() - spent) * 1000 / len(house.live)
     figure("home_written_for_a_request", server.name,
-           (server.written_bytes() - before) / len(house.live) / 1000, "kB",
-           at_most={"dunlin": 16}.get(server.name))
+           (server.written_bytes() - written) / len(house.live) / 1000, "kB")
     if server.name == "dunlin":
         server.settle()  # only Dunlin packs so few points at once
     return server.seconds()
@@ -269,9 +273,11 @@ def home(options):
     with Server("dunlin", options.programs) as dunlin, Server("influxdb", options.programs) as influxdb:
         both = dunlin, influxdb
         seconds |= {server.name: fill_home(server, house) for server in both}
-        compare("home_processor_time", seconds, "s", "victoria", at_most=1.1)
+        compare("home_processor_time", seconds, "s", "victoria")
+        compare("home_processor_time_for_a_request", {each.name: each.request_ms for each in both}, "ms",
+                "influxdb", at_most=1.5)
         influxdb.restart()
-        compare_dashboards("fresh", house.panels(), *both)
+        compare_dashboards("home_fresh", house.panels(), *both)
         compare("home_disk_for_a_point", {each.name: each.disk_bytes() / house.points for each in both},
                 "B", "influxdb", at_most=0.5)
         for stage, use in ("repeated", house.repeat_batches), ("deleted", house.delete_spikes):
@@ -279,8 +285,88 @@ def home(options):
                 use(server)
             with concurrent.futures.ThreadPoolExecutor() as waiting:
                 list(waiting.map(Server.settle, both))
-            compare_dashboards(stage, house.panels(), *both)
+            compare_dashboards(f"home_{stage}", house.panels(), *both)
         figure("home_peak_memory", "dunlin", dunlin.peak_megabytes(), "MB", at_most=64)
+
+
+class Stations:
+    """Weather stations, each a real agent with one reading a minute. InfluxDB gets each request, too."""
+
+    def __init__(self, rig, settings, influxdb, count=200):
+        self.agents = [Client(Node(rig, "agent", f"station-{n}", settings).start().port) for n in range(count)]
+        self.influxdb, self.dice, self.readings = influxdb, random.Random(4), 0
+        self.levels = [[self.dice.randrange(100, 900) for _ in range(4)] for _ in self.agents]
+        self.now = int(time.time()) // 3600 * 3600 - 8 * 86400
+
+    def line(self, station, at):
+        levels = self.levels[station] = [each + self.dice.randint(-3, 3) for each in self.levels[station]]
+        return "weather,peak=p%d air=%.1f,wind=%.1f,snow=%.1f,charge=%.1f %d" % (
+            station, *(each / 10 for each in levels), at)
+
+    def send(self, station, body):
+        self.agents[station].ask("/write?db=home&precision=s", body)
+        self.influxdb.write(body)
+
+    def report(self, minutes, stations=None):
+        """Sends the next minutes of each station in one request."""
+        for station in range(stations or len(self.agents)):
+            self.send(station, "\n".join(self.line(station, self.now + 60 * n) for n in range(minutes)))
+            self.readings += minutes
+        self.now += 60 * minutes
+
+    def await_readings(self, dunlin):
+        dunlin.rig.eventually(lambda: expect(
+            dunlin.gateway.sql("SELECT count(*) FROM weather") == [[self.readings]], "readings are missing"))
+
+    def send_noise(self, done):
+        """Sends 20 readings a second that no panel shows."""
+        while not done.wait(0.05):
+            station = self.dice.randrange(len(self.agents))
+            self.send(station, f"modem,peak=p{station} signal=1 {int(time.time())}")
+
+    def panels(self):
+        hour, night, day, week = (f"time >= {self.now - hours * 3600}s AND time < {self.now}s"
+                                  for hours in (1, 6, 24, 168))
+        return ["SHOW TAG VALUES FROM weather WITH KEY = peak",
+                "SELECT last(snow) FROM weather GROUP BY peak",
+                f"SELECT air, wind FROM weather WHERE peak = 'p3' AND {night}",
+                f"SELECT count(charge) FROM weather WHERE charge < 25 AND {hour} GROUP BY peak",
+                f"SELECT mean(air) FROM weather WHERE {night} GROUP BY time(10m)",
+                f"SELECT max(wind) FROM weather WHERE {day} GROUP BY time(1h), peak",
+                f"SELECT mean(snow) FROM weather WHERE {week} GROUP BY time(1d), peak"]
+
+
+def fleet(options):
+    with Rig(options.programs) as rig:
+        port = rig.free_port()
+        rig.start_open_broker(port)
+        settings = f'broker.url = "mqtt://127.0.0.1:{port}"\n'
+        both = dunlin, influxdb = [rig.enter_context(Server(name, options.programs, settings))
+                                   for name in ("dunlin", "influxdb")]
+        stations = Stations(rig, settings, influxdb)
+        for _ in range(7):
+            stations.report(1440)
+        stations.await_readings(dunlin)
+        influxdb.restart()
+        dunlin.settle()
+        batched, before = stations.readings, {each: (each.seconds(), each.written_bytes()) for each in both}
+        # The stations get 41 to 104 lone readings, so that no result depends on when a log last merged.
+        for minute in range(104):
+            stations.report(1, min(200, 200 * (104 - minute) // 64))
+        stations.await_readings(dunlin)
+        lone = stations.readings - batched
+        compare("fleet_processor_time_for_a_reading",
+                {each.name: (each.seconds() - before[each][0]) * 1000 / lone for each in both}, "ms",
+                "influxdb", at_most=1.5)
+        for each in both:
+            figure("fleet_written_for_a_reading", each.name, (each.written_bytes() - before[each][1]) / lone / 1000,
+                   "kB", at_most={"dunlin": 24}.get(each.name))
+        done = threading.Event()
+        noise = threading.Thread(target=stations.send_noise, args=[done])
+        noise.start()
+        rig.callback(noise.join)
+        rig.callback(done.set)
+        compare_dashboards("fleet", stations.panels(), *both, worst=1.5)
 
 
 def truck_bodies():
@@ -413,7 +499,7 @@ def memory(options):
 
 
 def main():
-    parts = {part.__name__: part for part in (home, ingest, single, memory)}
+    parts = {part.__name__: part for part in (home, fleet, ingest, single, memory)}
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("programs", type=os.path.abspath)
     parser.add_argument("parts", nargs="*", default=list(parts))

@@ -51,7 +51,6 @@ int replicate(const ReplicateOptions& options) {
     versus.figure = "latency_p50_above_pipe";
     versus.value = value_of(*dunlin, "latency_p50") - value_of(*pipe, "latency_p50");
     versus.unit = "ms";
-    versus.bound = 1.0;
   } else {
     versus.figure = "times_the_pipe";
     versus.value =

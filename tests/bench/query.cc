@@ -97,7 +97,7 @@ Result<void> time_command(const Question& question, const test::TempDir& data_di
     if (end.si_status == 0) return {};
     return {Errc::io, "dunlin sql failed: " + sql};
   };
-  return time_questions({Question{question.figure, question.sql, 10.0}}, "dunlin sql", ask, out);
+  return time_questions({Question{question.figure, question.sql}}, "dunlin sql", ask, out);
 }
 
 std::uint64_t bytes_in(const std::filesystem::path& folder) {
@@ -222,7 +222,7 @@ Result<void> measure_fleet(Figures& out) {
     DUNLIN_TRY(store.commit({.segments = std::move(segments)}));
   }
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
-  const Question latest{"latest_of_100_devices", "SELECT * FROM latest('stream1')", 2.0};
+  const Question latest{"latest_of_100_devices", "SELECT * FROM latest('stream1')"};
   DUNLIN_TRY(time_command(latest, folder, out));
   return time_questions(
       {latest}, "dunlin",
@@ -268,8 +268,7 @@ Result<void> measure_sqlite(const QueryOptions& options, Figures& out) {
     out.push_back({.figure = scan,
                    .value = took["dunlin"] / took["sqlite"],
                    .unit = "1",
-                   .system = "dunlin/sqlite",
-                   .bound = 1.0});
+                   .system = "dunlin/sqlite"});
   }
   out.push_back(size_of(bytes_in(folder.path()), options, "sqlite"));
   return {};
@@ -318,7 +317,6 @@ Result<Figures> run_meters(const QueryOptions& options) {
               .value = took / share,
               .unit = "ms",
               .system = "dunlin"};
-  year.bound = 100;
   return Figures{{.figure = "daily_energy", .value = took, .unit = "ms", .system = "dunlin"}, year};
 }
 

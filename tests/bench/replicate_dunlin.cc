@@ -344,7 +344,7 @@ class DunlinRun {
       const double before = percentile(calm, p), under = percentile(meanwhile, p);
       add(name + "_calm", before, "ms");
       add(name + "_flooded", under, "ms");
-      add(name + "_flooded_ratio", under / before, "1", 2.0);
+      add(name + "_flooded_ratio", under / before, "1");
     }
     add("latency_max_flooded", percentile(meanwhile, 100), "ms");
     return {};

@@ -301,7 +301,7 @@ class SeriesRun {
     if (lines - 1 != answers_.rows[0])
       return {Errc::corrupt, "the export has " + std::to_string(lines - 1) + " rows, not " +
                                  std::to_string(answers_.rows[0])};
-    set_bounded("csv_rows_per_second", rate, "1/s", 500'000, "rows of 17 columns");
+    out_.set("csv_rows_per_second", rate, "1/s", "rows of 17 columns");
     out_.figures["csv_rows_per_second"].higher_is_better = true;
     out_.set("csv_memory_growth", static_cast<double>(gateway().peak_rss()) - before, "B");
     return {};

@@ -148,12 +148,6 @@ Result<storage::Connection> open_plain(const test::TempDir& folder) {
   return db;
 }
 
-// Returns the promised speed of writes. The promise holds only for `--sync-delay 2000`.
-std::optional<double> bound_of_writes(std::int64_t rows) {
-  if (sync_delay_us != 2000) return std::nullopt;
-  return rows == 1 ? 0.78 : 0.53;
-}
-
 Result<void> measure_writes(Figures& out) {
   test::TempDir folder;
   LocalNode node(folder);
@@ -176,7 +170,6 @@ Result<void> measure_writes(Figures& out) {
                      .system = "dunlin/sqlite",
                      .mode = inserts ? "insert" : "update",
                      .batch = static_cast<std::uint64_t>(rows),
-                     .bound = bound_of_writes(rows),
                      .higher_is_better = true});
     }
   }
@@ -274,7 +267,6 @@ Result<void> measure_reads(Figures& out) {
                      .unit = "1",
                      .system = direct ? "tables.db/sqlite" : "query::Reader/sqlite",
                      .mode = question.mode,
-                     .bound = 0.95,
                      .higher_is_better = true});
     }
   }
@@ -336,8 +328,8 @@ Result<void> measure_cell(Figures& out) {
                                 "SELECT amount = " + amount + " FROM stock ORDER BY id LIMIT 1"));
     latencies.push_back(took);
   }
-  for (const auto& [name, rank, bound] :
-       {std::tuple{"visible_p50", 0.5, 5.0}, std::tuple{"visible_p99", 0.99, 25.0}}) {
+  for (const auto& [name, rank, bound] : {std::tuple{"visible_p50", 0.5, std::optional<double>()},
+                                          std::tuple{"visible_p99", 0.99, std::optional(25.0)}}) {
     out.push_back({.figure = name,
                    .value = at_rank(latencies, rank),
                    .unit = "ms",

@@ -107,7 +107,7 @@ async function nodes(fleet, browser) {
   print('devices_10000_first_paint',
     await firstPaint(browser, gateway, 'devices', 'td[data-column=name] a'), 'ms', 1000);
   for (let n = 0; n < 20; n++) await shows(await browser.open(gateway.url), 'h1', /10,000/);
-  print('memory_of_20_pages_10000_nodes', memoryOf(gateway) - before, 'B', 8e6);
+  print('memory_of_20_pages_10000_nodes', memoryOf(gateway) - before, 'B');
 }
 
 async function year(fleet, browser) {

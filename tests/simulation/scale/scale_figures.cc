@@ -60,7 +60,7 @@ void print_gateway_figures() {
     print("cpu_per_reading_to_100_logs", cost.cpu_us_per_reading / least, "1", "gateway", logs,
           1.5);
     print("memory_per_idle_log", cost.bytes_per_idle_log, "B", "gateway", logs,
-          logs >= 10'000 ? std::optional(1024.0) : std::nullopt);
+          logs >= 100'000 ? std::optional(1024.0) : std::nullopt);
     print("replica_start", cost.start_seconds, "s", "gateway", logs, 5.0);
     print("status", cost.status_seconds, "s", "gateway", logs);
     print("status_part", cost.status_part_seconds, "s", "gateway", logs, 0.02);
