@@ -257,6 +257,7 @@ storage::LogStore::Options file_options(const DatabaseOptions& options, const st
   file.wal_bytes_max =
       options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / kWalShare);
   file.history = gateway;
+  if (gateway) file.compaction.fan_in = 16;  // a query of the whole fleet pays for each segment
   if (!gateway) {
     file.page_bytes = kAgentPageBytes;
     file.wal_in_place = true;

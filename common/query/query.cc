@@ -29,6 +29,7 @@
 #include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
 #include "common/storage/log_file.h"
+#include "common/storage/meta.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/views.h"
 
@@ -248,6 +249,7 @@ struct Reader::Impl {
   // version of the schema and a hash of node names.
   using Counts = std::array<std::int64_t, 6>;
   Counts counts{-1};
+  std::uint64_t catalog_changes = 0;  // see storage::count_catalog_changes()
   // The readers of a file share its whole catalog, which is large if there are many streams.
   struct Newest {
     std::mutex mutex;
@@ -256,6 +258,7 @@ struct Reader::Impl {
     std::unique_ptr<const Catalog> catalog;
   };
   std::shared_ptr<Newest> newest;
+  std::shared_ptr<SharedHeadIndex> head_index;
   std::set<std::string> registered;  // the tables of the catalog that SQLite knows
   storage::Statement select_data_version, select_counts, select_names, select_tables_version;
   struct Prepared {
@@ -592,8 +595,13 @@ Result<bool> Reader::Impl::catalog_is_current() {
   const std::int64_t version = select_data_version.integer(0);
   select_data_version.reset();
   if (version == data_version) return true;
-  DUNLIN_ASSIGN(const auto now, count());
-  if (now != counts) return false;
+  DUNLIN_ASSIGN(const std::uint64_t changes, storage::read_meta_number(db, "catalog"));
+  DUNLIN_ASSIGN(const std::uint64_t redefined, storage::read_meta_number(db, "redefined"));
+  if (changes == 0 || changes != catalog_changes || std::cmp_not_equal(redefined, counts[3])) {
+    DUNLIN_ASSIGN(const auto now, count());
+    if (now != counts) return false;
+  }
+  catalog_changes = changes;
   data_version = version;
   return true;
 }
@@ -669,13 +677,14 @@ Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) 
   // Limit the attempts. While many nodes join, each reload may already be out of date when it ends.
   constexpr int kAttempts = 8;
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
+    const std::shared_ptr<const HeadIndex> heads = head_index->get();
     DUNLIN_TRY(db.execute("BEGIN"));
     const Result<bool> current = catalog_is_current();
     const bool serves = !catalog->is_partial() || (sql != nullptr && *sql == catalog_sql);
     if (current.ok() && *current && serves) {
       if (!catalog->has_history()) return {};
       // Without a cache, the scans meet the error themselves if it concerns them.
-      if (const auto cache = ScanCache::open(db); cache.ok()) context.cache = *cache;
+      if (const auto cache = ScanCache::open(db, heads); cache.ok()) context.cache = *cache;
       return {};
     }
     end();
@@ -803,6 +812,7 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables,
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(storage::Connection file, storage::open_log_file(path));
   impl->newest = shared_for_file<Impl::Newest>(path);
+  impl->head_index = shared_for_file<SharedHeadIndex>(path);
   impl->watch.emplace(path, tables);
   impl->limit = std::move(labels);
   if (!impl->limit.empty()) impl->visible = DeviceLabels().scope();

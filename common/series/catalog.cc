@@ -520,16 +520,33 @@ std::pair<const Catalog::Log*, const Catalog::Shape*> Catalog::find(
 std::vector<std::pair<std::size_t, std::uint64_t>> Catalog::definitions_of(
     const Stream& stream) const {
   std::vector<std::pair<std::size_t, std::uint64_t>> found;
-  const bool is_table = stream.table == nullptr;
   for (const auto& [first, end] : stream.logs) {
     for (std::size_t i = first; i < end; ++i) {
-      const Definitions& all = *data_->logs[i].definitions;
-      for (const std::uint32_t place : all.places_in(is_table ? &stream : stream.table)) {
-        if (is_table || all.shape_at(place)->stream == &stream)
-          found.emplace_back(i, all.id_at(place));
-      }
+      for (const std::uint64_t id : definitions_of(stream, data_->logs[i]))
+        found.emplace_back(i, id);
     }
   }
+  return found;
+}
+
+std::vector<std::uint64_t> Catalog::definitions_of(const Stream& stream, const Log& log) {
+  std::vector<std::uint64_t> found;
+  const bool is_table = stream.table == nullptr;
+  const Definitions& all = *log.definitions;
+  for (const std::uint32_t place : all.places_in(is_table ? &stream : stream.table)) {
+    if (is_table || all.shape_at(place)->stream == &stream) found.push_back(all.id_at(place));
+  }
+  return found;
+}
+
+std::vector<const Catalog::Log*> Catalog::logs_of_device(std::string_view id_or_name) const {
+  const auto matches = [id_or_name](const std::vector<const Log*>& sorted, std::string Log::*key) {
+    return std::span(std::ranges::lower_bound(sorted, id_or_name, {}, key),
+                     std::ranges::upper_bound(sorted, id_or_name, {}, key));
+  };
+  std::vector<const Log*> found;
+  std::ranges::set_union(matches(data_->by_node, &Log::node), matches(data_->by_name, &Log::name),
+                         std::back_inserter(found));
   return found;
 }
 
@@ -695,14 +712,21 @@ class Catalog::Builder {
     std::erase_if(catalog_.logs, [](const Log& log) { return log.definitions == nullptr; });
     for (std::size_t i = 0; i < catalog_.logs.size(); ++i) {
       if (!catalog_.logs[i].boots->estimated.empty()) catalog_.with_estimates.push_back(i);
+      catalog_.by_node.push_back(&catalog_.logs[i]);
     }
+    catalog_.by_name = catalog_.by_node;
+    std::ranges::stable_sort(catalog_.by_node, {}, &Log::node);
+    std::ranges::stable_sort(catalog_.by_name, {}, &Log::name);
+    std::unordered_set<const Shape*> listed;
     std::unordered_map<const Stream*, Stream*> writable;
     for (auto* const all : {&catalog_.streams, &catalog_.tables}) {
       for (auto& [name, stream] : *all) writable[&stream] = &stream;
     }
     for (std::size_t i = 0; i < catalog_.logs.size(); ++i) {
       for (const auto& [id, shape] : *catalog_.logs[i].definitions) {
+        const bool is_new = listed.insert(shape).second;
         for (const Stream* const stream : {shape->stream, shape->table}) {
+          if (is_new) writable[stream]->shapes.push_back(shape);
           auto& ranges = writable[stream]->logs;
           if (ranges.empty() || ranges.back().second < i) ranges.emplace_back(i, i);
           ranges.back().second = i + 1;

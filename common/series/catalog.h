@@ -52,7 +52,8 @@ class Catalog {
     bool dropped = false;  // a correction has deleted all readings, but later ones may exist
     // The logs that define it, as ascending half-open ranges of indexes in logs().
     std::vector<std::pair<std::size_t, std::size_t>> logs = {};
-    std::string declared = {};  // the name of the stream, also in a table
+    std::string declared = {};              // the name of the stream, also in a table
+    std::vector<const Shape*> shapes = {};  // the schemas of those logs, each once
     // A table does not have these members.
     std::vector<const Correction*> corrections = {};  // those in force, in their order
     bool joins = false;  // they may give different written series the same names
@@ -243,6 +244,8 @@ class Catalog {
   // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
   const std::vector<Log>& logs() const { return data_->logs; }
   std::span<const Log> logs_of(const NodeId& author) const;
+  // Returns the logs whose `node` or `name` is this text, in the order of logs(). O(log n).
+  std::vector<const Log*> logs_of_device(std::string_view id_or_name) const;
   // Returns the present name of the device that has had `name`. Any other name stays as it is. The
   // result lives as long as `name` and the catalog.
   std::string_view present_name(std::string_view name) const;
@@ -254,6 +257,8 @@ class Catalog {
   // Returns the definitions of a stream or table in ascending order: the index of a log in logs(),
   // and the definition's id.
   std::vector<std::pair<std::size_t, std::uint64_t>> definitions_of(const Stream& stream) const;
+  // Returns the ids of one log's definitions of a stream or table, in ascending order.
+  static std::vector<std::uint64_t> definitions_of(const Stream& stream, const Log& log);
   // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
   const std::map<std::string, Stream>& tables() const { return data_->tables; }
   // Returns the nodes of which definitions, anchors or columns are left out for lack of room.
@@ -287,6 +292,7 @@ class Catalog {
     std::map<Origin, Definitions> definitions;
     std::map<Origin, Boots> boots;
     std::vector<Log> logs;
+    std::vector<const Log*> by_node, by_name;                       // all logs, sorted
     std::map<std::string, std::string, std::less<>> present_names;  // by former name
     std::vector<std::size_t> with_estimates;
     std::shared_ptr<const Corrections> corrections;

@@ -6,6 +6,7 @@
 #include "common/core/codec/wrapping.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/tags.h"
+#include "common/storage/meta.h"
 #include "common/storage/page_file.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
@@ -347,6 +348,7 @@ Result<void> History::remove_entries(std::int64_t log, const LogId& id, Interval
   DUNLIN_TRY(run("REPLACE INTO history_coverage VALUES(?1, ?2)", log, encode_record(all)));
   DUNLIN_TRY(run("UPDATE segments SET compacted = 0 WHERE log = ?1 AND last >= ?2 AND first <= ?3",
                  log, entries.first, entries.last));
+  if (sqlite3_changes(db().raw()) > 0) DUNLIN_TRY(note_redefined(db()));  // for the head's index
   TimeSpan times;
   DUNLIN_ASSIGN(const std::vector<EntryRange> cut, ranges(log, entries));
   for (const EntryRange& range : cut) {

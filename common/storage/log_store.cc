@@ -98,6 +98,7 @@ LogStore::LogStore(Connection db, const Options& options)
     : db_(std::move(db)), options_(options), compactor_(options.compaction) {}
 
 Result<void> LogStore::prepare() {
+  if (has_history_) DUNLIN_TRY(count_catalog_changes(db_));
   const auto prepare_into = [&](Statement& statement, const std::string& sql) -> Result<void> {
     DUNLIN_ASSIGN(statement, db_.prepare(sql));
     return {};

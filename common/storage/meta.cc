@@ -5,7 +5,7 @@
 namespace dunlin::storage {
 
 Result<std::string> read_meta(Connection& db, std::string_view key) {
-  DUNLIN_ASSIGN(Statement select, db.prepare("SELECT value FROM meta WHERE key = ?1"));
+  DUNLIN_ASSIGN(Statement select, db.cached("SELECT value FROM meta WHERE key = ?1"));
   DUNLIN_ASSIGN(const bool known, select.with(key).step());
   return known ? std::string(select.text(0)) : "";
 }
@@ -27,6 +27,16 @@ Result<void> write_meta(Connection& db, std::string_view key, std::string_view v
 Result<void> note_redefined(Connection& db) {
   DUNLIN_ASSIGN(const std::uint64_t times, read_meta_number(db, "redefined"));
   return write_meta(db, "redefined", std::to_string(times + 1));
+}
+
+Result<void> count_catalog_changes(Connection& db) {
+  for (const std::string event : {"INSERT ON streams", "INSERT ON logs", "INSERT ON anchors",
+                                  "INSERT ON nodes", "UPDATE OF name ON nodes"}) {
+    DUNLIN_TRY(db.run("CREATE TEMP TRIGGER \"" + event + "\" AFTER " + event +
+                      " BEGIN INSERT INTO meta VALUES('catalog', '1') ON CONFLICT(key)"
+                      " DO UPDATE SET value = CAST(value + 1 AS TEXT); END"));
+  }
+  return {};
 }
 
 }  // namespace dunlin::storage

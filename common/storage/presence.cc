@@ -4,7 +4,7 @@ namespace dunlin::storage {
 
 Result<void> store_presence(Connection& db, const Changes& changes) {
   if (changes.presence.empty()) return {};
-  DUNLIN_ASSIGN(Statement upsert, db.prepare("INSERT OR REPLACE INTO log_presence VALUES(?1, ?2)"));
+  DUNLIN_ASSIGN(Statement upsert, db.cached("INSERT OR REPLACE INTO log_presence VALUES(?1, ?2)"));
   for (const auto& [node, state] : changes.presence)
     DUNLIN_TRY(upsert.run(node.bytes, ByteView(state)));
   return {};

@@ -33,8 +33,8 @@ Result<void> note_rollback(Connection& db, std::int64_t log, Seq last) {
 }
 
 Result<std::map<std::int64_t, Rollbacks>> read_rollbacks(Connection& db) {
-  DUNLIN_ASSIGN(Statement select, db.prepare("SELECT substr(key, 11), value FROM meta"
-                                             " WHERE key > 'rollbacks ' AND key < 'rollbacks!'"));
+  DUNLIN_ASSIGN(Statement select, db.cached("SELECT substr(key, 11), value FROM meta"
+                                            " WHERE key > 'rollbacks ' AND key < 'rollbacks!'"));
   std::map<std::int64_t, Rollbacks> rollbacks;
   DUNLIN_FOR_EACH_ROW(select) {
     rollbacks[select.integer(0)] = parse_rollbacks(std::string(select.text(1)));

@@ -194,13 +194,21 @@ Result<Statement> Connection::cached(std::string_view sql) {
   return statement;
 }
 
-Result<std::int64_t> Connection::query_integer(std::string_view sql) {
-  DUNLIN_ASSIGN(Statement statement, prepare(sql));
-  DUNLIN_ASSIGN(const bool row, statement.step());
-  if (!row) return {Errc::not_found, "no row from " + std::string(sql)};
-  const std::int64_t value = statement.integer(0);
-  DUNLIN_TRY(statement.step());  // a PRAGMA may still fail after it has returned its result
+static Result<std::int64_t> only_integer(Result<Statement> statement) {
+  if (!statement.ok()) return statement.error();
+  DUNLIN_ASSIGN(const bool row, statement->step());
+  if (!row) return {Errc::not_found, std::string("no row from ") + sqlite3_sql(statement->raw())};
+  const std::int64_t value = statement->integer(0);
+  DUNLIN_TRY(statement->step());  // a PRAGMA may still fail after it has returned its result
   return value;
+}
+
+Result<std::int64_t> Connection::query_integer(std::string_view sql) {
+  return only_integer(prepare(sql));
+}
+
+Result<std::int64_t> Connection::cached_integer(std::string_view sql) {
+  return only_integer(cached(sql));
 }
 
 Result<std::string> Connection::query_text(std::string_view sql) {
@@ -213,7 +221,8 @@ Result<std::string> Connection::query_text(std::string_view sql) {
 }
 
 Result<Transaction> Transaction::begin(Connection& connection) {
-  DUNLIN_TRY(connection.execute("BEGIN IMMEDIATE"));
+  DUNLIN_ASSIGN(Statement statement, connection.cached("BEGIN IMMEDIATE"));
+  DUNLIN_TRY(statement.run());
   return Transaction(connection);
 }
 
@@ -225,7 +234,8 @@ Transaction::~Transaction() {
 }
 
 Result<void> Transaction::commit() {
-  DUNLIN_TRY(connection_->execute("COMMIT"));
+  DUNLIN_ASSIGN(Statement statement, connection_->cached("COMMIT"));
+  DUNLIN_TRY(statement.run());
   connection_ = nullptr;
   return {};
 }

@@ -103,6 +103,7 @@ class Connection {
   // Like prepare(), but keeps the statement for the next call when it is destroyed. Use it only for
   // a bounded set of texts.
   Result<Statement> cached(std::string_view sql);
+  Result<std::int64_t> cached_integer(std::string_view sql);  // query_integer() with that cache
   // These functions bind the values as Statement::with() does.
   template <typename... Values>
   Result<Statement> prepare(std::string_view sql, const Values&... values) {

@@ -11,6 +11,9 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/node/node.h"
+#include "common/series/scan/head_index.h"
+#include "common/series/shared_for_file.h"
+#include "common/storage/log_file.h"
 #include "gateway/history/compactor.h"
 #include "gateway/history/peer_link.h"
 #include "gateway/history/scrubber.h"
@@ -26,6 +29,46 @@ namespace {
 const char* test_pack_file() {
   return std::getenv("DUNLIN_TEST_PACK_FILE");
 }
+
+// Keeps the index of the head current, so that a query has to add only the last few segments.
+class HeadIndexer {
+ public:
+  explicit HeadIndexer(Context& context)
+      : path_(context.log_path()),
+        thread_(background_thread(std::bind_front(&HeadIndexer::run, this))) {
+    context.on_readings([this](const NodeId&, UtcMicros) {
+      if (++arrived_ == kBatch) wake_.notify_one();
+    });
+  }
+
+ private:
+  static constexpr int kBatch = 16;  // fewer segments are not worth a transaction
+
+  void run(const std::stop_token& stop) {
+    constexpr Duration kPruneEvery = std::chrono::seconds(10);
+    const auto index = series::shared_for_file<series::SharedHeadIndex>(path_);
+    Result<storage::Connection> db = Error{Errc::closed, ""};
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    for (Instant prune_at{}; !stop.stop_requested();) {
+      if (!db.ok()) db = storage::open_log_file(path_);
+      const Instant began = steady_now();
+      const bool prunes = arrived_.exchange(0) > 0 && began >= prune_at;
+      if (prunes) prune_at = began + kPruneEvery;
+      // Queries are right without the index, and they report errors of the database themselves.
+      if (db.ok()) (void)index->update(*db, prunes);
+      if (db.ok()) sqlite3_db_release_memory(db->raw());
+      const auto rest = 4 * (steady_now() - began) + std::chrono::milliseconds(50);
+      wake_.wait_for(lock, stop, rest, [] { return false; });
+      wake_.wait_for(lock, stop, kPruneEvery, [this] { return arrived_ >= kBatch; });
+    }
+  }
+
+  const std::string path_;
+  std::atomic<int> arrived_ = 0;
+  std::condition_variable_any wake_;
+  std::jthread thread_;
+};
 
 // Runs the compactor on a thread of its own.
 class Compaction {
@@ -167,6 +210,7 @@ Feature history_feature(config::Table&) {
   const auto on_rewrite = std::make_shared<series::OnRewrite>();
   const auto start = [on_rewrite](Context& context) -> Result<void> {
     Compaction& compaction = context.keep(std::make_unique<Compaction>(context, *on_rewrite));
+    context.keep(std::make_unique<HeadIndexer>(context));
     context.on_metrics([&compaction](telemetry::MetricsPage& page) {
       page.gauge("dunlin_compaction_pending", "Logs whose readings wait to be compacted.")
           .add(compaction.pending());

@@ -204,7 +204,7 @@ Result<void> Measurement::choose_device_keys(std::span<Measurement> all, Session
       const auto field = static_cast<std::size_t>(shape->field_at(column));
       return field < shape->fields.size() && shape->fields[field].type == FieldType::tag;
     };
-    if (std::ranges::all_of(each.declared().shapes, has_tag)) continue;
+    if (std::ranges::all_of(each.stream_->shapes, has_tag)) continue;
     each.device_key_ = "device";
     Measurement& whole = databases.emplace_back(each);
     whole.database_ = each.database_->substr(0, each.database_->find('/'));
@@ -251,12 +251,11 @@ std::optional<std::size_t> Measurement::column_named(std::string_view name) cons
 }
 
 bool Measurement::is_device(std::string_view name) const {
-  if (session_->devices.empty()) {
-    for (const Catalog::Log& log : session_->context.catalog->logs()) {
-      if (log.last > 0) session_->devices.insert(log.name);
-    }
-  }
-  return !name.empty() && session_->devices.contains(name);
+  const auto is_named = [name](const Catalog::Log* log) {
+    return log->last > 0 && log->name == name;
+  };
+  return !name.empty() &&
+         std::ranges::any_of(session_->context.catalog->logs_of_device(name), is_named);
 }
 
 bool Measurement::has_points() const {
@@ -269,26 +268,26 @@ bool Measurement::has_nanos() const {
 
 bool Measurement::has_deletions() const {
   return !session_->context.catalog->corrections().empty() &&
-         std::ranges::any_of(declared().shapes, [](const Catalog::Shape* shape) {
+         std::ranges::any_of(stream_->shapes, [](const Catalog::Shape* shape) {
            return query::has_deletions(*shape);
          });
 }
 
-const Measurement::Declared& Measurement::declared() const {
-  if (declared_) return *declared_;
-  declared_ = Declared{};
-  for (const auto& [index, id] : session_->context.catalog->definitions_of(*stream_)) {
-    const Catalog::Log& log = session_->context.catalog->logs()[index];
-    declared_->shapes.insert(log.definitions->at(id));
-    declared_->by_others = declared_->by_others || log.node != session_->request.self;
+bool Measurement::is_shared() const {
+  if (shared_) return *shared_;
+  for (const auto& [first, end] : stream_->logs) {
+    for (std::size_t i = first; i < end; ++i) {
+      if (session_->context.catalog->logs()[i].node != session_->request.self)
+        return shared_.emplace(true);
+    }
   }
-  return *declared_;
+  return shared_.emplace(false);
 }
 
 std::set<Type> Measurement::types_of(std::size_t column) const {
   if (stream_->columns[column].type == "REAL") return {Type::real};
   std::set<Type> types;
-  for (const Catalog::Shape* const shape : declared().shapes) {
+  for (const Catalog::Shape* const shape : stream_->shapes) {
     const auto field = static_cast<std::size_t>(shape->field_at(column));
     if (field < shape->fields.size() && shape->fields[field].type != FieldType::tag)
       types.insert(type_of(shape->fields[field].type));
@@ -608,7 +607,7 @@ Result<void> Measurement::preload_series(std::span<const Measurement> all) {
 }
 
 Result<bool> Measurement::shows_device() const {
-  if (!declared().by_others || !has_points()) return declared().by_others;
+  if (!is_shared() || !has_points()) return is_shared();
   bool found = false;
   DUNLIN_TRY(for_each_series({}, [&](const series::SeriesName& series, const SeriesTags&) {
     found = series.node != session_->request.self;

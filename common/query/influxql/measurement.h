@@ -64,7 +64,7 @@ class Measurement {
   bool names_device(std::string_view key) const { return key == "device" || key == device_key_; }
   bool is_device(std::string_view name) const;  // whether a device has this name
   const series::DeviceLabels& labels() const { return *session_->context.labels; }
-  bool is_shared() const { return declared().by_others; }  // another node has declared the stream
+  bool is_shared() const;  // another node has declared the stream
   // Returns the types that nodes have declared for a column of the stream, the widest last.
   std::set<Type> types_of(std::size_t column) const;
 
@@ -101,11 +101,6 @@ class Measurement {
   Datum datum_of(const series::Value& value, std::size_t column) const;
 
  private:
-  struct Declared {
-    std::set<const series::Catalog::Shape*> shapes;
-    bool by_others = false;
-  };
-  const Declared& declared() const;
   static Result<void> choose_device_keys(std::span<Measurement> all, Session& session);
   bool compare_each_label(Expr& comparison, Slots& slots) const;
   void bind_name(Expr& expr, Slots& slots, bool only_tags, bool beside_string) const;
@@ -120,7 +115,7 @@ class Measurement {
   std::string name_, device_key_ = "device";
   std::optional<std::string> database_;
   bool all_policies_;
-  mutable std::optional<Declared> declared_;
+  mutable std::optional<bool> shared_;
   // The node, device and tags of each series, if preload_series() had room for them all.
   mutable std::optional<std::set<std::array<std::string, 3>>> preloaded_;
   mutable std::vector<std::size_t> columns_by_name_;  // empty until column_named() needs it

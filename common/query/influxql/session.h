@@ -17,9 +17,8 @@ struct Session {
   // Returns whether the time is up. Once it has returned true, it always does.
   std::function<bool()> expired = {};
   query::StreamsLeft streams_left{context};
-  std::set<std::string_view> devices = {};  // see Measurement::is_device()
-  std::size_t subquery_runs = 0;            // for the current measurement
-  Warnings show_warnings = {};              // of the current SHOW
+  std::size_t subquery_runs = 0;  // for the current measurement
+  Warnings show_warnings = {};    // of the current SHOW
 
   Result<void> check_time() const {
     if (!expired()) return {};

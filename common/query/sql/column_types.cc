@@ -22,10 +22,7 @@ class FieldTypes {
  public:
   FieldTypes(const Snapshot& context, const Catalog::Stream& stream)
       : catalog_(context.catalog), metadata_(context.metadata), stream_(stream.declared) {
-    std::set<const Catalog::Shape*> shapes;
-    for (const auto& [log, id] : context.catalog->definitions_of(stream))
-      shapes.insert(context.catalog->logs()[log].definitions->at(id));
-    for (const Catalog::Shape* const shape : shapes) {
+    for (const Catalog::Shape* const shape : stream.shapes) {
       for (std::size_t i = 0; i < shape->fields.size(); ++i) {
         const Field& field = shape->fields[i];
         Declared& known = fields_[field.name];

@@ -483,6 +483,8 @@ Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value
   wanted.entries = used[kSeq];
   wanted.tags = used[kTags];
   wanted.rows = used[kRow];
+  if (question.node || question.name)
+    question.filter.devices = {question.node ? *question.node : *question.name};
   question.filter.logs = [node = question.node, name = question.name,
                           epoch = question.epoch](const Catalog::Log& log) {
     return (!node || *node == log.node) && (!name || *name == log.name) &&

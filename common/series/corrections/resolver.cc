@@ -73,12 +73,14 @@ void Resolver::note_gap(const Chunk& chunk, storage::Gap::Reason reason) {
 }
 
 Resolver::Device& Resolver::device_of(const Catalog::Log& log) {
-  if (devices_.empty()) {
-    for (const Catalog::Log& each : catalog_.logs()) {
-      if (!holds_tables(each.log.track)) devices_[each.node].logs.push_back(&each);
+  const auto [device, fresh] = devices_.try_emplace(log.node);
+  if (fresh) {
+    for (const Catalog::Log* const each : catalog_.logs_of_device(log.node)) {
+      if (each->node == log.node && !holds_tables(each->log.track))
+        device->second.logs.push_back(each);
     }
   }
-  return devices_[log.node];
+  return device->second;
 }
 
 Result<std::vector<std::uint64_t>> Resolver::outcomes_of(const Catalog::Log& log,
@@ -184,8 +186,11 @@ Result<const Resolver::Device*> Resolver::listed_device(const Catalog::Log& log)
   if (cache != nullptr && !cache->has_head && !cache->has_mixed_series) return &device;
   for (const Catalog::Log* const each : device.logs) DUNLIN_TRY(list_segments(*each, device));
   if (!catalog_.has_history()) return &device;
-  DUNLIN_ASSIGN(const auto mixed, history_.select<storage::SeriesInfo>(
-                                      "SELECT record FROM history_series WHERE mixed"));
+  std::vector<storage::SeriesInfo> mixed;
+  if (cache == nullptr || cache->has_mixed_series) {
+    DUNLIN_ASSIGN(mixed, history_.select<storage::SeriesInfo>(
+                             "SELECT record FROM history_series WHERE mixed"));
+  }
   for (const storage::SeriesInfo& info : mixed) {
     const auto [author, shape] = catalog_.find(info.key.node, info.key.stream);
     if (shape == nullptr || author->node != log.node || !all_.includes(*shape)) continue;
@@ -346,6 +351,25 @@ Result<void> Resolver::add_chunks(std::span<const StoredSeries> all, TimeSpan ti
   return {};
 }
 
+// Returns true if no two readings of the device can have the time of one of these rows. That is
+// usual for lone readings, and spares decoding their tags.
+Result<bool> Resolver::has_unique_times(const HeadSegment& segment, const SegmentRows& rows) {
+  TimeSpan times;
+  for (const SegmentRows::Part& part : rows.parts()) {
+    if (part.columns->times.empty()) return false;
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      const std::optional<UtcMicros> time = part.time(row);
+      if (!time || times.contains(*time)) return false;
+      times.extend({*time, *time});
+    }
+  }
+  DUNLIN_ASSIGN(const Device* const device, listed_device(*segment.log));
+  return !device->compacted.overlaps(times) &&
+         std::ranges::none_of(device->mixed, [&](const Mixed& other) {
+           return other.times.overlaps(times) && other.key() != segment.id;
+         });
+}
+
 Result<void> Resolver::add_neighbours(const Mixed& own, Neighbours& out) {
   const Catalog::Log& log = *own.segment.log;
   DUNLIN_ASSIGN(const Device* const device, listed_device(log));
@@ -452,7 +476,10 @@ Result<void> Resolver::read(const HeadSegment& segment, const WantedFields& want
                                [times](const auto* each) { return each->times().overlaps(times); });
   };
   Neighbours neighbours;
-  if (std::ranges::any_of(out.parts(), merges)) DUNLIN_TRY(add_neighbours(own, neighbours));
+  if (std::ranges::any_of(out.parts(), merges)) {
+    DUNLIN_ASSIGN(const bool alone, has_unique_times(segment, out));
+    if (!alone) DUNLIN_TRY(add_neighbours(own, neighbours));
+  }
   if (neighbours.empty())
     return needed.corrected ? corrector_.apply(*segment.log, out) : Result<void>();
   DUNLIN_TRY(decode(own, all_, out));

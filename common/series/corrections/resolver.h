@@ -109,6 +109,7 @@ class Resolver {
                          Neighbours& out);
   Result<void> add_mixed(const StoredSeries& series, TimeSpan times, Neighbours& out);
   Result<void> add_chunks(std::span<const StoredSeries> all, TimeSpan times, Neighbours& out);
+  Result<bool> has_unique_times(const HeadSegment& segment, const SegmentRows& rows);
   Result<void> add_neighbours(const Mixed& own, Neighbours& out);
   Result<void> decode(const Mixed& source, const WantedFields& wanted, SegmentRows& out);
   Result<void> decode_neighbour(const Chunk& chunk, const WantedFields& wanted, SegmentRows& out);
@@ -126,7 +127,7 @@ class Resolver {
   bool as_written_ = false;
   OnRewrite on_rewrite_;
   std::function<void(const std::string&)> on_split_;
-  std::map<std::string_view, Device> devices_;  // by node; filled at the first point
+  std::map<std::string_view, Device> devices_;                               // by node
   std::unordered_map<std::int64_t, std::shared_ptr<const Digest>> digests_;  // by Mixed::key()
   std::size_t digest_bytes_ = 0;
 };

@@ -157,7 +157,7 @@ Result<std::vector<FollowedLog>> Follower::poll() {
     rebuilt_.reset();
   DUNLIN_TRY(read_branches());
   DUNLIN_ASSIGN(const std::int64_t newest,
-                db_.query_integer("SELECT ifnull(max(id), 0) FROM segments"));
+                db_.cached_integer("SELECT ifnull(max(id), 0) FROM segments"));
   const Result<std::int64_t> ranges = poll_ranges();
   if (!ranges.ok()) rescan();
   std::vector<FollowedLog> logs;
@@ -165,14 +165,13 @@ Result<std::vector<FollowedLog>> Follower::poll() {
   if (newest == newest_ && !new_ranges) return logs;
   const std::int64_t known = std::exchange(newest_, -1);
   std::string changed = "SELECT log FROM segments NOT INDEXED WHERE id > ?1";
-  if (new_ranges)
-    changed += " UNION SELECT log FROM history_ranges NOT INDEXED WHERE rowid > " +
-               std::to_string(*ranges);
+  if (new_ranges) changed += " UNION SELECT log FROM history_ranges NOT INDEXED WHERE rowid > ?2";
   // One condition for both cases would make SQLite read all logs each time.
   DUNLIN_ASSIGN(storage::Statement select,
-                db_.prepare("SELECT id, node, epoch, track, state FROM logs WHERE " +
-                                (known < 0 ? "?1 < 0" : "id IN (" + changed + ")"),
-                            known));
+                db_.cached("SELECT id, node, epoch, track, state FROM logs WHERE " +
+                           (known < 0 ? "?1 < 0" : "id IN (" + changed + ")")));
+  select.with(known);
+  if (new_ranges && known >= 0) select.bind(2, *ranges);
   DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_TRY(add(select, logs));
   }

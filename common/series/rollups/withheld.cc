@@ -104,6 +104,7 @@ Result<void> SummaryScan::run(const ScanFilter& raw, bool values, const Take& ta
     filter.logs = [&raw](const Catalog::Log& log) {
       return log.log.track == kSummariesTrack && (!raw.logs || raw.logs(log));
     };
+    filter.devices = raw.devices;
     filter.tags = raw.tags;
     filter.timed = filter.rollups = true;
     filter.time_min = is_open_end(raw.time_min) ? raw.time_min : raw.time_min - kSummaryMicrosMax;

@@ -45,30 +45,108 @@ Result<void> ChunkIndex::start(ScanFilter filter) {
   written_.clear();
   has_tag_as_field_ = false;
   const auto& streams = filter_.wanted.table ? catalog.tables() : catalog.streams();
-  if (!filter_.wanted.stream) {
-    for (const Catalog::Log& log : catalog.logs()) {
-      if (!filter_.logs || filter_.logs(log)) logs_.push_back({&log});
-    }
-  } else if (const auto stream = streams.find(*filter_.wanted.stream); stream != streams.end()) {
-    for (const Catalog::Shape* last = nullptr;
-         const auto& [index, id] : catalog.definitions_of(stream->second)) {
-      const Catalog::Log& log = catalog.logs()[index];
-      if (logs_.empty() || logs_.back().log != &log) {
-        if (filter_.logs && !filter_.logs(log)) continue;
-        logs_.push_back({&log});
-      }
-      logs_.back().ids.push_back(id);
-      const Catalog::Shape* const shape = log.definitions->at(id);
-      if (std::exchange(last, shape) == shape) continue;
-      written_.emplace(shape->written, shape);
-      has_tag_as_field_ = has_tag_as_field_ || has_as_field(*shape, filter_.tags);
-    }
+  const auto found = filter_.wanted.stream ? streams.find(*filter_.wanted.stream) : streams.end();
+  stream_ = found == streams.end() ? nullptr : &found->second;
+  tags_as_written_ =
+      stream_ != nullptr && std::ranges::any_of(stream_->columns, &Catalog::Column::is_tag);
+  if (filter_.wanted.stream && stream_ == nullptr) return {};
+  for (std::size_t i = 0; stream_ != nullptr && i < stream_->shapes.size(); ++i) {
+    const Catalog::Shape* const shape = stream_->shapes[i];
+    written_.emplace(shape->written, shape);
+    has_tag_as_field_ = has_tag_as_field_ || has_as_field(*shape, filter_.tags);
+    tags_as_written_ = tags_as_written_ && !shape->stream->joins;
   }
-  // The log of tables shares the definitions of its epoch, but has no readings.
-  std::erase_if(logs_, [](const Log& each) { return holds_tables(each.log->log.track); });
+  const auto add = [this](const Catalog::Log& log) {
+    if (std::optional<Log> selected = select(log)) logs_.push_back(*std::move(selected));
+  };
+  DUNLIN_ASSIGN(const auto candidates, find_candidates());
+  if (candidates) {
+    for (const Catalog::Log* const log : *candidates) add(*log);
+  } else if (stream_ == nullptr) {
+    std::ranges::for_each(catalog.logs(), add);
+  } else {
+    for (const auto& [first, end] : stream_->logs)
+      std::ranges::for_each(std::span(catalog.logs()).subspan(first, end - first), add);
+  }
   for (Log& log : logs_) by_id_.emplace_back(log.log->id, &log);
   std::ranges::sort(by_id_);
   return catalog.has_history() ? find_heads() : Result<void>();
+}
+
+// Returns nothing if the filter excludes the log by its device or its streams.
+std::optional<ChunkIndex::Log> ChunkIndex::select(const Catalog::Log& log) const {
+  // The log of tables shares the definitions of its epoch, but has no readings.
+  if (holds_tables(log.log.track) || (filter_.logs && !filter_.logs(log))) return std::nullopt;
+  Log selected{&log};
+  if (stream_ != nullptr) selected.ids = Catalog::definitions_of(*stream_, log);
+  if (filter_.wanted.stream && selected.ids.empty()) return std::nullopt;
+  return selected;
+}
+
+const HeadIndex* ChunkIndex::head_index() const {
+  if (!snapshot_->cache || !tags_as_written_ || has_tag_as_field_) return nullptr;
+  return snapshot_->cache->head_index(*snapshot_->db);
+}
+
+// Returns the few logs that can have the filter's devices or tags, or nothing if they are many.
+Result<std::optional<std::set<const Catalog::Log*>>> ChunkIndex::find_candidates() {
+  constexpr std::size_t kAuthorsMax = 256;
+  const Catalog& catalog = *snapshot_->catalog;
+  std::optional<std::set<const Catalog::Log*>> logs(std::in_place);
+  for (const std::string& device : filter_.devices) {
+    for (const Catalog::Log* const log : catalog.logs_of_device(device)) logs->insert(log);
+  }
+  if (!filter_.devices.empty()) return logs;
+  // An archive may fill gaps with series that no index has any more.
+  if (filter_.tags.empty() || head_index() == nullptr ||
+      (snapshot_->archives != nullptr && snapshot_->cache->has_gaps))
+    return {std::nullopt};
+  DUNLIN_ASSIGN(const TagCondition* const condition, best_condition());
+  std::set<NodeId> authors;
+  if (condition == nullptr || !head_index()->add_authors(*condition, kAuthorsMax, authors))
+    return {std::nullopt};
+  DUNLIN_ASSIGN(storage::Statement stored, snapshot_->db->cached(R"sql(
+SELECT node FROM history_tags CROSS JOIN history_series ON id = series WHERE key = ?1
+UNION ALL SELECT node FROM history_series WHERE mixed AND stream = ?2)sql"));
+  std::size_t rows = 0;
+  for (const auto& [stream, shape] : written_) {
+    for (const std::string& value : condition->values) {
+      stored.with(storage::tag_key(stream, condition->key, value), stream);
+      DUNLIN_FOR_EACH_ROW(stored) {
+        NodeId author;
+        if (++rows > kAuthorsMax || stored.blob(0).size() != author.bytes.size())
+          return {std::nullopt};
+        std::ranges::copy(stored.blob(0), author.bytes.begin());
+        authors.insert(author);
+      }
+    }
+  }
+  for (const NodeId& author : authors) {
+    for (const Catalog::Log& log : catalog.logs_of(author)) logs->insert(&log);
+  }
+  return logs;
+}
+
+const std::vector<std::string_view>* ChunkIndex::head_series(Log& log) {
+  if (log.head_series) return &*log.head_series;
+  if (head_index() == nullptr) return nullptr;
+  const HeadIndex::Log* const indexed = head_index()->find(log.log->id);
+  if (indexed != nullptr && !indexed->complete) return nullptr;
+  std::vector<std::string_view>& all = log.head_series.emplace();
+  const auto lacks_tags = [&log](std::uint64_t id) {
+    return std::ranges::count(log.log->definitions->at(id)->as_written(), FieldType::tag,
+                              &Field::type) == 0;
+  };
+  if (std::ranges::any_of(log.ids, lacks_tags)) all.emplace_back("{}");
+  for (std::size_t i = 0; indexed != nullptr && i < indexed->series.size(); ++i) {
+    if (std::ranges::binary_search(log.ids, indexed->series[i].first))
+      all.emplace_back(indexed->series[i].second);
+  }
+  std::erase_if(all, [this](std::string_view tags) {
+    const Result<bool> wanted = has_tags(tags);
+    return wanted.ok() && !*wanted;
+  });
+  return &all;
 }
 
 // Retention writes a gap with each record of rollups.
@@ -94,7 +172,7 @@ const Catalog::Log* ChunkIndex::log_of(const NodeId& author) const {
 Result<void> ChunkIndex::find_heads() {
   constexpr std::size_t kFewLogs = 16;
   const bool none = snapshot_->cache && !snapshot_->cache->has_head;
-  if (logs_.size() <= kFewLogs && !none) return {};
+  if (logs_.size() <= kFewLogs + snapshot_->catalog->logs().size() / 16 && !none) return {};
   for (Log& log : logs_) log.has_head = false;
   if (none) return {};
   DUNLIN_ASSIGN(storage::Statement select, snapshot_->db->cached(R"sql(
@@ -384,9 +462,12 @@ Result<std::vector<ChunkIndex::FoundGap>> ChunkIndex::gaps(TimeSpan times) {
       if (gap.rolled_up && filter_.rollups) continue;
       const storage::SeriesKey& key = gap.series;
       if (catalog.scope().is_limited() && !catalog.scope().has(key.node.to_string())) continue;
-      const Catalog::Log* const log = log_of(key.node);
-      // Without the author's definitions, nobody can say which streams it has.
+      // A gap may be all that is left of a series, so its author need not be among `logs_`.
       const auto logs = catalog.logs_of(key.node);
+      const auto selected = std::ranges::find_if(
+          logs, [this](const Catalog::Log& each) { return select(each).has_value(); });
+      const Catalog::Log* const log = selected == logs.end() ? nullptr : &*selected;
+      // Without the author's definitions, nobody can say which streams it has.
       if (log == nullptr && !logs.empty() &&
           !(logs[0].over_quota && (!filter_.logs || filter_.logs(logs[0]))))
         continue;

@@ -10,6 +10,8 @@
 
 namespace dunlin::series {
 
+class HeadIndex;
+
 // Returns whether the stream of a gap was dropped and purged later, so that nobody misses anything.
 bool is_dropped(const storage::Gap& gap, const Corrections& corrections);
 
@@ -21,6 +23,8 @@ struct ScanFilter {
 
   WantedFields wanted;
   std::function<bool(const Catalog::Log&)> logs;  // selects the logs to read; may be empty
+  // If `logs` selects only some devices, their ids or present names spare the scan the others.
+  std::vector<std::string> devices;
   std::vector<TagCondition> tags;
   std::int64_t seq_min = kLowest;
   std::int64_t seq_max = kHighest;
@@ -49,6 +53,7 @@ class ChunkIndex {
     std::vector<std::uint64_t> ids = {};
     bool has_head = true;  // false if the log is known to have no head segments
     std::optional<IntervalSet> compacted = {};
+    std::optional<std::vector<std::string_view>> head_series = {};  // see head_series()
   };
 
   // `snapshot` must outlive the index.
@@ -63,6 +68,9 @@ class ChunkIndex {
   bool may_find_rollups() const;
   std::vector<Log>& logs() { return logs_; }  // in the catalog's order
   Log* find(std::int64_t log);                // by row id; null if the filter excludes the log
+  // Returns the tags, as JSON, of all series that a log's head may have for the filter, or null if
+  // they are unknown. The result may name series that have no readings.
+  const std::vector<std::string_view>* head_series(Log& log);
   // Returns the entries that history has. They do not count in a head segment.
   Result<IntervalSet> compacted_entries(Log& log);
 
@@ -99,6 +107,9 @@ class ChunkIndex {
 
  private:
   using TakeStored = std::function<Result<void>(const storage::SeriesInfo&, StoredSeries&)>;
+  const HeadIndex* head_index() const;
+  std::optional<Log> select(const Catalog::Log& log) const;
+  Result<std::optional<std::set<const Catalog::Log*>>> find_candidates();
   Result<void> find_heads();
   const Catalog::Log* log_of(const NodeId& author) const;
   Result<const TagCondition*> best_condition();
@@ -109,6 +120,8 @@ class ChunkIndex {
   Snapshot* snapshot_;
   std::unique_ptr<Resolver> resolver_;
   ScanFilter filter_;
+  const Catalog::Stream* stream_ = nullptr;  // the wanted stream or table, if there is one
+  bool tags_as_written_ = false;             // it has tags, and no correction changes them
   std::vector<Log> logs_;
   std::vector<std::pair<std::int64_t, Log*>> by_id_;  // sorted
   // One schema of each stream that the wanted ones were written as.

@@ -141,11 +141,11 @@ Result<void> note_expired_fields(SeriesSet& set, NearestValues& values,
 
 Result<void> LatestValues::start(bool summaries) {
   summaries_ = summaries;
-  // Only without tags can a log's newest segments tell that no other series exists.
-  const bool has_tags =
-      std::ranges::any_of(set_.fields().stream->columns, &Catalog::Column::is_tag);
-  DUNLIN_TRY(set_.open(has_tags ? SegmentScan::Enough()
-                                : std::bind_front(&LatestValues::knows_all, this)));
+  // With tags, only the index of the head can tell that older segments have no other series.
+  has_tags_ = std::ranges::any_of(set_.fields().stream->columns, &Catalog::Column::is_tag);
+  DUNLIN_TRY(set_.open(has_tags_ && !set_.context().cache
+                           ? SegmentScan::Enough()
+                           : std::bind_front(&LatestValues::knows_all, this)));
   DUNLIN_TRY(values_.find_gaps());
   DUNLIN_TRY(read_head());
   return note_expired_series(set_);
@@ -159,13 +159,22 @@ Result<void> LatestValues::read_head() {
   return summaries_ && summaries != nullptr ? add_means(*summaries) : Result<void>();
 }
 
-// Returns whether all fields of a log's only series have values after `up_to`.
-bool LatestValues::knows_all(const ChunkIndex::Log& log, UtcMicros up_to) {
-  const Result<Series*> series = set_.find(*log.log, "{}");
-  if (!series.ok()) return false;
-  return *series == nullptr || std::ranges::none_of(log.ids, [&](std::uint64_t id) {
-    return values_.may_improve(**series, {up_to, up_to}, log.log->definitions->at(id));
-  });
+// Returns whether all fields of all series in a log's head have values after `up_to`.
+bool LatestValues::knows_all(ChunkIndex::Log& log, UtcMicros up_to) {
+  const auto is_known = [&](const Series* series) {
+    return series == nullptr || std::ranges::none_of(log.ids, [&](std::uint64_t id) {
+             return values_.may_improve(*series, {up_to, up_to}, log.log->definitions->at(id));
+           });
+  };
+  if (!has_tags_) {
+    const Result<Series*> series = set_.find(*log.log, "{}");
+    return series.ok() && is_known(*series);
+  }
+  const std::vector<std::string_view>* const all = set_.index().head_series(log);
+  return all != nullptr && std::ranges::all_of(*all, [&](std::string_view tags) {
+           const std::optional<Series*> series = set_.found_before(*log.log, tags);
+           return series && is_known(*series);
+         });
 }
 
 // Offers the newest values that the index has, and says from when on chunks must be read.

@@ -25,7 +25,7 @@ class LatestValues {
     const Catalog::Log* log = nullptr;
   };
 
-  bool knows_all(const ChunkIndex::Log& log, UtcMicros up_to);
+  bool knows_all(ChunkIndex::Log& log, UtcMicros up_to);
   Result<void> read_index(Series& series, Series::Indexed& indexed);
   Result<void> read_head();
   Result<void> add_means(const Catalog::Stream& summaries);
@@ -34,7 +34,7 @@ class LatestValues {
 
   SeriesSet& set_;
   NearestValues values_;
-  bool summaries_ = false, merges_ = false;
+  bool summaries_ = false, merges_ = false, has_tags_ = false;
   std::map<const Series*, Summarised> summarised_;
 };
 

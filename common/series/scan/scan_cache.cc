@@ -2,7 +2,8 @@
 
 namespace dunlin::series {
 
-Result<std::shared_ptr<ScanCache>> ScanCache::open(storage::Connection& db) {
+Result<std::shared_ptr<ScanCache>> ScanCache::open(storage::Connection& db,
+                                                   std::shared_ptr<const HeadIndex> heads) {
   DUNLIN_ASSIGN(storage::Statement select, db.cached(R"sql(
 SELECT (SELECT count(*) = 64 OR total(readings) > 0 FROM
     (SELECT readings FROM segments INDEXED BY segments_head WHERE compacted = 0 LIMIT 64)),
@@ -12,7 +13,16 @@ SELECT (SELECT count(*) = 64 OR total(readings) > 0 FROM
   cache->has_head = select.integer(0) != 0;
   cache->has_gaps = select.integer(1) != 0;
   cache->has_mixed_series = select.integer(2) != 0;
+  cache->older_heads_ = std::move(heads);
   return cache;
+}
+
+const HeadIndex* ScanCache::head_index(storage::Connection& db) {
+  if (const auto older = std::exchange(older_heads_, nullptr)) {
+    const Result<bool> current = heads_.emplace(*older).catch_up(db);
+    if (!current.ok() || !*current) heads_.reset();
+  }
+  return heads_ ? &*heads_ : nullptr;
 }
 
 bool ScanCache::wants(std::int64_t segment) {

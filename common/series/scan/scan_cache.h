@@ -3,6 +3,7 @@
 #include <map>
 #include <memory>
 
+#include "common/series/scan/head_index.h"
 #include "common/series/scan/segment_rows.h"
 #include "common/storage/history.h"
 
@@ -12,8 +13,12 @@ namespace dunlin::series {
 // hundred scans, and each would look for the same gaps and decode the same segments.
 class ScanCache {
  public:
-  // Errors are those of SQLite.
-  static Result<std::shared_ptr<ScanCache>> open(storage::Connection& db);
+  // `heads` must be older than the transaction, or null. Errors are those of SQLite.
+  static Result<std::shared_ptr<ScanCache>> open(storage::Connection& db,
+                                                 std::shared_ptr<const HeadIndex> heads);
+
+  // Returns an index of all head segments of this transaction, or null if there is none.
+  const HeadIndex* head_index(storage::Connection& db);
 
   // Each of these is false only if there is none.
   bool has_head = true, has_gaps = true, has_mixed_series = true;
@@ -31,6 +36,8 @@ class ScanCache {
   };
   std::map<std::int64_t, Segment> segments_;
   std::size_t bytes_ = 0;
+  std::shared_ptr<const HeadIndex> older_heads_;  // null once a scan has asked for the index
+  std::optional<HeadIndex> heads_;
 };
 
 }  // namespace dunlin::series

@@ -10,6 +10,7 @@ Result<void> SegmentScan::start(ScanFilter filter, Enough enough) {
   if (segments_.prepared()) segments_.reset();
   // Invalidate the cached readings if the new scan needs different fields.
   if (filter.wanted != index_.filter().wanted) source_ = 0;
+  if (enough_ || enough) segments_ = {};
   enough_ = std::move(enough);
   next_log_ = 0;
   log_ = nullptr;
@@ -63,13 +64,24 @@ Result<bool> SegmentScan::next() {
       if (!more) return false;
     }
     DUNLIN_ASSIGN(bool found, next_chunk());
-    if (!found && log_->has_head) {
+    if (!found && needs_head()) {
       DUNLIN_ASSIGN(found, next_segment());
     }
     next_part_ = 0;
     if (!found) log_ = nullptr;
   }
   return true;
+}
+
+bool SegmentScan::needs_head() {
+  if (!log_->has_head || (!unwanted_ && index_.filter().tags.empty())) return log_->has_head;
+  const std::vector<std::string_view>* const all = index_.head_series(*log_);
+  const auto is_wanted = [this](std::string_view tags) {
+    return !unwanted_ || !unwanted_(*log_->log, tags);
+  };
+  log_->has_head = all == nullptr || std::ranges::any_of(*all, is_wanted);
+  if (!log_->has_head && segments_.prepared()) segments_.reset();
+  return log_->has_head;
 }
 
 void SegmentScan::skip_log() {
@@ -113,10 +125,11 @@ Result<bool> SegmentScan::next_log() {
   queue_.emplace(index_, ChunkQueue::Options{index_.times()});
   for (; !series_.empty() && series_.back().log == log_->log; series_.pop_back())
     queue_->add(series_.back());
-  if (!log_->has_head) return true;
+  if (!needs_head()) return true;
   const ScanFilter& filter = index_.filter();
   const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
-  if (enough_) segments_ = {};  // the statement depends on the log
+  const bool has_boots = !log_->log->boots->by_number.empty();
+  if (enough_ && std::exchange(for_boots_, has_boots) != has_boots) segments_ = {};
   if (!segments_.prepared()) DUNLIN_TRY(prepare());
   segments_.with(log_->log->id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
                  filter.seq_min, filter.timed, filter.time_min, filter.time_max, filter.untimed);

@@ -24,13 +24,16 @@ class SegmentScan {
   explicit SegmentScan(Snapshot& snapshot) : index_(snapshot) {}
 
   // Says whether a log's readings up to a time are of no more use.
-  using Enough = std::function<bool(const ChunkIndex::Log& log, UtcMicros up_to)>;
+  using Enough = std::function<bool(ChunkIndex::Log& log, UtcMicros up_to)>;
   // Starts or restarts the scan. With `enough`, head segments come
   // newest first until it returns true, and entries may come twice.
   Result<void> start(ScanFilter filter, Enough enough = {});
   // Moves to the next batch of readings (a SegmentRows::Part) that may match the filter. Returns
   // false at the end. Returns `corrupt`, which ends the scan, when readings cannot be decoded.
   Result<bool> next();
+  // Makes the scan leave the head of a log once it can have only series for which this is true.
+  using Unwanted = std::function<bool(const Catalog::Log& log, std::string_view tags)>;
+  void skip_series(Unwanted unwanted) { unwanted_ = std::move(unwanted); }
   void skip_log();  // makes next() skip the node's chunks and this log's head
   ChunkIndex& index() { return index_; }
 
@@ -45,6 +48,7 @@ class SegmentScan {
  private:
   bool matches(const SegmentRows::Part& part) const;
   bool next_part();
+  bool needs_head();
   Result<void> prepare();
   Result<bool> next_log();
   Result<bool> next_chunk();
@@ -52,7 +56,9 @@ class SegmentScan {
 
   ChunkIndex index_;
   Enough enough_;
+  Unwanted unwanted_;
   storage::Statement segments_;
+  bool for_boots_ = false;  // that statement suits a log with provisional times
 
   std::size_t next_log_ = 0;
   ChunkIndex::Log* log_ = nullptr;

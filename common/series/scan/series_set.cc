@@ -3,6 +3,7 @@
 #include "common/core/log/points.h"
 #include "common/series/rollups/rollup_codec.h"
 #include "common/series/scan/newest.h"
+#include "common/series/scan/scan_cache.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::series {
@@ -106,6 +107,7 @@ ScanFilter SeriesSet::filter(TimeSpan times) const {
   filter.logs = [this](const Catalog::Log& log) {
     return selects(selector_.nodes, log.node) && selects(selector_.names, log.name);
   };
+  filter.devices = selector_.nodes.empty() ? selector_.names : selector_.nodes;
   filter.tags = selector_.where;
   filter.timed = true;
   filter.time_min = times.first;
@@ -142,8 +144,10 @@ Result<void> SeriesSet::open(SegmentScan::Enough enough) {
   std::size_t newest_bytes = 0;
   return index().for_each_series(
       [&](const StoredSeries& found, std::string_view tags, ByteView newest) -> Result<void> {
-        if (options_.with_values && has_newest(newest))
+        if (options_.with_values && has_newest(newest)) {
+          remember(*found.log, tags, nullptr);
           return options_.with_values({found.log->node, found.log->name, tags});
+        }
         DUNLIN_ASSIGN(Series* const series, find(*found.log, tags));
         if (series == nullptr) return {};
         Series::Indexed& indexed = series->indexed.emplace_back(Series::Indexed{found});
@@ -154,6 +158,24 @@ Result<void> SeriesSet::open(SegmentScan::Enough enough) {
 }
 
 Result<Series*> SeriesSet::find(const Catalog::Log& log, std::string_view tags) {
+  DUNLIN_ASSIGN(Series* const series, find_or_add(log, tags));
+  if (series == nullptr || options_.latest) remember(log, tags, series);
+  return series;
+}
+
+void SeriesSet::remember(const Catalog::Log& log, std::string_view tags, Series* series) {
+  constexpr std::size_t kFoundMax = 50'000;
+  if (context_.cache && context_.cache->has_head && found_.size() < kFoundMax)
+    found_[name_.assign(log.node).append(tags)] = series;
+}
+
+std::optional<Series*> SeriesSet::found_before(const Catalog::Log& log, std::string_view tags) {
+  if (found_.empty()) return std::nullopt;
+  const auto found = found_.find(name_.assign(log.node).append(tags));
+  return found == found_.end() ? std::nullopt : std::optional(found->second);
+}
+
+Result<Series*> SeriesSet::find_or_add(const Catalog::Log& log, std::string_view tags) {
   constexpr std::size_t kSeriesMax = 500'000;
   if (stopped_) return nullptr;
   std::optional<std::string> label(std::in_place);
@@ -239,6 +261,9 @@ Result<void> SeriesSet::read_head(TimeSpan times, const HeadReader& reader) {
     DUNLIN_TRY(further->start(filter(times)));
   }
   SegmentScan& scan = further ? *further : scan_;
+  scan.skip_series([this](const Catalog::Log& log, std::string_view tags) {
+    return found_before(log, tags) == std::optional<Series*>(nullptr);
+  });
   for (std::int64_t source = 0; !stopped_;) {
     DUNLIN_ASSIGN(const bool found, scan.next());
     if (!found) break;

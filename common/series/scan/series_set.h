@@ -102,6 +102,8 @@ class SeriesSet {
   ChunkIndex& index() { return scan_.index(); }
   // Finds or adds a series. Returns null if the selector's label leaves it out.
   Result<Series*> find(const Catalog::Log& log, std::string_view tags);
+  // Returns the earlier result of find(), if the set remembers it. This calls no label.
+  std::optional<Series*> found_before(const Catalog::Log& log, std::string_view tags);
   void close() { closed_ = true; }            // makes find() add no further series
   void stop() { closed_ = stopped_ = true; }  // also ends read_head()
   bool is_closed() const { return closed_; }
@@ -155,6 +157,8 @@ class SeriesSet {
     TimeSpan times = {};  // covers the readings; only add() needs it
   };
 
+  Result<Series*> find_or_add(const Catalog::Log& log, std::string_view tags);
+  void remember(const Catalog::Log& log, std::string_view tags, Series* series);
   Result<Series*> series_of(const Run& run, std::size_t row);
   Result<void> add_mixed(const Run& run, TimeSpan times, const HeadReader& reader);
   void use_schema(const Catalog::Shape& shape);
@@ -190,7 +194,8 @@ class SeriesSet {
   // The keys point into the catalog and into `series_`.
   std::map<std::string_view, std::unordered_map<std::string_view, Series*>> by_node_;
   std::unordered_map<std::string, Series*> by_cells_;  // null for a series that does not match
-  std::string cells_;
+  std::unordered_map<std::string, Series*> found_;     // by node and tags
+  std::string cells_, name_;                           // buffers for the keys
 };
 
 // A ChunkQueue for the series of a set.

@@ -63,16 +63,13 @@ Result<std::string> find_copy_in(Snapshot& context, const Catalog::Log& log,
 Result<std::vector<std::string>> gateways_with(Snapshot& context, const Selector& selector,
                                                const Catalog::Stream& stream) {
   std::vector<const Catalog::Log*> authors;
-  for (const auto& [begin, end] : stream.logs) {
-    for (const Catalog::Log& log : std::span(context.catalog->logs()).subspan(begin, end - begin)) {
-      if ((authors.empty() || authors.back()->node != log.node) &&
-          (selector.nodes.empty() || std::ranges::count(selector.nodes, log.node) > 0) &&
-          (selector.names.empty() ||
-           std::ranges::any_of(selector.names, [&](const std::string& name) {
-             return context.catalog->present_name(name) == log.name;
-           })))
-        authors.push_back(&log);
-    }
+  if (stream.logs.size() == 1 && stream.logs[0].second - stream.logs[0].first == 1)
+    return std::vector<std::string>();
+  const SeriesSet selected(context, selector, {&stream, {}, stream.table == nullptr}, {});
+  ChunkIndex index(context);
+  DUNLIN_TRY(index.start(selected.filter(selector.range())));
+  for (const ChunkIndex::Log& each : index.logs()) {
+    if (authors.empty() || authors.back()->node != each.log->node) authors.push_back(each.log);
   }
   std::vector<std::string> nodes;
   if (authors.size() < 2) return nodes;

@@ -6,6 +6,9 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
+#include "common/series/scan/head_index.h"
+#include "common/series/shared_for_file.h"
+#include "common/storage/log_file.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -207,6 +210,11 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
 
   void ask() {
     if (HasFatalFailure()) return;
+    if (below(8) == 0) {
+      auto db = storage::open_log_file(path_);
+      const auto heads = series::shared_for_file<series::SharedHeadIndex>(path_);
+      ASSERT_TRUE(heads->update(*db, below(2) == 0).ok());
+    }
     const std::string series = some_series();
     const bool always = below(2) == 0;
     const std::int64_t from = always ? 0 : some_time(),
