@@ -612,9 +612,10 @@ Result<std::string> Fleet::rights_stamp() {
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
   struct stat file {};
   std::ignore = ::lstat((broker_folder().path() + "/acl").c_str(), &file);
-  return std::string(kRevision) + " " + me.node().to_string() + " " + std::to_string(gone.size()) +
-         " " + std::to_string(addresses_.servers.version) + " " + std::to_string(file.st_size) +
-         " " + std::to_string(file.st_ctim.tv_sec) + "." + std::to_string(file.st_ctim.tv_nsec);
+  return std::string(kRevision) + (is_recovering(folder_) ? " recovering " : " ") +
+         me.node().to_string() + " " + std::to_string(gone.size()) + " " +
+         std::to_string(addresses_.servers.version) + " " + std::to_string(file.st_size) + " " +
+         std::to_string(file.st_ctim.tv_sec) + "." + std::to_string(file.st_ctim.tv_nsec);
 }
 
 std::string Fleet::broker_advice() const {
@@ -629,8 +630,26 @@ std::string Fleet::broker_advice() const {
          ",\nand restart the broker:\n  max_queued_messages 100000\n";
 }
 
+bool Fleet::is_recovering(const std::string& folder) {
+  return ::access((folder + "/recovering").c_str(), F_OK) == 0;
+}
+
+Result<void> Fleet::begin_recovery() {
+  if (addresses_.servers.servers.size() < 2) return {};
+  DUNLIN_TRY(security::write_private_file(folder_ + "/recovering", ""));
+  return write_rights(/*reloads_anyway=*/false);
+}
+
+Result<void> Fleet::end_recovery() {
+  if (::unlink((folder_ + "/recovering").c_str()) != 0 && errno != ENOENT) return os_error(folder_);
+  telemetry::info("recovered");
+  return write_rights();
+}
+
 Result<std::string> Fleet::rights() {
-  DUNLIN_ASSIGN(const std::vector<Certificate> known, unrevoked(members_.all()));
+  DUNLIN_ASSIGN(std::vector<Certificate> known, unrevoked(members_.all()));
+  if (is_recovering(folder_))
+    std::erase_if(known, [](const Certificate& each) { return each.member()->role != "gateway"; });
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
   std::string text = operator_rights(name(), authority().node(), me.node());
   for (const Certificate& each : known) {

@@ -118,6 +118,11 @@ class Fleet {
   Result<nlohmann::json> sign(const nlohmann::json& content, std::string_view label);
   // Returns the access list, which is the same for all brokers.
   Result<std::string> rights();
+  // After a restore, further servers know later devices and revocations. Until the authority has
+  // them back, its own broker admits only gateways, and the other brokers keep their access lists.
+  static bool is_recovering(const std::string& folder);
+  Result<void> begin_recovery();  // does nothing in a fleet with one server
+  Result<void> end_recovery();
   // Describes the file broker/acl and all else that it depends on, apart from the members.
   Result<std::string> rights_stamp();
   // Returns the names in the broker's certificate, or `untrusted` unless the authority signed it.

@@ -72,7 +72,8 @@ Result<json> register_server(Fleet& fleet, const json& body, const Certificate& 
              {"broker", broker.to_pem()},
              {"revocations", revoked.size()},
              {"rights_stamp", stamp}};
-  if (text_of(registration, "rights_stamp") != stamp) {
+  const bool keeps_rights = known.ok() && Fleet::is_recovering(fleet.folder());
+  if (text_of(registration, "rights_stamp") != stamp && !keeps_rights) {
     DUNLIN_ASSIGN(state["rights"], fleet.rights());
   }
   return fleet.sign(state, kStateLabel);

@@ -484,6 +484,22 @@ Result<json> readmit_device(Fleet& fleet, const json& body, UtcMicros now, int d
   return json{{"name", former->member()->name}};
 }
 
+// Takes the `certificates` that the gateway has got from further servers after a restore. An empty
+// list ends the recovery.
+Result<json> recover_members(Fleet& fleet, const json& body, UtcMicros now, int days) {
+  for (const json& pem : body.at("certificates")) {
+    DUNLIN_ASSIGN(const Certificate shown, Certificate::from_pem(pem.get<std::string>()));
+    const std::string id = shown.node().to_string();
+    DUNLIN_ASSIGN(const auto listed, fleet.members().with_id(id));
+    if (!listed.empty() || shown.validity().until < now) continue;
+    // The status names a refused device when it connects.
+    (void)readmit_device(fleet, {{"node", id}, {"evidence", json{{"certificate", pem}}.dump()}},
+                         now, days);
+  }
+  if (body.at("certificates").empty()) DUNLIN_TRY(fleet.end_recovery());
+  return json::object();
+}
+
 // Revokes the board that a copy replaces, and returns what the copy becomes. That board is the
 // original, its successor, or the device on whose board the card is.
 Result<Member> make_way_for_copy(Fleet& fleet, const Application& asked, const json& body,
@@ -562,6 +578,7 @@ Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMic
     if (last == "names") return take_names(fleet, body);
     if (last == "approve") return decide_on_copy(fleet, body, now, days);
     if (last == "readmit") return readmit_device(fleet, body, now, days);
+    if (last == "recover") return recover_members(fleet, body, now, days);
     return revoke_or_replace(fleet, last == "replace", body, now);
   } catch (const json::exception&) {
     return {Errc::malformed, "the body is no JSON object, or has a member of the wrong type"};

@@ -31,6 +31,9 @@ class BrokerUpdates {
   // Waits up to 10 s for a broker that does not answer.
   void step(bool changed) {
     if (steady_now() >= refresh_at_) refresh();
+    if (steady_now() >= recovery_ends_ && Fleet::is_recovering(folder_)) {
+      if (Result<Fleet> fleet = Fleet::open(folder_); fleet.ok()) (void)fleet->end_recovery();
+    }
     // mosquitto writes this file at each start. Its process id may repeat in a container.
     std::error_code missing;
     const auto start = std::filesystem::last_write_time(
@@ -52,7 +55,10 @@ class BrokerUpdates {
     if (!refreshed_.ok())
       return http::problem(
           {Errc::io, "the broker's certificate cannot be renewed: " + refreshed_.error().context});
-    if (last_.ok()) return {.body = R"({"run": ")" + run_ + "\"}\n"};
+    if (last_.ok())
+      return {
+          .body =
+              nlohmann::json{{"run", run_}, {"recovering", Fleet::is_recovering(folder_)}}.dump()};
     return http::problem(
         {Errc::io, "the revocations have not reached the broker: " + last_.error().context});
   }
@@ -76,6 +82,8 @@ class BrokerUpdates {
   const std::string folder_;
   const Fleet::Passphrase passphrase_;
   const std::string run_ = std::to_string(security::random_u64());  // reveals a restart
+  // The further servers may be dead, too.
+  const Instant recovery_ends_ = steady_now() + std::chrono::minutes(2);
   Instant refresh_at_;
   std::filesystem::file_time_type started_{};
   std::optional<Instant> due_ = steady_now();
@@ -245,9 +253,9 @@ Result<void> serve_gateway(const std::string& folder, const std::string& socket,
   };
   server.route("GET", "/v1/join-tokens", administer);
   server.route("DELETE", "/v1/join-tokens/*", administer);
-  for (const char* path :
-       {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace", "/v1/members/readmit",
-        "/v1/members/approve", "/v1/members/log", "/v1/members/names", "/v1/servers/sync"})
+  for (const char* path : {"/v1/join-tokens", "/v1/members/revoke", "/v1/members/replace",
+                           "/v1/members/readmit", "/v1/members/approve", "/v1/members/log",
+                           "/v1/members/names", "/v1/members/recover", "/v1/servers/sync"})
     server.route("POST", path, administer);
   server.start(FileDescriptor(::fcntl(listener.fd(), F_DUPFD_CLOEXEC, 0)));
   telemetry::info("started", {{"fleet", name}, {"socket", socket}});

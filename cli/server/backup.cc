@@ -1,6 +1,7 @@
 #include "cli/server/backup.h"
 
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <poll.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -9,6 +10,7 @@
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/local_server.h"
@@ -22,9 +24,11 @@
 #include "common/daemon/node_config.h"
 #include "common/fleet/restore_times.h"
 #include "common/node/local_socket.h"
+#include "common/node/transport/mqtt/proxy.h"
 #include "common/security/private_file.h"
 #include "common/series/retention.h"
 #include "common/storage/backup.h"
+#include "common/storage/log_file.h"
 #include "common/storage/page_checksums.h"
 
 namespace dunlin::cli {
@@ -232,16 +236,58 @@ Result<void> note_restore(const fs::path& gateway) {
   return {};
 }
 
+Result<void> write_setting(const fs::path& file, const std::string& key,
+                           const nlohmann::json& value) {
+  if (::mkdir(file.parent_path().c_str(), 0755) == 0) ::chmod(file.parent_path().c_str(), 0755);
+  const std::string text = value.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  DUNLIN_TRY(security::write_private_file(file, key + " = " + text + "\n"));
+  return ::chmod(file.c_str(), 0644) == 0 ? Result<void>() : os_error(file);
+}
+
 // Makes the configuration name the restored data, which may have been elsewhere.
 Result<void> adjust_data_dir(const ServerPaths& paths, const Installation& to) {
   const Result<std::string> named = daemon::data_dir_of(to.config);
   if (named.ok() && is_within(*named, to.gateway) && is_within(to.gateway, *named)) return {};
-  const fs::path file =
-      is_present(to.config) ? paths.config / "gateway.d/zz-restored.toml" : to.config;
-  if (::mkdir(file.parent_path().c_str(), 0755) == 0) ::chmod(file.parent_path().c_str(), 0755);
-  const nlohmann::json data_dir = paths.systemd ? to.gateway.string() : "gateway";
-  DUNLIN_TRY(security::write_private_file(file, "node.data_dir = " + data_dir.dump() + "\n"));
-  return ::chmod(file.c_str(), 0644) == 0 ? Result<void>() : os_error(file);
+  return write_setting(
+      is_present(to.config) ? paths.config / "gateway.d/zz-restored.toml" : to.config,
+      "node.data_dir", paths.systemd ? to.gateway.string() : "gateway");
+}
+
+Result<std::string> name_of_gateway_in(const fs::path& data) {
+  DUNLIN_ASSIGN(const std::string pem, read_small_file(security::key_file(data)));
+  DUNLIN_ASSIGN(const auto key, security::NodeKey::from_pem(pem));
+  DUNLIN_ASSIGN(auto db, storage::open_for_reading(data / kLogFile));
+  return db.query_text("SELECT name FROM nodes WHERE node = x'" + key->node().to_string() + "'");
+}
+
+// A gateway without a certificate takes its machine's name, but rules and queries use the old one.
+Result<void> keep_name(const ServerPaths& paths, const Installation& to, const fs::path& data) {
+  Result<config::Document> document = daemon::load_document(to.config);
+  if (!document.ok() || !document->root().table("node").text("name").empty() ||
+      is_present(security::certificate_file(data)))
+    return {};
+  const Result<std::string> name = name_of_gateway_in(data);
+  if (!name.ok() || *name == hosts_of_this_machine().front() || name->find('$') != name->npos)
+    return {};
+  std::printf("The gateway keeps its name %s.\n", foreign_text(*name).c_str());
+  return write_setting(paths.config / "gateway.d/name.toml", "node.name", *name);
+}
+
+// Returns the newest backup in a folder with the nightly ones of one gateway, or else that folder.
+fs::path newest_backup_in(const fs::path& folder) {
+  constexpr std::size_t kPrefixSize = sizeof "dunlin-01234567";
+  std::set<std::string> names;
+  std::error_code ignored;
+  for (const auto& each : fs::directory_iterator(folder, ignored)) {
+    const std::string name = each.path().filename();
+    if (::fnmatch("dunlin-*-[0-9]*-[0-9]*-[0-9]*", name.c_str(), 0) == 0 &&
+        foreign_user(each.path()) == foreign_user(folder) && !each.is_symlink(ignored))
+      names.insert(name);
+  }
+  if (names.empty() || !names.rbegin()->starts_with(names.begin()->substr(0, kPrefixSize)))
+    return folder;
+  std::printf("The newest backup there is %s.\n", names.rbegin()->c_str());
+  return folder / *names.rbegin();
 }
 
 Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
@@ -264,7 +310,11 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
     DUNLIN_TRY(note_restore(to.gateway));
     if (!only_data) DUNLIN_TRY(copy_settings(folder, paths.config));
     DUNLIN_TRY(adjust_data_dir(paths, to));
-    return has_authority ? copy_authority(folder / "authority", to.authority) : Result<void>();
+    if (!has_authority) return keep_name(paths, to, data);
+    DUNLIN_TRY(copy_authority(folder / "authority", to.authority));
+    if (!is_first_server(to.authority)) return {};
+    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(to.authority));
+    return fleet.begin_recovery();
   }();
   if (!copied.ok()) {
     fs::remove_all(to.authority.string() + ".unfinished", ignored);
@@ -496,7 +546,7 @@ Result<void> back_up(const Installation& from, const std::string& folder) {
 }
 
 Result<void> restore_backup(const ServerPaths& paths, const std::string& folder) {
-  if (folder != "-") return restore_folder(paths, folder);
+  if (folder != "-") return restore_folder(paths, newest_backup_in(folder));
   const fs::path stage = paths.authority.string() + ".backup";
   std::error_code ignored;
   fs::remove_all(stage, ignored);

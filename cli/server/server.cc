@@ -452,7 +452,8 @@ class FleetServer {
   // nobody.
   Result<std::string> how_to_join() const {
     if (local_.is_further())
-      return "Devices learn of it by themselves. Add devices and users at the first server, " +
+      return "Devices learn of it by themselves. Only the users and tokens of the first server "
+             "work here.\nAdd devices, users and tokens at " +
              first_.https_url(first_.hosts.front()) + ".";
     if (!is_there(first_start_))
       return "To add a device, use the console, or `" +
@@ -477,9 +478,8 @@ class FleetServer {
   void warn_of_stranded_devices(const nlohmann::json& servers) const {
     const security::Server now = local_.entry();
     const security::Server* before = former_.find(local_.gateway);
-    if (before == nullptr && !local_.is_further() && !former_.servers.empty())
-      before = &former_.servers.front();
-    if (before == nullptr) return;
+    if (before == nullptr && !former_.servers.empty()) before = &former_.servers.front();
+    if (before == nullptr || local_.is_further()) return;  // every device knows the first server
     Texts gone;
     bool one_stays = false;
     for (const std::string& host : before->hosts) {

@@ -510,16 +510,55 @@ void AuthorityLink::readmit_known(const node::NodeReport& report) {
   }
 }
 
+Result<void> AuthorityLink::recover(const std::string& run) {
+  constexpr Duration kLogsCompared = std::chrono::seconds(10);  // after gateways have met
+  constexpr std::size_t kBatch = 200;
+  const node::NodeReport report = context_.node().report();
+  bool meets = false, lacks = false;
+  for (const replication::NodeStatus& each : report.nodes) {
+    meets = meets || (each.node != report.self && each.state == replication::PeerState::up &&
+                      membership_->addresses.servers.find(each.node) != nullptr);
+    for (const replication::LogStatus& log : each.logs)
+      lacks = lacks || (log.log.track == kControlTrack && !log.missing.empty());
+  }
+  met_at_ = meets ? std::optional(met_at_.value_or(report.now.mono)) : std::nullopt;
+  if (!meets || lacks || report.now.mono < *met_at_ + kLogsCompared) return {};
+  DUNLIN_TRY(return_log(run));
+  std::vector<json> batches;
+  {
+    DUNLIN_ASSIGN(auto db, storage::Connection::open(context_.log_path(), SQLITE_OPEN_READONLY));
+    DUNLIN_ASSIGN(auto rows, db.prepare("SELECT certificate FROM nodes"));
+    DUNLIN_FOR_EACH_ROW(rows) {
+      const auto certificate = security::Certificate::from_der(rows.blob(0));
+      if (!certificate.ok() || !certificate->member()) continue;
+      if (batches.empty() || batches.back().size() == kBatch) batches.emplace_back();
+      batches.back().push_back(certificate->to_pem());
+    }
+  }
+  batches.push_back(json::array());
+  for (const json& each : batches)
+    DUNLIN_TRY(call({.method = "POST", .path = "/v1/members/recover"}, {{"certificates", each}}));
+  return {};
+}
+
 void AuthorityLink::watch() {
   constexpr int kFailuresTolerated = 5;  // the authority may start after the gateway
   std::condition_variable_any never;
   Instant review_at{};
+  // While the authority recovers, the broker refuses all devices, and nobody has to act.
+  Instant ignore_until{};
   for (int failures = 0;;) {
     std::unique_lock lock(mutex_);
     never.wait_for(lock, stop_.get_token(), std::chrono::seconds(1), [] { return false; });
     if (stop_.stop_requested()) return;
-    const std::vector<std::string> reports = std::exchange(reports_, {});
+    std::vector<std::string> reports = std::exchange(reports_, {});
     lock.unlock();
+    const Answer alive = context_.config().issuer.empty()
+                             ? Answer(json::object())
+                             : call({.method = "GET", .path = "/healthz"});
+    const bool recovers = alive.ok() && alive->value("recovering", false);
+    if (recovers) ignore_until = steady_now() + std::chrono::seconds(5);
+    if (steady_now() < ignore_until) reports.clear();
     for (const std::string& each : reports) note_broker_refusal(each);
     if (steady_now() >= review_at && !refused_.all().empty()) {
       const node::NodeReport report = context_.node().gaps_report();
@@ -530,10 +569,10 @@ void AuthorityLink::watch() {
     }
     show_refusals();
     if (context_.config().issuer.empty()) continue;
-    const Answer alive = call({.method = "GET", .path = "/healthz"});
     Result<void> health =
         alive.ok() ? return_log(text_of(*alive, "run")) : Result<void>(alive.error());
     if (health.ok()) health = send_names(text_of(*alive, "run"));
+    if (health.ok() && recovers) health = recover(text_of(*alive, "run"));
     failures = health.ok() ? 0 : failures + 1;
     if (health.ok()) context_.problems().clear("authority");
     if (failures <= kFailuresTolerated) continue;

@@ -57,17 +57,20 @@ class AuthorityLink {
   Result<void> return_log(const std::string& run);
   // Lets in the devices that a restore has made the authority forget, but not another server.
   void readmit_known(const node::NodeReport& report);
+  // Ends the recovery of a restored authority, once we have the members of a further server.
+  Result<void> recover(const std::string& run);
   void watch();
   void show_refusals();
 
   Context& context_;
   const std::optional<security::Membership> membership_;
   const std::string own_url_;
-  ServerLink* const servers_;  // null without `membership_`
-  std::string topic_;          // on which the broker reports refusals
-  std::string returned_;       // describes what return_log() has sent
-  std::mutex names_mutex_;     // guards `names_sent_`
-  std::string names_sent_;     // describes what send_names() has sent
+  ServerLink* const servers_;      // null without `membership_`
+  std::string topic_;              // on which the broker reports refusals
+  std::string returned_;           // describes what return_log() has sent
+  std::mutex names_mutex_;         // guards `names_sent_`
+  std::string names_sent_;         // describes what send_names() has sent
+  std::optional<Instant> met_at_;  // since when recover() has heard a further server
   RefusedDevices refused_;
   std::mutex mutex_;  // guards `reports_`, and orders the changes of the status
   std::vector<std::string> reports_;

@@ -163,9 +163,12 @@ Result<json> ServerLink::describe(const http::Request&) {
         std::ranges::find(report.nodes, each.gateway, &replication::NodeStatus::node);
     const bool known = found != report.nodes.end();
     const bool up = each.gateway == self_ || (known && found->state == replication::PeerState::up);
+    const std::lock_guard lock(mutex_);
     answer["servers"].push_back({{"node", each.gateway.to_string()},
                                  {"name", known ? found->name : ""},
-                                 {"state", up ? "up" : "down"},
+                                 {"state", !up                          ? "down"
+                                           : unreachable_[each.gateway] ? "unreachable"
+                                                                        : "up"},
                                  {"hosts", each.hosts},
                                  {"broker_port", each.broker_port},
                                  {"https_port", each.https_port}});
@@ -298,13 +301,19 @@ Result<json> ServerLink::answer_sync(const http::Request& request) {
 }
 
 // A further server dials the first one. If that has moved meanwhile, it must say where it is now.
+// The same request also shows whether the hosts of a further server are right.
 void ServerLink::find_lost_servers(const std::stop_token& stop) {
+  std::map<NodeId, UtcMicros> delivered;  // the version of the list
   while (pause(stop, seconds(5))) {
     const ServerList list = servers();
     for (const Server& each : list.servers) {
-      if (each.gateway == self_ || is_bridged(each.gateway)) continue;
+      const bool bridged = is_bridged(each.gateway);
+      if (each.gateway == self_ || (bridged && delivered[each.gateway] == list.version)) continue;
       const json body{{"servers", write_server_list(list)}};
-      (void)send_to(each, {"POST", "/v1/servers", body.dump(), {}, stop});
+      const bool reached = send_to(each, {"POST", "/v1/servers", body.dump(), {}, stop}).ok();
+      if (reached) delivered[each.gateway] = list.version;
+      const std::lock_guard lock(mutex_);
+      unreachable_[each.gateway] = bridged && !reached;
     }
   }
 }

@@ -68,6 +68,7 @@ class ServerLink {
   std::condition_variable_any never_;
   UtcMicros published_ = membership_.addresses.servers.version;
   std::map<NodeId, bool> bridged_;
+  std::map<NodeId, bool> unreachable_;  // it reaches us, but none of its hosts leads to it
   std::optional<Instant> reconnect_at_;
   bool asked_to_sync_ = false;
   std::map<NodeId, std::string> handed_out_;  // describes what each further server got last

@@ -22,7 +22,7 @@ constexpr Duration kLookForReports = std::chrono::milliseconds(100);
 constexpr Duration kLookAtNodes = seconds(2);
 constexpr Duration kResumeAfter = std::chrono::milliseconds(5);  // while the connection is full
 // After a connect, the gateway needs this long to learn of table changes that it has missed.
-constexpr Duration kCatchUpFirst = seconds(1);
+constexpr Duration kCatchUpFirst = seconds(1), kCatchUpAcrossBridge = seconds(10);
 // The gateway waits at most this long for missing table changes, because their author may be gone.
 constexpr Duration kCatchUpMax = seconds(60);
 // The gateway repeats a desired state that a connected device does not confirm, with back-off.
@@ -159,6 +159,7 @@ Result<std::unique_ptr<Controller>> Controller::start(node::NodeView& node,
   DUNLIN_ASSIGN(self->signer_, security::make_openssl_signer(*key));
   if (membership) self->certificate_ = membership->certificate.der();
   self->view_.manages = !membership || membership->certificate.member()->may_manage();
+  self->is_server_ = !config.issuer.empty() || !config.follower.empty();
   self->on_own_inputs_ = std::move(on_own_inputs);
   self->has_own_inputs_ = std::move(has_own_inputs);
   self->thread_ = std::jthread(std::bind_front(&Controller::run, self.get()));
@@ -283,14 +284,31 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   view_.version += 1;
   view_.plan_rollouts(now);
   node_.problems().set("devices", view_.problems(now));
-  node_.problems().set("restore", lost_changes_.problems(view_.plan, view_.devices, now.utc));
+  if (!may_be_outdated(now))
+    node_.problems().set("restore", lost_changes_.problems(view_.plan, view_.devices, now.utc));
   return true;
+}
+
+// A server reaches its own broker at once, but other servers only when the bridge is up. It
+// connects anew then. An outdated desired state would take later rules off the devices.
+bool Controller::may_be_outdated(const Moment& now) const {
+  const Duration wait = other_gateways_ == Others::none    ? kCatchUpFirst
+                        : other_gateways_ == Others::heard ? kCatchUpAcrossBridge
+                                                           : kCatchUpMax;
+  return tables_behind_ || now.mono < connected_at_ + wait ||
+         (other_gateways_ == Others::heard && now.mono < unheard_at_ + wait);
 }
 
 void Controller::read_nodes(const Moment& now) {
   const node::NodeReport report = node_.gaps_report();
   nodes_at_ = now.mono;
   tables_behind_ = table_wait_.lasts(report);
+  if (std::exchange(other_gateways_, Others::none) == Others::unheard) unheard_at_ = now.mono;
+  for (const replication::NodeStatus& each : report.nodes) {
+    if (is_server_ && each.role == Role::gateway && !each.revoked && each.node != report.self)
+      other_gateways_ =
+          std::max(other_gateways_, each.last_live == 0 ? Others::unheard : Others::heard);
+  }
   view_.gateways.clear();
   const auto continues_another = [&](const NodeId& node) {
     return std::ranges::any_of(
@@ -362,7 +380,7 @@ Result<void> Controller::publish_all(const Moment& now) {
     for (auto& [node, published] : published_) published.digest = "lost";
     connected_at_ = now.mono;
   }
-  if (!broker.connected || tables_behind_ || now.mono < connected_at_ + kCatchUpFirst) return {};
+  if (!broker.connected || may_be_outdated(now)) return {};
   const NodeId first = std::exchange(resume_at_, {});
   for (auto each = view_.devices.lower_bound(first); each != view_.devices.end(); ++each) {
     const auto& [node, device] = *each;

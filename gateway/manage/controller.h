@@ -88,6 +88,7 @@ class Controller {
   // Brings the view up to date. Returns whether it has changed.
   Result<bool> refresh(const Moment& now, bool fresh = false);
   bool idle() const { return !had_plan_ && !devices_wanted_ && view_.devices.empty(); }
+  bool may_be_outdated(const Moment& now) const;
   void read_nodes(const Moment& now);
   bool read_reports(const Moment& now);
   Result<void> stop_rollouts();
@@ -118,8 +119,12 @@ class Controller {
   bool had_plan_ = false;        // the plan has had a row since the start
   bool devices_wanted_ = false;  // somebody has called read_devices()
   bool tables_behind_ = false;   // changes of the tables are still on their way to this gateway
-  bool unfinished_ = false;      // publish_all() has to run again
-  NodeId resume_at_;             // publish_all() was interrupted at this device
+  bool is_server_ = false;
+  // Whether a server has heard another gateway since its start, and when it last had not.
+  enum class Others { none, unheard, heard } other_gateways_ = Others::none;
+  Instant unheard_at_{};
+  bool unfinished_ = false;  // publish_all() has to run again
+  NodeId resume_at_;         // publish_all() was interrupted at this device
   RateLimit warnings_;
 
   std::mutex mutex_;

@@ -83,6 +83,7 @@ Alerts::Alerts(Database& database, node::NodeView& node, SharedTables& tables,
                Controller& controller, const daemon::NodeConfig& config, const Channels& channels,
                RuleManager::OwnInputs own_inputs)
     : problems_(node.problems()),
+      is_further_server_(!config.follower.empty()),
       tables_(tables),
       options_(config.database),
       self_(database.node_id()),
@@ -502,6 +503,9 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
       const bool alone = !manager_.nodes().broker.configured;
       problems.push_back(
           (alone ? "there is no channel called " : "no gateway has a channel called ") + channel);
+    } else if (is_further_server_) {
+      problems.push_back("this server lacks the channel " + channel +
+                         "; copy its [[channel]] from the first server");
     }
   }
   std::map<std::string, std::vector<std::string>> devices;  // by problem

@@ -82,6 +82,7 @@ class Alerts {
   void show_problems(const Result<void>& last_pass);
 
   ProblemList& problems_;
+  const bool is_further_server_;
   SharedTables& tables_;
   const DatabaseOptions& options_;
   const std::string self_;

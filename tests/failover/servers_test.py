@@ -340,13 +340,21 @@ def the_first_server_is_restored_elsewhere():
     with feeding:
         devices.append(newcomer)
     is_one_fleet(one, two)
+    one.dunlin("rule", "add", "later", "air.heat > 99")
+    rig.eventually(lambda: same("devices with the rules", [each["devices"] for each in two.records("/v1/rules")],
+                                [len(devices)] * 2))
     revoke(one, stolen)
     is_locked_out(stolen, "two")
     kill(one)
     gets_live_readings(two, devices)
     rig.dunlin("server", "restore", rig.folder / "backup", "--dir", spare.dir)
+    expect("pond" not in (spare.dir / "authority/broker/acl").read_text(), "the restored broker admits devices")
     start(spare, "--host", "spare.example.org")
+    rig.eventually(lambda: expect("newcomer" in (spare.dir / "authority/broker/acl").read_text(), "it recovers"))
     is_one_fleet(spare, two)
+    expect("refuses our certificate" not in (rig.folder / "newcomer.log").read_text(), "a later device was refused")
+    same("removals of a later rule", two.sql(
+        """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""), [[0]])
     same("readings of a revoked device", *(
         each.sql(f"SELECT count(*) FROM air WHERE device = '{stolen.name}'") for each in (spare, two)))
     all_know(spare, "spare.example.org", "gate")
@@ -386,6 +394,10 @@ def home():
     print("the second server tells of the first one's new address")
     move("one", "10.7.0.21")
     is_one_fleet(one, two)
+    print("the first server notices a wrong host")
+    two.stop()
+    start(two, "--host", "wrong.example.org")
+    rig.eventually(lambda: same("state", one.ask("/v1/servers")["servers"][1]["state"], "unreachable"))
     print("devices find a lone server as HOST.local")
     kill(two)
     move("one", "10.7.0.31")
