@@ -19,6 +19,7 @@
 #include "common/base/child_program.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/problem.h"
 #include "common/base/sha256.h"
 #include "common/daemon/backup_request.h"
 #include "common/daemon/node_config.h"
