@@ -523,7 +523,11 @@ void Disk::check_space(bool force) {
   if (!force && written_since_check_ < options_.check_bytes && now - checked_at_ < pause) return;
   if (!store_) return;
   check_place();
-  if (const Result<void> sound = store_->scrub(kScrubBytes); !sound.ok()) {
+  // A scrub costs more than storing a reading, so writes do not make it run more often.
+  const bool scrubs =
+      force || now.time_since_epoch() / kCheckIdle != checked_at_.time_since_epoch() / kCheckIdle;
+  if (const Result<void> sound = scrubs ? store_->scrub(kScrubBytes) : Result<void>();
+      !sound.ok()) {
     // Rate-limit this message, because each integrity check finds the same corruption again.
     if (const auto repeated = warnings_.pass("scrub", steady_now())) {
       telemetry::error(
