@@ -226,7 +226,7 @@ struct Server::Impl {
     }
     if (::poll(events.data(), events.size(), timeout) < 0) return;  // interrupted by a signal
     eventfd_t woken = 0;
-    (void)::eventfd_read(wake.get(), &woken);
+    if (events[0].revents != 0) (void)::eventfd_read(wake.get(), &woken);
     const auto now = steady_now();
     for (std::size_t n = 0; n < waited.size(); ++n) {
       if (events[n + 1].revents != 0 || waited[n]->exchange.deadline() <= now) advance(*waited[n]);

@@ -137,6 +137,7 @@ std::string cookie_name(const http::Request& request, const std::string& prefix)
 }
 
 std::string cookie_of(const http::Request& request, const std::string& prefix) {
+  if (!request.headers.contains("cookie")) return "";
   const std::string cookies = "; " + request.header("cookie") + ";";
   const std::string start = "; " + cookie_name(request, prefix) + "=";
   const std::size_t at = cookies.find(start);
