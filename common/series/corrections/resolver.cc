@@ -143,18 +143,15 @@ Result<std::vector<StoredSeries>> Resolver::related(const Catalog::Log& log,
 // ---- where duplicates may be ----
 
 Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
-  DUNLIN_ASSIGN(
-      storage::Statement any,
-      snapshot_.db->cached(
-          catalog_.has_history()
-              ? "SELECT 1 FROM segments INDEXED BY segments_head WHERE compacted = 0 AND log = ?1"
-              : "SELECT ?1"));
-  DUNLIN_ASSIGN(const bool has_head, any.with(log.id).step());
-  if (!has_head) return {};
   std::vector<std::uint64_t> points;
-  for (const auto& [id, shape] : *log.definitions) {
-    if (shape->has_points() && all_.includes(*shape)) points.push_back(id);
+  const auto& streams = all_.table ? catalog_.tables() : catalog_.streams();
+  if (!all_.stream) {
+    for (const auto& [id, shape] : *log.definitions) points.push_back(id);
+  } else if (const auto stream = streams.find(*all_.stream); stream != streams.end()) {
+    points = Catalog::definitions_of(stream->second, log);
   }
+  std::erase_if(points,
+                [&log](std::uint64_t id) { return !log.definitions->at(id)->has_points(); });
   if (points.empty()) return {};
   const auto anchored = [&log](const std::string& extreme) {
     const std::string column = "time_" + extreme;

@@ -173,6 +173,10 @@ Result<void> ChunkIndex::find_heads() {
   constexpr std::size_t kFewLogs = 16;
   const bool none = snapshot_->cache && !snapshot_->cache->has_head;
   if (logs_.size() <= kFewLogs + snapshot_->catalog->logs().size() / 16 && !none) return {};
+  if (!none && head_index() != nullptr) {
+    for (Log& log : logs_) log.has_head = head_series(log) == nullptr || !log.head_series->empty();
+    return {};
+  }
   for (Log& log : logs_) log.has_head = false;
   if (none) return {};
   DUNLIN_ASSIGN(storage::Statement select, snapshot_->db->cached(R"sql(
@@ -266,6 +270,17 @@ Result<void> ChunkIndex::for_each_indexed(bool by_tags, const TakeStored& take) 
       }
     }
     return {};
+  }
+  // A search for one node costs as much as passing over this many series of other streams.
+  constexpr std::int64_t kSeriesPerSearch = 16;
+  if (written_.size() == 1 && std::ssize(logs_) > kSeriesPerSearch) {
+    DUNLIN_ASSIGN(const std::int64_t all,
+                  snapshot_->db->cached_integer("SELECT ifnull(max(id), 0) FROM history_series"));
+    if (all <= kSeriesPerSearch * std::ssize(logs_))
+      return history.for_each<SeriesInfo>(pass_on,
+                                          "SELECT record FROM history_series INDEXED BY "
+                                          "history_series_by_node WHERE stream = ?1 ORDER BY node",
+                                          written_.begin()->first);
   }
   for (std::size_t i = 0; i < logs_.size(); ++i) {
     const NodeId& node = logs_[i].log->log.node;
