@@ -1,4 +1,4 @@
-// Parses the conditions of rules (docs/internals/rules.md, "Conditions").
+// Parses the conditions of rules (docs/reference/rules.md, "Conditions").
 #include <algorithm>
 #include <charconv>
 #include <cmath>

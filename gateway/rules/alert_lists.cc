@@ -1,4 +1,4 @@
-// The answers to GET /v1/alerts and /v1/limits (docs/internals/rules.md, "HTTP and log").
+// The answers to GET /v1/alerts and /v1/limits (docs/reference/rules.md, "HTTP and log").
 #include <algorithm>
 
 #include "gateway/rules/alerts.h"

@@ -181,7 +181,7 @@ class Faults:
         with self.drained(node):
             node.stop()
             if self.model.fastest_clock > time.time():
-                # Outputs could not order two writes of a point (docs/internals/sinks.md, "Points").
+                # Outputs could not order two writes of a point (docs/reference/sinks.md, "Points").
                 self.workload.sensors[node].points = []
         self.named("offline", node)
         shutil.rmtree(node.data)

@@ -1,4 +1,4 @@
-// The output that feeds ClickHouse (docs/internals/sinks.md).
+// The output that feeds ClickHouse (docs/reference/sinks.md).
 #include <algorithm>
 #include <fstream>
 

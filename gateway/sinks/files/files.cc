@@ -1,4 +1,4 @@
-// The output that writes daily files (docs/internals/sinks.md).
+// The output that writes daily files (docs/reference/sinks.md).
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>

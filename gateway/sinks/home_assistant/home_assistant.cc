@@ -1,5 +1,5 @@
 // The output that shows the newest readings in Home Assistant, through its MQTT discovery
-// (docs/internals/sinks.md).
+// (docs/reference/sinks.md).
 #include <charconv>
 #include <cmath>
 #include <condition_variable>

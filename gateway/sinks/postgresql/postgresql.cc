@@ -1,4 +1,4 @@
-// The output PostgreSQL (docs/internals/sinks.md). Rows and cursors change in one transaction.
+// The output PostgreSQL (docs/reference/sinks.md). Rows and cursors change in one transaction.
 #include <algorithm>
 #include <sstream>
 

@@ -1,4 +1,4 @@
-// The output that speaks Prometheus's remote write protocol (docs/internals/sinks.md).
+// The output that speaks Prometheus's remote write protocol (docs/reference/sinks.md).
 #include <algorithm>
 
 #include "common/base/wall_clock.h"
