@@ -41,6 +41,13 @@ postgresql_installed() {
   inside pg_createcluster --start "$(ls /usr/lib/postgresql)" guide --port 5432
 }
 
+prometheus_takes_writes() {
+  save 'ARGS=--web.enable-remote-write-receiver' /etc/default/prometheus
+  save 'storage: {tsdb: {out_of_order_time_window: 30d}}' /etc/prometheus/prometheus.yml
+  inside systemctl start prometheus
+  answers http://127.0.0.1:9090/-/ready 'is Ready'
+}
+
 # ---- checks ----
 
 # arrives STREAM [DEVICE]: waits for a reading.
@@ -242,6 +249,14 @@ a_renewal_needs_no_restart() {
 }
 
 # ---- docs/guides/inputs.md ----
+
+# Starts the two devices that the examples poll.
+meter_and_inverter() {
+  inside sh -c 'ip address add 192.168.1.20 dev lo && ip address add 192.168.1.30 dev lo'
+  save "$(<tests/guides/devices.py)" /srv/devices.py
+  inside systemd-run python3 /srv/devices.py
+  answers http://192.168.1.30/ P_PV
+}
 
 # Provides the files that the examples read, with sensors in /sys as the kernel shows them.
 input_sources() {
