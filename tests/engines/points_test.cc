@@ -114,7 +114,7 @@ TEST_F(PointsInSink, ClickHouseAnswersWithTheLastValueOfEachField) {
   ClickHouseServers servers(ClickHouseServers::Shape::two_shards, "settle = \"2s\"\n");
   DUNLIN_START_ENGINE(servers);
   ASSERT_NO_FATAL_FAILURE(feed(servers));
-  // The inner query is that of docs/guides/sinks.md.
+  // The inner query is that of docs/reference/sinks.md.
   EXPECT_EQ(servers.sql("SELECT concat(toString(count()), '|', toString(sum(last_t))) FROM ("
                         "SELECT time__us, argMax(h, (assumeNotNull(dunlin__logged), seq, row))"
                         " AS last_t FROM dunlin.stream_air WHERE isNotNull(h)"

@@ -82,7 +82,7 @@ class ClickHouse:
     name = "clickhouse"
     url = "http://127.0.0.1:8123"
     time = "time__us"
-    # ClickHouse keeps each write of a point. docs/guides/sinks.md recommends this query.
+    # ClickHouse keeps each write of a point. docs/reference/sinks.md recommends this query.
     points = """SELECT name, time__us, room, n,
                 argMax(v, (assumeNotNull(dunlin__logged), seq, row))
                 FROM dunlin.stream_power GROUP BY name, time__us, room, n"""
