@@ -58,6 +58,17 @@ compile_jobs() {
   echo $((jobs < 1 ? 1 : jobs < processors ? jobs : processors))
 }
 
+# drop_stale_headers PRESET deletes precompiled headers that an upgrade of the system has outdated.
+# Clang refuses them, but Ninja does not notice, because a package's files keep their old dates.
+drop_stale_headers() {
+  local header included
+  for header in build/"$1"/CMakeFiles/*.dir/*.pch; do
+    [[ -f $header ]] || continue
+    mapfile -t included < <(ninja -C "build/$1" -t deps "${header#build/"$1"/}" | grep -o '/usr/.*')
+    [[ ${#included[@]} == 0 || -z $(find -H "${included[@]}" -cnewer "$header" -print -quit) ]] || rm "$header"
+  done
+}
+
 # The largest compiler process of the preset `quick`, and of the optimised presets.
 quick_megabytes=1200 release_megabytes=2000
 
@@ -65,6 +76,7 @@ quick_megabytes=1200 release_megabytes=2000
 build_programs() {
   local megabytes=$quick_megabytes
   [[ $1 == quick ]] || megabytes=$release_megabytes
+  drop_stale_headers "$1"
   cmake --preset "$1" >/dev/null &&
     NINJA_STATUS='[%f/%t, %e s] ' cmake --build --preset "$1" -j "$(compile_jobs "$megabytes")" \
       --target dunlin dunlin-agent dunlin-gateway
