@@ -129,6 +129,10 @@ void follow_proxies(const Networks& trusted, Request& request) {
     request.client_address = client;
   }
   if (!header->second.empty()) return;
+  // A proxy that sets only X-Real-IP passes on the X-Forwarded-For that its client has forged.
+  if (const std::string real = parse_client_address(request.header("x-real-ip"));
+      !real.empty() && real != request.client_address && !trusted.contains(real))
+    return;
   // No unknown proxy is left, and trusted ones often repeat the address in the other two headers.
   for (const char* const name : {"x-forwarded-for", "x-real-ip", "forwarded"})
     request.headers.erase(name);

@@ -53,14 +53,17 @@ TEST(ProxyProtocol, LeavesARequestThatBeginsWithTheSameLetter) {
 }
 
 TEST(FollowProxies, BelievesOnlyWhatTrustedProxiesHaveWritten) {
-  const auto client = [](const std::string& peer, const std::string& hops) {
+  const auto client = [](const std::string& peer, const std::string& hops,
+                         const std::string& real = "10.0.0.2") {
     Request request{.client_address = peer};
-    if (!hops.empty()) request.headers = {{"x-forwarded-for", hops}, {"x-real-ip", "192.0.2.99"}};
+    if (!hops.empty()) request.headers = {{"x-forwarded-for", hops}, {"x-real-ip", real}};
     follow_proxies(Networks::parse({"10.0.0.0/24"}).value(), request);
     return address_text(request) + (is_forwarded(request) ? " is a proxy" : "");
   };
   const std::string proxy = "\x0a\0\0\1"s, stranger = "\x0a\0\1\1"s;
   EXPECT_EQ(client(proxy, "192.0.2.7"), "192.0.2.7");
+  EXPECT_EQ(client(proxy, "192.0.2.7", "192.0.2.7"), "192.0.2.7");
+  EXPECT_EQ(client(proxy, "192.0.2.7", "192.0.2.99"), "192.0.2.7 is a proxy");
   EXPECT_EQ(client(proxy, "192.0.2.7:4711, 10.0.0.2"), "192.0.2.7");
   EXPECT_EQ(client(proxy, "[2001:db8::1]:4711"), "2001:db8::/64");
   EXPECT_EQ(client(proxy, "10.0.0.3,10.0.0.2"), "10.0.0.3");
