@@ -53,7 +53,7 @@ const std::vector<Section> kOverview = {{"Basics",
                                           {"login", "Sign in at a gateway"},
                                           {"node", "Maintain the local node"},
                                           {"context", "Choose a gateway"},
-                                          {"snapshot", "Back up or restore an agent"}}}};
+                                          {"snapshot", "Save or restore an agent"}}}};
 
 // First words that users try, and that resemble no name of the command that they mean.
 const std::map<std::string, std::string> kMeantBy = {
