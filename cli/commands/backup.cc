@@ -33,10 +33,8 @@ namespace fs = std::filesystem;
 // ---- snapshots ----
 
 Result<int> save_snapshot(const NodeArguments& args) {
-  auto db = storage::Connection::open(log_file_in(args.node.data_dir), SQLITE_OPEN_READONLY);
-  const Result<bool> of_gateway = db.ok() ? storage::has_history(*db) : db.error();
   // A gateway has only one kind of backup.
-  if (of_gateway.ok() && *of_gateway) {
+  if (is_of_gateway(args.node.data_dir)) {
     DUNLIN_TRY(back_up(Installation::of(args.node), args.file));
     return kOk;
   }
@@ -57,9 +55,7 @@ bool counts_link(const std::string& snapshot) {
 Result<int> restore_snapshot(const NodeArguments& args) {
   const bool of_gateway = ::access(log_file_in(args.file + "/gateway").c_str(), F_OK) == 0;
   const std::string data = of_gateway ? args.file + "/gateway" : args.file;
-  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(data, args.node.data_dir));
-  if (!sound)
-    std::puts("The snapshot is damaged. The program will repair it; then see `dunlin fleet gaps`.");
+  DUNLIN_TRY(restore_data(data, args.node.data_dir));
   if (counts_link(data))
     std::puts(
         "The count of the link's bytes goes back to the snapshot. If this agent has a budget, "

@@ -2,13 +2,17 @@
 
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <grp.h>
 #include <poll.h>
+#include <pwd.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <cstdio>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <set>
 
@@ -29,6 +33,7 @@
 #include "common/security/private_file.h"
 #include "common/series/retention.h"
 #include "common/storage/backup.h"
+#include "common/storage/history.h"
 #include "common/storage/log_file.h"
 #include "common/storage/page_checksums.h"
 
@@ -56,6 +61,24 @@ uid_t foreign_user(const fs::path& data_dir) {
   return ::stat(data_dir.c_str(), &info) == 0 && info.st_uid != ::geteuid() && info.st_uid != 0
              ? info.st_uid
              : kNoUser;
+}
+
+// Many systems give each user a private group, and let that group write.
+bool others_may_write(const fs::path& folder, const struct stat& info) {
+  if ((info.st_mode & 022) != 020) return (info.st_mode & 022) != 0;
+  const passwd* const owner = ::getpwuid(info.st_uid);
+  return owner == nullptr || owner->pw_gid != info.st_gid ||
+         ::lgetxattr(folder.c_str(), "system.posix_acl_access", nullptr, 0) >= 0;
+}
+
+// Returns whether `user` could redirect a path, or replace what root has put there.
+bool can_redirect(uid_t user, fs::path path) {
+  for (struct stat info{}; path.has_relative_path(); path = path.parent_path()) {
+    if (::lstat(path.c_str(), &info) != 0) continue;
+    const bool open = S_ISDIR(info.st_mode) && others_may_write(path, info);
+    if (info.st_uid == user || (open && (info.st_mode & S_ISVTX) == 0)) return true;
+  }
+  return false;
 }
 
 // What a copy of the settings leaves out, besides the folders of file sinks.
@@ -224,17 +247,22 @@ Result<void> drop_sessions(const std::string& path) {
   return security::write_private_file(path, accounts.dump() + "\n");
 }
 
-// Lets the gateway find the changes that devices have got since the backup.
-Result<void> note_restore(const fs::path& gateway) {
-  const std::string path = gateway / fleet::kRestoreTimesFile;
-  const Result<std::string> saved = read_small_file(path);
-  DUNLIN_TRY(security::write_private_file(
-      path, (saved.ok() ? *saved : "0") + "\n" + std::to_string(utc_now())));
+// Gives the file the owner of the data directory.
+Result<void> write_gateway_file(const fs::path& gateway, const char* name, std::string_view text) {
+  const std::string path = gateway / name;
+  DUNLIN_TRY(security::write_private_file(path, text));
   struct stat owner {};
   if (::stat(gateway.c_str(), &owner) != 0 ||
       (::lchown(path.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
     return os_error(path);
   return {};
+}
+
+// Lets the gateway find the changes that devices have got since the backup.
+Result<void> note_restore(const fs::path& gateway) {
+  const Result<std::string> saved = read_small_file(gateway / fleet::kRestoreTimesFile);
+  return write_gateway_file(gateway, fleet::kRestoreTimesFile,
+                            (saved.ok() ? *saved : "0") + "\n" + std::to_string(utc_now()));
 }
 
 Result<void> write_setting(const fs::path& file, const std::string& key,
@@ -274,8 +302,21 @@ Result<void> keep_name(const ServerPaths& paths, const Installation& to, const f
   return write_setting(paths.config / "gateway.d/name.toml", "node.name", *name);
 }
 
-// Returns the newest backup in a folder with the nightly ones of one gateway, or else that folder.
-fs::path newest_backup_in(const fs::path& folder) {
+// The group `dunlin` may have had another id on the old machine.
+void restore_group(const fs::path& settings) {
+  const group* const dunlin = ::getgrnam("dunlin");
+  std::error_code error;
+  for (fs::recursive_directory_iterator each(settings, error), end; each != end;
+       each.increment(error)) {
+    struct stat info {};
+    if (dunlin != nullptr && ::lstat(each->path().c_str(), &info) == 0 && info.st_gid != 0 &&
+        ::lchown(each->path().c_str(), kNoUser, dunlin->gr_gid) != 0)
+      return;
+  }
+}
+
+// Returns the newest of the nightly backups in a folder, or that folder if it has none.
+Result<fs::path> newest_backup_in(const fs::path& folder) {
   constexpr std::size_t kPrefixSize = sizeof "dunlin-01234567";
   std::set<std::string> names;
   std::error_code ignored;
@@ -285,8 +326,14 @@ fs::path newest_backup_in(const fs::path& folder) {
         foreign_user(each.path()) == foreign_user(folder) && !each.is_symlink(ignored))
       names.insert(name);
   }
-  if (names.empty() || !names.rbegin()->starts_with(names.begin()->substr(0, kPrefixSize)))
-    return folder;
+  if (names.empty()) return folder;
+  std::map<std::string, std::string> of_machines;
+  for (const std::string& name : names) of_machines[name.substr(0, kPrefixSize)] = name;
+  if (of_machines.size() > 1) {
+    std::string text = folder.string() + " has backups of several machines; name one of these:";
+    for (const auto& [prefix, name] : of_machines) text += "\n  " + (folder / name).string();
+    return {Errc::invalid_argument, text};
+  }
   std::printf("The newest backup there is %s.\n", names.rbegin()->c_str());
   return folder / *names.rbegin();
 }
@@ -305,17 +352,17 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
   std::error_code ignored;
   fs::create_directories(paths.config, ignored);
   const Result<void> copied = [&]() -> Result<void> {
-    DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(data, to.gateway));
-    if (!sound)
-      std::puts("The backup is damaged. The gateway will repair it; then see `dunlin fleet gaps`.");
-    DUNLIN_TRY(note_restore(to.gateway));
+    DUNLIN_TRY(restore_data(data, to.gateway));
     if (!only_data) DUNLIN_TRY(copy_settings(folder, paths.config));
+    if (!only_data && paths.systemd) restore_group(paths.config);
     DUNLIN_TRY(adjust_data_dir(paths, to));
     if (!has_authority) return keep_name(paths, to, data);
     DUNLIN_TRY(copy_authority(folder / "authority", to.authority));
     if (!is_first_server(to.authority)) return {};
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(to.authority));
-    return fleet.begin_recovery();
+    DUNLIN_TRY(fleet.begin_recovery());
+    if (!Fleet::is_recovering(to.authority)) return {};
+    return write_gateway_file(to.gateway, kRecoveringFile, "");
   }();
   if (!copied.ok()) {
     fs::remove_all(to.authority.string() + ".unfinished", ignored);
@@ -401,16 +448,6 @@ FileDescriptor lock_backups(const Installation& of) {
 
 std::uint64_t free_min_of(config::Document& document, Role role) {
   return daemon::read_node_config(document.root(), role).database.disk_free_min;
-}
-
-// Returns whether `user` could redirect a path, or replace what root has put there.
-bool can_redirect(uid_t user, fs::path path) {
-  for (struct stat info{}; path.has_relative_path(); path = path.parent_path()) {
-    if (::lstat(path.c_str(), &info) != 0) continue;
-    const bool open = S_ISDIR(info.st_mode) && (info.st_mode & 022) != 0;
-    if (info.st_uid == user || (open && (info.st_mode & S_ISVTX) == 0)) return true;
-  }
-  return false;
 }
 
 // Makes the folder, and returns its real path. Returns `untrusted` unless it is safe from `user`.
@@ -540,14 +577,36 @@ Result<void> back_up(const Installation& from, const std::string& folder) {
     if (!each.empty() && is_within(to, fs::weakly_canonical(each, ignored)))
       return {Errc::invalid_argument, "name a folder outside of " + each.string()};
   }
+  // Check again after making the folder, because the gateway's user may have been faster.
+  const auto is_in_reach = [&] { return apart && can_redirect(foreign_user(from.gateway), to); };
+  if (!is_in_reach()) fs::create_directories(to, ignored);
+  if (is_in_reach())
+    return {Errc::untrusted, "other users may change " + to.string() +
+                                 " or a folder above it; choose another folder"};
   DUNLIN_TRY(save_backup(from, to));
   std::printf("Saved a backup in %s, and verified it. It contains secret keys and passwords.\n",
               folder.c_str());
   return {};
 }
 
+Result<void> restore_data(const std::string& folder, const std::string& data_dir) {
+  DUNLIN_ASSIGN(const bool sound, storage::restore_snapshot(folder, data_dir));
+  if (!sound)
+    std::puts("The backup is damaged. The program will repair it; then see `dunlin fleet gaps`.");
+  return is_of_gateway(folder) ? note_restore(data_dir) : Result<void>();
+}
+
+bool is_of_gateway(const std::string& data_dir) {
+  auto db = storage::Connection::open(log_file_in(data_dir), SQLITE_OPEN_READONLY);
+  const Result<bool> found = db.ok() ? storage::has_history(*db) : db.error();
+  return found.ok() && *found;
+}
+
 Result<void> restore_backup(const ServerPaths& paths, const std::string& folder) {
-  if (folder != "-") return restore_folder(paths, newest_backup_in(folder));
+  if (folder != "-") {
+    DUNLIN_ASSIGN(const fs::path newest, newest_backup_in(folder));
+    return restore_folder(paths, newest);
+  }
   const fs::path stage = paths.authority.string() + ".backup";
   std::error_code ignored;
   fs::remove_all(stage, ignored);

@@ -31,6 +31,11 @@ Result<void> back_up(const Installation& from, const std::string& folder);
 // rather than replace an authority or data.
 Result<void> restore_backup(const ServerPaths& paths, const std::string& folder);
 
+// Restores only a data directory, from the snapshot of an agent or from a backup's `gateway`.
+Result<void> restore_data(const std::string& folder, const std::string& data_dir);
+// Returns whether a data directory, or its copy, is a gateway's. Returns false if it is unreadable.
+bool is_of_gateway(const std::string& data_dir);
+
 // Runs `dunlin __backup`, which answers a gateway (common/daemon/backup_request.h). `arguments` are
 // - nothing: one request on standard input, for the gateway of systemd;
 // - DATA_DIR and CONFIG: the same for another gateway;

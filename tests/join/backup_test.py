@@ -82,6 +82,11 @@ def a_restored_home_records_with_its_passwords():
     (rig.folder / "mqtt.password").unlink()
     # Without that line, the name was that of the old machine.
     (saved / "gateway.toml").write_text((saved / "gateway.toml").read_text().replace('node.name = "home"', ""))
+    foreign = saved.with_name("dunlin-00000000-2020-01-01")
+    foreign.mkdir()
+    said = rig.run("dunlin", "server", "restore", saved.parent, "--dir", "new-home").stderr
+    expect(saved.name in said and foreign.name in said, said)
+    foreign.rmdir()
     said = rig.dunlin("server", "restore", saved.parent, "--dir", "new-home")
     expect("dunlin-gateway run --config" in said, said)
     home = start_restored("new-home")
@@ -148,6 +153,8 @@ def the_gateway_steers_nothing_in_a_folder_that_it_could_write():
     expect(older.exists(), "the gateway has pushed a backup out")
 
     expect(as_gateway("mkdir", shared / "inner"), "set-up")
+    said = rig.run("dunlin", "server", "backup", shared / "inner", "--dir", server.dir).stderr
+    expect("choose another folder" in said, said)
     state = reconfigure(shared / "inner/nightly")
     same("the folder", state["folder"], str(server.dir / "backups"))
     expect(server.problems("backup_failed") and not files_in(shared / "inner"), state)
