@@ -90,8 +90,10 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   Context context({node, config, database.path(), tables.get(), &database, &node.control_channel(),
                    &node.disk(), &node});
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
-  context.keep(std::make_unique<feature::ServerCopies>()).first_server =
-      config.follower.empty() ? "" : config.first_server;
+  feature::ServerCopies& copies = context.keep(std::make_unique<feature::ServerCopies>());
+  copies.first_server = config.follower.empty() ? "" : config.first_server;
+  copies.recovering =
+      !config.issuer.empty() && ::access((data_dir + "/" + kRecoveringFile).c_str(), F_OK) == 0;
   OwnInputs& own_inputs =
       context.keep(std::make_unique<OwnInputs>(sampler, context.problems(), config, own.outline));
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));

@@ -91,7 +91,9 @@ Result<json> answer_server(Fleet& fleet, const json& body, UtcMicros now) {
             "the first server does not know this gateway, or has revoked it; run `dunlin server "
             "--join` here with a new token"};
   if (listed[0].member()->role != "gateway" || !listed[0].member()->manages)
-    return {Errc::untrusted, "a server needs a token from `dunlin fleet token --role server`"};
+    return {Errc::untrusted,
+            "this gateway has joined without the right to manage, which a server needs; revoke "
+            "it, and join with empty folders"};
   json answer = json::object();
   if (node != servers.front().gateway) {
     DUNLIN_ASSIGN(answer, register_server(fleet, body, listed[0], now));

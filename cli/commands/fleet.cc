@@ -175,8 +175,8 @@ Result<int> token(const FleetOptions& args) {
   };
   for (const security::Member& each : members) DUNLIN_TRY(check_join_token(fleet, plan(each), now));
   for (const security::Member& each : members) {
-    DUNLIN_ASSIGN(const security::Token made,
-                  make_join_token(fleet, plan(each), now, args.gateway));
+    DUNLIN_ASSIGN(security::Token made, make_join_token(fleet, plan(each), now, args.gateway));
+    made.role = args.member.role == "server" ? args.member.role : made.role;
     const std::string text =
         args.install ? install_command(fleet, made).value_or("") : write_token(made);
     std::puts(((args.list.empty() ? "" : each.name + ",") + text).c_str());

@@ -171,6 +171,8 @@ class Joining {
     if (!text.empty()) {
       DUNLIN_ASSIGN(token_, security::read_token(text));
       role_ = token_->role;
+      if (role_ == "server")
+        return {Errc::invalid_argument, "this token is for `dunlin server --join TOKEN`"};
     } else if (!std::filesystem::exists(file(".toml")) &&
                std::filesystem::exists(folder_ + "/gateway.toml")) {
       role_ = "gateway";

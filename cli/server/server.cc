@@ -125,10 +125,10 @@ class FleetServer {
               "--host takes a host name or an IPv4 address without a port, at most eight times"};
     if (!options_.join_token.empty()) {
       DUNLIN_ASSIGN(token_, security::read_token(options_.join_token));
-      if (token_->role != "gateway")
+      if (token_->role != "server")
         return {Errc::invalid_argument,
-                "this token is for a device; run `dunlin fleet token --role server` on the first "
-                "server"};
+                "this token is not for a server; run `dunlin fleet token --role server` on the "
+                "first server"};
     }
     ::umask(077);
     DUNLIN_TRY(make_folder(paths_.config, 0755));

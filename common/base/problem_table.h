@@ -87,6 +87,8 @@ inline constexpr ProblemKind kRows[] = {
      "Check that the device reaches the server's HTTPS port. The device keeps asking."},
     {"authority_failing", warning,
      "Check that the authority and the broker run, and read their logs."},
+    {"server_unusable", warning,
+     "Open its ports in the firewall, or run `dunlin server --host NAME` there."},
     {"device_refused", warning,
      "The console's page Devices lists the refused devices with the reasons."},
     {"device_copied", warning,

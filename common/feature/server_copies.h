@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <string>
@@ -19,9 +20,20 @@ struct ServerCopies {
   };
   std::map<std::string, Item> items = {};
   std::string first_server = {};  // its https:// URL on a further server; else ""
+  // True while a restored first server waits for the later credentials and revocations of the
+  // others. The backup's credentials must neither work nor change meanwhile.
+  std::atomic<bool> recovering = false;
 
-  // Returns an error on a further server, where the next copy would undo a change.
+  Result<void> check_recovered() const {
+    if (!recovering) return {};
+    return Error{Errc::not_connected,
+                 "this restored server first takes later changes back from the other servers; try "
+                 "again in two minutes",
+                 "recovering"};
+  }
+  // Also returns an error on a further server, where the next copy would undo a change.
   Result<void> check_changeable() const {
+    DUNLIN_TRY(check_recovered());
     if (first_server.empty()) return {};
     return Error{Errc::untrusted,
                  "this server copies users, tokens and channels from the first server; change "

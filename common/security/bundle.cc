@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
+#include <mutex>
 
 #include "common/base/host_port.h"
 #include "common/security/private_file.h"
@@ -164,6 +165,8 @@ Result<void> install(const Bundle& bundle, const std::string& data_dir) {
 }
 
 Result<void> install(const ServerList& servers, const std::string& data_dir) {
+  static std::mutex mutex;  // a gateway learns lists by MQTT and by HTTPS, on different threads
+  const std::lock_guard lock(mutex);
   DUNLIN_ASSIGN(std::optional<Membership> membership, load_membership(data_dir));
   if (!membership) return {Errc::not_found, data_dir + " belongs to no fleet"};
   DUNLIN_TRY(servers.verify(membership->authority));

@@ -78,7 +78,8 @@ Result<Token> read_token(std::string_view text) {
     if (port == 0 || address[0] == '[' || !is_gateway_url(token.gateways.back()))
       return {Errc::malformed, kTokenForm};
   }
-  if (token.gateways.empty() || (token.role != "agent" && token.role != "gateway"))
+  if (token.gateways.empty() ||
+      (token.role != "agent" && token.role != "gateway" && token.role != "server"))
     return {Errc::malformed, kTokenForm};
   return token;
 }

@@ -1,13 +1,17 @@
 #include "gateway/enrolment/authority_link.h"
 
+#include <unistd.h>
+
 #include <condition_variable>
 #include <utility>
 
+#include "common/base/data_files.h"
 #include "common/base/problem_table.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/fleet_tables.h"
+#include "common/fleet/restore_times.h"
 #include "common/http/deferred.h"
 #include "common/http/json_text.h"
 #include "common/node/control_channel.h"
@@ -497,7 +501,7 @@ Result<void> AuthorityLink::send_names(const std::string& run) {
 
 // We have such a device's logs from a further server, which has also brought us all revocations.
 void AuthorityLink::readmit_known(const node::NodeReport& report) {
-  if (membership_->addresses.servers.servers.size() < 2) return;
+  if (servers_->servers().servers.size() < 2) return;
   for (const RefusedDevice& each : refused_.all()) {
     const auto known = std::ranges::find(report.nodes, each.node, &replication::NodeStatus::node);
     if (each.reason != "unknown" || !each.may_readmit || known == report.nodes.end() ||
@@ -514,13 +518,19 @@ Result<void> AuthorityLink::recover(const std::string& run) {
   constexpr Duration kLogsCompared = std::chrono::seconds(10);  // after gateways have met
   constexpr std::size_t kBatch = 200;
   const node::NodeReport report = context_.node().report();
-  bool meets = false, lacks = false;
+  // One server is not enough, because it may be revoked and hide that.
+  const security::ServerList list = servers_->servers();
+  std::size_t heard = 0;
+  bool lacks = false;
   for (const replication::NodeStatus& each : report.nodes) {
-    meets = meets || (each.node != report.self && each.state == replication::PeerState::up &&
-                      membership_->addresses.servers.find(each.node) != nullptr);
+    const bool has_spoken =
+        each.state == replication::PeerState::up && servers_->has_returned_copy(each.node);
+    if (each.node != report.self && list.find(each.node) != nullptr)
+      heard += each.revoked || has_spoken ? 1U : 0U;
     for (const replication::LogStatus& log : each.logs)
       lacks = lacks || (log.log.track == kControlTrack && !log.missing.empty());
   }
+  const bool meets = heard + 1 >= list.servers.size();
   met_at_ = meets ? std::optional(met_at_.value_or(report.now.mono)) : std::nullopt;
   if (!meets || lacks || report.now.mono < *met_at_ + kLogsCompared) return {};
   DUNLIN_TRY(return_log(run));
@@ -538,6 +548,8 @@ Result<void> AuthorityLink::recover(const std::string& run) {
   batches.push_back(json::array());
   for (const json& each : batches)
     DUNLIN_TRY(call({.method = "POST", .path = "/v1/members/recover"}, {{"certificates", each}}));
+  // The other servers have all later settings and rules, so the status need not look for lost ones.
+  ::unlink((context_.config().database.data_dir + "/" + fleet::kRestoreTimesFile).c_str());
   return {};
 }
 
@@ -557,6 +569,9 @@ void AuthorityLink::watch() {
                              ? Answer(json::object())
                              : call({.method = "GET", .path = "/healthz"});
     const bool recovers = alive.ok() && alive->value("recovering", false);
+    auto& copies = *context_.find<feature::ServerCopies>();
+    if (alive.ok() && !recovers && copies.recovering.exchange(false))
+      ::unlink((context_.config().database.data_dir + "/" + kRecoveringFile).c_str());
     if (recovers) ignore_until = steady_now() + std::chrono::seconds(5);
     if (steady_now() < ignore_until) reports.clear();
     for (const std::string& each : reports) note_broker_refusal(each);

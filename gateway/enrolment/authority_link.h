@@ -70,7 +70,7 @@ class AuthorityLink {
   std::string returned_;           // describes what return_log() has sent
   std::mutex names_mutex_;         // guards `names_sent_`
   std::string names_sent_;         // describes what send_names() has sent
-  std::optional<Instant> met_at_;  // since when recover() has heard a further server
+  std::optional<Instant> met_at_;  // since when recover() has heard all further servers
   RefusedDevices refused_;
   std::mutex mutex_;  // guards `reports_`, and orders the changes of the status
   std::vector<std::string> reports_;

@@ -166,9 +166,9 @@ Result<json> ServerLink::describe(const http::Request&) {
     const std::lock_guard lock(mutex_);
     answer["servers"].push_back({{"node", each.gateway.to_string()},
                                  {"name", known ? found->name : ""},
-                                 {"state", !up                          ? "down"
-                                           : unreachable_[each.gateway] ? "unreachable"
-                                                                        : "up"},
+                                 {"state", !up                              ? "down"
+                                           : unreachable_[each.gateway] > 0 ? "unreachable"
+                                                                            : "up"},
                                  {"hosts", each.hosts},
                                  {"broker_port", each.broker_port},
                                  {"https_port", each.https_port}});
@@ -262,7 +262,7 @@ Result<void> ServerLink::lead(const ServerList& list) {
     if (answer.ok()) DUNLIN_TRY(adopt(*answer));
     own_stamp_ = stamp;
   }
-  if (list.servers.size() < 2) return {};
+  if (list.servers.size() < 2 || context_.find<feature::ServerCopies>()->recovering) return {};
   DUNLIN_ASSIGN(const json copy, credentials_.sign());
   const std::string state = stamp + text_of(copy, "signature");
   for (const Server& each : list.servers) {
@@ -288,16 +288,59 @@ Result<json> ServerLink::answer_sync(const http::Request& request) {
   if (!body.is_object()) return {Errc::malformed, "the body must be a JSON object"};
   const json returned = std::exchange(body["credentials"], nullptr);
   body["gateway"] = sender->node().to_string();
+  if (!body.contains("token") && sender->member()->manages && !is_from_server(request)) {
+    const std::lock_guard lock(mutex_);
+    unlisted_ = {sender->member()->name, steady_now()};
+  }
   DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
   // The authority refuses every gateway that is not a server's.
   DUNLIN_ASSIGN(json answer, ask_socket("POST", kSyncPath, body));
-  if (body.contains("token")) return answer;  // `dunlin server --join` needs no credentials
+  if (body.contains("token")) {  // `dunlin server --join` needs no credentials
+    const std::lock_guard lock(mutex_);
+    unlisted_ = {};
+    return answer;
+  }
   DUNLIN_TRY(credentials_.take_back(returned));
+  // We do not know yet whether this server is revoked, so it gets no credentials.
+  if (context_.find<feature::ServerCopies>()->recovering) {
+    answer["recovering"] = true;
+    const std::lock_guard lock(mutex_);
+    if (returned.is_object()) returned_.insert(sender->node());
+    return answer;
+  }
   DUNLIN_ASSIGN(const json copy, credentials_.sign());
   if (text_of(copy, "signature") != text_of(body, "installed")) answer["credentials"] = copy;
   const std::lock_guard lock(mutex_);
   handed_out_[sender->node()] = text_of(stamped, "stamp") + text_of(copy, "signature");
   return answer;
+}
+
+bool ServerLink::has_returned_copy(const NodeId& server) {
+  const std::lock_guard lock(mutex_);
+  return returned_.contains(server);
+}
+
+void ServerLink::show_unusable_servers(const ServerList& list) {
+  constexpr int kFailuresTolerated = 2;
+  std::vector<Problem> problems;
+  std::unique_lock lock(mutex_);
+  for (const Server& each : list.servers) {
+    if (unreachable_[each.gateway] <= kFailuresTolerated) continue;
+    problems.push_back(make_problem("server_unusable",
+                                    "Devices cannot turn to this server, because it does not "
+                                    "answer at " +
+                                        joined(each.hosts, " or ") + ".",
+                                    {.node = each.gateway}));
+  }
+  if (!unlisted_.first.empty() && steady_now() < unlisted_.second + seconds(60)) {
+    problems.push_back(make_problem(
+        "server_unusable",
+        "The server " + foreign_text(unlisted_.first) +
+            " is newer than the restored backup, so its devices and revocations are missing here.",
+        {.advice = "Run `dunlin server --join TOKEN` there again, with a new token."}));
+  }
+  lock.unlock();
+  context_.problems().set("unusable servers", std::move(problems));
 }
 
 // A further server dials the first one. If that has moved meanwhile, it must say where it is now.
@@ -313,8 +356,9 @@ void ServerLink::find_lost_servers(const std::stop_token& stop) {
       const bool reached = send_to(each, {"POST", "/v1/servers", body.dump(), {}, stop}).ok();
       if (reached) delivered[each.gateway] = list.version;
       const std::lock_guard lock(mutex_);
-      unreachable_[each.gateway] = bridged && !reached;
+      unreachable_[each.gateway] = bridged && !reached ? unreachable_[each.gateway] + 1 : 0;
     }
+    show_unusable_servers(list);
   }
 }
 
@@ -356,11 +400,14 @@ Result<void> ServerLink::sync(const std::stop_token& stop) {
     return said;
   };
   DUNLIN_ASSIGN(json answer, ask());
-  // An older version means that the first server was restored.
-  if (const json own = credentials_.last();
-      answer.contains("credentials") && own.dump().size() < kReturnedBytesMax &&
-      SharedCredentials::version_of(answer["credentials"]) < SharedCredentials::version_of(own)) {
-    registration["credentials"] = own;
+  // An older version means that the first server was restored, and has given up waiting for us.
+  const json own = credentials_.last();
+  const bool outdated =
+      answer.contains("credentials") &&
+      SharedCredentials::version_of(answer["credentials"]) < SharedCredentials::version_of(own);
+  if (outdated || answer.contains("recovering")) {
+    const bool fits = own.is_object() && own.dump().size() < kReturnedBytesMax;
+    registration["credentials"] = fits ? own : json::object();
     DUNLIN_ASSIGN(answer, ask());
   }
   if (const json copy = std::exchange(answer["credentials"], nullptr); copy.is_object()) {

@@ -28,13 +28,15 @@ class ServerLink {
   Result<nlohmann::json> answer_sync(const http::Request& request);  // on the first server
   Result<nlohmann::json> take_list(const http::Request& request);    // on a further one
 
+  security::ServerList servers() const;  // reads the file that the node keeps current
   bool is_from_server(const http::Request& request) const;  // by its client certificate
+  // Returns whether a further server has handed back its credentials since our start.
+  bool has_returned_copy(const NodeId& server);
   // Sends a request to the first server's gateway with our certificate. Blocks for up to 20 s for
   // each of its addresses. The error is `not_connected`.
   Result<client::Answer> send_to_first(const client::Request& request);
 
  private:
-  security::ServerList servers() const;  // the node keeps that file current
   Result<client::Answer> send_to(const security::Server& server, const client::Request& request);
   Result<nlohmann::json> ask_socket(const std::string& method, const std::string& path,
                                     const nlohmann::json& body = {}) const;
@@ -46,6 +48,7 @@ class ServerLink {
   void watch_bridges();
   Result<void> lead(const security::ServerList& list);
   void show_unaware_devices(const security::ServerList& list);
+  void show_unusable_servers(const security::ServerList& list);
   void find_lost_servers(const std::stop_token& stop);
   void follow(const std::stop_token& stop);
   Result<void> retire();
@@ -68,10 +71,13 @@ class ServerLink {
   std::condition_variable_any never_;
   UtcMicros published_ = membership_.addresses.servers.version;
   std::map<NodeId, bool> bridged_;
-  std::map<NodeId, bool> unreachable_;  // it reaches us, but none of its hosts leads to it
+  // How often in a row none of a server's hosts has led to it, while it reached us.
+  std::map<NodeId, int> unreachable_;
+  std::pair<std::string, Instant> unlisted_;  // the last unknown server that asked us, and when
   std::optional<Instant> reconnect_at_;
   bool asked_to_sync_ = false;
   std::map<NodeId, std::string> handed_out_;  // describes what each further server got last
+  std::set<NodeId> returned_;
   std::map<NodeId, std::string> working_urls_;
 };
 

@@ -10,6 +10,7 @@ import collections
 import json
 import os
 import re
+import shutil
 import signal
 import ssl
 import subprocess
@@ -208,9 +209,12 @@ def is_locked_out(device, machine):
     rig.eventually(check)
 
 
+def join_the_second_server():
+    start(two, "--join", rig.dunlin("fleet", "token", "--role", "server", "--dir", one.dir))
+
+
 def a_second_server_joins():
-    token = rig.dunlin("fleet", "token", "--role", "server", "--dir", one.dir)
-    start(two, "--join", token)
+    join_the_second_server()
     expect(not (two.dir / "authority/authority.key").exists(), "the second server has the authority's key")
     all_know(one, "one.example.org", "gate")
     is_one_fleet(one, two)
@@ -349,7 +353,11 @@ def the_first_server_is_restored_elsewhere():
     gets_live_readings(two, devices)
     rig.dunlin("server", "restore", rig.folder / "backup", "--dir", spare.dir)
     expect("pond" not in (spare.dir / "authority/broker/acl").read_text(), "the restored broker admits devices")
+    cut("spare", "two")
     start(spare, "--host", "spare.example.org")
+    same("a removed token while it recovers", https("spare", "/v1/status", token=old)[0], 503)
+    same("a change while it recovers", spare.status_of("/v1/tokens", {"name": "early", "read": True}), 503)
+    cut("spare", "two", mend=True)
     rig.eventually(lambda: expect("newcomer" in (spare.dir / "authority/broker/acl").read_text(), "it recovers"))
     is_one_fleet(spare, two)
     expect("refuses our certificate" not in (rig.folder / "newcomer.log").read_text(), "a later device was refused")
@@ -362,6 +370,10 @@ def the_first_server_is_restored_elsewhere():
         is_locked_out(stolen, machine)
         rig.eventually(only_the_new_token_works, machine)
     expect(newcomer.renews(), "the restored authority does not renew a later device")
+    spare.dunlin("rule", "remove", "later")
+    rig.eventually(lambda: same("removals", two.sql(
+        """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""), [[len(devices)]]))
+    same("false alarms", spare.problems("changes_lost"), [])
 
 
 def the_second_server_is_revoked():
@@ -387,18 +399,48 @@ def start_fleet(size, *options):
     is_one_fleet(one)
 
 
-def home():
-    start_fleet(3)
-    start(two, "--join", rig.dunlin("fleet", "token", "--role", "server", "--dir", one.dir))
+def a_backup_is_older_than_the_second_server():
+    rig.dunlin("server", "backup", rig.folder / "backup", "--dir", one.dir)
+    wrong = rig.dunlin("fleet", "token", "--role", "gateway", "--dir", one.dir)
+    said = rig.run("dunlin", "server", "--join", wrong, "--dir", two.dir).stderr
+    expect("not for a server" in said, said)
+    join_the_second_server()
+    later = Device("later", "north", rig.dunlin("fleet", "token", "--dir", one.dir))
+    with feeding:
+        devices.append(later)
     is_one_fleet(one, two)
-    print("the second server tells of the first one's new address")
+    kill(one)
+    gets_live_readings(two, devices)
+    shutil.rmtree(one.dir)
+    rig.dunlin("server", "restore", rig.folder / "backup", "--dir", one.dir)
+    start(one)
+    rig.eventually(lambda: expect("--join" in str(one.problems("server_unusable")), "the status is silent"))
+    two.stop()
+    join_the_second_server()
+    is_one_fleet(one, two)
+    # This makes all devices turn to the first server.
+    two.stop()
+    gets_live_readings(one, devices)
+    start(two)
+    is_one_fleet(one, two)
+
+
+def the_second_server_tells_of_the_first_ones_new_address():
     move("one", "10.7.0.21")
     is_one_fleet(one, two)
-    print("the first server notices a wrong host")
+
+
+def a_wrong_host_is_corrected():
     two.stop()
     start(two, "--host", "wrong.example.org")
-    rig.eventually(lambda: same("state", one.ask("/v1/servers")["servers"][1]["state"], "unreachable"))
-    print("devices find a lone server as HOST.local")
+    rig.eventually(lambda: expect("wrong.example.org" in str(one.problems("server_unusable")), "the status is silent"))
+    same("state", one.ask("/v1/servers")["servers"][1]["state"], "unreachable")
+    two.stop()
+    start(two, "--host", ADDRESSES["two"])
+    is_one_fleet(one, two)
+
+
+def devices_find_a_lone_server_by_its_local_name():
     kill(two)
     move("one", "10.7.0.31")
     (rig.folder / "hosts").write_text((rig.folder / "hosts").read_text() + "10.7.0.31 gate.local\n")
@@ -406,14 +448,24 @@ def home():
     expect(devices[0].renews(), "a renewal does not work under HOST.local")
 
 
-def mountain():
-    start_fleet(20, "--host", "one.example.org")
-    for step in (a_second_server_joins, users_and_tokens_work_at_both, the_first_server_is_killed,
-                 the_second_server_is_unplugged, the_servers_are_partitioned,
-                 the_first_server_gets_a_new_name, the_second_server_gets_a_new_address,
-                 the_first_server_is_restored_elsewhere, the_second_server_is_revoked):
+def take(*steps):
+    for step in steps:
         print(step.__name__.replace("_", " "))
         step()
+
+
+def home():
+    start_fleet(3)
+    take(a_backup_is_older_than_the_second_server, the_second_server_tells_of_the_first_ones_new_address,
+         a_wrong_host_is_corrected, devices_find_a_lone_server_by_its_local_name)
+
+
+def mountain():
+    start_fleet(20, "--host", "one.example.org")
+    take(a_second_server_joins, users_and_tokens_work_at_both, the_first_server_is_killed,
+         the_second_server_is_unplugged, the_servers_are_partitioned, the_first_server_gets_a_new_name,
+         the_second_server_gets_a_new_address, the_first_server_is_restored_elsewhere,
+         the_second_server_is_revoked)
     same("messages", len(posted), 8)
 
 

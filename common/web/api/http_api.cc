@@ -330,7 +330,8 @@ class Serving final : public HttpApi {
   feature::Context& context_;
   const daemon::NodeConfig& config_ = context_.config();
   const std::string folder_ = std::filesystem::path(context_.log_path()).parent_path().string();
-  Guard guard_{context_.node(), config_, folder_, [this] { wake_streams(); }};
+  Guard guard_{context_.node(), config_, folder_, [this] { wake_streams(); },
+               context_.find<feature::ServerCopies>()};
   Ballast ballast_{folder_,
                    config_.database.role == Role::gateway ? config_.database.disk_free_min : 0};
   PasswordQueue passwords_;

@@ -147,10 +147,11 @@ std::string cookie_of(const http::Request& request, const std::string& prefix) {
 }
 
 Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::string& folder,
-             std::function<void()> on_revoked)
+             std::function<void()> on_revoked, const feature::ServerCopies* copies)
     : node_(node),
       cells_(config.database.cells),
       hosts_(config.http_hosts),
+      copies_(copies),
       allow_loopback_(config.http_anonymous_writes ? std::optional(true)
                                                    : config.http_allow_loopback),
       anonymous_writes_(config.http_anonymous_writes),
@@ -357,8 +358,12 @@ std::optional<http::Response> Guard::refusal(const http::Request& request) {
     return refuse(request,
                   {403, "foreign_origin", "a web page of another site may not use this server"});
   const feature::Permission needed = permission_of(request);
-  if (needed == feature::Permission::anybody || http::may_have_credentials_in_body(request))
-    return std::nullopt;
+  if (needed == feature::Permission::anybody) return std::nullopt;
+  if (copies_ != nullptr && !request.client_user) {
+    if (const Result<void> ready = copies_->check_recovered(); !ready.ok())
+      return http::problem(ready.error());
+  }
+  if (http::may_have_credentials_in_body(request)) return std::nullopt;
   return check(request, rights_of(request),
                needed < feature::Permission::write ? needed : feature::Permission::read);
 }

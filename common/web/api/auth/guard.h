@@ -10,6 +10,7 @@
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/feature/context.h"
+#include "common/feature/server_copies.h"
 #include "common/http/server.h"
 #include "common/web/api/auth/accounts.h"
 #include "common/web/api/auth/recent_writers.h"
@@ -48,8 +49,9 @@ class Guard {
  public:
   // Copies what it needs of `config`. `folder` has the files of tokens and accounts, if any. The
   // guard calls `on_revoked` from any thread, after it has revoked the budgets of running requests.
+  // `copies`, if any, must outlive the guard.
   Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::string& folder,
-        std::function<void()> on_revoked = {});
+        std::function<void()> on_revoked = {}, const feature::ServerCopies* copies = nullptr);
 
   // Works out a request's rights; all other functions rely on this one. Without `ask_node` it never
   // blocks, but overlooks revoked certificates.
@@ -117,6 +119,7 @@ class Guard {
 
   node::NodeView& node_;
   const std::vector<std::string> cells_, hosts_;
+  const feature::ServerCopies* const copies_;
   const std::optional<bool> allow_loopback_;
   const bool anonymous_writes_;
   const std::string plain_cookie_;
