@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/openssl_sha256.h"
-
 namespace dunlin::cli {
 
 void LineCounts::name_error(std::uint64_t line, const std::string& why) {
@@ -13,9 +11,7 @@ void LineCounts::name_error(std::uint64_t line, const std::string& why) {
 }
 
 Uploader::Uploader(Destination destination, LineCounts& counts)
-    : destination_(std::move(destination)), counts_(counts) {
-  use_openssl_sha256();
-}
+    : destination_(std::move(destination)), counts_(counts) {}
 
 Result<void> Uploader::add(const Line& line) {
   const bool plain = line.database.empty();

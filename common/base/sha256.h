@@ -10,7 +10,7 @@ namespace dunlin {
 
 using Hash = std::array<std::uint8_t, 32>;
 
-// Returns the SHA-256 (FIPS 180-4) of the concatenated `parts`. See also openssl_sha256.h.
+// Returns the SHA-256 (FIPS 180-4) of the concatenated `parts`.
 Hash sha256(std::initializer_list<ByteView> parts);
 inline Hash sha256(ByteView bytes) {
   return sha256({bytes});

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <mutex>
 
-#include "common/base/openssl_sha256.h"
 #include "common/core/codec/checksum.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/stream_quota.h"
@@ -163,11 +162,6 @@ class OwnLog final : public Appender {
     }
     const std::size_t count = posted.rows.size();
     if (imports && count == 0) return count;
-    // Tags multiply the bytes to hash, so an agent with many tagged readings spends the memory.
-    constexpr std::size_t kManyRows = 100;
-    if ((imports || count >= kManyRows) &&
-        std::ranges::count(posted.schema.fields, FieldType::tag, &Field::type) > 0)
-      use_openssl_sha256();
     DUNLIN_TRY(node_.append(posted.schema, std::move(posted.rows), posted.provisional, stop_,
                             imports ? posted.import : 0, posted.token));
     return count;

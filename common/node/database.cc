@@ -14,7 +14,6 @@
 
 #include "common/base/data_files.h"
 #include "common/base/file_descriptor.h"
-#include "common/base/openssl_sha256.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
@@ -459,15 +458,9 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   }
   DUNLIN_ASSIGN(impl->lock, lock(options.data_dir + "/lock"));
   DUNLIN_ASSIGN(auto key, security::NodeKey::load_or_create(security::key_file(options.data_dir)));
-  // OpenSSL is faster; agents without shared tables use Mbed TLS instead to save memory.
-  if (gateway || options.tables) {
-    use_openssl_sha256();
-    DUNLIN_ASSIGN(impl->key, security::make_openssl_signer(*key));
-    impl->verifier = security::make_openssl_verifier();
-  } else {
-    impl->key = std::move(key);
-    impl->verifier = security::make_mbedtls_verifier();
-  }
+  // A lone reading costs a signature and the check of an Ack. Mbed TLS is 15 times slower at both.
+  DUNLIN_ASSIGN(impl->key, security::make_openssl_signer(*key));
+  impl->verifier = security::make_openssl_verifier();
   impl->data_dir = options.data_dir;
   impl->path = log_file_in(options.data_dir);
   const NodeId self = impl->key->node();
@@ -523,11 +516,6 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
 
 Result<void> Database::append(const StreamSchema& schema, Rows rows, std::stop_token stop) {
   DUNLIN_TRY(check_cells(schema, rows));
-  // Tags multiply the bytes to hash, so an agent with many tagged readings spends the memory.
-  constexpr std::size_t kManyRows = 100;
-  if (rows.size() >= kManyRows &&
-      std::ranges::count(schema.fields, FieldType::tag, &Field::type) > 0)
-    use_openssl_sha256();
   return impl_->node->append(schema, std::move(rows), false, std::move(stop));
 }
 

@@ -12,7 +12,6 @@
 
 #include "common/base/check.h"
 #include "common/base/files.h"
-#include "common/base/openssl_sha256.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/alert_report.h"
@@ -254,7 +253,6 @@ int main(int argc, char** argv) {
     return 2;
   }
   std::signal(SIGPIPE, SIG_IGN);
-  dunlin::use_openssl_sha256();
   dunlin::crowd::run(argv[1], {static_cast<std::uint16_t>(std::stoi(argv[2])),
                                std::chrono::seconds(std::stoi(argv[3]))});
 }

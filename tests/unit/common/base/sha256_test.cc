@@ -4,13 +4,11 @@
 
 #include <string>
 
-#include "common/base/openssl_sha256.h"
-
 namespace dunlin {
 namespace {
 
 // FIPS 180-4 examples.
-void expect_fips_examples() {
+TEST(Sha256, MatchesTheFipsExamples) {
   EXPECT_EQ(to_hex(sha256(ByteView{})),
             "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
   EXPECT_EQ(to_hex(sha256(as_bytes("abc"))),
@@ -19,12 +17,6 @@ void expect_fips_examples() {
             "248d6a61d20638b8e5c026930c3e6039a33ce45964ff2167f6ecedd419db06c1");
   EXPECT_EQ(to_hex(sha256(as_bytes(std::string(1'000'000, 'a')))),
             "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0");
-}
-
-TEST(Sha256, BothLibrariesMatchTheFipsExamples) {
-  expect_fips_examples();
-  use_openssl_sha256();
-  expect_fips_examples();
 }
 
 TEST(Sha256, HashesSeveralPartsAsOneMessage) {
