@@ -89,6 +89,7 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   if (is_new) (void)tables->dry_run("DELETE FROM kv WHERE 0");
   Context context({node, config, database.path(), tables.get(), &database, &node.control_channel(),
                    &node.disk(), &node});
+  context.tables_version = [&tables] { return tables->version(); };
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
   feature::ServerCopies& copies = context.keep(std::make_unique<feature::ServerCopies>());
   copies.first_server = config.follower.empty() ? "" : config.first_server;

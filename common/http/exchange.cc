@@ -72,7 +72,8 @@ Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& 
     : options_(options),
       wake_(std::move(wake)),
       connection_(std::move(fd)),
-      address_(std::move(address)) {
+      address_(std::move(address)),
+      user_(user_of_peer(connection_.fd())) {
   enter(Phase::proxy_header, options_.handshake_timeout);
   if (!options_.trusted_proxies.contains(address_)) await_client();
 }
@@ -251,7 +252,7 @@ void Exchange::identify() {
   Request& asked = reader_.request();
   if (!admitted_) {
     asked.client_certificate = certificate_;
-    asked.client_user = user_of_peer(fd());
+    asked.client_user = user_;
     asked.tls = connection_.has_tls();
   }
   if (asked.client_address.empty()) {
@@ -362,7 +363,8 @@ bool Exchange::client_left() {
 
 std::optional<Exchange::Next> Exchange::await_deferred() {
   using End = Deferred::Output::End;
-  if (client_left()) return Next::over;
+  // The answer to an upload is short, and sending it shows whether the client has left.
+  if (!(uploaded_ && has_output()) && client_left()) return Next::over;
   Deferred::Output taken = deferred_->take();
   if (!taken.head && taken.body.empty() && taken.end == End::not_yet) return Next::client;
   if (taken.end != End::not_yet || reader_.is_head()) drop_deferred();

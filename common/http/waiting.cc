@@ -5,8 +5,9 @@
 namespace dunlin::http {
 
 void Waiting::push(Job job) {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   if (!closed_) jobs_.push_back(std::move(job));
+  lock.unlock();  // or the woken thread would block again at once
   changed_.notify_one();
 }
 

@@ -245,8 +245,10 @@ Result<std::vector<WriteOutcome>> LogStore::write(const Changes& changes,
 // if another program fills the disk, so the store can still delete entries and reuse their pages.
 Result<void> LogStore::allocate() {
   DUNLIN_ASSIGN(std::int64_t bytes, db_.query_integer("PRAGMA page_count"));
-  DUNLIN_ASSIGN(const std::int64_t page_size, db_.query_integer("PRAGMA page_size"));
-  bytes *= page_size;
+  if (page_size_ == 0) {
+    DUNLIN_ASSIGN(page_size_, db_.query_integer("PRAGMA page_size"));
+  }
+  bytes *= page_size_;
   const int code = sqlite3_file_control(db_.raw(), "main", SQLITE_FCNTL_SIZE_HINT, &bytes);
   if (code == SQLITE_OK || code == SQLITE_NOTFOUND) return {};
   return {Errc::storage_full, "the disk has no room for " + options_.path + " to grow"};

@@ -185,6 +185,7 @@ class LogStore {
   Options options_;
   NodeId node_;
   Epoch epoch_;
+  std::int64_t page_size_ = 0;    // 0 until the first commit
   std::map<LogId, LogRow> rows_;  // the state of each log as of the last commit
   std::map<Track, std::uint64_t> track_bytes_;
   Hlc own_hlc_;       // logical timestamp of this node's latest entry

@@ -175,14 +175,18 @@ void TableService::run(const std::stop_token& stop) {
   next_rescan_ = steady_now() + kRescanEvery;
   while (!stop.stop_requested()) {
     const Result<bool> more = apply();
+    version_ += 1;
     if (!more.ok() || !*more) note_problems(more);
     if (!more.ok()) {
       warn("tables_behind", more.error());
       feed_.reset();
     }
     const bool busy = more.ok() && ((feed_->is_built() && compact(stop)) || *more);
-    if (const std::shared_ptr<Job> job = next_job(stop, busy))
-      job->done.set_value(run_job(*job, stop));
+    if (const std::shared_ptr<Job> job = next_job(stop, busy)) {
+      Result<Outcome> outcome = run_job(*job, stop);
+      version_ += 1;
+      job->done.set_value(std::move(outcome));
+    }
   }
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <future>
@@ -47,6 +48,8 @@ class TableService final : public SharedTables {
   // Sets a second callback for events, which must not block. The destructor destroys it first, so
   // it may own a server that uses this service.
   void observe(OnEvent observer);
+  // Returns a number that grows whenever the tables may have changed, and before a write returns.
+  std::uint64_t version() const { return version_; }
 
  private:
   using Outcome = WriteOutcome;
@@ -87,6 +90,7 @@ class TableService final : public SharedTables {
   static constexpr std::int64_t kRebuildCost = 300;
   TokenBucket rebuilds_{1, 10 * kRebuildCost};  // worker thread only
 
+  std::atomic<std::uint64_t> version_ = 0;
   std::mutex mutex_;
   std::condition_variable_any wake_;
   std::deque<std::shared_ptr<Job>> jobs_;  // guarded by mutex_

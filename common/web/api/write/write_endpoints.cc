@@ -17,7 +17,9 @@ namespace {
 // Returns a response with the header by which clients recognise InfluxDB.
 http::Response as_influxdb(int status, const nlohmann::json& body = {}) {
   return {.status = status,
-          .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n",
+          .body = status == 204
+                      ? ""
+                      : body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n",
           .headers = {{"X-Influxdb-Version", "1.8.10"}, {"X-Influxdb-Build", "Dunlin"}}};
 }
 
@@ -56,6 +58,19 @@ http::Response answer_repeat(const ImportReceipt& receipt) {
 
 }  // namespace
 
+// Asking SQLite whether the policies have changed would cost more than parsing a small request.
+Result<series::RetentionWatch::Rules> WriteEndpoints::policies() {
+  if (!context_.tables_version) return retention_.get_policies();
+  const std::uint64_t version = context_.tables_version();
+  std::unique_lock lock(mutex_);
+  if (policies_ != nullptr && policies_version_ == version) return policies_;
+  lock.unlock();
+  DUNLIN_ASSIGN(const auto fresh, retention_.get_policies());
+  lock.lock();
+  policies_version_ = version;
+  return policies_ = fresh;
+}
+
 // Returns the value of the tag `_db` for a request; "" if the request names no database.
 Result<std::string> WriteEndpoints::database_of(const http::Request& request) {
   const std::string given =
@@ -65,8 +80,8 @@ Result<std::string> WriteEndpoints::database_of(const http::Request& request) {
   std::string name = database_name(given, policy);
   // An import has got its tag from begin_import().
   if (context_.config().database.role == Role::gateway && !request.parameter("import")) {
-    DUNLIN_ASSIGN(const auto policies, retention_.get_policies());
-    name = policies->tag_of(given, policy);
+    DUNLIN_ASSIGN(const auto known, policies());
+    name = known->tag_of(given, policy);
   }
   if (formats::check_field_name(name).ok()) return name;
   return {Errc::invalid_argument, "the name of a database has up to 128 printable bytes"};

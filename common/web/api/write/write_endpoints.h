@@ -39,6 +39,7 @@ class WriteEndpoints {
                          const std::string& receipt = {});
   http::Response finish(Api api, const PostedBody& body, const Result<void>& fed,
                         const std::string& receipt);
+  Result<series::RetentionWatch::Rules> policies();
   void commit(const std::stop_token& stop);
   void add_problem(feature::Status& status);
 
@@ -46,6 +47,8 @@ class WriteEndpoints {
   series::RetentionWatch retention_{context_.log_path()};
   std::mutex mutex_;
   std::condition_variable_any wake_;
+  series::RetentionWatch::Rules policies_;  // as of Context::tables_version in the next member
+  std::uint64_t policies_version_ = 0;
   std::vector<Waiting> waiting_;
   std::size_t expected_ = 0;   // how many requests the next commit should have
   std::uint64_t refused_ = 0;  // lines since the start
