@@ -45,6 +45,8 @@ async function influxdbClient() {
   for (let i = 0; i < 1500; ++i) {
     const point = new Point("meter").tag("phase", `L${i % 3}`).timestamp(1780272000000 + i);
     writer.writePoint(point.intField("pulses", i).uintField("total", i).floatField("volts", 230));
+    // close() does not wait for a batch that the client has sent by itself, after 1,000 points.
+    if (i === 900) await writer.flush();
   }
   await writer.close();
   return {};

@@ -33,7 +33,8 @@ def callback(*arguments, result=c_bool):
 Bytes = structure(data=c_void_p, size=c_size_t)
 Credentials = structure(fleet=c_char_p, cell=c_char_p, name=c_char_p, broker_host=c_char_p,
                         broker_port=c_uint16, node=c_char * 33, key=Bytes, certificate=Bytes,
-                        authority=Bytes, gateways=Bytes)
+                        authority=Bytes, gateways=Bytes,
+                        more_brokers=Bytes, broker_count=ctypes.c_uint8)
 CALLBACKS = dict(read=callback(c_uint32, c_void_p, c_size_t),
                  program=callback(c_uint32, c_void_p, c_size_t), erase=callback(c_uint32),
                  clock_ms=callback(result=c_uint64), random=callback(c_void_p, c_size_t),
