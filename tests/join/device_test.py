@@ -96,6 +96,8 @@ def a_second_gateway_serves_https(rig, server):
 def all_goes_through_a_proxy(rig, server):
     port, hidden = rig.free_port(), server.token.split(",")[0]
     url = f"http://ada:{PASSWORD}@127.0.0.1:{port}"
+    # The device would learn this address from the list of servers, and use it without the proxy.
+    subprocess.run("ip address del 192.0.2.1/32 dev lo".split(), check=True)
     join(rig, "far", hidden, "--proxy", url, "--timeout", "0s", code=1, says="reach the proxy")
     start_proxy(rig, port, server.https_port)
     join(rig, "far", hidden, "--proxy", f"127.0.0.1:{port}", code=1, says="needs a login")
@@ -114,6 +116,7 @@ def all_goes_through_a_proxy(rig, server):
     rig.dunlin("node", "renew", "--now", "--data-dir", "far/agent")
     expect(PASSWORD not in (rig.folder / "far/agent.log").read_text(), "the log has the password")
     rig.kill("proxy")
+    subprocess.run("ip address add 192.0.2.1/32 dev lo".split(), check=True)
     join(rig, "near", server.token, "--name", "near", prefix=["env", f"https_proxy={url}"])
 
 
