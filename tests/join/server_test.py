@@ -173,7 +173,8 @@ class Fleet:
         refused("restore that folder", *old.command)
         self.rig.dunlin("server", "restore", backup, "--dir", "restored")
         self.server = Server(self.rig, "restored", self.office).start_with("--host", "192.0.2.1")
-        expect("devices that use office no longer" in self.server.said, self.server.said)
+        # The name "office" is gone, but the device knows this address from the list of servers.
+        expect("Warning" not in self.server.said, self.server.said)
         expect((self.server.dir / "gateway.d/own.toml").exists(), "the settings are lost")
         self.reading_arrives(self.server)
         run(*self.browser("/v1/sign-in", OWNER))
