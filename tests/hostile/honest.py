@@ -62,7 +62,8 @@ class Fleet(Rig):
         self.gate.sql("CREATE TABLE notes(name TEXT PRIMARY KEY, n INTEGER) WRITERS gateways")
         rule = {"condition": "freezer.t > -15", "scope": "fleet", "notify": "ops"}
         self.gate.ask("/v1/rules/warm", rule, "PUT")
-        self.eventually(lambda: same("devices with the rule", self.gate.records("/v1/rules")[0]["devices"], 1))
+        self.eventually(lambda: same("devices with the rule", self.gate.sql(
+            """SELECT DISTINCT device FROM "stream_@reports" WHERE subject = 'warm'"""), [["pond"]]))
         self.work()
 
     def admit(self, role, name, *rights, settings=""):
