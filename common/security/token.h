@@ -15,10 +15,9 @@ namespace dunlin::security {
 struct Token {
   std::vector<std::string> gateways;  // https://HOST:PORT; at least one, to be tried in this order
   NodeId authority;  // id of the fleet's authority, by which the node verifies the gateway
-  std::string
-      role;        // "agent", "gateway" or "server": what to run. The authority ignores this copy.
-  std::string id;  // 16 hex digits; not secret
-  Bytes secret;    // 16 bytes
+  std::string role;  // "agent", "gateway" or "server". The authority ignores this copy.
+  std::string id;    // 16 hex digits; not secret
+  Bytes secret;      // 16 bytes
 };
 
 // Makes a token with a random id and secret. Each gateway must pass is_gateway_url().
