@@ -121,7 +121,7 @@ class Context {
   series::Archives archives;           // queries ask them for older readings
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
   std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
-  // If set, its result changes whenever the tables may have, and before a write to them returns.
+  // Returns a number that grows with each change of the tables, before a write returns. Optional.
   std::function<std::uint64_t()> tables_version;
   std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does
   std::function<void(std::chrono::seconds)> set_link_unmetered;  // only an agent has it
