@@ -2,7 +2,7 @@
 import { Rows, records, request, send, session } from "../api";
 import { ask, copyable, field, notify } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
-import { ago, isGateway, status } from "../fleet";
+import { ago, isAlone, isGateway, status } from "../fleet";
 import { bytes, count, number } from "../format";
 import { Page } from "../page";
 import { restart, saveFile } from "./joining";
@@ -86,9 +86,10 @@ interface Backup { nightly: boolean; running: boolean; saved: number; folder: st
 // Tells when the last backup was saved, and how to get one now or each night.
 function backupState(state: Backup, changed: () => unknown): Child {
   const start = () => send("POST", "v1/backup", {}).then(changed, error => notify(error.message));
+  const machine = isAlone() ? "the machine that runs Dunlin" : "the gateway's machine";
   return [h("h2", {}, "Backup"),
     h("p", { role: "status" }, state.running ? "A backup is running." : state.saved
-      ? `The last backup was saved ${ago(state.saved / 1000)}, in ${state.folder} on the gateway's machine.`
+      ? `The last backup was saved ${ago(state.saved / 1000)}, in ${state.folder} on ${machine}.`
       : "None is saved yet."),
     !state.running && state.error !== "" && h("p", { class: "error" }, `The backup has failed: ${state.error}.`),
     session.may_admin && h("div", { class: "row" }, button("Back up now", start, { disabled: state.running })),
