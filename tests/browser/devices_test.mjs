@@ -84,7 +84,8 @@ scenario('an operator repairs an input, changes settings and runs commands', asy
   const [pond, mast] = await Promise.all([
     fleet.agent('pond', { toml: `${BROKEN_INPUT}\n[manage]\nclass = "buoy"
       [[program]]\nname = "greet"\ncommand = ["echo", "<b>hello"]` }),
-    fleet.agent('mast')]);
+    // Without a reading, the input would soon be reported as waiting.
+    fleet.agent('mast').then((agent) => agent.say('wind speed=3').then(() => agent))]);
   const page = await browser.open(`${gateway.url}#/device?id=${pond.id}&tab=inputs`);
   await shows(page, `${column('Input')} b`, ['meter', 'line_protocol']);
   await shows(page, column('State'), ['Failing', 'Waiting']);
