@@ -11,6 +11,7 @@ const WIDTH = 200, HEIGHT = 40;
 
 // Returns a value and its unit.
 function textOf({ field, value }: Latest): [string, string] {
+  if (value === null) return ["–", ""];  // only rollups are left
   const name = stateName(value, field), unit = symbol(field.unit);
   if (name !== undefined || typeof value !== "number") return [name ?? String(value), ""];
   if (field.kind === "direction") return [compass(value), `${Math.round(value) % 360}°`];
@@ -46,7 +47,7 @@ function sparkline(latest: Latest, { buckets, bucket, to, increases }: Trend) {
   if (highest > 0) return bars(buckets.map(({ time }) => (steps.get(time) ?? 0) / highest));
   const points = buckets.filter(each => each.values[0] !== null)
     .map(each => [each.time, Number(each.values[0])]);
-  points.push([latest.time, Number(latest.value)]);
+  if (latest.value !== null) points.push([latest.time, Number(latest.value)]);
   if (latest.field.kind === "direction") {
     return [path("dots", points.map(([time, degrees]) =>
       `M${x(time)} ${(HEIGHT * (1 - (degrees % 360 + 360) % 360 / 360)).toFixed(1)}h0`).join(""))];
