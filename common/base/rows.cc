@@ -1,4 +1,6 @@
+#include <algorithm>
 #include <bit>
+#include <span>
 #include <string>
 
 #include "common/base/check.h"
@@ -91,7 +93,21 @@ SourcePosition Rows::reached(std::size_t row) const {
 void Rows::add_row(const Rows& other, std::size_t row) {
   DUNLIN_CHECK(other.fields_ == fields_);
   begin_row(other.time(row));
-  for (std::size_t field = 0; field < fields_; ++field) add_cell(other, other.cell(row, field));
+  cells_.resize(cells_.size() + fields_);  // first, because `other` may be this batch
+  const std::span<Cell> added = std::span(cells_).last(fields_);
+  std::ranges::copy(std::span(other.cells_).subspan(row * fields_, fields_), added.begin());
+  // The texts of a row mostly follow each other, so one copy takes several.
+  std::size_t begin = 0, end = 0;
+  for (Cell& cell : added) {
+    if (cell.kind != Cell::Kind::text) continue;
+    if (cell.text_offset != end) {
+      text_.append(other.text_, begin, end - begin);
+      begin = end = static_cast<std::size_t>(cell.text_offset);
+    }
+    cell.text_offset = text_.size() + (end - begin);
+    end += cell.text_size;
+  }
+  text_.append(other.text_, begin, end - begin);
 }
 
 bool Rows::operator==(const Rows& other) const {

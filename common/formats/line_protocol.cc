@@ -29,6 +29,9 @@ constexpr auto kSpecialInNames = [] {
 // The bytes that a backslash escapes. As in InfluxDB, tags keep a backslash before a quote.
 constexpr std::string_view kEscapedInTags = ",= ", kEscapedWithQuote = ",= \"";
 
+constexpr double kScales[] = {1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9};
+constexpr std::size_t kExactDigits = 15;  // a double holds every number of so many digits
+
 // Overwrites the values that a reading has from an earlier line, so that their strings keep their
 // memory.
 class LineScanner {
@@ -37,7 +40,7 @@ class LineScanner {
       : line_(line), decimals_(decimals), out_(out) {}
 
   Result<void> run(TimeUnit precision, std::string_view database) {
-    out_.stream = name(", ", kEscapedWithQuote);
+    out_.stream = name(/*ends_at_equals=*/false, kEscapedWithQuote);
     if (out_.stream.empty()) return bad_name("the measurement");
     if (out_.stream.find('=') != std::string::npos) DUNLIN_TRY(check_not_form(line_));
     database_ = database;
@@ -73,20 +76,24 @@ class LineScanner {
     return {Errc::malformed, "column " + std::to_string(at_ + 1) + ": " + std::string(what)};
   }
 
-  // Parses a name up to the first unescaped delimiter listed in `stops`. The result points into the
-  // line or into buffer_. It is empty if the name is missing or not UTF-8.
-  std::string_view name(std::string_view stops, std::string_view escaped) {
-    const std::size_t start = at_;
-    std::size_t end = start;
-    while (end < line_.size() && !kSpecialInNames[static_cast<unsigned char>(line_[end])]) ++end;
-    name_start_ = start;
-    at_ = end;
-    const auto stopped = [&] {
-      return done() || std::ranges::find(stops, line_[at_]) != stops.end();
-    };
-    if (stopped()) return {line_.data() + start, end - start};
-    buffer_ = line_.substr(start, end - start);
-    while (!stopped()) {
+  // Parses a name up to the first unescaped comma, space or perhaps equals sign. The result points
+  // into the line or into buffer_. It is empty if the name is missing or not UTF-8.
+  std::string_view name(bool ends_at_equals, std::string_view escaped) {
+    const char *const start = line_.data() + at_, *const last = line_.data() + line_.size();
+    const char* end = start;
+    while (end != last && !kSpecialInNames[static_cast<unsigned char>(*end)]) ++end;
+    const std::string_view plain(start, end);
+    name_start_ = std::exchange(at_, at_ + plain.size());
+    return ends_name(ends_at_equals) ? plain : unescaped_name(plain, ends_at_equals, escaped);
+  }
+  bool ends_name(bool ends_at_equals) const {
+    return done() || line_[at_] == ',' || line_[at_] == ' ' ||
+           (ends_at_equals && line_[at_] == '=');
+  }
+  std::string_view unescaped_name(std::string_view plain, bool ends_at_equals,
+                                  std::string_view escaped) {
+    buffer_ = plain;
+    while (!ends_name(ends_at_equals)) {
       const bool escape = line_[at_] == '\\' && at_ + 1 < line_.size() &&
                           escaped.find(line_[at_ + 1]) != std::string_view::npos;
       if (escape) ++at_;
@@ -115,7 +122,7 @@ class LineScanner {
   Result<void> key(const char* what, std::string_view escaped) {
     constexpr std::size_t kValuesMax = 10'000;  // each takes far more memory than its text
     if (values_ == kValuesMax) return fail("the line has too many tags and fields");
-    const std::string_view text = name(",= ", escaped);
+    const std::string_view text = name(/*ends_at_equals=*/true, escaped);
     if (text.empty()) return bad_name(what);
     if (!take('=')) return fail("an equals sign should follow the name " + excerpt(text));
     if (is_point_ && text == kNanosField) return fail("the name _ns is reserved");
@@ -131,7 +138,7 @@ class LineScanner {
 
   Result<void> tag() {
     DUNLIN_TRY(key("the name of a tag", kEscapedInTags));
-    const std::string_view text = name(",= ", kEscapedInTags);
+    const std::string_view text = name(/*ends_at_equals=*/true, kEscapedInTags);
     if (text.empty()) return bad_name("the value of the tag " + quoted_key());
     if (!database_.empty() && value_->field.name == kDatabaseTag && text != database_)
       return fail("the tag _db names another database than the request");
@@ -152,6 +159,7 @@ class LineScanner {
     DUNLIN_TRY(key("the name of a field", kEscapedWithQuote));
     ++fields_;
     if (take('"')) return text();
+    if (take_short_decimal()) return {};
     std::size_t end = at_;
     while (end < line_.size() && line_[end] != ',' && line_[end] != ' ') ++end;
     const std::string_view value = line_.substr(at_, end - at_);
@@ -176,8 +184,33 @@ class LineScanner {
     return {};
   }
 
+  // Takes a number such as -21.5 without the detour over a double. Gives the same value as
+  // set_float(), and leaves all other numbers to it.
+  bool take_short_decimal() {
+    const bool negative = line_.substr(at_).starts_with('-');
+    std::size_t end = at_ + (negative ? 1 : 0);
+    std::int64_t mantissa = 0;
+    const auto take_digits = [&](std::size_t digits_max) {
+      const std::size_t begin = end, limit = std::min(line_.size(), begin + digits_max);
+      for (; end < limit && line_[end] >= '0' && line_[end] <= '9'; ++end)
+        mantissa = mantissa * 10 + (line_[end] - '0');
+      return end - begin;
+    };
+    if (decimals_ == 0 || take_digits(kExactDigits - decimals_) == 0) return false;
+    std::size_t places = 0;
+    if (end < line_.size() && line_[end] == '.') {
+      ++end;
+      places = take_digits(decimals_);
+    }
+    if (end < line_.size() && line_[end] != ',' && line_[end] != ' ') return false;
+    mantissa *= static_cast<std::int64_t>(kScales[decimals_ - places]);
+    set(FieldType::decimal, Cell::Kind::integer).integer = negative ? -mantissa : mantissa;
+    value_->field.decimals = decimals_;
+    at_ = end;
+    return true;
+  }
+
   void set_float(double real) {
-    constexpr double kScales[] = {1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9};
     set(decimals_ == 0 ? FieldType::float64 : FieldType::decimal, Cell::Kind::real).real = real;
     value_->field.decimals = decimals_;
     const double scaled = real * kScales[decimals_];

@@ -44,6 +44,19 @@ TEST(Rows, CopiesRowsOfOthersWithTheirText) {
   EXPECT_EQ(to.text(to.cell(1, 1)), "first");
 }
 
+TEST(Rows, CopiesTextsThatLieApartOrInAnotherOrder) {
+  Rows from(4), to(4);
+  from.resize(2);
+  for (const auto& [row, field] :
+       {std::pair(1U, 0U), {1, 1}, {0, 3}, {1, 3}, {0, 0}, {0, 1}, {1, 2}})
+    from.set_text(row, field, std::string(row + field, static_cast<char>('a' + 4 * row + field)));
+  to.add_row(from, 0);
+  to.add_row(from, 1);
+  EXPECT_EQ(to, from);
+  for (int copies = 0; copies < 40; ++copies) to.add_row(to, to.size() - 1);
+  EXPECT_EQ(to.text(to.cell(41, 3)), "hhhh");
+}
+
 TEST(Rows, FillsInAnyOrder) {
   Rows rows(3);
   rows.resize(2);

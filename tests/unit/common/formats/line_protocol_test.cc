@@ -159,5 +159,28 @@ TEST(LineProtocol, DecimalsAreNeverRounded) {
   EXPECT_EQ(reading.values[4].field, (Field{"e", FieldType::int64}));
 }
 
+// An exponent makes the parser take the way over a double.
+TEST(LineProtocol, AnExponentOfZeroChangesNoNumber) {
+  Random random(1);
+  for (int round = 0; round < 20'000; ++round) {
+    std::string number = random.below(2) == 0 ? "-" : "";
+    const auto add_digits = [&](std::uint64_t count) {
+      for (; count > 0; --count) number += static_cast<char>('0' + random.below(10));
+    };
+    add_digits(1 + random.below(17));
+    if (random.below(3) > 0) number += '.', add_digits(random.below(11));
+    const auto decimals = static_cast<std::uint8_t>(random.below(10));
+    Reading reading;
+    ASSERT_TRUE(
+        parse_line("m a=" + number + ",b=" + number + "e0", TimeUnit::nanos, reading, decimals)
+            .ok())
+        << number;
+    const NamedValue &plain = reading.values.at(0), &other = reading.values.at(1);
+    ASSERT_EQ(plain.field.decimals, other.field.decimals) << number;
+    ASSERT_EQ(plain.cell.kind, other.cell.kind) << number;
+    ASSERT_EQ(plain.cell.integer, other.cell.integer) << number;
+  }
+}
+
 }  // namespace
 }  // namespace dunlin::formats
