@@ -173,6 +173,8 @@ class DocumentParser final : public Parser {
     return row ? bare_rows_.csv_delimiter(line, continues) : std::nullopt;
   }
 
+  bool reads_now() const override { return reader_ == nullptr; }
+
  private:
   Result<Readings> read(std::string_view json, const Context& context) {
     readings_.clear();

@@ -22,6 +22,7 @@ class Parser {
   // Returns the readings that this line completes. They stay valid until the next call. After the
   // error `config` the source does not fit the settings; after others the next line may follow.
   virtual Result<std::span<Reading>> parse(std::string_view line, const Context& context) = 0;
+  virtual bool reads_now() const { return false; }  // whether parse() needs Context::now_us
   // Call it at the end of the source. Returns an error if the source was incomplete.
   virtual Result<void> finish() { return {}; }
   // Returns, once, the error of earlier lines that the last parse() has given up.

@@ -41,6 +41,7 @@ dunlin_library(inputs COLD
     reading_text.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
+dunlin_hot_sources(intake.cc mixed_fields.cc silent_series.cc)
 # The HTTP API uses this part without the drivers.
 dunlin_library(input_streams
   SOURCES repeated_hour.cc streams.cc

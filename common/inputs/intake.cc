@@ -36,7 +36,7 @@ void add_tag_unless_set(Reading& reading, const std::string& key, const std::str
 
 Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
                              const LineSplitter::OnLine& on_line) {
-  char buffer[4096];
+  char buffer[32 * 1024];  // each read ends with an append, whose cost many lines should share
   const ssize_t n = read(fd, buffer, sizeof buffer);
   if (n < 0 && (errno == EINTR || errno == EAGAIN)) return ReadState::nothing;
   if (n < 0) return Error{Errc::io, place + ": " + last_os_error()};
@@ -79,7 +79,10 @@ Intake::Intake(const InputFormat& format, std::string place, SelfDefiningStreams
 Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& line) {
   const auto where = [&] { return number == 0 ? place_ : place_ + ":" + std::to_string(number); };
   if (line.ok() && !shown_ && !without_blanks(*line).empty()) sink_.received(place_, *line);
-  const Stamp stamp = arrival_ ? *arrival_ : sink_.now();
+  // Lines with their own time stamps share one clock reading for each read().
+  bool is_fresh = arrival_ || !piece_arrival_ || parser_->reads_now();
+  if (is_fresh) piece_arrival_ = arrival_ ? *arrival_ : sink_.now();
+  Stamp& stamp = *piece_arrival_;
   const Result<std::span<Reading>> readings =
       line.ok() ? parser_->parse(*line, {stream_, stamp.time_us}) : line.error();
   if (const std::optional<Error> dropped = parser_->take_dropped()) sink_.report(where(), *dropped);
@@ -90,6 +93,8 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
   }
   for (Reading& reading : *readings) {
     for (const auto& [key, value] : tags_) add_tag_unless_set(reading, key, value);
+    if (!streams_.has_own_time(reading, stamp) && !std::exchange(is_fresh, true))
+      stamp = sink_.now();
     if (is_new_ && streams_.has_own_time(reading, stamp)) {
       if (!new_) {
         DUNLIN_ASSIGN(new_, is_new_(reading));
@@ -107,6 +112,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
 }
 
 LineSplitter::OnLine Intake::taker(Result<void>& state) {
+  piece_arrival_.reset();
   return [this, &state](std::uint64_t number, const Result<std::string_view>& line) {
     if (!std::exchange(skip_, false) && state.ok()) state = take(number, line);
   };

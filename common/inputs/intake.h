@@ -92,6 +92,7 @@ class Intake {
   SelfDefiningStreams& streams_;
   InputSink& sink_;
   std::optional<Stamp> arrival_;
+  std::optional<Stamp> piece_arrival_;  // the last clock reading for the present read()
   Tags tags_;
   IsNew is_new_;
   std::optional<bool> new_;  // the answer of `is_new_`
