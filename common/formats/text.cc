@@ -22,9 +22,12 @@ bool stream_name_byte(char c) {
 
 std::string excerpt(std::string_view text) {
   constexpr std::size_t kBytesMax = 60;
-  std::string out(text.substr(0, kBytesMax));
-  for (char& c : out) {
-    if (c < ' ' || c > '~') c = '?';
+  std::string out = fitted_utf8(text, kBytesMax);
+  for (std::size_t at = 0; at < out.size(); ++at) {
+    const auto byte = [&](std::size_t index) { return static_cast<unsigned char>(out[index]); };
+    // Terminals also obey the control characters from U+0080 to U+009F.
+    if (byte(at) == 0xc2 && byte(at + 1) < 0xa0) out.replace(at, 2, "?");
+    if (byte(at) < ' ' || byte(at) == 0x7f) out[at] = '?';
   }
   return '"' + out + (text.size() > kBytesMax ? "\"..." : "\"");
 }

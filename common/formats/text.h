@@ -5,8 +5,8 @@
 
 namespace dunlin::formats {
 
-// Returns `text` in double quotes for a message: at most 60 bytes, with '?' for anything but
-// printable ASCII.
+// Returns `text` in double quotes for a message: at most 60 bytes, with '?' for control characters.
+// A text that is not UTF-8 keeps only its ASCII.
 std::string excerpt(std::string_view text);
 
 // Returns `text` without the spaces and tabs at both ends.

@@ -7,6 +7,7 @@ namespace {
 
 TEST(Text, ExcerptsAreBoundedAndPrintable) {
   EXPECT_EQ(excerpt("abc"), "\"abc\"");
+  EXPECT_EQ(excerpt("Küche, 21 °C\u009b"), "\"Küche, 21 °C?\"");
   EXPECT_EQ(excerpt("a\nb\xff"), "\"a?b?\"");
   EXPECT_EQ(excerpt(std::string(1000, 'x')).size(), 65u);
 }
