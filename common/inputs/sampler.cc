@@ -544,7 +544,8 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
   state.unlock();
   if (!crowded) note(where == type_ ? error.context : where + ": " + error.context, error.code);
   if (excused) return;
-  refused_ += times;
+  const bool unreached = error.code == Errc::not_connected;
+  if (!unreached) refused_ += times;
   {
     const std::lock_guard lock(books_->mutex);
     books_->counts.errors[type_] += times;
@@ -557,13 +558,14 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
       return Result<void>();
     };
     // Each change of that count costs a message to the gateways.
-    if (!cut_off_ && !lasts && error.code != Errc::not_connected) (void)gate_.try_use(count);
+    if (!cut_off_ && !lasts && !unreached) (void)gate_.try_use(count);
   }
   if (const auto repeated = may_warn(source_of(where), error, lasts)) {
-    telemetry::warn("input_malformed", {{"input", id_},
-                                        {"where", redacted(where)},
-                                        {"error", redacted(error.message())},
-                                        {"repeated", *repeated}});
+    telemetry::warn(unreached ? "input_not_connected" : "input_malformed",
+                    {{"input", id_},
+                     {"where", redacted(where)},
+                     {"error", redacted(error.message())},
+                     {"repeated", *repeated}});
   }
 }
 
@@ -585,7 +587,9 @@ void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) 
 void Sampler::Runner::check_for_hang() {
   {
     const std::lock_guard lock(mutex_);
-    if (told_ || !hangs() || !fails()) return;
+    // An input that has lost its connection has said so already.
+    const bool explained = !present_error_.empty() && last_code_ == Errc::not_connected;
+    if (told_ || explained || !hangs() || !fails()) return;
     told_ = true;
     telemetry::warn("input_hangs", {{"input", id_}, {"seconds", seconds_since(since_)}});
   }

@@ -334,6 +334,22 @@ TEST_F(SamplerTest, AFinishedInputIsNotDown) {
   sampler.stop();
 }
 
+TEST_F(SamplerTest, ALostConnectionIsNoRefusedValue) {
+  class Unreached final : public Input {
+    Result<void> run(InputSink& sink, std::stop_token) override {
+      sink.report("mqtt://broker", {Errc::not_connected, "Connection refused"});
+      return {};
+    }
+  };
+  const test::LogFile log;
+  Sampler sampler(gate_);
+  sampler.start("mqtt", std::make_unique<Unreached>());
+  ASSERT_TRUE(test::eventually([&] { return log.said("input_ended") == 1; }));
+  sampler.stop();
+  EXPECT_EQ(log.said("input_not_connected"), 1);
+  EXPECT_EQ(log.said("input_malformed") + log.said("input_refused"), 0);
+}
+
 TEST_F(SamplerTest, OneWarningDoesNotHideAnother) {
   class Faulty final : public Input {
     Result<void> run(InputSink& sink, std::stop_token) override {
