@@ -196,8 +196,16 @@ struct TimeCall {
   }
 };
 
+// Gives the same time throughout a statement. SQLite keeps data with a negative index until the
+// statement is reset, as it does for its own JSON functions.
 Result<void> now_function(const TimeCall& call) {
-  return call.give(utc_now());
+  constexpr int kOfStatement = -7380;
+  if (const void* const known = sqlite3_get_auxdata(call.out, kOfStatement))
+    return call.give(*static_cast<const UtcMicros*>(known));
+  const UtcMicros now = utc_now();
+  sqlite3_set_auxdata(call.out, kOfStatement, new UtcMicros(now),
+                      [](void* old) { delete static_cast<UtcMicros*>(old); });
+  return call.give(now);
 }
 
 template <std::int64_t seconds>

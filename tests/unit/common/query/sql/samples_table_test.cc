@@ -285,6 +285,14 @@ INSERT INTO dunlin_views VALUES('renamed', '(at) AS SELECT max(time) FROM air'),
     EXPECT_EQ(lines("SELECT count(*) FROM " + rest), Lines{"1"}) << rest;
 }
 
+TEST_F(SamplesTableTest, NowIsOneTimeForEachRunOfAStatement) {
+  const std::string times =
+      " FROM (WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 9999)"
+      " SELECT now() AS t FROM n UNION ALL SELECT now())";
+  EXPECT_EQ(lines("SELECT count(DISTINCT t)" + times), Lines{"1"});
+  EXPECT_NE(lines("SELECT max(t)" + times), lines("SELECT max(t)" + times));
+}
+
 TEST_F(SamplesTableTest, NamesThatDifferInCaseNeverMix) {
   Origin one(*store_, 1), two(*store_, 1);
   store_one(one, 1, "Air", {"Temp", "Count"});
