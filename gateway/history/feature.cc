@@ -37,12 +37,12 @@ class HeadIndexer {
       : path_(context.log_path()),
         thread_(background_thread(std::bind_front(&HeadIndexer::run, this))) {
     context.on_readings([this](const NodeId&, UtcMicros) {
-      if (++arrived_ == kBatch) wake_.notify_one();
+      if (++arrived_ % kBatch == 0) wake_.notify_one();  // again, if the thread has missed it
     });
   }
 
  private:
-  static constexpr int kBatch = 16;  // fewer segments are not worth a transaction
+  static constexpr int kBatch = 16;  // fewer arrivals are not worth a transaction
 
   void run(const std::stop_token& stop) {
     constexpr Duration kPruneEvery = std::chrono::seconds(10);

@@ -145,7 +145,7 @@ Result<std::optional<HeadIndex::Log>> HeadIndex::with_segment(TagReader& reader,
   return more;
 }
 
-Result<bool> HeadIndex::catch_up(storage::Connection& db) {
+Result<bool> HeadIndex::catch_up(storage::Connection& db, std::size_t bytes_max) {
   // Segments get ascending ids, and a merged one takes the greatest id of its parts.
   static const std::string arrived = select_head_segments("NOT INDEXED", "s.id > ?1");
   static const std::string all = select_head_segments("INDEXED BY segments_head", "s.id > ?1");
@@ -155,7 +155,9 @@ Result<bool> HeadIndex::catch_up(storage::Connection& db) {
   DUNLIN_ASSIGN(storage::Statement select, db.cached(last_segment_ == 0 ? all : arrived));
   TagReader reader(db);
   select.with(last_segment_);
+  std::uint64_t bytes = 0;
   DUNLIN_FOR_EACH_ROW(select) {
+    if (bytes += select.blob(4).size(); bytes_max != SIZE_MAX && bytes > bytes_max) return false;
     DUNLIN_ASSIGN(std::optional<Log> more, with_segment(reader, select, find(select.integer(0))));
     if (more) set(select.integer(0), *std::move(more));
   }

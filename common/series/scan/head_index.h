@@ -33,17 +33,18 @@ class HeadIndex {
   // The next two functions need a read transaction that began after the last change of this
   // index. Their errors are those of SQLite, after which the index is still usable.
 
-  // Adds the segments that have arrived. Returns false, and adds nothing, if the index is void
-  // because definitions have changed or entries have returned to the head. Then make a new one.
-  Result<bool> catch_up(storage::Connection& db);
+  // Adds the segments that have arrived. Returns false if they have more than `bytes_max`, or if
+  // the index is stale because definitions have changed or entries have returned to the head. Then
+  // drop this copy.
+  Result<bool> catch_up(storage::Connection& db, std::size_t bytes_max = SIZE_MAX);
   // Reads the heads of the next few logs anew, which drops the series that have left them.
   Result<void> prune(storage::Connection& db);
 
   // Takes a row id. Returns null if the log's head has no definition with tags. The result is valid
   // until this copy changes.
   const Log* find(std::int64_t log) const;
-  // Adds the authors whose heads may fulfil a condition without the value "". Returns false, and
-  // stops, once `out` has more than `most`.
+  // Adds the nodes whose heads may match. The condition must not list the empty value. Returns
+  // false, and stops, once `out` has more than `most`.
   bool add_authors(const TagCondition& condition, std::size_t most, std::set<NodeId>& out) const;
 
  private:

@@ -19,7 +19,9 @@ SELECT (SELECT count(*) = 64 OR total(readings) > 0 FROM
 
 const HeadIndex* ScanCache::head_index(storage::Connection& db) {
   if (const auto older = std::exchange(older_heads_, nullptr)) {
-    const Result<bool> current = heads_.emplace(*older).catch_up(db);
+    // After an outage, a query for one device must not index the backlog of the whole fleet.
+    constexpr std::size_t kUnindexedBytesMax = 256 << 10;
+    const Result<bool> current = heads_.emplace(*older).catch_up(db, kUnindexedBytesMax);
     if (!current.ok() || !*current) heads_.reset();
   }
   return heads_ ? &*heads_ : nullptr;

@@ -118,6 +118,17 @@ TEST_F(IndexedHead, ALogWithTooManySeriesIsReadWholeUntilTheyAreCompacted) {
   EXPECT_EQ(decoded_for("air WHERE room = 'r999'"), 1U);
 }
 
+TEST_F(IndexedHead, AQueryDoesWithoutTheIndexWhileItIsFarBehind) {
+  update();
+  write(0, 0, 0);
+  for (std::int64_t second = 0; second < 3000; ++second) write(1, 1, second);
+  EXPECT_GT(decoded_for("air WHERE room = 'r0'"), 1U);
+  expect_right(0);
+  update();
+  write(1, 1, 3000);
+  EXPECT_EQ(decoded_for("air WHERE room = 'r0'"), 1U);
+}
+
 TEST_F(IndexedHead, EntriesThatReturnToTheHeadAreFound) {
   write(0, 5, 0);
   ASSERT_TRUE(test::compact_all(*store_).ok());
