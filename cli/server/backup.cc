@@ -475,7 +475,22 @@ Result<fs::path> default_folder(const Installation& of) {
   return safe_folder(of.backups, of.authority.empty() ? foreign_user(of.gateway) : kNoUser);
 }
 
-// Nothing that the gateway can write decides the folder, the names or the number of backups.
+// Machines from one image have equal machine ids and paths, and may share the folder. So all
+// gateways of a fleet but the first server's add their node id. A gateway that forges its id only
+// begins a new series of backups.
+std::string prefix_of_backups(const Installation& of) {
+  const Result<std::string> machine = read_small_file("/etc/machine-id");
+  std::string identity = (machine.ok() ? *machine : "") + of.gateway.string();
+  if (const auto server = LocalServer::read(of.authority); server.ok() && server->is_further()) {
+    identity += server->gateway.to_string();
+  } else if (of.authority.empty() || !is_present(of.authority / "authority.crt")) {
+    if (const auto member = security::load_membership(of.gateway); member.ok() && *member)
+      identity += (*member)->certificate.node().to_string();
+  }
+  return "dunlin-" + to_hex(sha256(as_bytes(identity))).substr(0, 8) + "-";
+}
+
+// Nothing that the gateway can write decides the folder or the number of backups.
 Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlohmann::json& out) {
   DUNLIN_ASSIGN(config::Document document, daemon::load_document(from.config));
   config::Table table = document.root().table("backup");
@@ -492,14 +507,9 @@ Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlo
   const bool unsafe = !wanted.ok() && wanted.error().code == Errc::untrusted;
   DUNLIN_ASSIGN(const fs::path folder, unsafe ? default_folder(from) : wanted);
   out["folder"] = folder;
-  const Result<std::string> machine = read_small_file("/etc/machine-id");
-  std::string identity = (machine.ok() ? *machine : "") + from.gateway.string();
-  // Containers of one image have equal machine ids and paths, and may share the folder.
-  if (const auto server = LocalServer::read(from.authority); server.ok() && server->is_further())
-    identity += server->gateway.to_string();
   const BackupFolder backups{from.gateway,
                              folder,
-                             "dunlin-" + to_hex(sha256(as_bytes(identity))).substr(0, 8) + "-",
+                             prefix_of_backups(from),
                              static_cast<std::size_t>(table.integer("keep", 7, 1, 10'000)),
                              std::bind_front(write_backup, from),
                              free_min_of(document, Role::gateway)};

@@ -116,7 +116,7 @@ Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
 }
 
 Result<void> copy_node(
-    fs::path from, const fs::path& to,
+    fs::path from, fs::path to,
     const std::function<Result<void>(const fs::path&, const fs::path&, bool)>& copy_log) {
   if (!database_exists(from / kLogFile))
     return {Errc::not_found,
@@ -127,7 +127,11 @@ Result<void> copy_node(
     return cannot_make(to);
   std::error_code error;
   const bool follows = may_follow_links_in(from);
-  if (!follows) from = fs::canonical(from, error);
+  if (!follows) {
+    from = fs::canonical(from, error);
+    // SQLite refuses links in the copy's path too, and systemd makes a data directory a link.
+    if (const fs::path real = fs::canonical(to, error); !error) to = real;
+  }
   for (const fs::directory_entry& entry : fs::directory_iterator(to, error)) {
     if (entry.path().filename() != "lost+found")
       return {Errc::exists,

@@ -99,6 +99,11 @@ def a_restored_home_records_with_its_passwords():
 def a_snapshot_of_0_3_0_restores():
     with tarfile.open(ROOT / "tests/compatibility/0.3.0.tar.xz") as archive:
         archive.extractall(rig.folder, [each for each in archive if each.name.startswith("snapshot")])
+    # Under systemd, the snapshot is the gateway's, and the data directory is a link.
+    if os.geteuid() == 0:
+        os.chown(rig.folder / "snapshot", GATEWAY_USER, GATEWAY_USER)
+    (rig.folder / "old/private").mkdir(parents=True)
+    (rig.folder / "old/gateway").symlink_to("private")
     expect("no configuration" in rig.dunlin("server", "restore", "snapshot", "--dir", "old"), "silent")
     old = start_restored("old")
     rig.eventually(lambda: expect(old.sql("SELECT device FROM air LIMIT 1"), "no reading"))
@@ -160,6 +165,19 @@ def the_gateway_steers_nothing_in_a_folder_that_it_could_write():
     expect(server.problems("backup_failed") and not files_in(shared / "inner"), state)
 
 
+def gateways_from_one_image_keep_their_backups_apart():
+    clone = Member(rig, "clone", rig.folder / "clone.toml", rig.folder / "clone")
+    clone.config.write_text('node.data_dir = "clone"\nbackup.folder = "shared"\n')
+    for name in ("north", "south"):
+        token = rig.dunlin("fleet", "token", name, "--role", "gateway", "--dir", server.dir)
+        rig.dunlin("join", token, "--data-dir", clone.data)
+        rig.start_node("gateway", "clone", clone.config, DUNLIN_HTTP__LISTEN="127.0.0.1:0")
+        same("the error", finished(clone)["error"], "")
+        clone.stop()
+        shutil.rmtree(clone.data)
+    same("the number of backups", len(list(rig.folder.glob("shared/dunlin-*"))), 2)
+
+
 def a_further_server_travels_as_an_archive():
     server.stop()
     for each in (server.dir / "authority").iterdir():
@@ -180,6 +198,7 @@ with Rig() as rig:
     of_root = [a_folder_in_the_data_directory_moves_out_of_the_gateways_reach,
                the_gateway_steers_nothing_in_a_folder_that_it_could_write] if os.geteuid() == 0 else []
     for step in [a_restored_home_records_with_its_passwords, a_snapshot_of_0_3_0_restores,
-                 the_button_needs_no_configuration, *of_root, a_further_server_travels_as_an_archive]:
+                 the_button_needs_no_configuration, gateways_from_one_image_keep_their_backups_apart,
+                 *of_root, a_further_server_travels_as_an_archive]:
         step()
         print("ok:", step.__name__.replace("_", " "))
