@@ -467,7 +467,8 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
   return notifications;
 }
 
-std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
+std::vector<std::string> Alerts::problems_of(const ManagedRule& rule,
+                                             const std::set<NodeId>& excused) const {
   if (!rule.condition.ok()) return {rule.condition.error().context};
   std::vector<std::string> problems;
   if (rule.query ? rule.row.scope != "fleet" && rule.devices.empty()
@@ -510,7 +511,8 @@ std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   }
   std::map<std::string, std::vector<std::string>> devices;  // by problem
   for (const auto& [node, each] : rule.instances) {
-    if (!each.problem().empty()) devices[each.problem()].push_back(each.device);
+    if (!each.problem().empty() && !excused.contains(node))
+      devices[each.problem()].push_back(each.device);
   }
   for (const auto& [problem, names] : devices) {
     const std::string where = some_of(names);
@@ -530,8 +532,18 @@ void Alerts::show_problems(const Result<void>& last_pass) {
     shown.push_back(make_problem(
         "storage_failed", "Alerts may lack labels and units: " + last_wording_.error().context));
   if (const auto unsaved = rules::saving_problem(manager_.last_save())) shown.push_back(*unsaved);
+  constexpr Duration kConfirmWithin = std::chrono::minutes(1);
+  const Instant now = steady_now();
+  const auto waited = std::exchange(unconfirmed_since_, {});
   for (const auto& [name, rule] : manager_.rules()) {
+    std::set<NodeId> excused;  // the rule is on its way to these devices
     for (const auto& [node, each] : rule.instances) {
+      if (each.unconfirmed) {
+        const auto known = waited.find({name, node});
+        const Instant since = known == waited.end() ? now : known->second;
+        unconfirmed_since_[{name, node}] = since;
+        if (now < since + kConfirmWithin) excused.insert(node);
+      }
       const auto words = [this, &managed = rule, &id = node, &instance = each](
                              const std::string& series, const std::string& value) {
         return wording_.summary(Watched{managed, id, instance, series}.named(), value);
@@ -550,7 +562,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
     }
     // The devices of a rule may belong to the cells of another gateway, or may be yet to come.
     const bool unused = rule.condition.ok() && rule.instances.empty();
-    for (const std::string& problem : problems_of(rule)) {
+    for (const std::string& problem : problems_of(rule, excused)) {
       shown.push_back(notice_unless(
           !unused, make_problem("rule_problem", "The rule " + name + " has a problem: " +
                                                     foreign_text(problem, 300))));

@@ -77,7 +77,9 @@ class Alerts {
                                            const rules::Episode& episode) const;
   SqlValues row_of(const ManagedRule& rule) const;
   SqlValues row_of(const Watched& watched, const rules::AlertState& state) const;
-  std::vector<std::string> problems_of(const ManagedRule& rule) const;
+  // Leaves out the problems of the devices in `excused`.
+  std::vector<std::string> problems_of(const ManagedRule& rule,
+                                       const std::set<NodeId>& excused = {}) const;
   // Lists the firing rules, and the problems of rules, in the node's status.
   void show_problems(const Result<void>& last_pass);
 
@@ -98,6 +100,7 @@ class Alerts {
   fleet::NotifiedAlerts notified_;             // the last delivered alerts, including `unrecorded_`
   fleet::NotifiedAlerts unrecorded_;           // delivered alerts that are not in the table yet
   std::vector<rules::Silence> silences_;
+  std::map<std::pair<std::string, NodeId>, Instant> unconfirmed_since_;  // by rule and device
   Instant offered_at_{};   // the time of the manager's state that the notifiers were last offered
   UtcMicros horizon_ = 0;  // see horizon_of()
   std::uint64_t connects_ = 0;
