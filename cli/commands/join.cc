@@ -188,6 +188,14 @@ class Joining {
             "give the token that `dunlin server` has printed, or set DUNLIN_TOKEN"};
   }
 
+  // Returns "" unless this machine also has a gateway, and that is a member of a fleet.
+  std::string name_of_local_gateway() const {
+    const Result<std::string> data_dir = daemon::data_dir_of(folder_ + "/gateway.toml");
+    if (!data_dir.ok()) return "";
+    const auto membership = security::load_membership(*data_dir);
+    return membership.ok() && *membership ? (*membership)->certificate.member()->name : "";
+  }
+
   // Finds or writes the configuration. Checks what it can before the token is used up.
   Result<void> prepare() {
     const std::vector<std::string> own = hosts_of_this_machine();
@@ -228,6 +236,9 @@ class Joining {
     config::Table& root = document.root();
     if (args_.name.empty()) applicant_.name = root.table("node").text("name", applicant_.name);
     start_.configured_name = root.table("node").text("name");
+    if (!is_gateway() && args_.name.empty() && start_.configured_name->empty() &&
+        applicant_.name == name_of_local_gateway())
+      applicant_.name += "-agent";
     sends_at_once_ = root.has("input") && !root.has("link");
     return {};
   }
@@ -260,6 +271,9 @@ class Joining {
       return {Errc::exists, "the name or the board has changed; restart the agent, and join again"};
     if (!board.ok()) return board.error();
     DUNLIN_ASSIGN(applicant_.copy, claim_of_copy(data_dir, *board));
+    // A program that embeds the library has given its folder a name.
+    if (config_.empty() && args_.name.empty() && !applicant_.copy && !board->own.name.empty())
+      applicant_.name = board->own.name;
     std::optional<security::Membership> before;
     if (auto stored = security::load_membership(data_dir); stored.ok()) before = *std::move(stored);
     if (!token_ && !before) return needs_token();

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from rig import BIN, TIMEOUT_SECONDS, Client, Rig, Server, expect, same
+from rig import BIN, TIMEOUT_SECONDS, Client, Node, Rig, Server, expect, same
 
 HIDDEN = "plant.invalid"  # only the proxy resolves this name
 PASSWORD = "open-sesame"
@@ -79,6 +79,25 @@ def each_failure_names_its_cause(rig, server):
     join(rig, "new", server.token, "--name", "new", "--timeout", "5s", code=1,
          prefix=["env", "DUNLIN_BROKER__URL=mqtts://127.0.0.1:1"],
          says="broker: 127.0.0.1:1: Connection refused")
+
+
+def the_default_name_fits_the_folder_and_the_machine(rig, server):
+    Node(rig, "agent", "probe", 'broker.url = "mqtt://127.0.0.1:1"\n').start().stop()
+    said = rig.dunlin("join", server.token, "--data-dir", "probe")
+    expect("probe is a member" in said, said)
+    host = socket.gethostname()
+    join(rig, "both", token(server, host, "--role", "gateway"), "--no-start", says=f"{host} is a")
+    join(rig, "both", server.token, "--no-start", says=f"{host}-agent is a")
+
+
+def a_rule_on_its_way_is_no_problem(rig, server):
+    join(rig, "slow", server.token, "--name", "slow")
+    agent = int((rig.folder / "slow/agent.pid").read_text())
+    os.kill(agent, signal.SIGSTOP)
+    server.dunlin("rule", "add", "load", "host.load_1 > 500", "--device", "slow")
+    rig.eventually(lambda: expect("not confirmed" in str(server.ask("/v1/rules")), "no instance"))
+    same("the problems", server.problems("rule_problem"), [])
+    os.kill(agent, signal.SIGCONT)
 
 
 def a_second_gateway_serves_https(rig, server):
@@ -169,6 +188,7 @@ def only_the_fleets_broker_is_offered_alpn(rig, server):
 
 
 TESTS = [only_the_fleets_broker_is_offered_alpn, a_running_device_keeps_its_key_and_readings, each_failure_names_its_cause,
+         the_default_name_fits_the_folder_and_the_machine, a_rule_on_its_way_is_no_problem,
          a_second_gateway_serves_https, all_goes_through_a_proxy,
          an_expired_device_asks_until_it_is_readmitted, root_leaves_the_files_to_their_owner]
 
