@@ -306,7 +306,11 @@ Result<int> examine(const NodeArguments& args) {
   if (!nodes.ok() && nodes.error().code != Errc::config) return nodes.error();
   SqlResult findings{{"node", "check", "result", "finding", "advice"}, {}};
   if (nodes.ok()) {
-    for (const Target& node : *nodes) Examination(node, findings).run();
+    for (const Target& node : *nodes) {
+      // A package installs a configuration even for a program that the user has never started.
+      const bool unused = ::access(node.data_dir.c_str(), F_OK) != 0 && errno == ENOENT;
+      if (!unused || &node == &nodes->front()) Examination(node, findings).run();
+    }
   } else {
     findings.rows.push_back(
         {args.named.config, "configuration", "failed", nodes.error().context, "Correct the file."});

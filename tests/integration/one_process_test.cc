@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <fstream>
 
 #include "common/base/files.h"
 #include "tests/integration/receivers.h"
@@ -80,6 +81,16 @@ TEST(OneProcess, StartsWithoutAnyFileAndTheCommandLineFindsIt) {
   EXPECT_EQ(gateway.wait(std::chrono::seconds(30)), 0);
   gateway = start("second.log");
   EXPECT_THAT(output("second.log"), testing::Not(HasSubstr("curl")));
+
+  // An agent that is installed, but has never run, is no fault.
+  for (const std::string role : {"gateway", "agent"}) {
+    const std::string file = folder.file(role + ".toml");
+    std::ofstream(file) << "node.data_dir = 'me/.local/share/dunlin-" << role << "'\n";
+    std::filesystem::permissions(file, std::filesystem::perms(0644));
+  }
+  (void)test::run_program(as_user({"./dunlin", "doctor"}, "both"));
+  EXPECT_THAT(output("both"), testing::ContainsRegex("ok +program"));
+  EXPECT_THAT(output("both"), testing::Not(HasSubstr("not running")));
 }
 
 TEST(OneProcess, KeepsAndPacksItsOwnReadingsAndAwaitsNobody) {
