@@ -134,7 +134,9 @@ Result<void> TableFeed::open_tables() {
 
 Result<void> TableFeed::begin_anew(const Error& why) {
   if (!options_.may_rebuild()) return why;
-  telemetry::warn("tables_rebuilt", {{"reason", why.message()}});
+  // A rebuild is routine after a join, a revocation or a restore. Only damage needs attention.
+  telemetry::event(why.code == Errc::revoked ? telemetry::Level::info : telemetry::Level::warn,
+                   "tables_rebuilt", {{"reason", why.context}});
   tables_.reset();
   if (why.code == Errc::corrupt) {
     DUNLIN_TRY(storage::set_aside(path(), storage::Keep::first_and_last));
