@@ -167,7 +167,7 @@ def the_gateway_steers_nothing_in_a_folder_that_it_could_write():
 
 def gateways_from_one_image_keep_their_backups_apart():
     clone = Member(rig, "clone", rig.folder / "clone.toml", rig.folder / "clone")
-    clone.config.write_text('node.data_dir = "clone"\nbackup.folder = "shared"\n')
+    clone.config.write_text('node.data_dir = "clone"\nbackup.folder = "mounted"\n')
     for name in ("north", "south"):
         token = rig.dunlin("fleet", "token", name, "--role", "gateway", "--dir", server.dir)
         rig.dunlin("join", token, "--data-dir", clone.data)
@@ -175,7 +175,7 @@ def gateways_from_one_image_keep_their_backups_apart():
         same("the error", finished(clone)["error"], "")
         clone.stop()
         shutil.rmtree(clone.data)
-    same("the number of backups", len(list(rig.folder.glob("shared/dunlin-*"))), 2)
+    same("the number of backups", len(list(rig.folder.glob("mounted/dunlin-*"))), 2)
 
 
 def a_further_server_travels_as_an_archive():
