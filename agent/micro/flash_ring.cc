@@ -143,8 +143,16 @@ Result FlashRing::mount() {
   cached_ = kNowhere;
   DUNLIN_MICRO_TRY(find_newest_header());
   uint64_t end = end_;
-  // The records of the newest page count even if its header is damaged.
-  for (Record header; !load(end, header, nullptr, 0) && end_of_records(end) != 0;) end += kPage;
+  // The records of the newest page count even if its header is damaged. Earlier pages of its sector
+  // may have only a torn header, so the search goes on until a sector begins without records.
+  Record header;
+  for (uint64_t page = end; !load(page, header, nullptr, 0); page += kPage) {
+    if ((page == end || !is_blank(page, 2 * kChunk)) && end_of_records(page) != 0) {
+      end = page + kPage;
+    } else if (page == block_of(page)) {
+      break;
+    }
+  }
   if (end > 0) {
     const uint64_t valid =
         greater(end_of_records(end - kPage), end - kPage + stored_size(kHeaderBytes));
