@@ -267,9 +267,13 @@ bool Measurement::has_nanos() const {
 }
 
 bool Measurement::has_deletions() const {
+  // The index keeps the old tags beside the new ones if they change only for some time.
+  const auto moves_some = [](const Catalog::Step& step) {
+    return step.correction->sets_tags() && step.correction->has_time_range();
+  };
   return !session_->context.catalog->corrections().empty() &&
-         std::ranges::any_of(stream_->shapes, [](const Catalog::Shape* shape) {
-           return query::has_deletions(*shape);
+         std::ranges::any_of(stream_->shapes, [&](const Catalog::Shape* shape) {
+           return query::has_deletions(*shape) || std::ranges::any_of(shape->steps, moves_some);
          });
 }
 
