@@ -168,7 +168,10 @@ TEST(LineProtocol, AnExponentOfZeroChangesNoNumber) {
       for (; count > 0; --count) number += static_cast<char>('0' + random.below(10));
     };
     add_digits(1 + random.below(17));
-    if (random.below(3) > 0) number += '.', add_digits(random.below(11));
+    if (random.below(3) > 0) {
+      number += '.';
+      add_digits(random.below(11));
+    }
     const auto decimals = static_cast<std::uint8_t>(random.below(10));
     Reading reading;
     ASSERT_TRUE(
