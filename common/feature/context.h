@@ -106,7 +106,7 @@ class Context {
   // subscriber misses no change. The callback must not block.
   void on_event(OnEvent callback);
   // Subscribes to new readings, which queries and followers can see from then on. The callback runs
-  // on the node's event loop, and must not block.
+  // on any thread that runs the node, and must not block; see node::Node.
   void on_readings(node::NodeView::OnReadings callback);
 
   void route(std::string method, std::string path, Permission permission, http::Handler handler);

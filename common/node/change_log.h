@@ -29,7 +29,7 @@ class ChangeLog {
   // Verifies and stores a segment delivered out of band (replication::Import). Returns false if the
   // node already had its entries. Calls must not overlap.
   virtual Result<bool> import_segment(Bytes segment, Bytes certificate) = 0;
-  // Sets the callback for node events. It runs on the event loop and must not block. A `change`
+  // Sets the callback for node events. It must not block; see Node. A `change`
   // event carries no table name; it only signals that some log of table changes was modified.
   virtual void on_event(OnEvent callback) = 0;
   // Returns the list whose problems appear in the node's status.

@@ -136,7 +136,11 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
       new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
   node->disk_ = std::make_unique<Disk>(
       node->options_.disk, std::move(store), verifier, [n = node.get()](Input input) {
-        n->post([n, input = std::move(input)](const Moment& now) { n->step(now, input); });
+        // A client may wait for this write, so save the switch to the loop if that is idle.
+        const bool ends_write = std::holds_alternative<WriteFinished>(input);
+        Task task = [n, input = std::move(input)](const Moment& now) { n->step(now, input); };
+        if (!ends_write) return n->post(std::move(task));
+        n->run_or_post(std::unique_lock(n->mutex_), std::move(task));
       });
   DUNLIN_TRY(node->replica_.start(now(), replica_start(std::move(contents))));
   if (node->options_.replica.link.paced()) node->link_.rest();
@@ -1001,8 +1005,9 @@ void Node::report_notice(const Moment& now, const Notice& notice) {
   const std::string peer = notice.node.to_string();
   const auto repeated = notices_.pass(std::string(name) + peer, now.mono);
   if (!repeated) return;
-  const bool good =
-      notice.kind == Notice::Kind::reduced || (event && event->kind != Event::Kind::error);
+  const bool of_other = notice.kind == Notice::Kind::revoked && notice.node != replica_.self();
+  const bool good = of_other || notice.kind == Notice::Kind::reduced ||
+                    (event && event->kind != Event::Kind::error);
   telemetry::event(good ? telemetry::Level::info : telemetry::Level::warn, name,
                    {{"node", peer}, {"detail", notice.detail}, {"repeated", *repeated}});
 }

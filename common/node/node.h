@@ -47,8 +47,9 @@ struct NodeOptions {
 // Connects a Replica, the replication state machine, to the real clock, storage and network. All
 // public functions are thread-safe.
 //
-// An event loop thread runs the replica; while it is idle, a caller of append() may do so instead.
-// Disk, transport and read-ahead threads pass their results to the event loop through queues.
+// An event loop thread runs the replica, and other threads queue their results for it. While it is
+// idle, a writer or the disk thread runs the replica instead, and so also the callbacks. A callback
+// must not block, or take a lock whose holder waits for the node or for Disk::use_store().
 class Node final : public NodeView, public ChangeLog, private TransportEvents {
  public:
   // `signer` and `verifier` must outlive the node. `transport` may be null for a standalone node.
@@ -173,8 +174,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::unique_ptr<Disk> disk_;
 
   std::mutex stop_mutex_;
-  // Held by whichever thread is running the replica. While the event loop is idle, append() locks
-  // it and runs the replica directly, which saves two context switches. Lock it before mutex_.
+  // Held by whichever thread is running the replica. See run_or_post(). Lock it before mutex_.
   std::mutex turn_;
   std::mutex mutex_;
   std::condition_variable wake_;

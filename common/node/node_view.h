@@ -73,7 +73,7 @@ class NodeView {
   virtual void announce(const std::string& prefix, const std::string& capability) = 0;
 
   // Sets a callback that runs when entries from other nodes become durable on this node. `latency`
-  // is the time since their author appended them. Runs on the event loop thread.
+  // is the time since their author appended them. It must not block; see Node.
   using OnReplicated = std::function<void(const replication::Replicated&, Duration latency)>;
   virtual void on_replicated(OnReplicated callback) = 0;
   // Sets a callback that runs when queries can see new readings of any node, this one included.
