@@ -3,6 +3,7 @@
 
 #include <cstdio>
 #include <fstream>
+#include <thread>
 
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
@@ -54,8 +55,8 @@ void greet(const daemon::NodeConfig& config, int port, const std::string& setup_
   std::fflush(stdout);
 }
 
-// Returns free memory to the system whenever the process has grown. glibc keeps a heap for each
-// thread, and each would stay as large as that thread's last pass over the fleet.
+// Returns free memory to the system whenever the process has grown. Otherwise each of glibc's heaps
+// would stay as large as the last pass over the fleet has made it.
 class HeapTrimmer {
  public:
   Duration operator()() {
@@ -171,6 +172,9 @@ int main(int argc, char** argv) {
   // its largest response needed.
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
+  // Let the threads share one heap for each core. With glibc's default of eight for each core,
+  // each thread has its own, and no other thread can use what it has freed.
+  mallopt(M_ARENA_MAX, static_cast<int>(std::max(2U, std::thread::hardware_concurrency())));
   inputs::open_http_port = http::open_sensor_port;
   inputs::RunningInputs running;
   const daemon::Program program{"dunlin-gateway", Role::gateway,
