@@ -83,6 +83,7 @@ TEST(OneProcess, StartsWithoutAnyFileAndTheCommandLineFindsIt) {
   EXPECT_THAT(output("second.log"), testing::Not(HasSubstr("curl")));
 
   // An agent that is installed, but has never run, is no fault.
+  std::filesystem::permissions(folder.file(""), std::filesystem::perms(0755));
   for (const std::string role : {"gateway", "agent"}) {
     const std::string file = folder.file(role + ".toml");
     std::ofstream(file) << "node.data_dir = 'me/.local/share/dunlin-" << role << "'\n";
