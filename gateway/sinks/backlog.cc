@@ -31,7 +31,12 @@ Backlog::Log& Backlog::log_of(const LogId& log) {
   const auto [found, added] = logs_.try_emplace(log);
   if (added) found->second.owner = owner_of(log.node.to_string());
   active_.try_emplace(log, found->second);
+  older_.erase(log);
   return found->second;
+}
+
+bool Backlog::output_is_older(const Log& log) {
+  return log.progress.taken.first().value_or(kSeqMax) < log.stored.held.first().value_or(kSeqMax);
 }
 
 // Returns whether the log has nothing to send, to erase, to wait for or to count.
@@ -136,7 +141,8 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
   }
   for (auto& [id, log] : logs_) {
     set(id, log);
-    if (!is_idle(log)) active_.try_emplace(id, log);
+    // The next review() brings `older_` up to date.
+    if (!is_idle(log) || older_.contains(id) != output_is_older(log)) log_of(id);
   }
 }
 
@@ -329,7 +335,11 @@ void Backlog::verified(const std::vector<LogId>& logs, Instant now) {
 
 Backlog::Totals Backlog::review(Instant now) {
   Totals totals;
-  std::erase_if(active_, [](const auto& each) { return is_idle(each.second); });
+  std::erase_if(active_, [this](const auto& each) {
+    const bool idle = is_idle(each.second);
+    if (idle && output_is_older(each.second)) older_.insert(each.first);
+    return idle;
+  });
   for (auto& [id, log] : active_) {
     const Progress& progress = log.progress;
     if (log.adopted_until && now >= *log.adopted_until) log.adopted_until.reset();
@@ -395,9 +405,8 @@ Entries Backlog::whole_entries() const {
 }
 
 bool Backlog::output_is_older() const {
-  return std::ranges::any_of(logs_, [](const auto& each) {
-    return each.second.progress.taken.first().value_or(kSeqMax) <
-           each.second.stored.held.first().value_or(kSeqMax);
+  return !older_.empty() || std::ranges::any_of(active_, [](const auto& each) {
+    return output_is_older(each.second);
   });
 }
 

@@ -139,6 +139,7 @@ class Backlog {
   };
   Log& log_of(const LogId& log);  // also makes the log active
   static bool is_idle(const Log& log);
+  static bool output_is_older(const Log& log);
   const Output::Writer* owner_of(std::string_view name,
                                  const std::set<std::string>& absent = {}) const;
 
@@ -151,6 +152,8 @@ class Backlog {
   std::map<LogId, Log> logs_;
   // Indexes the logs that are not idle, so that a heartbeat need not scan all logs.
   std::map<LogId, Log&> active_;
+  // Has the other logs for which output_is_older(), because each query asks for that.
+  std::set<LogId> older_;
   std::array<Queue, 3> lanes_;
   LogId erased_last_{};
 };

@@ -44,6 +44,26 @@ class BacklogTest : public testing::Test {
   Backlog backlog_{"self", {{log_, {.skipped = entries(1, 10)}}}};
 };
 
+TEST_F(BacklogTest, KnowsWhetherTheOutputIsOlderAlsoOfIdleLogs) {
+  const auto expect_older = [&](bool older) {
+    for (int reviews = 0; reviews < 3; ++reviews) {
+      EXPECT_EQ(backlog_.output_is_older(), older) << reviews;
+      backlog_.review(now_);
+    }
+  };
+  store(20, false);
+  backlog_.set_cursors({{log_, entries(1, 20)}}, {});
+  expect_older(false);
+  store(20, false, 5);
+  expect_older(true);
+  backlog_.set_cursors({{log_, entries(6, 20)}}, {});
+  expect_older(false);
+  backlog_.set_cursors({{log_, entries(1, 20)}}, {});
+  expect_older(true);
+  store(20, false);
+  expect_older(false);
+}
+
 TEST_F(BacklogTest, ASinkThatHasLostItsProgressSkipsNothingThatWaited) {
   store(10, false);
   backlog_.set_cursors({{log_, entries(3, 5)}}, {});
