@@ -96,7 +96,7 @@ void Rows::add_row(const Rows& other, std::size_t row) {
   cells_.resize(cells_.size() + fields_);  // first, because `other` may be this batch
   const std::span<Cell> added = std::span(cells_).last(fields_);
   std::ranges::copy(std::span(other.cells_).subspan(row * fields_, fields_), added.begin());
-  // The texts of a row mostly follow each other, so one copy takes several.
+  // Copy adjacent texts with one call. In most rows, all texts are adjacent.
   std::size_t begin = 0, end = 0;
   for (Cell& cell : added) {
     if (cell.kind != Cell::Kind::text) continue;

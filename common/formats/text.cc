@@ -25,7 +25,7 @@ std::string excerpt(std::string_view text) {
   std::string out = fitted_utf8(text, kBytesMax);
   for (std::size_t at = 0; at < out.size(); ++at) {
     const auto byte = [&](std::size_t index) { return static_cast<unsigned char>(out[index]); };
-    // Terminals also obey the control characters from U+0080 to U+009F.
+    // Replace the C1 control characters, U+0080 to U+009F, because terminals interpret them too.
     if (byte(at) == 0xc2 && byte(at + 1) < 0xa0) out.replace(at, 2, "?");
     if (byte(at) < ' ' || byte(at) == 0x7f) out[at] = '?';
   }

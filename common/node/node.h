@@ -174,7 +174,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::unique_ptr<Disk> disk_;
 
   std::mutex stop_mutex_;
-  // Held by whichever thread is running the replica. See run_or_post(). Lock it before mutex_.
+  // The thread that runs the replica holds this mutex; see run_or_post(). Lock it before mutex_.
   std::mutex turn_;
   std::mutex mutex_;
   std::condition_variable wake_;

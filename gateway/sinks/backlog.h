@@ -152,7 +152,7 @@ class Backlog {
   std::map<LogId, Log> logs_;
   // Indexes the logs that are not idle, so that a heartbeat need not scan all logs.
   std::map<LogId, Log&> active_;
-  // Has the other logs for which output_is_older(), because each query asks for that.
+  // Caches the idle logs for which output_is_older() is true, so that a query need not scan them.
   std::set<LogId> older_;
   std::array<Queue, 3> lanes_;
   LogId erased_last_{};

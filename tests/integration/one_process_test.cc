@@ -82,7 +82,7 @@ TEST(OneProcess, StartsWithoutAnyFileAndTheCommandLineFindsIt) {
   gateway = start("second.log");
   EXPECT_THAT(output("second.log"), testing::Not(HasSubstr("curl")));
 
-  // An agent that is installed, but has never run, is no fault.
+  // `dunlin doctor` ignores an agent that is installed but has never run.
   std::filesystem::permissions(folder.file(""), std::filesystem::perms(0755));
   for (const std::string role : {"gateway", "agent"}) {
     const std::string file = folder.file(role + ".toml");
