@@ -510,11 +510,11 @@ TEST_F(NodeTest, TakesLiveMessagesBeforeTheBacklog) {
   ASSERT_TRUE(eventually([&] { return !wire_->published().empty(); }));
   const SegmentRecord old[] = {peer.samples(), peer.samples()};
   for (const SegmentRecord& segment : old) wire_->deliver(inbox, peer.segments({segment}, 9));
-  wire_->deliver(live, peer.segments({peer.samples()}));
+  // A second live message could follow one of the backlog, if the first used up the loop's 2 ms.
   wire_->deliver(live, peer.segments({peer.samples()}));
   wire_->release();
-  ASSERT_TRUE(eventually([&] { return stored_so_far().size() == 4; }));
-  EXPECT_EQ(stored_so_far(), (std::vector<Seq>{3, 4, 1, 2}));
+  ASSERT_TRUE(eventually([&] { return stored_so_far().size() == 3; }));
+  EXPECT_EQ(stored_so_far(), (std::vector<Seq>{3, 1, 2}));
 }
 
 // The test sends a new live message whenever the gateway publishes, so the live queue never
