@@ -279,6 +279,20 @@ TEST_F(ClickHouseSink, RemovesAClaimThatAnotherGatewayMadeDuringADeletion) {
             "");
 }
 
+TEST_F(ClickHouseSink, SettlesTheClaimsOfMoreNodesThanOneQueryTakes) {
+  DUNLIN_START_CLICKHOUSE(Shape::single);
+  count(0, 1);
+  ASSERT_TRUE(await_metric("readings_total", 1));
+  ASSERT_EQ(sql("INSERT INTO dunlin.dunlin_cursors__local SELECT"
+                " toFixedString(lower(hex(MD5(toString(number)))), 32),"
+                " toFixedString('00000000000000aa', 16), 77, toUInt32(now()), 1 + after,"
+                " 1 - 2 * after FROM numbers(2500) ARRAY JOIN [0, 1] AS after"),
+            "");
+  EXPECT_SOON(sql("SELECT written, sum(step) FROM dunlin.dunlin_cursors__local"
+                  " WHERE track = 77 AND seq = 1 GROUP BY written HAVING sum(step) != 0"),
+              "0\t2500");
+}
+
 // A power cut may keep the files of the cursors and lose those of the readings.
 TEST_F(ClickHouseSink, SendsRecentReadingsAgainAfterACrashThatKeptTheirCursors) {
   DUNLIN_START_CLICKHOUSE(Shape::single, "");

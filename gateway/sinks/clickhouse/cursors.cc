@@ -1,12 +1,15 @@
 #include "gateway/sinks/clickhouse/cursors.h"
 
+#include <set>
+
 #include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::clickhouse {
 
 namespace {
 
-constexpr std::size_t kNodesInQueryMax = 2000;  // ClickHouse limits a query to 256 KiB
+// The rows and claims of a node take about 5 kB of memory. ClickHouse limits a query to 256 KiB.
+constexpr std::size_t kNodesInQueryMax = 1000;
 
 // Adds to `change` the steps that turn the claim `before` into a claim of the entries `after`.
 void add_difference(const Cursors::Claim& before, const IntervalSet& after,
@@ -54,23 +57,28 @@ Cursors::Cursors(Client& client, std::string table, Duration settle)
       table_(std::move(table)),
       settle_(static_cast<std::uint32_t>(settle / std::chrono::seconds(1))) {}
 
-Result<Cursors::Claims> Cursors::load(const std::vector<LogId>& logs) {
-  Claims claims;
-  std::size_t next = 0;
-  do {
-    std::vector<std::string> nodes;
-    for (; next < logs.size() && nodes.size() < kNodesInQueryMax; ++next)
-      nodes.push_back(literal(logs[next].node.to_string()));
+Result<void> Cursors::load(const std::vector<LogId>& logs, const OnPage& on_page) {
+  const std::string from = " FROM " + client_.table(table_);
+  std::set<std::string> nodes;
+  for (const LogId& log : logs) nodes.insert(log.node.to_string());
+  if (logs.empty()) {
+    DUNLIN_ASSIGN(const std::vector<Row> rows, client_.select("SELECT DISTINCT node" + from, 1));
+    for (const Row& row : rows) nodes.insert(row.cells[0]);
+  }
+  for (auto next = nodes.begin(); next != nodes.end();) {
+    std::vector<std::string> page;
+    while (next != nodes.end() && page.size() < kNodesInQueryMax) page.push_back(literal(*next++));
     const std::string keys = "node, epoch, track, written, seq";
     DUNLIN_ASSIGN(
         const std::vector<Row> rows,
-        client_.select("SELECT " + keys + ", sum(step) AS total FROM " + client_.table(table_) +
-                           (nodes.empty() ? "" : " WHERE node IN (" + joined(nodes) + ")") +
-                           " GROUP BY " + keys + " HAVING total != 0",
+        client_.select("SELECT " + keys + ", sum(step) AS total" + from + " WHERE node IN (" +
+                           joined(page) + ") GROUP BY " + keys + " HAVING total != 0",
                        6));
+    Claims claims;
     DUNLIN_TRY(parse(rows, claims));
-  } while (next < logs.size());
-  return claims;
+    DUNLIN_TRY(on_page(claims));
+  }
+  return {};
 }
 
 Result<void> Cursors::insert(const Claims& changes) {
@@ -97,15 +105,17 @@ Result<void> Cursors::insert(const Claims& changes) {
 }
 
 Result<Entries> Cursors::read(const std::vector<LogId>& logs, const Clock& clock) {
-  DUNLIN_ASSIGN(const Claims all, load(logs));
   Entries held;
-  for (const auto& [log, claims] : all) {
-    IntervalSet entries;
-    for (const auto& [written, claim] : claims) {
-      if (written == 0 || written > clock.started) entries.insert(claim.entries());
+  DUNLIN_TRY(load(logs, [&](const Claims& page) -> Result<void> {
+    for (const auto& [log, claims] : page) {
+      IntervalSet entries;
+      for (const auto& [written, claim] : claims) {
+        if (written == 0 || written > clock.started) entries.insert(claim.entries());
+      }
+      if (!entries.empty()) held[log] = std::move(entries);
     }
-    if (!entries.empty()) held[log] = std::move(entries);
-  }
+    return {};
+  }));
   return only_logs(std::move(held), logs);
 }
 
@@ -119,35 +129,38 @@ Result<void> Cursors::add(const Entries& entries, const Clock& clock) {
 Result<void> Cursors::erase(const Entries& entries) {
   std::vector<LogId> logs;
   for (const auto& [log, gone] : entries) logs.push_back(log);
-  DUNLIN_ASSIGN(Claims all, load(logs));
-  Claims changes;
-  for (const auto& [log, gone] : entries) {
-    for (const auto& [written, claim] : all[log]) {
-      IntervalSet left = claim.entries();
-      left.erase(gone);
-      add_difference(claim, left, changes[log][written]);
+  return load(logs, [&](const Claims& page) {
+    Claims changes;
+    for (const auto& [log, claims] : page) {
+      if (!entries.contains(log)) continue;
+      for (const auto& [written, claim] : claims) {
+        IntervalSet left = claim.entries();
+        left.erase(entries.at(log));
+        add_difference(claim, left, changes[log][written]);
+      }
     }
-  }
-  return insert(changes);
+    return insert(changes);
+  });
 }
 
 Result<void> Cursors::settle(const Clock& clock) {
-  DUNLIN_ASSIGN(Claims all, load({}));
-  Claims changes;
-  for (auto& [log, claims] : all) {
-    IntervalSet permanent = claims[0].entries();
-    for (const auto& [written, claim] : claims) {
-      const bool is_void = written <= clock.started;
-      const bool is_old = std::uint64_t{written} + window() + settle_ <= clock.now;
-      if (written == 0 || (!is_void && !is_old)) continue;
-      if (!is_void) permanent.insert(claim.entries());
-      add_difference(claim, {}, changes[log][written]);
+  return load({}, [&](Claims& page) {
+    Claims changes;
+    for (auto& [log, claims] : page) {
+      IntervalSet permanent = claims[0].entries();
+      for (const auto& [written, claim] : claims) {
+        const bool is_void = written <= clock.started;
+        const bool is_old = std::uint64_t{written} + window() + settle_ <= clock.now;
+        if (written == 0 || (!is_void && !is_old)) continue;
+        if (!is_void) permanent.insert(claim.entries());
+        add_difference(claim, {}, changes[log][written]);
+      }
+      // Write the permanent claim only if its entries have changed. Two gateways may run distrust()
+      // at the same time, and would then both add the same correction.
+      if (permanent != claims[0].entries()) add_difference(claims[0], permanent, changes[log][0]);
     }
-    // Write the permanent claim only if its entries have changed. Two gateways may run distrust()
-    // at the same time, and would then both add the same correction.
-    if (permanent != claims[0].entries()) add_difference(claims[0], permanent, changes[log][0]);
-  }
-  return insert(changes);
+    return insert(changes);
+  });
 }
 
 }  // namespace dunlin::gateway::clickhouse

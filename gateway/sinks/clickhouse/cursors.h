@@ -1,5 +1,7 @@
 #pragma once
 
+#include <functional>
+
 #include "gateway/sinks/batch.h"
 #include "gateway/sinks/clickhouse/client.h"
 
@@ -46,7 +48,10 @@ class Cursors {
   std::uint32_t window() const { return std::max(settle_ / 2, 1U); }
 
  private:
-  Result<Claims> load(const std::vector<LogId>& logs);
+  // Reads the claims of these logs' nodes, or of all nodes if `logs` is empty. Each page has all
+  // claims of some nodes, so that a large fleet needs little memory.
+  using OnPage = std::function<Result<void>(Claims&)>;
+  Result<void> load(const std::vector<LogId>& logs, const OnPage& on_page);
   Result<void> insert(const Claims& changes);
 
   Client& client_;
