@@ -37,8 +37,11 @@ Result<FieldKind> field_kind_from(std::string_view name) {
           "unknown kind \"" + std::string(name) + "\" (measurement, counter, direction, state)"};
 }
 
+// These functions fill the cell in place, because copying a cell just written stalls the processor.
 void Rows::add_integer(std::int64_t value) {
-  cells_.push_back({.kind = Cell::Kind::integer, .integer = value});
+  Cell& cell = cells_.emplace_back();
+  cell.kind = Cell::Kind::integer;
+  cell.integer = value;
 }
 
 void Rows::add_decimal(std::int64_t mantissa, int decimals) {
@@ -47,20 +50,22 @@ void Rows::add_decimal(std::int64_t mantissa, int decimals) {
 }
 
 void Rows::add_real(double value) {
-  cells_.push_back({.kind = Cell::Kind::real, .real = value});
+  Cell& cell = cells_.emplace_back();
+  cell.kind = Cell::Kind::real;
+  cell.real = value;
 }
 
 void Rows::add_boolean(bool value) {
-  Cell cell;
+  Cell& cell = cells_.emplace_back();
   cell.kind = Cell::Kind::boolean;
   cell.boolean = value;
-  cells_.push_back(cell);
 }
 
 void Rows::add_text(std::string_view value) {
-  cells_.push_back({.kind = Cell::Kind::text,
-                    .text_size = static_cast<std::uint32_t>(value.size()),
-                    .text_offset = text_.size()});
+  Cell& cell = cells_.emplace_back();
+  cell.kind = Cell::Kind::text;
+  cell.text_offset = text_.size();
+  cell.text_size = static_cast<std::uint32_t>(value.size());
   text_.append(value);
 }
 
