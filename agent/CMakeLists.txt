@@ -4,7 +4,7 @@ add_subdirectory(micro)
 target_compile_options(dunlin_micro PRIVATE -O2)
 
 add_subdirectory(updater)
-dunlin_library(agent COLD
+dunlin_library(agent
   SOURCES
     agent.cc agent_config.cc modules.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc

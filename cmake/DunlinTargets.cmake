@@ -5,7 +5,9 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
-set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
+# Compile no library for size: the linker would take its slow copies of std::string for all others.
+# Without the last option, g++ inlines no exported function of position-independent code.
+set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG -fno-semantic-interposition")
 include(GNUInstallDirs)
 set(DUNLIN_DATADIR ${CMAKE_INSTALL_DATADIR}/dunlin)
 
@@ -97,16 +99,11 @@ endfunction()
 dunlin_precompile(core ${CMAKE_CURRENT_LIST_DIR}/precompiled/core.h ${DUNLIN_CORE_FLAGS})
 dunlin_precompile(features ${CMAKE_CURRENT_LIST_DIR}/precompiled/features.h)
 
-# dunlin_library(NAME [COLD | CORE] SOURCES ... [DEPS ...]) makes the static library dunlin::NAME of a folder.
-# Release builds compile COLD libraries for size, because most of an agent's memory is code. Use it for
-# code that does not run for each reading. Tests spend most of their time in the CORE libraries, so the
-# preset `check` optimises these alone.
+# dunlin_library(NAME [CORE] SOURCES ... [DEPS ...]) makes the static library dunlin::NAME of a folder.
+# Tests spend most of their time in the CORE libraries, so the preset `check` optimises these alone.
 function(dunlin_library name)
-  cmake_parse_arguments(arg "COLD;CORE" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
+  cmake_parse_arguments(arg "CORE" "" "SOURCES;DEPS;PRIVATE_DEPS" ${ARGN})
   add_library(dunlin_${name} STATIC ${arg_SOURCES})
-  if(arg_COLD)
-    target_compile_options(dunlin_${name} PRIVATE $<$<CONFIG:Release>:-Os>)
-  endif()
   if(arg_CORE)
     dunlin_use_precompiled(core dunlin_${name})
   else()
@@ -114,13 +111,6 @@ function(dunlin_library name)
   endif()
   add_library(dunlin::${name} ALIAS dunlin_${name})
   target_link_libraries(dunlin_${name} PUBLIC dunlin_options ${arg_DEPS} PRIVATE ${arg_PRIVATE_DEPS})
-endfunction()
-
-# dunlin_hot_sources(FILE...) compiles these sources of a COLD library for speed.
-function(dunlin_hot_sources)
-  if(CMAKE_BUILD_TYPE STREQUAL "Release")
-    set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS -O2)
-  endif()
 endfunction()
 
 # dunlin_drivers(KIND VARIABLE NAME...) sets VARIABLE to the sources in the folders NAME. It also

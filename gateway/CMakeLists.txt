@@ -16,7 +16,7 @@ set(features
 # Compaction makes rollups, and the preview of retention tries them. This is compiled for speed.
 dunlin_library(rollup_builder SOURCES rollup_builder.cc DEPS dunlin::series)
 
-dunlin_library(gateway COLD
+dunlin_library(gateway
   SOURCES feature.cc remote_server.cc
   DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::formula dunlin::inputs dunlin::remote_node dunlin::retention dunlin::rollup_builder dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
@@ -29,7 +29,7 @@ foreach(name ${features})
     add_subdirectory(${name})
   else()
     file(GLOB sources ${name}/*.cc)
-    dunlin_library(gateway_${name} COLD
+    dunlin_library(gateway_${name}
       SOURCES ${sources}
       DEPS ${started}
       PRIVATE_DEPS CURL::libcurl dunlin_mbedcrypto nlohmann_json::nlohmann_json)

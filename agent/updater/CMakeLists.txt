@@ -1,4 +1,4 @@
-dunlin_library(updater COLD
+dunlin_library(updater
   SOURCES boot_files.cc folder_slots.cc image_slots.cc installer.cc
   DEPS dunlin::patch dunlin::update)
 # Disk images and the archives for any Linux have this program. Debian packages do not.

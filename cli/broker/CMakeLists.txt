@@ -1,4 +1,4 @@
-dunlin_library(broker COLD
+dunlin_library(broker
   SOURCES broker.cc
   DEPS dunlin::fleet dunlin::daemon dunlin::security)
 

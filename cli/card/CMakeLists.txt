@@ -1,3 +1,3 @@
-dunlin_library(card COLD
+dunlin_library(card
   SOURCES card.cc card_file.cc card_status.cc fat_wipe.cc
   DEPS dunlin::authority dunlin::daemon dunlin::fleet)

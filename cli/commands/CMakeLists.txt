@@ -1,4 +1,4 @@
-dunlin_library(commands COLD
+dunlin_library(commands
   SOURCES
     backup.cc commands.cc completeness.cc console.cc context.cc corrections.cc device.cc doctor.cc
     examples.cc export.cc fleet.cc help.cc image.cc import.cc input.cc join.cc key_value.cc link.cc

@@ -1,4 +1,4 @@
-dunlin_library(server COLD
+dunlin_library(server
   SOURCES backup.cc backup_folder.cc offer.cc server.cc supervisor.cc
   DEPS dunlin::image dunlin::node_client dunlin::retention)
 

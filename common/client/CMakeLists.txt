@@ -1,7 +1,7 @@
-dunlin_library(client COLD
+dunlin_library(client
   SOURCES lateness.cc node_client.cc remote_tables.cc transport.cc
   DEPS dunlin::http dunlin::node dunlin::table_reading nlohmann_json::nlohmann_json)
-dunlin_library(remote_node COLD
+dunlin_library(remote_node
   SOURCES remote_node.cc
   DEPS dunlin::client
   PRIVATE_DEPS OpenSSL::SSL)

@@ -1,4 +1,4 @@
-dunlin_library(daemon COLD
+dunlin_library(daemon
   SOURCES
     ack_watch.cc broker_access.cc health.cc node_config.cc print_sql.cc program.cc
     renewal.cc service_manager.cc

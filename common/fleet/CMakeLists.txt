@@ -1,4 +1,4 @@
-dunlin_library(fleet COLD
+dunlin_library(fleet
   SOURCES
     alert_report.cc desired_state.cc fleet_tables.cc input_settings.cc input_states.cc
     link_commands.cc plan.cc problems.cc question.cc report.cc rollout.cc

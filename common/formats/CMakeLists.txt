@@ -1,10 +1,9 @@
-dunlin_library(formats COLD
+dunlin_library(formats
   SOURCES
     csv_layout.cc csv_reader.cc field_spec.cc form.cc json_lines.cc json_reader.cc line_protocol.cc lines.cc
     number.cc p1_telegram.cc parser.cc regex_format.cc senml.cc text.cc time_format.cc
   DEPS dunlin::config
   PRIVATE_DEPS dunlin_re2 nlohmann_json::nlohmann_json)
-dunlin_hot_sources(line_protocol.cc number.cc text.cc)
 
 dunlin_library(gunzip
   SOURCES gunzip.cc

@@ -1,4 +1,4 @@
-dunlin_library(http COLD
+dunlin_library(http
   SOURCES client_address.cc connection.cc deferred.cc exchange.cc host.cc message.cc
     request_reader.cc router.cc sensor_port.cc server.cc tls.cc waiting.cc
   DEPS dunlin::base

@@ -32,7 +32,7 @@ endforeach()
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/inputs/presets.inc
   CONTENT "@presets@" @ONLY)
 
-dunlin_library(inputs COLD
+dunlin_library(inputs
   SOURCES
     cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
     recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
@@ -41,7 +41,6 @@ dunlin_library(inputs COLD
     reading_text.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
-dunlin_hot_sources(intake.cc mixed_fields.cc silent_series.cc)
 # The HTTP API uses this part without the drivers.
 dunlin_library(input_streams
   SOURCES repeated_hour.cc streams.cc

@@ -1,10 +1,10 @@
 # A library of its own, because the agent's HTTP module does without the rest.
-dunlin_library(completeness COLD
+dunlin_library(completeness
   SOURCES assessed_reader.cc completeness.cc missing_readings.cc
   DEPS dunlin::replication dunlin::query
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
-dunlin_library(node COLD
+dunlin_library(node
   SOURCES
     broker_link.cc database.cc disk.cc disk_queue.cc
     control_channel.cc interest.cc known_servers.cc link_problems.cc

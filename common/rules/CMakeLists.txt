@@ -1,14 +1,14 @@
-dunlin_library(rules COLD
+dunlin_library(rules
   SOURCES alert_state.cc condition.cc condition_parser.cc query_rule.cc silence.cc
   DEPS dunlin::config dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 # Only programs that evaluate rules need the engine and the queries.
-dunlin_library(rule_engine COLD
+dunlin_library(rule_engine
   SOURCES catch_up.cc engine.cc state_file.cc stored_samples.cc
   DEPS dunlin::codec dunlin::rules dunlin::query dunlin::security)
 
 # Only the HTTP API translates formulas.
-dunlin_library(formula COLD
+dunlin_library(formula
   SOURCES formula.cc formula_parser.cc
   DEPS dunlin::rules dunlin::query_views)

@@ -13,6 +13,6 @@ dunlin_library(series CORE
   DEPS dunlin::storage dunlin::telemetry
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
-dunlin_library(retention COLD
+dunlin_library(retention
   SOURCES retention.cc
   DEPS dunlin::storage)

@@ -1,3 +1,3 @@
-dunlin_library(telemetry COLD
+dunlin_library(telemetry
   SOURCES log.cc rate_limit.cc
   DEPS dunlin::base)

@@ -1,4 +1,4 @@
-dunlin_library(transport COLD
+dunlin_library(transport
   SOURCES
     registry.cc
     topic_filter.cc

@@ -17,9 +17,8 @@ constexpr std::size_t kPartBytes = 64 << 10;
 constexpr std::ptrdiff_t kNumberBytesMax = 32;
 
 // Writes a finite number as InfluxDB does, which has an exponent only for extreme sizes. Returns
-// the end of its text. Without `flatten`, the linker takes the slow std::to_chars of a library that
-// is compiled for size.
-[[gnu::flatten]] char* put_number(char* at, const Datum& value) {
+// the end of its text.
+char* put_number(char* at, const Datum& value) {
   char* const end = at + kNumberBytesMax;
   if (value.kind == Type::integer) return std::to_chars(at, end, value.integer).ptr;
   const double size = std::fabs(value.real);

@@ -18,25 +18,10 @@ namespace {
 constexpr std::size_t kPartBytes = 64 << 10;
 constexpr std::size_t kPageRowsMax = 10'000, kPageBytesMax = 8 << 20;
 
-// Writes a number so that it ends before `end`, and returns its start. For std::to_chars(), the
-// linker takes the copy of a library that is compiled for size, whose divisions are slow.
-char* prepend_digits(char* end, std::uint64_t number) {
-  for (; number >= 100; number /= 100) {
-    const auto pair = static_cast<unsigned>(number % 100);
-    *--end = static_cast<char>('0' + pair % 10);
-    *--end = static_cast<char>('0' + pair / 10);
-  }
-  *--end = static_cast<char>('0' + number % 10);
-  if (number >= 10) *--end = static_cast<char>('0' + number / 10);
-  return end;
-}
-
 void append_integer(std::string& out, std::int64_t value) {
   char buffer[24];
-  const auto bits = static_cast<std::uint64_t>(value);
-  char* first = prepend_digits(std::end(buffer), value < 0 ? 0 - bits : bits);
-  if (value < 0) *--first = '-';
-  out.append(first, static_cast<std::size_t>(std::end(buffer) - first));
+  const char* const end = std::to_chars(buffer, std::end(buffer), value).ptr;
+  out.append(buffer, static_cast<std::size_t>(end - buffer));
 }
 
 // Appends a double with the fewest digits that round-trip. Whole numbers get a trailing ".0".
@@ -47,13 +32,12 @@ void append_real(std::string& out, double value) {
   const std::int64_t millionths = size < 1e9 ? static_cast<std::int64_t>(size * 1e6 + 0.5) : 0;
   if (static_cast<double>(millionths) / 1e6 == size) {
     const auto fraction = static_cast<std::uint64_t>(millionths % 1'000'000);
-    char* last = std::end(buffer);
-    char* const point = prepend_digits(last, fraction == 0 ? 10 : 1'000'000 + fraction);
-    *point = '.';  // replaces the leading 1, which has kept the zeros behind it
-    while (last - point > 2 && last[-1] == '0') --last;
-    char* first = prepend_digits(point, static_cast<std::uint64_t>(millionths / 1'000'000));
-    if (std::signbit(value)) *--first = '-';
-    out.append(first, static_cast<std::size_t>(last - first));
+    if (std::signbit(value)) out += '-';
+    append_integer(out, millionths / 1'000'000);
+    const char* end = std::to_chars(buffer, std::end(buffer), 1'000'000 + fraction).ptr;
+    buffer[0] = '.';  // replaces the leading 1, which has kept the zeros behind it
+    while (end - buffer > 2 && end[-1] == '0') --end;
+    out.append(buffer, static_cast<std::size_t>(end - buffer));
     return;
   }
   const char* const end =

@@ -1,4 +1,4 @@
-dunlin_library(api COLD
+dunlin_library(api
   SOURCES
     ballast.cc console.cc endpoints.cc http_api.cc
     auth/access_endpoints.cc auth/accounts.cc auth/common_passwords.cc auth/guard.cc
@@ -15,7 +15,6 @@ dunlin_library(api COLD
   PRIVATE_DEPS dunlin::formats dunlin::fleet dunlin::security dunlin::query dunlin::table_reading
     dunlin::gunzip dunlin::influxql dunlin_console dunlin_mbedcrypto nlohmann_json::nlohmann_json
     dunlin::export dunlin::formula OpenSSL::Crypto prometheus-cpp::core)
-dunlin_hot_sources(write/posted_body.cc)
 # Compiled alone, so that a change of the console takes seconds to build.
 set_source_files_properties(console.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 

@@ -1,5 +1,5 @@
 # The generator of the dashboards. It is built with the tests, and is not installed.
-dunlin_library(grafana COLD
+dunlin_library(grafana
   SOURCES grafana.cc panels.cc promql.cc
   DEPS dunlin::config
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

@@ -1,3 +1,3 @@
-dunlin_library(page COLD
+dunlin_library(page
   SOURCES canvas.cc heat_map.cc page.cc plot.cc words.cc
   DEPS dunlin::base)
