@@ -49,6 +49,8 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
 endif()
 target_compile_options(dunlin_options INTERFACE -ffunction-sections -fdata-sections)
 target_link_options(dunlin_options INTERFACE -Wl,--gc-sections -Wl,--as-needed)
+# Unlike a RUNPATH, an RPATH also finds what a bundled library needs, as RE2 of Debian 13 needs Abseil.
+target_link_options(dunlin_options INTERFACE -Wl,--disable-new-dtags)
 
 # Debian's hardening flags, as `dpkg-buildflags` of Debian 13 gives them for hardening=+all.
 # _FORTIFY_SOURCE needs optimisation, and the compilers of Ubuntu define it themselves.
