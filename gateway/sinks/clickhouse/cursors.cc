@@ -8,7 +8,7 @@ namespace dunlin::gateway::clickhouse {
 
 namespace {
 
-// The rows and claims of a node take about 5 kB of memory. ClickHouse limits a query to 256 KiB.
+// Bounds the memory of one page, and keeps its query below ClickHouse's limit of 256 KiB.
 constexpr std::size_t kNodesInQueryMax = 1000;
 
 // Adds to `change` the steps that turn the claim `before` into a claim of the entries `after`.

@@ -48,9 +48,9 @@ class Cursors {
   std::uint32_t window() const { return std::max(settle_ / 2, 1U); }
 
  private:
-  // Reads the claims of these logs' nodes, or of all nodes if `logs` is empty. Each page has all
-  // claims of some nodes, so that a large fleet needs little memory.
   using OnPage = std::function<Result<void>(Claims&)>;
+  // Reads the table in pages, for the nodes of these logs, or for all nodes if `logs` is empty.
+  // A node's rows never span two pages. Stops at the first error.
   Result<void> load(const std::vector<LogId>& logs, const OnPage& on_page);
   Result<void> insert(const Claims& changes);
 
