@@ -13,7 +13,7 @@
 #include "agent/manage/schema_reports.h"
 #include "agent/manage/settings.h"
 #include "agent/manage/updates.h"
-#include "agent/modules.h"
+#include "agent/module.h"
 #include "agent/rules/rules.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"

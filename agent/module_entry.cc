@@ -1,24 +1,33 @@
-// The symbols that every module of the agent exports; modules.cc uses them.
-#include "common/base/request_budget.h"
-#include "common/base/telemetry/log.h"
+// Builds dunlin-agent.so. module.cc loads it.
+#include "agent/module_entry.h"
+
 #include "common/base/version.h"
-#include "common/base/wall_clock.h"
+#include "common/tables/service/table_service.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+void configure_log(telemetry::Level level, telemetry::Format format) {
+  telemetry::set_level(level);
+  telemetry::set_format(format);
+}
+
+Result<std::unique_ptr<SharedTables>> start_tables(node::ChangeLog& log,
+                                                   const daemon::NodeConfig& config) {
+  return std::unique_ptr<SharedTables>(tables::TableService::start(log, config.database.data_dir));
+}
+
+}  // namespace
 
 extern "C" __attribute__((visibility("default")))
-const char* const dunlin_build[] = {dunlin::kVersion, dunlin::kRevision};
+const Module dunlin_module{.version = kVersion,
+                           .revision = kRevision,
+                           .configure_log = configure_log,
+                           .use_budgets = RequestBudget::use,
+                           .use_clock = replace_utc_clock,
+                           .start_http_api = api::HttpApi::start,
+                           .open_sensor_port = http::open_sensor_port,
+                           .start_tables = start_tables};
 
-extern "C" __attribute__((visibility("default"))) void dunlin_configure_log(
-    dunlin::telemetry::Level level, dunlin::telemetry::Format format) {
-  dunlin::telemetry::set_level(level);
-  dunlin::telemetry::set_format(format);
-}
-
-extern "C" __attribute__((visibility("default"))) void dunlin_use_budgets(
-    dunlin::RequestBudget::Shared* of_program) {
-  dunlin::RequestBudget::use(of_program);
-}
-
-extern "C" __attribute__((visibility("default"))) void dunlin_use_clock(
-    dunlin::UtcMicros (*of_program)()) {
-  dunlin::replace_utc_clock(of_program);
-}
+}  // namespace dunlin::agent

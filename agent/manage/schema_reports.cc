@@ -18,7 +18,7 @@ void SchemaReports::attach(feature::Context& context) {
 Duration SchemaReports::work() {
   const bool repeats = reported_ > 0 && steady_now() >= repeat_at_;
   if (tables_ == nullptr || (!changed_.exchange(false) && !repeats)) return kIdle;
-  // SharedTables::schema_version() is in the module of the tables, so only query() can be called.
+  // SharedTables::schema_version() is in the loadable module, so only query() can be called.
   const Result<SqlResult> rows = tables_->query("SELECT max(version) FROM dunlin_schema");
   if (!rows.ok()) {
     changed_ = true;

@@ -24,7 +24,7 @@ struct PostedReadings {
 };
 
 // Stores the readings that clients post in the node's own log. This is an interface because the
-// HTTP module of an agent has no code of the node. Thread-safe.
+// loadable module of an agent has no code of the node. Thread-safe.
 class Appender {
  public:
   virtual ~Appender() = default;

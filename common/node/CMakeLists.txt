@@ -1,4 +1,4 @@
-# A library of its own, because the agent's HTTP module does without the rest.
+# A library of its own, because the agent's module does without the rest.
 dunlin_library(completeness
   SOURCES assessed_reader.cc completeness.cc missing_readings.cc
   DEPS dunlin::replication dunlin::query

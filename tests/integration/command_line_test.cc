@@ -391,7 +391,7 @@ TEST_F(CommandLine, RefusesAConfigurationThatAnybodyCouldHavePlanted) {
 TEST_F(CommandLine, AnAgentRefusesTheModuleOfAnotherVersion) {
   agent_.stop();
   sh(R"sh(mkdir -p bin lib/dunlin; cp "$0/dunlin-agent" bin; version=$(dunlin --version | cut -d ' ' -f 2)
-      perl -pe "s/\Q$version/${version//[0-9]/9}/g" <"$0/../lib/dunlin/dunlin-agent-http.so" >lib/dunlin/dunlin-agent-http.so)sh");
+      perl -pe "s/\Q$version/${version//[0-9]/9}/g" <"$0/../lib/dunlin/dunlin-agent.so" >lib/dunlin/dunlin-agent.so)sh");
   const auto old = ChildProcess::start({.program = folder_.file("bin/dunlin-agent"),
                                         .args = {"run", "--config", agent_.config()},
                                         .output_file = folder_.file("old.log")});

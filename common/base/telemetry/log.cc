@@ -11,7 +11,6 @@
 #include <climits>
 #include <cmath>
 #include <mutex>
-#include <vector>
 
 #include "common/base/telemetry/log_modules.h"
 #include "common/base/utf8.h"
@@ -30,7 +29,7 @@ constexpr std::chrono::milliseconds kTimeout(100);  // how long to wait for a sl
 std::atomic<Format> current_format{Format::logfmt};
 std::atomic<int> output{STDERR_FILENO};
 std::mutex configuring;
-std::vector<ConfigureModule> modules;  // guarded by `configuring`
+ConfigureModule configure_module = nullptr;  // guarded by `configuring`
 
 // The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
 std::mutex writing;
@@ -190,19 +189,19 @@ std::optional<Format> format_from(std::string_view name) {
 
 void keep_configured(ConfigureModule configure) {
   const std::lock_guard lock(configuring);
-  if (std::ranges::count(modules, configure) == 0) modules.push_back(configure);
+  configure_module = configure;
   configure(detail::level, current_format);
 }
 
 void set_level(Level level) {
   const std::lock_guard lock(configuring);
   detail::level = level;
-  for (const ConfigureModule configure : modules) configure(level, current_format);
+  if (configure_module != nullptr) configure_module(level, current_format);
 }
 void set_format(Format format) {
   const std::lock_guard lock(configuring);
   current_format = format;
-  for (const ConfigureModule configure : modules) configure(detail::level, format);
+  if (configure_module != nullptr) configure_module(detail::level, format);
 }
 void set_output(int fd) {
   output = fd;

@@ -4,8 +4,8 @@
 
 namespace dunlin::telemetry {
 
-// A loaded module has its own copy of the logger. Calls `configure` with this program's level and
-// format, now and after each change. The module must stay loaded. Thread-safe.
+// The agent's module has its own copy of the logger. Calls `configure` with this program's level
+// and format, now and after each change. The module must stay loaded. Thread-safe.
 using ConfigureModule = void (*)(Level, Format);
 void keep_configured(ConfigureModule configure);
 

@@ -10,15 +10,14 @@
 
 namespace dunlin::agent {
 
-// HTTP and tables are loadable modules, which saves memory on agents that use neither. The modules
-// are in lib/dunlin beside bin/. All functions return `io` when their module is missing.
+// HTTP and tables are in a loadable module, which saves memory on agents that use neither. Each
+// function loads lib/dunlin/dunlin-agent.so beside bin/, and returns `io` if that fails.
 
-// Loads dunlin-agent-http.so and starts the HTTP endpoints.
+// Starts the HTTP endpoints.
 Result<api::HttpApi*> load_http_api(feature::Context& context);
-// Loads dunlin-agent-http.so and calls http::open_sensor_port(). Any thread may call it.
+// Calls http::open_sensor_port(). Any thread may call it.
 Result<std::shared_ptr<void>> load_sensor_port(const http::SensorPort& port);
-// Loads dunlin-agent-tables.so and starts the service for the tables of `log`, which must outlive
-// it.
+// Starts the service for the tables of `log`, which must outlive it.
 Result<std::unique_ptr<SharedTables>> load_tables(node::ChangeLog& log,
                                                   const daemon::NodeConfig& config);
 
