@@ -139,7 +139,9 @@ CardStatus card_status(const Facts& facts) {
   if (!facts.clock_set && !connected) say("The clock is not set. That does not prevent joining.");
   std::string problems, failing;
   for (const fleet::InputState& input : fleet::inputs_from(facts.inputs)) {
-    if (input.state != "failing" && input.state != "waiting") continue;
+    // Some inputs may stay quiet for ever, such as `thermal` on a board without such a sensor.
+    const bool is_awaited = !input.error.empty() || !input.awaited_stream.empty();
+    if (input.state != "failing" && (input.state != "waiting" || !is_awaited)) continue;
     failing += "Sensor " + input.id + ": " +
                (input.error.empty() ? "waiting for the first reading" : input.error) + "\n";
   }

@@ -9,6 +9,7 @@
 #include "cli/card/card_status.h"
 #include "cli/image/command.h"
 #include "cli/image/files.h"
+#include "common/fleet/input_states.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::card {
@@ -240,6 +241,17 @@ TEST(CardWipe, ErasesDeletedFilesAndTheRestOfClusters) {
               "0\n");
     EXPECT_EQ(wipe_free_space(folder.file("kept")).error().code, Errc::malformed);
   }
+}
+
+TEST(CardStatusText, AwaitsNoSensorThatMayStayQuiet) {
+  const Facts facts{
+      .inputs = fleet::inputs_text(
+          {{.id = "thermal", .type = "thermal", .state = "waiting"},
+           {.id = "sht", .type = "sht3x", .state = "waiting", .awaited_stream = "air"},
+           {.id = "p1", .type = "serial", .state = "waiting", .error = "no line"}})};
+  EXPECT_THAT(card_status(facts).text,
+              AllOf(Not(HasSubstr("thermal")), HasSubstr("Sensor sht: waiting for the first"),
+                    HasSubstr("Sensor p1: no line")));
 }
 
 TEST(CardStatusText, NamesTheFirstObstacle) {
