@@ -43,7 +43,9 @@ constexpr int kInnerTagLevelsMax = 3;  // MQTT allows "#" only at the end of a f
 constexpr int kRecentFileVersion = 1;
 constexpr std::chrono::minutes kHarmlessOutage{1};
 // A broker may deliver a reading before the retained announcement that gives its unit.
+// Each topic waits only once, because a crash loses the waiting messages.
 constexpr std::chrono::seconds kAnnouncementWait{3};
+constexpr std::size_t kUnannouncedMax = 4096;
 constexpr std::size_t kHeldMessagesMax = 1000, kHeldBytesMax = 1 << 20;
 // A sensor on a battery may report only once a day. Zigbee2MQTT waits as long before it gives up.
 constexpr std::chrono::hours kKnownSensorQuiet{25};
@@ -352,12 +354,17 @@ class MqttInput final : public Input {
       }
     }
     const auto now = std::chrono::steady_clock::now();
+    for (const Message& message : held_) {
+      if (now >= message.held_until && unannounced_.size() < kUnannouncedMax)
+        unannounced_.insert(std::hash<std::string>()(message.topic));
+    }
     std::deque<Message> ready, waiting;
     for (std::size_t bytes = 0; !held_.empty(); held_.pop_back()) {
       Message& message = held_.back();
       const bool waits = !all && now < message.held_until && bytes < kHeldBytesMax &&
                          waiting.size() < kHeldMessagesMax &&
-                         options_.announcements.awaited_for(message.topic);
+                         options_.announcements.awaited_for(message.topic) &&
+                         !unannounced_.contains(std::hash<std::string>()(message.topic));
       if (waits) bytes += message.topic.size() + message.payload.size();
       (waits ? waiting : ready).push_front(std::move(message));
     }
@@ -553,7 +560,8 @@ class MqttInput final : public Input {
 
   Options options_;
   SelfDefiningStreams streams_;
-  std::deque<Message> held_;  // wait for an announcement; the oldest is first
+  std::deque<Message> held_;           // wait for an announcement; the oldest is first
+  std::set<std::size_t> unannounced_;  // hashes of the topics that have waited in vain
   LastPayloads last_payloads_;
   RecentMessages recent_;
   std::string recent_file_;

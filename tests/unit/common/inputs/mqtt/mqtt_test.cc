@@ -124,6 +124,20 @@ TEST_F(MqttInputTest, AReadingWaitsForALargeAnnouncement) {
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
+TEST_F(MqttInputTest, ATopicWaitsForItsAnnouncementOnlyOnce) {
+  test::InputRun run(sink_, test::make_input("preset = 'zigbee2mqtt'\nurl = 'testbus://x'").input);
+  connected();
+  bus_.publish("zigbee2mqtt/old", R"({"co2":1})");
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 1; }));
+  bus_.publish("zigbee2mqtt/new", R"({"co2":2})");
+  bus_.publish("zigbee2mqtt/old", R"({"co2":3})");
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() > 1; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink_.lines(), ElementsAre("zigbee2mqtt 1700000000000000 sensor='old' co2=1",
+                                         "zigbee2mqtt 1700000000000000 sensor='old' co2=3",
+                                         "zigbee2mqtt 1700000000000000 sensor='new' co2=2"));
+}
+
 TEST_F(MqttInputTest, NamesStreamsAndFieldsAsConfigured) {
   const test::TempDir dir;
   const std::string secret = dir.write("secret", "hunter2\n");
