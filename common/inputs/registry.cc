@@ -111,6 +111,24 @@ void check_remote_keys(config::Table& table) {
   }
 }
 
+// Compares two values. In an [[input]] itself, the name and the password do not count.
+bool say_the_same(const config::Tree& a, const config::Tree& b, bool is_input = false) {
+  const auto counted = [is_input](const config::Tree& table) {
+    std::map<std::string_view, const config::Tree*> members;
+    for (const auto& [key, value] : table.members) {
+      if (!is_input || (key != "id" && !key.starts_with("password"))) members[key] = &value;
+    }
+    return members;
+  };
+  const auto same_item = [](const auto& x, const auto& y) { return say_the_same(x, y); };
+  const auto same_member = [](const auto& x, const auto& y) {
+    return x.first == y.first && say_the_same(*x.second, *y.second);
+  };
+  return (a.kind == config::Tree::Kind::table || scalar_text(a) == scalar_text(b)) &&
+         std::ranges::equal(a.items, b.items, same_item) &&
+         std::ranges::equal(counted(a), counted(b), same_member);
+}
+
 // Stands for an input whose settings are wrong.
 class WrongInput final : public Input {
  public:
@@ -146,6 +164,7 @@ class InputReader {
     if (type == OneWire::kType && std::ranges::count(all_, type, &ConfiguredInput::type) > 0)
       table.add_error("type",
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
+    refuse_repeat(table, id);
     const Duration sleep_max = table.duration("sleep_max", Duration());
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires_);
     const config::Tree* const stream = table.tree()->find("stream");
@@ -173,8 +192,21 @@ class InputReader {
   }
 
  private:
+  // People who buy a second plug add its kind again. An error in a file would stop the program, so
+  // only an input from the settings is refused.
+  void refuse_repeat(config::Table& table, const std::string& id) {
+    for (const auto& [other, keys] : earlier_) {
+      if (!table.tree()->remote || !say_the_same(*keys, *table.tree(), true)) continue;
+      return table.add_error("id", "the input " + other +
+                                       " reads these sensors already, and a second one would "
+                                       "store each reading twice");
+    }
+    earlier_.emplace_back(id, table.tree());
+  }
+
   const std::string data_dir_;
   std::vector<ConfiguredInput> all_;
+  std::vector<std::pair<std::string, const config::Tree*>> earlier_;  // by id
   UsedWires wires_;
   int presets_left_ = 32;  // each takes memory, and a gateway reads what devices report
 };

@@ -288,7 +288,7 @@ class InputDialog {
     if (!(error instanceof Refusal) || !error.errors?.length) return false;
     for (const { key, message } of error.errors) {
       if (this.form!.mark(key.split("."), message)) continue;
-      if (key === "name" && !this.edited) markError(this.nameField, message);
+      if (["name", "id"].includes(key) && !this.edited) markError(this.nameField, message);
       else markError(this.tomlField, key ? `\`${key}\`: ${message}` : message);
     }
     this.showFirstMistake();
