@@ -198,7 +198,7 @@ std::optional<Exchange::Next> Exchange::read_proxy_header() {
 }
 
 std::optional<Exchange::Next> Exchange::shake_hands() {
-  if (!options_.plain_prefix.empty() && !connection_.has_tls()) {
+  if (!connection_.has_tls()) {
     const std::optional<std::string> first = connection_.peek(1);
     if (!first) return Next::client;
     if (*first == "G") {  // of GET; TLS begins with 0x16
@@ -230,8 +230,8 @@ std::optional<Exchange::Next> Exchange::read_request() {
     }
     whole_ = state == RequestReader::State::complete;
     if (whole_ || (state == RequestReader::State::body && !admitted_)) {
-      if (skips_tls() &&
-          (request().method != "GET" || !request().path.starts_with(options_.plain_prefix))) {
+      if (skips_tls() && (request().method != "GET" || options_.plain_prefix.empty() ||
+                          !request().path.starts_with(options_.plain_prefix))) {
         const Error fault{Errc::malformed, "this port needs TLS; begin the address with https://"};
         if (options_.on_no_handshake) options_.on_no_handshake(fault);
         answer(problem(fault), true);

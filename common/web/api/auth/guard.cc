@@ -446,8 +446,12 @@ void Guard::note(const std::string& code, const std::string& detail) {
     const std::lock_guard lock(mutex_);
     refused_[code] += 1;
   }
-  if (const auto silent = logged_.pass(code, steady_now()))
-    telemetry::warn("http_refused", {{"reason", code}, {"detail", detail}, {"repeated", *silent}});
+  // Browsers break off handshakes in normal use, such as before a person accepts the certificate.
+  const bool is_routine = code == to_string(Errc::malformed) || code == to_string(Errc::timeout);
+  if (const auto silent = logged_.pass(code, steady_now())) {
+    telemetry::event(is_routine ? telemetry::Level::info : telemetry::Level::warn, "http_refused",
+                     {{"reason", code}, {"detail", detail}, {"repeated", *silent}});
+  }
 }
 
 std::map<std::string, std::uint64_t> Guard::refused() const {

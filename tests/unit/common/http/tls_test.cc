@@ -141,7 +141,10 @@ TEST_F(TlsTest, LetsNobodyInWithAWrongCertificate) {
   EXPECT_FALSE(client(make(authority_, "early", {}, {kAlways.until - 1'000'000, kAlways.until}))
                    ->Get("/who"));
   EXPECT_TRUE(client()->Get("/who"));
-  EXPECT_FALSE(httplib::Client("localhost", port_).Get("/who"));
+  const auto plain = httplib::Client("localhost", port_).Get("/who");
+  ASSERT_TRUE(plain);
+  EXPECT_EQ(plain->status, 400);
+  EXPECT_NE(plain->body.find("begin the address with https://"), std::string::npos);
   const std::multiset<Errc> all{Errc::untrusted, Errc::expired, Errc::expired, Errc::malformed};
   EXPECT_TRUE(test::eventually([&] {
     const std::lock_guard lock(mutex);
@@ -182,7 +185,7 @@ TEST_F(TlsTest, AClientWithoutAHandshakeBlocksNobody) {
   server_->stop();
   start({.threads = 1, .handshake_timeout = milliseconds(300)});
   httplib::Client plain("localhost", port_);
-  EXPECT_FALSE(plain.Get("/who"));
+  EXPECT_EQ(plain.Get("/who")->status, 400);
   // These clients connect and send nothing.
   std::vector<int> sockets;
   for (int i = 0; i < 3; ++i) sockets.push_back(connected());
