@@ -53,8 +53,9 @@ function backlog(report: Report, peak: number): Child {
 }
 
 function clock({ clock_synchronised: synchronised, clock_skew_seconds: skew }: Report) {
-  if (!synchronised) return synchronised === false && "not synchronised";
-  if (!skew || Math.abs(skew) < 1) return "synchronised";
+  // A node also trusts a clock that a person or a battery has set, so do not suggest NTP.
+  if (!synchronised) return synchronised === false && "not set";
+  if (!skew || Math.abs(skew) < 1) return "set";
   return `${duration(Math.round(Math.abs(skew)) * SECOND)} ${skew > 0 ? "ahead" : "behind"}`;
 }
 

@@ -79,7 +79,8 @@ export function overview(page: Page) {
     update(sign, icon(SIGNS[state === "ok" || state === "notice" ? state : "trouble"]));
     update(title, headline(tally));
     update(about, fleetLine());
-    update(actions, isAlone() && Boolean(tally?.all) && addSensorLink(status.self, false));
+    const isOnly = isAlone() || (isGateway() && !isLimited() && members.size === 1);
+    update(actions, isOnly && Boolean(tally?.all) && addSensorLink(status.self, false));
     problems.show();
   }
 
