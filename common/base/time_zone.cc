@@ -149,9 +149,10 @@ Result<TimeZone> TimeZone::from(std::string_view name) {
     const std::filesystem::path file = std::filesystem::canonical(
         name == "local" ? "/etc/localtime" : "/usr/share/zoneinfo/" + std::string(name), missing);
     if (missing || !cctz::load_time_zone(file, &rules.named))
-      return {
-          Errc::not_found,
-          shown + " is a time zone unknown to this system, whose package tzdata may be missing"};
+      return {Errc::not_found, shown + " is a time zone unknown to this system" +
+                                   (std::filesystem::exists("/usr/share/zoneinfo/Europe", missing)
+                                        ? "; write it like Europe/Berlin"
+                                        : ", whose package tzdata is missing")};
   }
   zone.rules_ = std::make_shared<const Rules>(rules);
   return zone;
