@@ -230,7 +230,14 @@ bool RuleManager::is_corrected(const rules::Condition& condition, const NodeId& 
                                const std::string& series, UtcMicros began) const {
   return std::ranges::any_of(*corrections_, [&](const series::Correction& each) {
     if (!concerns(condition, each)) return false;
-    if (each.undone) return undone_at_.contains(each.id) && undone_at_.at(each.id) >= began;
+    const series::Reading reading{.tags = rules::tags_of_series(series)};
+    const bool of_stream =
+        !condition.any_stream || series.empty() ||
+        std::ranges::count(each.streams, tag_value(reading.tags, rules::kStreamTag)) > 0;
+    // The series may have got its tags from the undone correction, and its stream from a rename.
+    if (each.undone)
+      return (of_stream || each.action == series::Correction::Action::rename_stream) &&
+             undone_at_.contains(each.id) && undone_at_.at(each.id) >= began;
     const auto is_node = [&](const std::string& author) {
       return replacements_.present(author) == node.to_string();
     };
@@ -239,10 +246,7 @@ bool RuleManager::is_corrected(const rules::Condition& condition, const NodeId& 
     if (each.time < began || !reaches ||
         (!each.nodes.empty() && std::ranges::none_of(each.nodes, is_node)))
       return false;
-    const series::Reading reading{.tags = rules::tags_of_series(series)};
-    return series::has_tags(reading, each.tags) &&
-           (!condition.any_stream || series.empty() ||
-            std::ranges::count(each.streams, tag_value(reading.tags, rules::kStreamTag)) > 0);
+    return of_stream && series::has_tags(reading, each.tags);
   });
 }
 

@@ -203,6 +203,23 @@ TEST_F(AlertsOfOneGateway, CorrectionsWithdrawAlerts) {
   EXPECT_TRUE(hears("warm firing on home/barn; warm withdrawn on home/shed; "));
 }
 
+TEST_F(AlertsOfOneGateway, AnUndoInAnotherStreamKeepsTheBeginningOfAnAlert) {
+  start(webhook_.channel("ops"));
+  write("door battery=5", 600);
+  write("smoke battery=5", 600);
+  run({"rule", "add", "low", "*.battery < 20", "--notify", "ops"});
+  ASSERT_TRUE(hears("low firing on 2 sensors; "));
+  write("door battery=5");
+  const auto newest = [&] { return gateway_.get_json("/v1/alerts").at("rows").at(0).at(6); };
+  const nlohmann::json began = newest();
+  const std::string said = gateway_.dunlin({"reading", "delete", "smoke", "--yes"}).text;
+  ASSERT_TRUE(hears("low withdrawn on home; "));
+  const std::string rest = said.substr(said.find("correction undo ") + 16);
+  run({"correction", "undo", rest.substr(0, rest.find_first_not_of("0123456789abcdef"))});
+  ASSERT_TRUE(hears("low firing on home; "));
+  EXPECT_EQ(newest(), began);
+}
+
 TEST_F(AlertsOfOneGateway, AnOwedMessageOutlastsACorrectionAndARestart) {
   test::Webhook broken;
   broken.status = 503;
