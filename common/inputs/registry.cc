@@ -111,7 +111,8 @@ void check_remote_keys(config::Table& table) {
   }
 }
 
-// Compares two values. In an [[input]] itself, the name and the password do not count.
+// Compares two values. In an [[input]] itself, the name and the password do not count. Values that
+// an outline hides may differ.
 bool say_the_same(const config::Tree& a, const config::Tree& b, bool is_input = false) {
   const auto counted = [is_input](const config::Tree& table) {
     std::map<std::string_view, const config::Tree*> members;
@@ -124,7 +125,9 @@ bool say_the_same(const config::Tree& a, const config::Tree& b, bool is_input = 
   const auto same_member = [](const auto& x, const auto& y) {
     return x.first == y.first && say_the_same(*x.second, *y.second);
   };
-  return (a.kind == config::Tree::Kind::table || scalar_text(a) == scalar_text(b)) &&
+  const std::string text = scalar_text(a);
+  const bool same_text = text == scalar_text(b) && text.find(config::kHidden) == text.npos;
+  return (a.kind == config::Tree::Kind::table || same_text) &&
          std::ranges::equal(a.items, b.items, same_item) &&
          std::ranges::equal(counted(a), counted(b), same_member);
 }

@@ -208,7 +208,7 @@ TEST_F(AlertsOfOneGateway, AnUndoInAnotherStreamKeepsTheBeginningOfAnAlert) {
   write("door battery=5", 600);
   write("smoke battery=5", 600);
   run({"rule", "add", "low", "*.battery < 20", "--notify", "ops"});
-  ASSERT_TRUE(hears("low firing on 2 sensors; "));
+  ASSERT_TRUE(hears("low firing on home; low firing on home; "));
   write("door battery=5");
   const auto newest = [&] { return gateway_.get_json("/v1/alerts").at("rows").at(0).at(6); };
   const nlohmann::json began = newest();

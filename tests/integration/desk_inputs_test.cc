@@ -153,8 +153,8 @@ TEST(DeskInputs, SettingsThatNoLongerFitCostOnlyTheirOwnInput) {
   for (Member* const member : {&pump, &desk.gateway}) {
     const Words set{"set", member->name()}, list{"input", "list", member->name()};
     ASSERT_EQ(with_file(fleet, desk.gateway, set,
-                        std::string("[[input]]\nid = 'made'\ntype = 'model'\n") + kSlowHost +
-                            "stream = 'h'")
+                        std::string("[[input]]\nid = 'made'\ntype = 'model'\nseed = 7\n") +
+                            kSlowHost + "stream = 'h'")
                   .code,
               0);
     ASSERT_TRUE(desk.sees(list, "host,host,ok,1,h  "));

@@ -55,17 +55,18 @@ TEST(SettingsCheck, TheDevicesOwnPasswordDoesNotFollowTheAddress) {
 }
 
 TEST(SettingsCheck, RefusesAnInputThatRepeatsAnother) {
-  const std::string own = "{preset = 'tasmota', url = 'mqtt://a', username = 'u', password = 'p'}";
+  const std::string own = "{preset = 'tasmota', url = 'mqtt://a'}";
   const KnownDevice in_file{
       config::Document::parse("input = [" + own + "]", "a", {})->root().outline()};
   const KnownDevice in_settings{.settings = fleet::settings_from("input.tasmota=" + own + "\n")};
   for (const KnownDevice& device : {in_file, in_settings}) {
     const auto refusal = [&](const std::string& name, const std::string& keys) {
-      return refusal_by(device, "input." + name + "={username = 'u', " + keys + "}\n");
+      return refusal_by(device, "input." + name + "={" + keys + "}\n");
     };
     EXPECT_THAT(refusal("tasmota-2", "url = 'mqtt://a', preset = 'tasmota'"),
                 testing::HasSubstr("the input tasmota reads these sensors already"));
     EXPECT_EQ(refusal("tasmota-2", "url = 'mqtt://b', preset = 'tasmota'"), "");
+    EXPECT_EQ(refusal("tasmota-2", "url = 'mqtt://a', preset = 'tasmota', username = 'u'"), "");
     EXPECT_EQ(refusal("shelly", "url = 'mqtt://a', preset = 'shelly'"), "");
     EXPECT_EQ(refusal("tasmota", "url = 'mqtt://a', preset = 'tasmota'"), "");
   }
