@@ -285,7 +285,7 @@ TEST(Settings, TheLogChangesWithoutAReconnectAlsoInModules) {
   const Desk desk(fleet);
   const Member& pump = fleet.add_agent("pump");
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_EQ(pump.dunlin({"device", "list"}).code, 0);  // loads the HTTP module
+  ASSERT_EQ(pump.dunlin({"device", "list"}).code, 0);  // loads the module
   ASSERT_TRUE(desk.does({"setting", "set", "pump", "log.format=logfmt"}));
   ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "logfmt,logfmt,device:pump,applied"));
   EXPECT_NE(over_socket(pump, "/v1/sign-in", R"({"name":"a","password":"wrong"})"), "");
