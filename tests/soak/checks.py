@@ -64,7 +64,9 @@ class Checks:
                 eventually(check)
             for gateway in self.fleet.running("gateway"):
                 # A sink shows an error for two minutes. Only the end of the run waits for that.
-                eventually(self.clean_status, gateway, {"sink_problem"})
+                # The previous release has other codes, so its gateway is checked after its upgrade.
+                if not gateway.old:
+                    eventually(self.clean_status, gateway, {"sink_problem"})
                 eventually(self.console, gateway)
         say(f"all agree on {len(self.model.readings)} readings, {len(self.model.notes)} rows, "
             f"{len(self.model.corrections)} corrections and {len(self.model.firing())} alerts")
