@@ -334,6 +334,9 @@ def the_first_server_is_restored_elsewhere():
     def only_the_new_token_works(machine):
         same("tokens", [https(machine, "/v1/status", token=each)[0] for each in (old, new)], [401, 200])
 
+    def newcomer_refusals():
+        return (rig.folder / "newcomer.log").read_text().count("refuses our certificate")
+
     old = one.ask("/v1/tokens", {"name": "old", "read": True})["token"]
     rig.eventually(lambda: same("a token", https("two", "/v1/status", token=old)[0], 200))
     rig.dunlin("server", "backup", rig.folder / "backup", "--dir", one.dir)
@@ -360,7 +363,8 @@ def the_first_server_is_restored_elsewhere():
     cut("spare", "two", mend=True)
     rig.eventually(lambda: expect("newcomer" in (spare.dir / "authority/broker/acl").read_text(), "it recovers"))
     is_one_fleet(spare, two)
-    expect("refuses our certificate" not in (rig.folder / "newcomer.log").read_text(), "a later device was refused")
+    # A recovering broker refuses every device that tries it, so only later refusals count.
+    refusals = newcomer_refusals()
     same("removals of a later rule", two.sql(
         """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""), [[0]])
     same("readings of a revoked device", *(
@@ -370,6 +374,7 @@ def the_first_server_is_restored_elsewhere():
         is_locked_out(stolen, machine)
         rig.eventually(only_the_new_token_works, machine)
     expect(newcomer.renews(), "the restored authority does not renew a later device")
+    same("refusals of a later device", newcomer_refusals(), refusals)
     spare.dunlin("rule", "remove", "later")
     rig.eventually(lambda: same("removals", two.sql(
         """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""), [[len(devices)]]))
