@@ -111,9 +111,9 @@ void check_remote_keys(config::Table& table) {
   }
 }
 
-// Compares two values. In an [[input]] itself, the name and the password do not count. Values that
-// an outline hides may differ.
-bool say_the_same(const config::Tree& a, const config::Tree& b, bool is_input = false) {
+// Compares two values. In an [[input]] itself, the name and the password do not count. A value that
+// an outline hides equals no other value.
+bool same_settings(const config::Tree& a, const config::Tree& b, bool is_input = false) {
   const auto counted = [is_input](const config::Tree& table) {
     std::map<std::string_view, const config::Tree*> members;
     for (const auto& [key, value] : table.members) {
@@ -121,9 +121,9 @@ bool say_the_same(const config::Tree& a, const config::Tree& b, bool is_input = 
     }
     return members;
   };
-  const auto same_item = [](const auto& x, const auto& y) { return say_the_same(x, y); };
+  const auto same_item = [](const auto& x, const auto& y) { return same_settings(x, y); };
   const auto same_member = [](const auto& x, const auto& y) {
-    return x.first == y.first && say_the_same(*x.second, *y.second);
+    return x.first == y.first && same_settings(*x.second, *y.second);
   };
   const std::string text = scalar_text(a);
   const bool same_text = text == scalar_text(b) && text.find(config::kHidden) == text.npos;
@@ -167,9 +167,9 @@ class InputReader {
     if (type == OneWire::kType && std::ranges::count(all_, type, &ConfiguredInput::type) > 0)
       table.add_error("type",
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
-    refuse_repeat(table, id);
     const Duration sleep_max = table.duration("sleep_max", Duration());
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires_);
+    refuse_repeat(table, id);
     const config::Tree* const stream = table.tree()->find("stream");
     const config::Tree* const given = table.tree()->find("interval");
     const auto interval = parse_duration(given == nullptr ? "" : given->text);
@@ -183,7 +183,7 @@ class InputReader {
   // Turns the errors of the table into an input that fails.
   void read_isolated(config::Table& table) {
     const std::string name = config::name_of_table("input", *table.tree());
-    const std::size_t before = all_.size();
+    const std::size_t before = all_.size(), earlier = earlier_.size();
     const std::vector<std::string> errors = table.errors_of([&] { read(table); });
     if (errors.empty()) return;
     const std::string id = is_input_name(name) ? name : "input";
@@ -191,25 +191,28 @@ class InputReader {
     const KeyError first = key_error(errors.front());
     const std::string error = config::without_secrets(first.text(), table.contents());
     all_.resize(before);
+    earlier_.resize(earlier);
     all_.push_back({type, id, std::make_unique<WrongInput>(error), id + error});
   }
 
  private:
-  // People who buy a second plug add its kind again. An error in a file would stop the program, so
-  // only an input from the settings is refused.
+  // One input reads all plugs on a broker, but people add another input for their second plug. An
+  // error in a file would stop the program, so only an input from the settings is refused.
   void refuse_repeat(config::Table& table, const std::string& id) {
-    for (const auto& [other, keys] : earlier_) {
-      if (!table.tree()->remote || !say_the_same(*keys, *table.tree(), true)) continue;
-      return table.add_error("id", "the input " + other +
-                                       " reads these sensors already, and a second one would "
-                                       "store each reading twice");
-    }
+    const auto is_equal = [&](const auto& each) {
+      return same_settings(*each.second, *table.tree(), true);
+    };
+    const auto other =
+        table.tree()->remote ? std::ranges::find_if(earlier_, is_equal) : earlier_.end();
+    if (other != earlier_.end())
+      table.add_error("id", "the inputs " + other->first + " and " + id +
+                                " would read the same sensors, and store each reading twice");
     earlier_.emplace_back(id, table.tree());
   }
 
   const std::string data_dir_;
   std::vector<ConfiguredInput> all_;
-  std::vector<std::pair<std::string, const config::Tree*>> earlier_;  // by id
+  std::vector<std::pair<std::string, const config::Tree*>> earlier_;  // with their ids
   UsedWires wires_;
   int presets_left_ = 32;  // each takes memory, and a gateway reads what devices report
 };

@@ -64,7 +64,7 @@ TEST(SettingsCheck, RefusesAnInputThatRepeatsAnother) {
       return refusal_by(device, "input." + name + "={" + keys + "}\n");
     };
     EXPECT_THAT(refusal("tasmota-2", "url = 'mqtt://a', preset = 'tasmota'"),
-                testing::HasSubstr("the input tasmota reads these sensors already"));
+                testing::HasSubstr("tasmota and tasmota-2 would read the same sensors"));
     EXPECT_EQ(refusal("tasmota-2", "url = 'mqtt://b', preset = 'tasmota'"), "");
     EXPECT_EQ(refusal("tasmota-2", "url = 'mqtt://a', preset = 'tasmota', username = 'u'"), "");
     EXPECT_EQ(refusal("shelly", "url = 'mqtt://a', preset = 'shelly'"), "");
