@@ -45,7 +45,7 @@ constexpr std::chrono::minutes kHarmlessOutage{1};
 // A broker may deliver a reading before the retained announcement that gives its unit.
 // Each topic waits only once, because a crash loses the waiting messages.
 constexpr std::chrono::seconds kAnnouncementWait{3};
-constexpr std::size_t kUnannouncedMax = 4096;
+constexpr std::size_t kUnannouncedMax = 4096;  // further topics wait each time
 constexpr std::size_t kHeldMessagesMax = 1000, kHeldBytesMax = 1 << 20;
 // A sensor on a battery may report only once a day. Zigbee2MQTT waits as long before it gives up.
 constexpr std::chrono::hours kKnownSensorQuiet{25};
@@ -355,7 +355,8 @@ class MqttInput final : public Input {
     }
     const auto now = std::chrono::steady_clock::now();
     for (const Message& message : held_) {
-      if (now >= message.held_until && unannounced_.size() < kUnannouncedMax)
+      if (now >= message.held_until && unannounced_.size() < kUnannouncedMax &&
+          options_.announcements.awaited_for(message.topic))
         unannounced_.insert(std::hash<std::string>()(message.topic));
     }
     std::deque<Message> ready, waiting;
