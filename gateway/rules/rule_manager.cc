@@ -228,16 +228,16 @@ void RuleManager::follow_corrections(const std::shared_ptr<const series::Correct
 
 bool RuleManager::is_corrected(const rules::Condition& condition, const NodeId& node,
                                const std::string& series, UtcMicros began) const {
+  const series::Reading reading{.tags = rules::tags_of_series(series)};
+  const std::string_view stream = tag_value(reading.tags, rules::kStreamTag);
   return std::ranges::any_of(*corrections_, [&](const series::Correction& each) {
     if (!concerns(condition, each)) return false;
-    const series::Reading reading{.tags = rules::tags_of_series(series)};
     const bool of_stream =
-        !condition.any_stream || series.empty() ||
-        std::ranges::count(each.streams, tag_value(reading.tags, rules::kStreamTag)) > 0;
+        !condition.any_stream || series.empty() || std::ranges::count(each.streams, stream) > 0;
     // The series may have got its tags from the undone correction, and its stream from a rename.
     if (each.undone)
-      return (of_stream || each.action == series::Correction::Action::rename_stream) &&
-             undone_at_.contains(each.id) && undone_at_.at(each.id) >= began;
+      return (of_stream || each.new_name == stream) && undone_at_.contains(each.id) &&
+             undone_at_.at(each.id) >= began;
     const auto is_node = [&](const std::string& author) {
       return replacements_.present(author) == node.to_string();
     };
