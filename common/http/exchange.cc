@@ -189,7 +189,8 @@ std::optional<Exchange::Next> Exchange::read_proxy_header() {
   input_ = proxy_header_.false_start();
   if (proxy_header_.state() == ProxyHeader::State::invalid || (options_.tls && !input_.empty())) {
     if (options_.on_no_handshake)
-      options_.on_no_handshake({Errc::malformed, "a proxy has sent an invalid PROXY header"});
+      options_.on_no_handshake(
+          {Errc::invalid_argument, "a proxy has sent an invalid PROXY header"});
     return Next::over;
   }
   if (!proxy_header_.client().empty()) client_ = proxy_header_.client();

@@ -185,7 +185,8 @@ TEST_F(TlsTest, AClientWithoutAHandshakeBlocksNobody) {
   server_->stop();
   start({.threads = 1, .handshake_timeout = milliseconds(300)});
   httplib::Client plain("localhost", port_);
-  EXPECT_EQ(plain.Get("/who")->status, 400);
+  const auto hint = plain.Get("/who");
+  EXPECT_TRUE(hint && hint->status == 400);
   // These clients connect and send nothing.
   std::vector<int> sockets;
   for (int i = 0; i < 3; ++i) sockets.push_back(connected());
