@@ -14,10 +14,11 @@ RUN if [[ $BINARIES == source ]]; then \
     fi
 COPY . .
 ARG REVISION=
-# Each image needs the libraries that its packages depend on.
+# Each image needs the libraries that its packages depend on. A container gets its updates as a new
+# image, so it does without the updater.
 RUN architecture=$(dpkg --print-architecture) && \
     if [[ $BINARIES == source ]]; then DUNLIN_REVISION=$REVISION packaging/tree "$architecture"; fi && \
-    cp -r "build/tree/$architecture" /tree && cd /tree && \
+    cp -r "build/tree/$architecture" /tree && cd /tree && rm dunlin-agent/usr/bin/dunlin-updater && \
     for each in agent gateway; do \
       sed -n 's/^Depends: //p' {dunlin,dunlin-$each}/DEBIAN/control | sed 's/, /\n/g' | grep -E '^z?lib' >$each.libraries; \
     done
