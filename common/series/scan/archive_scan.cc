@@ -17,7 +17,7 @@ class ArchiveScan {
  public:
   ArchiveScan(SeriesSet& set, const SeriesCursor::Hints& hints, std::vector<Archive> archives);
   Result<void> read(TimeSpan times);
-  bool has_failed() const { return failed_; }
+  const std::string& failure() const { return failure_; }  // of some archive, or empty
   // Makes read() keep what it finds until release().
   void hold_back() { held_.emplace(); }
   Result<void> release();
@@ -60,7 +60,7 @@ class ArchiveScan {
   std::map<std::pair<const Source*, NodeId>, std::vector<TimeSpan>> lacking_;
   std::optional<std::vector<Rollup>> held_;
   int splits_left_ = 32;
-  bool failed_ = false;
+  std::string failure_;
 };
 
 ArchiveScan::ArchiveScan(SeriesSet& set, const SeriesCursor::Hints& hints,
@@ -222,7 +222,8 @@ Result<void> ArchiveScan::read(TimeSpan times) {
     if (!answer.failure.empty()) {
       context_.read_set.warn(Warning::Code::incomplete, "Older readings may be missing, because",
                              answer.failure);
-      source.failed = failed_ = true;
+      source.failed = true;
+      failure_ = answer.failure;
     }
     if (source.whole.empty()) source.whole = std::move(answer.whole);
     take_fuller(source, answer.lines, shares);
@@ -337,13 +338,18 @@ Result<void> read_archives(SeriesSet& set, const SeriesCursor::Hints& given,
     }
     const bool used = !finer || replaces;
     if (used) gaps = std::move(asked);
-    // Where the rollups leave no gap, the failure of an archive costs nothing.
-    if (!used && times_to_ask(range, before, gaps).empty()) context.read_set = std::move(unasked);
+    // Where the rollups leave no gap, the failure of an archive costs only resolution.
+    if (!used && times_to_ask(range, before, gaps).empty()) {
+      context.read_set = std::move(unasked);
+      if (!scan.failure().empty())
+        context.read_set.warn(Warning::Code::approximate, "Finer values may be missing, because",
+                              scan.failure());
+    }
     if (used && finer) {
       set.index().use_rollups(false);
       DUNLIN_TRY(scan.release());
     }
-    answered = answered && used && !scan.has_failed();
+    answered = answered && used && scan.failure().empty();
   }
   if (!answered && before.overlaps(range))
     context.read_set.add_gap({.times = before, .reason = storage::Gap::Reason::missing}, stream,
