@@ -68,8 +68,8 @@ TEST_F(AlertReceivers, NtfyGetsAGroupAndAnEnd) {
   EXPECT_EQ(messages[0]["click"], "http://" + address_ + "/#/alerts?rule=warm");
   EXPECT_EQ(messages[0]["priority"], 4);
   EXPECT_THAT(messages[0].value("message", ""),
-              testing::HasSubstr("2 sensors: \"}]{{ü: freezer.t > -15, with t -8; "));
-  EXPECT_EQ(messages[1]["message"], "left: freezer.t > -15, with t -20");
+              testing::HasSubstr("2 sensors: \"}]{{ü: freezer.t > -15, with t −8; "));
+  EXPECT_EQ(messages[1]["message"], "left: freezer.t > -15, with t −20");
   EXPECT_EQ(messages[1]["tags"][0], "white_check_mark");
 }
 
