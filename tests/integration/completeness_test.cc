@@ -188,7 +188,10 @@ TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
   database->close();
   const auto stopped = testing::ElementsAre(HasSubstr("not running"), warnings.back());
   EXPECT_THAT(test::texts_of(connected->query(sql).value().warnings), stopped);
-  EXPECT_THAT(test::texts_of(database->query(sql).value().warnings), stopped);
+  // The database reuses its last assessment for a moment.
+  EXPECT_TRUE(eventually([&] {
+    return testing::Value(test::texts_of(database->query(sql).value().warnings), stopped);
+  }));
 }
 
 TEST(Completeness, LongAnswersOmitNoWarning) {
