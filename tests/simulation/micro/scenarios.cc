@@ -174,7 +174,8 @@ RunResult chaos(const RunOptions& run) {
   MicroPlan plan(run, 1 + run.seed / 2 % 2);
   plan.fleet.link.delay_min = 1ms;
   add_bus_faults(plan.fleet);
-  if (run.seed % 5 == 0) add_disk_faults(plan.fleet);
+  const bool disk_faults = run.seed % 5 == 0;
+  if (disk_faults) add_disk_faults(plan.fleet);
   MicroFleet fleet(plan);
   Random& random = fleet.cluster.random();
   fleet.time_error_max = 3s;
@@ -188,6 +189,12 @@ RunResult chaos(const RunOptions& run) {
     random.below(4) == 0 ? fleet.disconnect() : fleet.reconnect();
   }
   if (overflows) fleet.lost_max = fleet.micro.readings.size() - kWithinRing;
+  if (disk_faults) {
+    // Only a start tells a gateway of the writes that succeeded although they reported an error.
+    fleet.cluster.heal();
+    fleet.cluster.crash_for(0, 1s);
+    fleet.run_for(2s);
+  }
   return fleet.settle();
 }
 
