@@ -37,7 +37,8 @@ struct Database {
   std::uint64_t arrivals = 0;
   Hlc own_hlc = {};
   std::map<std::pair<std::uint64_t, Epoch>, UnanchoredBoot> unanchored = {};
-  std::set<std::pair<std::uint64_t, Epoch>> anchored = {};
+  // True if a later epoch has the anchor, so that it outlasts a rollback.
+  std::map<std::pair<std::uint64_t, Epoch>, bool> anchored = {};
   std::map<NodeId, Bytes> presence = {};
   std::map<NodeId, std::map<Epoch, std::pair<Hlc, std::string>>> names = {};  // of open epochs
 };
@@ -384,7 +385,7 @@ void MemoryStore::apply_control(const SegmentRecord& record) {
       } else if (const auto* anchor = std::get_if<TimeAnchor>(&op); anchor && id.node == node_) {
         const std::pair key(anchor->boot, anchor->epoch.value_or(id.epoch));
         data_->unanchored.erase(key);
-        data_->anchored.insert(key);
+        data_->anchored[key] |= anchor->epoch.has_value();
       } else if (const auto* seal = std::get_if<Seal>(&op)) {
         log({id.node, seal->epoch, seal->track}).state.seal(seal->last, seal->hash);
       } else if (const auto* lost = std::get_if<Lost>(&op)) {
@@ -412,6 +413,20 @@ void MemoryStore::drop_from(Log& log, Seq first) {
 Result<void> MemoryStore::cut(Log& log, Seq last, const Hash& hash) {
   drop_from(log, last + 1);
   log.state.roll_back(last, hash);
+  const LogId& id = log.state.id();
+  if (id.node != node_ || id.track != kControlTrack) return {};
+  std::erase_if(data_->anchored,
+                [&id](const auto& each) { return each.first.second == id.epoch && !each.second; });
+  for (const auto& [interval, segment] : log.segments) {
+    DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*segment.bytes));
+    DUNLIN_ASSIGN(const DecodedSegment decoded, decode_segment(header));
+    for (const Entry& entry : decoded.entries) {
+      for (const Op& op : entry.ops) {
+        if (const auto* anchor = std::get_if<TimeAnchor>(&op); anchor && !anchor->epoch)
+          data_->anchored.try_emplace({anchor->boot, id.epoch}, false);
+      }
+    }
+  }
   return {};
 }
 

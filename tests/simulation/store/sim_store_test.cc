@@ -4,6 +4,8 @@
 
 #include <gtest/gtest.h>
 
+#include <sstream>
+
 #include "common/core/codec/segment_codec.h"
 #include "common/core/log/chain.h"
 #include "common/core/log/limits.h"
@@ -18,15 +20,30 @@ std::vector<LogId> sorted(std::vector<LogId> logs) {
   return logs;
 }
 
-bool equal(const storage::LogStore::Contents& a, const storage::LogStore::Contents& b) {
+std::string text_of(const std::vector<UnanchoredBoot>& boots) {
+  std::ostringstream text;
+  for (const UnanchoredBoot& each : boots) {
+    text << "boot " << each.boot << " after " << each.after << " from " << each.times.first
+         << " to " << each.times.last << " in";
+    for (const Epoch epoch : each.epochs) text << ' ' << epoch.value;
+    text << '\n';
+  }
+  return text.str();
+}
+
+void expect_equal(const storage::LogStore::Contents& a, const storage::LogStore::Contents& b) {
   const auto nodes = [](const auto& x, const auto& y) {
     return x.node == y.node && x.public_key == y.public_key && x.name == y.name &&
            x.certificate == y.certificate;
   };
-  return a.epoch == b.epoch && a.logs == b.logs && a.own_streams == b.own_streams &&
-         a.own_lost == b.own_lost && a.own_hlc == b.own_hlc && a.unanchored == b.unanchored &&
-         sorted(a.forked) == sorted(b.forked) &&
-         std::equal(a.nodes.begin(), a.nodes.end(), b.nodes.begin(), b.nodes.end(), nodes);
+  EXPECT_TRUE(a.epoch == b.epoch);
+  EXPECT_TRUE(a.logs == b.logs);
+  EXPECT_TRUE(a.own_streams == b.own_streams);
+  EXPECT_TRUE(a.own_lost == b.own_lost);
+  EXPECT_TRUE(a.own_hlc == b.own_hlc);
+  EXPECT_TRUE(a.unanchored == b.unanchored) << text_of(a.unanchored) << text_of(b.unanchored);
+  EXPECT_TRUE(sorted(a.forked) == sorted(b.forked));
+  EXPECT_TRUE(std::ranges::equal(a.nodes, b.nodes, nodes));
 }
 
 bool equal(const std::vector<OldSegment>& a, const std::vector<OldSegment>& b) {
@@ -175,7 +192,7 @@ class Pair {
 
   void compare() {
     const auto contents = both([](SimStore& store) { return store.load(); });
-    EXPECT_TRUE(equal(contents[0], contents[1]));
+    expect_equal(contents[0], contents[1]);
     const std::uint64_t bytes = random_.below(3000);
     const auto arrived = both([&](SimStore& store) { return store.first_arrived(bytes); });
     EXPECT_TRUE(equal(arrived[0], arrived[1]));
