@@ -18,6 +18,9 @@ set(CMAKE_FIND_ROOT_PATH_MODE_LIBRARY ONLY)
 set(CMAKE_FIND_ROOT_PATH_MODE_INCLUDE ONLY)
 set(CMAKE_FIND_ROOT_PATH_MODE_PACKAGE ONLY)
 
+# QEMU's default for arm64 has extensions that boards lack, and that slow programs down several times.
+set(emulated_aarch64 -cpu cortex-a53)
 # Scripts read this variable from the cache.
-set(CMAKE_CROSSCOMPILING_EMULATOR qemu-${CMAKE_SYSTEM_PROCESSOR}-static -L ${CMAKE_SYSROOT}
+set(CMAKE_CROSSCOMPILING_EMULATOR
+  qemu-${CMAKE_SYSTEM_PROCESSOR}-static ${emulated_${CMAKE_SYSTEM_PROCESSOR}} -L ${CMAKE_SYSROOT}
   CACHE STRING "How programs run here")
