@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "common/base/time_parser.h"
+#include "common/base/wall_clock.h"
 
 namespace dunlin::query {
 

@@ -7,6 +7,7 @@
 #include <functional>
 
 #include "common/base/data_files.h"
+#include "common/base/file_descriptor.h"
 #include "common/base/files.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
