@@ -191,7 +191,7 @@ class WatchedFleet {
     lags_ += ages.in_gap > 1min ? 1U : 0U;
     expect(lag.age + 15s >= ages.in_gap, who + "lag too low", 0s, figures);
     expect(lag.staleness + 15s >= ages.any, who + "staleness too low",
-           is_steady(agent) ? 60s : 330s, figures);
+           is_steady(agent) ? 30s : 330s, figures);
     expect(ages.any > 0s || lag.age == 0s, who + "lag without a cause", 0s, figures);
     if (true_state(gateway, agent) == PeerState::down) return;
     // The holder of the entries has to tell their age first, over its slow link.
