@@ -14,10 +14,10 @@ void dunlin::fuzz::take(ByteView input) {
   if (!file.ok()) return;
   const cli::FileFormat format = cli::format_of_file((*file)->peek().value());
   if (format == cli::FileFormat::csv) return;
-  const auto post = [](const std::string&, const std::string& body) {
+  const auto post = [](const cli::Destination::Batch& batch) {
     cli::LineCounts counts;
     cli::PointLine line;
-    for (std::string_view rest = std::string_view(body).substr(2); !rest.empty(); ++counts.stored) {
+    for (auto rest = std::string_view(batch.body).substr(2); !rest.empty(); ++counts.stored) {
       rest.remove_prefix(cli::split_point_line(rest, line).value());
       DUNLIN_CHECK(line.time.has_value());
     }
