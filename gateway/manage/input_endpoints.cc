@@ -297,8 +297,8 @@ Result<http::Response> InputEndpoints::test(const http::Request& request) {
   const fleet::Settings settings = inputs::with_input({}, posted.name, all);
   telemetry::info("input_tested", {{"node", id}, {"input", posted.name}, {"by", request.user}});
   auto [response, reply] = deferred_response();
-  const auto done = [reply = reply](const Result<std::string>& answer) {
-    reply(answer.ok() ? test_json(*answer) : answer.error());
+  const auto done = [send = reply](const Result<std::string>& answer) {
+    send(answer.ok() ? test_json(*answer) : answer.error());
   };
   if (device) {
     DUNLIN_TRY(
