@@ -430,7 +430,7 @@ class MqttInput final : public Input {
     std::optional<steady_clock::time_point> connected_at;
     std::optional<TopicSurvey> survey;
     bool fits = false, retained = false;
-    while (!stop.stop_requested()) {
+    do {  // the broker may have answered before an early stop
       Mailbox::Content content =
           mailbox.take(stop, steady_clock::now() + std::chrono::milliseconds(250));
       if (content.problem) return *content.problem;
@@ -444,7 +444,7 @@ class MqttInput final : public Input {
       if (!survey && !fits && announced_.empty() && connected_at &&
           steady_clock::now() > *connected_at + kSurveyAfter)
         survey.emplace(trial_link());
-    }
+    } while (!stop.stop_requested());
     if (retained && !options_.retained)
       sink.hint("The broker had kept these messages. Once saved, the input stores only new ones.");
     if (fits) return {};
