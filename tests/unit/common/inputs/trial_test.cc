@@ -127,6 +127,11 @@ TEST_F(TryMqtt, AnAnnouncementShowsThatTheTopicsAreRight) {
   EXPECT_TRUE(result.works);
 }
 
+TEST_F(TryMqtt, AnEarlyStopKeepsWhatTheBrokerHasSent) {
+  broker_.answered.request_stop();
+  EXPECT_TRUE(trial("type = 'mqtt'\ntopics = ['home/{room}']").works);
+}
+
 TEST_F(TryMqtt, AWrongTopicGetsTheBrokersTopics) {
   broker_.clients_awaited = 2;
   const TrialResult result = trial("preset = 'zigbee2mqtt'\ntopics = ['zigbee2mqtt/up/{sensor#}']");
