@@ -1,6 +1,7 @@
 #include "common/formats/json_reader.h"
 
 #include <algorithm>
+#include <cctype>
 #include <nlohmann/json.hpp>
 
 #include "common/base/request_budget.h"
@@ -205,6 +206,16 @@ bool is_plain(std::string_view text) {
          std::string_view("{[\"").find(text[first]) == std::string_view::npos &&
          std::none_of(text.begin(), text.end(),
                       [](unsigned char c) { return c < ' ' && c != '\t'; });
+}
+
+// Returns whether `text` has tags, as the error page of a web server does.
+bool is_markup(std::string_view text) {
+  for (std::size_t at = text.find('<'); at != text.npos; at = text.find('<', at + 1)) {
+    const char next = at + 1 < text.size() ? text[at + 1] : ' ';
+    if (std::isalpha(static_cast<unsigned char>(next)) != 0 || next == '!' || next == '?')
+      return text.find('>', at) != text.npos;
+  }
+  return false;
 }
 
 // Adds a scalar with the type that it has in JSON.
@@ -497,6 +508,7 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
     const std::string text = with_long_integers_quoted(json);
     Json document = parse(text);
     if (document.is_discarded()) {
+      if (is_markup(json)) return {Errc::malformed, excerpt(json) + " is HTML or XML, not JSON"};
       DUNLIN_TRY(check_not_form(json));
       if (!is_plain(json)) return {Errc::malformed, excerpt(json) + " is not JSON"};
       document = std::string(json);

@@ -45,6 +45,20 @@ command = ["sh", "-c", "seq 100; echo t=7"])toml");
   EXPECT_THAT(result.messages.back().readings, ElementsAre("exec  t=7"));
 }
 
+TEST(TryInput, FailsForAPageThatShouldBeJson) {
+  const auto works = [](const std::string& message) {
+    auto document = config::Document::parse("input = [{type = 'http_poller', url = 'http://a/'}]",
+                                            "test.toml", {});
+    return try_inputs(read_inputs(document->root()), {.message = message}, [](const auto&) {})
+        .value();
+  };
+  for (const char* const page : {"<html><body>Sign in</body></html>", "<!DOCTYPE html>",
+                                 "Error: <b>no meter</b>", "<?xml version='1.0'?><w>5</w>"})
+    EXPECT_FALSE(works(page)) << page;
+  for (const char* const value : {"ON", "<0.5", R"({"text":"<b>1</b>"})"})
+    EXPECT_TRUE(works(value)) << value;
+}
+
 TEST(TryInput, CutsAFlood) {
   const TrialResult result =
       trial_of("type = 'exec'\ncommand = ['yes', '{\"t\":\"" + std::string(900, 'x') + "\"}']");
