@@ -578,11 +578,8 @@ class Translator {
   // Selects the present value of each series of a stream. A stale one is NULL.
   Result<std::string> newest_values(const Source& source) {
     const std::string& row = source.alias;
-    // The latest value of a forecast is not the present one.
-    std::string value = "CAST(iif(" + row + ".time <= now(), " + row + ".value, (SELECT s.last " +
-                        buckets_of(source, "''") + " AND s.time > " + source.stale_time() +
-                        " AND s.time <= now())) AS REAL)";
-    const std::string end = "min(" + row + ".time, now())";
+    std::string value = "CAST(" + row + ".value AS REAL)";
+    const std::string end = row + ".time";
     if (source.operand->kind == Operand::Kind::increase) {
       // The window ends with the newest reading, so neither silence nor delay changes the result.
       // Its oldest bucket counts with the part that lies inside.

@@ -7,7 +7,7 @@
 #include "common/core/log/internal_stream.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
-#include "common/series/cursor.h"
+#include "common/series/corrections/corrector.h"
 #include "common/series/warnings/hidden_columns.h"
 
 namespace dunlin::query {
@@ -36,7 +36,11 @@ struct LatestLine {
   Value value;
 };
 
-Result<void> add_latest(SeriesCursor& cursor, const ChosenFields& fields,
+// Clocks that are set differ by this much. A client must find the reading that it has just written.
+constexpr Duration kClocksDiffer = std::chrono::seconds(2);
+constexpr Duration kHarmlessSkew = std::chrono::minutes(5);
+
+Result<void> add_latest(SeriesCursor& cursor, PresentValues present, const ChosenFields& fields,
                         std::vector<LatestLine>& out) {
   const std::ptrdiff_t before = std::ssize(out);
   while (true) {
@@ -46,7 +50,7 @@ Result<void> add_latest(SeriesCursor& cursor, const ChosenFields& fields,
       return {Errc::too_large, "the result has more than a million lines; name fewer fields"};
     const Series& series = *cursor.group().front();
     const auto tags = std::make_shared<const std::string>(series.tags);
-    const std::span<const NearValue> points = cursor.latest(series);
+    DUNLIN_ASSIGN(const std::span<const NearValue> points, present.of(cursor, series));
     for (std::size_t i = 0; i < points.size(); ++i) {
       const Point& point = points[i];
       if (point.exists())
@@ -83,27 +87,23 @@ Result<std::vector<ChosenFields>> requested_streams(Snapshot& context,
 }
 
 Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequest& request) {
-  DUNLIN_ASSIGN(const std::vector<ChosenFields> streams, requested_streams(context, request));
+  DUNLIN_ASSIGN(std::vector<ChosenFields> streams, requested_streams(context, request));
   constexpr std::size_t kCursorsMax = 1000;  // each takes several kilobytes
   std::vector<LatestLine> lines;
   for (std::size_t done = 0; done < streams.size(); done += kCursorsMax) {
     const auto some =
         std::span(streams).subspan(done, std::min(kCursorsMax, streams.size() - done));
     std::deque<SeriesCursor> cursors;
-    for (ChosenFields fields : some) {
+    for (ChosenFields& fields : some) {
       if (request.stored) fields.show_all_as_stored();
-      cursors.emplace_back(context, request, std::move(fields),
+      cursors.emplace_back(context, request, fields,
                            SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
     }
     DUNLIN_TRY(SeriesCursor::read_together(cursors));
     for (const ChosenFields& fields : some) {
-      DUNLIN_TRY(add_latest(cursors.front(), fields, lines));
+      DUNLIN_TRY(add_latest(cursors.front(), {context, request, fields}, fields, lines));
       cursors.pop_front();
     }
-  }
-  const UtcMicros now = utc_now();
-  for (const LatestLine& line : lines) {
-    if (line.time > now) warn_if_future(context.read_set, *line.stream, *line.log, line.time);
   }
   return lines;
 }
@@ -168,15 +168,57 @@ struct LatestFunction {
 
 }  // namespace
 
-void warn_if_future(ReadSet& read_set, const Catalog::Stream& stream, const Catalog::Log& log,
-                    UtcMicros time) {
-  constexpr Duration kTolerance = std::chrono::minutes(5);
-  if (time <= utc_now() + kTolerance.count()) return;
-  read_set.warn(
-      Warning::Code::approximate,
-      "Some latest values are dated in the future, so they hide the present ones. Unless they are "
-      "forecasts, check the clocks and delete those readings of",
-      stream.declared + " from " + log.name);
+PresentValues::PresentValues(Snapshot& context, series::Selector selector, ChosenFields fields)
+    : context_(context),
+      selector_(std::move(selector)),
+      fields_(std::move(fields)),
+      now_(utc_now()) {}
+
+// Returns the latest time that is not ahead for the readings of a log.
+Result<UtcMicros> PresentValues::present_of(const Catalog::Log& log) {
+  if (!clocks_.contains(&log)) {
+    DUNLIN_ASSIGN(const auto newest,
+                  series::Corrector(*context_.db, *context_.catalog).newest_entry(log));
+    clocks_[&log] = std::max(now_, newest.second) + kClocksDiffer.count();
+  }
+  return clocks_[&log];
+}
+
+Result<void> PresentValues::read_device(const std::string& node, UtcMicros present) {
+  if (of_device_ && selector_.nodes.front() == node && selector_.time_max == present) return {};
+  selector_.nodes = {node};
+  selector_.time_max = present;
+  of_device_.emplace();
+  SeriesCursor cursor(context_, selector_, fields_, {.order = SeriesCursor::Order::latest});
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, cursor.next_group());
+    if (!more) return {};
+    const Series& series = *cursor.group().front();
+    const std::span<const NearValue> values = cursor.latest(series);
+    (*of_device_)[series.tags].assign(values.begin(), values.end());
+  }
+}
+
+// The index has the newest values, so only a series that has values ahead needs a second search.
+Result<std::span<const NearValue>> PresentValues::of(SeriesCursor& cursor, const Series& series) {
+  std::span<const NearValue> values = cursor.latest(series);
+  for (const NearValue& value : values) {
+    if (!value.exists() || value.time <= now_ + kClocksDiffer.count()) continue;
+    DUNLIN_ASSIGN(const UtcMicros present, present_of(*value.from.log));
+    if (value.time <= present) continue;
+    DUNLIN_TRY(read_device(series.log->node, present));
+    values = (*of_device_)[series.tags];
+    break;
+  }
+  const auto is_far_ahead = [this](const NearValue& value) {
+    return value.exists() && value.time > now_ + kHarmlessSkew.count();
+  };
+  if (std::ranges::any_of(values, is_far_ahead))
+    context_.read_set.warn(Warning::Code::approximate,
+                           "Some latest values are dated in the future, because this machine's "
+                           "clock is behind that of",
+                           series.log->name);
+  return values;
 }
 
 Result<void> register_latest(Snapshot& context) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/query/sql/samples_table.h"
+#include "common/series/cursor.h"
 
 namespace dunlin::query {
 
@@ -15,11 +16,31 @@ namespace dunlin::query {
 // JSON object. The stream '*' stands for all streams.
 //
 // Each field has its own newest value, because a sensor may report its fields in separate readings.
-// Readings without a UTC timestamp are ignored.
+// Readings without a UTC timestamp are ignored, and so are those that are dated ahead.
 
-// Warns if the newest value of a series has a `time` in the future, and so hides the present one.
-void warn_if_future(ReadSet& read_set, const Catalog::Stream& stream, const Catalog::Log& log,
-                    UtcMicros time);
+// Gives the newest values that are not dated ahead, such as this hour's price in a list that
+// reaches into tomorrow. A time is ahead if neither this machine's clock nor that of the reading's
+// device has reached it. So a device's live values count while this machine's clock is stale.
+class PresentValues {
+ public:
+  // `context` must outlive the object. The other arguments are those of the cursor.
+  PresentValues(Snapshot& context, series::Selector selector, ChosenFields fields);
+
+  // Returns what SeriesCursor::latest() would return without the readings that are dated ahead. The
+  // result is valid until the next call, or until the cursor moves. Errors are those of the cursor.
+  Result<std::span<const NearValue>> of(SeriesCursor& cursor, const Series& series);
+
+ private:
+  Result<UtcMicros> present_of(const Catalog::Log& log);
+  Result<void> read_device(const std::string& node, UtcMicros present);
+
+  Snapshot& context_;
+  series::Selector selector_;  // has the device and the end of the last read_device()
+  const ChosenFields fields_;
+  const UtcMicros now_;
+  std::map<const Catalog::Log*, UtcMicros> clocks_;
+  std::optional<std::map<std::string, std::vector<NearValue>>> of_device_;  // by tags
+};
 
 // Registers the SQL function latest().
 Result<void> register_latest(Snapshot& context);

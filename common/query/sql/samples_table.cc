@@ -86,6 +86,7 @@ struct BucketRows {
     if (newest) {
       latest.emplace(context, request, fields,
                      SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
+      present.emplace(context, request, fields);
     } else {
       scan.emplace(context, request, fields);
     }
@@ -103,23 +104,23 @@ struct BucketRows {
     if (!more) return {};
     const Series& found = *latest->group().front();
     of_latest = {found.log, found.tags, {}, ScanFilter::kLowest};
-    for (const Point& point : latest->latest(found)) {
+    DUNLIN_ASSIGN(points, present->of(*latest, found));
+    for (const Point& point : points) {
       of_latest.buckets[0] = 0;
       of_latest.cells.push_back({.has_row = point.exists()});
       if (point.exists()) of_latest.first_time = std::max(of_latest.first_time, point.time);
     }
-    warn_if_future(read_set, *fields.stream, *found.log, of_latest.first_time);
     return {};
   }
-  Value value(std::size_t cell) {
-    return scan ? scan->value(0, cell) : latest->latest(*latest->group().front())[cell].value;
-  }
+  Value value(std::size_t cell) { return scan ? scan->value(0, cell) : points[cell].value; }
 
   ReadSet& read_set;
   const bool whole;  // one bucket holds all readings
   ChosenFields fields;
   std::optional<AggregateScan> scan;
   std::optional<SeriesCursor> latest;
+  std::optional<PresentValues> present;
+  std::span<const NearValue> points;  // the latest values of `series`
   GroupBuckets of_latest;
   const GroupBuckets* series = nullptr;
   std::map<UtcMicros, std::size_t>::const_iterator bucket = {};

@@ -120,6 +120,7 @@ class Board {
       rhythms.soon();
       this.show();
     });
+    page.every(60 * SECOND, this.latest.soon);  // a value that was dated ahead comes without an event
     const observer = new ResizeObserver(() => requestAnimationFrame(() => {
       if (this.columns !== this.columnsThatFit()) this.show();
     }));

@@ -26,6 +26,8 @@ class Origin {
     flush(kControlTrack);
   }
 
+  std::uint64_t clock_ms = 1'700'000'000'000;  // stamps the entries
+
   std::string node() const { return key_->node().to_string(); }
   const Bytes& public_key() const { return key_->public_key(); }
   LogId log(Track track = kSamplesTrack) const { return {key_->node(), epoch_, track}; }
@@ -61,7 +63,7 @@ class Origin {
     Log& log_state = logs_[log(track)];
     if (log_state.chain.empty()) log_state.hashes.push_back(chain_start(log(track)));
     const Seq seq = log_state.chain.entries.size() + 1;
-    Entry entry{seq, Hlc::of(1'700'000'000'000 + seq, epochs_), std::move(ops)};
+    Entry entry{seq, Hlc::of(clock_ms + seq, epochs_), std::move(ops)};
     log_state.hashes.push_back(
         log_state.chain.add(std::move(entry), log_state.hashes.back()).value().after);
     return seq;

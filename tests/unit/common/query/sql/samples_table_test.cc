@@ -562,18 +562,27 @@ TEST_F(SamplesTableTest, AnAgentSaysThatRetentionHasCutAnAnswer) {
     EXPECT_EQ(warnings("SELECT * FROM " + whole), Lines()) << whole;
 }
 
-TEST_F(SamplesTableTest, LatestWarnsOfAValueFromTheFuture) {
-  Origin origin(*store_, 1);
-  origin.define(1, 1, {"air", {kTemperature}});
-  const auto warnings_after = [&](UtcMicros time, const std::string& table) {
-    origin.append({integers(1, {{time, {100}}})});
+TEST_F(SamplesTableTest, AValueIsAheadOnlyIfItsOwnDeviceThinksSo) {
+  const UtcMicros now = utc_now(), hour = 3600 * kSecond;
+  Origin usual(*store_, 1), ahead(*store_, 2);
+  ahead.clock_ms = static_cast<std::uint64_t>(now + 6 * hour) / 1000;
+  const auto answer_after = [&](Origin& origin, std::int64_t value) {
+    origin.define(1, 1, {"air", {kTemperature}});
+    origin.append({integers(1, {{now - hour, {value}},
+                                {now + 6 * hour, {value + 100}},
+                                {now + 7 * hour, {value + 200}}})});
     origin.flush();
-    return test::texts_of(Reader::open(path_)->query("SELECT * FROM " + table).value().warnings);
+    EXPECT_EQ(lines("SELECT temperature FROM air('latest') ORDER BY 1"),
+              lines("SELECT value FROM latest('air') ORDER BY 1"));
+    return Reader::open(path_)->query("SELECT value FROM latest('air') ORDER BY 1").value();
   };
-  const auto warns = testing::ElementsAre(testing::ContainsRegex("future.*air from node"));
-  EXPECT_EQ(warnings_after(utc_now() + 60 * kSecond, "latest('air')"), Lines());
-  EXPECT_THAT(warnings_after(utc_now() + kUtcDay, "latest('air')"), warns);
-  EXPECT_THAT(warnings_after(utc_now(), "air('latest')"), warns);
+  const Table alone = answer_after(usual, 100);
+  EXPECT_EQ(format_csv(alone), "value\r\n1.0\r\n");
+  EXPECT_EQ(test::texts_of(alone.warnings), Lines());
+  const Table both = answer_after(ahead, 1000);
+  EXPECT_EQ(format_csv(both), "value\r\n1.0\r\n11.0\r\n");
+  EXPECT_THAT(test::texts_of(both.warnings),
+              testing::ElementsAre(testing::HasSubstr("clock is behind that of node")));
 }
 
 TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
