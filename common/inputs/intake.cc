@@ -93,9 +93,16 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
   }
   for (Reading& reading : *readings) {
     for (const auto& [key, value] : tags_) add_tag_unless_set(reading, key, value);
+    if (amend_) amend_(reading);
     if (!streams_.has_own_time(reading, stamp) && !std::exchange(is_fresh, true))
       stamp = sink_.now();
-    if (is_new_ && streams_.has_own_time(reading, stamp)) {
+    const bool timed = streams_.has_own_time(reading, stamp);
+    if (!timed && clock_is_set_ && reading.time_us > stamp.time_us) {
+      sink_.report(where(), {Errc::too_large, "readings over 90 days ahead are left out"});
+      continue;
+    }
+    clock_is_set_ = clock_is_set_ || (timed && arrival_);
+    if (is_new_ && timed) {
       if (!new_) {
         DUNLIN_ASSIGN(new_, is_new_(reading));
       }

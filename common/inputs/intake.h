@@ -59,6 +59,9 @@ class Intake {
   using IsNew = std::function<Result<bool>(const Reading&)>;
   void drop_unless(IsNew is_new) { is_new_ = std::move(is_new); }
 
+  // Sets a function that may change each reading before it is cleaned and stored.
+  void amend_with(std::function<void(Reading&)> amend) { amend_ = std::move(amend); }
+
   // Returns the last error of the parser, which the sink has got already.
   const Result<void>& parsed() const { return parsed_; }
 
@@ -94,10 +97,12 @@ class Intake {
   std::optional<Stamp> arrival_;
   std::optional<Stamp> piece_arrival_;  // the last clock reading for the present read()
   Tags tags_;
+  std::function<void(Reading&)> amend_;
   IsNew is_new_;
   std::optional<bool> new_;  // the answer of `is_new_`
   Result<void> parsed_;
   bool skip_ = false, shown_ = false;
+  bool clock_is_set_ = false;  // an earlier reading of the message has kept its own time
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };
 

@@ -236,9 +236,21 @@ bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stam
   const std::int64_t said = *reading.time_us;
   const bool unset =
       times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
-  // A provisional time is as far behind as the machine was switched off.
-  const std::int64_t lead_max = (stamp.provisional ? 90 : 1) * kUtcDay;
-  return !unset && (!stamp.utc() || said < stamp.time_us + lead_max);
+  // The bound leaves room for forecasts, and for a machine that was switched off for weeks.
+  constexpr std::int64_t kAheadMax = 90 * kUtcDay;
+  return !unset && (!stamp.utc() || said < stamp.time_us + kAheadMax);
+}
+
+// A fast clock or a wrong time zone dates each reading equally far ahead, unlike a forecast.
+void SelfDefiningStreams::note_lead(Stream& stream, std::int64_t time_us, const Stamp& stamp,
+                                    InputSink& sink) {
+  using namespace std::chrono_literals;
+  if (stamp.provisional || time_us < stamp.time_us) return;
+  if (const Duration lead(time_us - stamp.time_us); lead < 5min || lead > 15h) return;
+  const Duration step(time_us - std::exchange(stream.ahead_time, time_us));
+  const Duration waited(stamp.time_us - std::exchange(stream.ahead_arrival, stamp.time_us));
+  if (step > 0s && waited >= 1s && std::chrono::abs(step - waited) < 30s)
+    sink.doubt_times("a sensor's clock is ahead, so its values show late; check it and `timezone`");
 }
 
 void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
@@ -381,6 +393,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
   append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
   if (!reading.time_us) ++stamped_;
+  if (reading.time_us && times_ == Times::live) note_lead(stream, *reading.time_us, stamp, sink);
   if (reading.reached) stream.rows.reached(source_, *reading.reached);
   if (!stream.queued) pending_.push_back(&stream);
   stream.queued = true;

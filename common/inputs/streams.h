@@ -26,8 +26,8 @@ inline constexpr char kTooManyStreams[] = "too_many_streams";
 //
 // If the source's clock is evidently not set, a reading gets the current time instead. Its field
 // `device_time` keeps the source's time, in microseconds since 1970. This applies to times more
-// than a day ahead or before 2000. A recording never gets the current time: add() refuses its times
-// that are more than a day ahead, or after midnight on 1 January 1970.
+// than 90 days ahead or before 2000. A recording never gets the current time: add() refuses its
+// times that are more than 90 days ahead, or after midnight on 1 January 1970.
 class SelfDefiningStreams {
  public:
   enum class Times { live, recorded, believed };
@@ -75,6 +75,7 @@ class SelfDefiningStreams {
     bool provisional = false;
     bool queued = false;  // whether this stream is in the list of streams to flush
     bool sparse = false;  // it has had more fields than one batch can have
+    std::int64_t ahead_time = 0, ahead_arrival = 0;  // of the last reading that was dated ahead
   };
 
   // What a reading changes in the schema of its stream.
@@ -88,6 +89,7 @@ class SelfDefiningStreams {
 
   Result<void> add_clean(Reading& reading, const Stamp& stamp, InputSink& sink);
   void check_time(Reading& reading, const Stamp& stamp) const;
+  static void note_lead(Stream& stream, std::int64_t time_us, const Stamp& stamp, InputSink& sink);
   bool fits_in_order(const Stream& stream, const Reading& reading);
   Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
   static Result<std::size_t> place(const Stream& stream, const Field& field, Changes& changes);

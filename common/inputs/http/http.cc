@@ -10,8 +10,6 @@ namespace dunlin::inputs {
 
 namespace {
 
-constexpr std::int64_t kSenderLeadMicrosMax = 300'000'000;
-
 // Only the secret PASSKEY tells weather stations apart. It follows from the 24 free bits of a MAC
 // address, so a longer digest would reveal it.
 Tags station_tags(std::string_view form) {
@@ -65,8 +63,6 @@ class HttpInput final : public Input {
     Intake intake(format_, "a request from " + sender, streams, sink);
     const Stamp arrival = sink.now();
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
-      if (!arrival.provisional && *timed.time_us > arrival.time_us + kSenderLeadMicrosMax)
-        sink.doubt_times("a sender dates readings ahead, so they hide newer values");
       return recent_.note({sender, message, arrival.time_us}, timed) !=
              RecentMessages::Kind::redelivered;
     });

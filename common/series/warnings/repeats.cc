@@ -243,7 +243,7 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
                         const Totals& last) {
     const auto stream = tag_value(tags, "stream");
     if (stream == kAllInDoubt || stream == kCountersInDoubt) devices.insert(log.name);
-    // Later readings are not in doubt, but inputs accept times up to a day ahead.
+    // Later readings are not in doubt, but a sensor's clock may be up to a day ahead.
     if (stream == kAllInDoubt && last.max + double{kDayMicros} >= static_cast<double>(raw.time_min))
       context.read_set.warn(
           Warning::Code::doubled,

@@ -106,12 +106,16 @@ TEST_F(SelfDefiningStreamsTest, AClockThatIsNotSetIsMarkedAndNotBelieved) {
   const Stamp now{kPresent, false};
   const std::string at_now = "a " + std::to_string(kPresent) + " x=1 device_time=";
   EXPECT_EQ(taken(Times::live, 17'000'000, now), at_now + "17000000");
-  EXPECT_EQ(taken(Times::live, kPresent + 2 * kOneDay, now),
-            at_now + std::to_string(kPresent + 2 * kOneDay));
+  EXPECT_EQ(taken(Times::live, kPresent + 91 * kOneDay, now),
+            at_now + std::to_string(kPresent + 91 * kOneDay));
+  for (const Times times : {Times::live, Times::recorded}) {
+    EXPECT_EQ(taken(times, kPresent + 89 * kOneDay, now),
+              "a " + std::to_string(kPresent + 89 * kOneDay) + " x=1");
+  }
   EXPECT_EQ(taken(Times::live, kPresent - 900 * kOneDay, now),
             "a " + std::to_string(kPresent - 900 * kOneDay) + " x=1");
   EXPECT_EQ(taken(Times::recorded, 17'000'000, now), "refused");
-  EXPECT_EQ(taken(Times::recorded, kPresent + 2 * kOneDay, now), "refused");
+  EXPECT_EQ(taken(Times::recorded, kPresent + 91 * kOneDay, now), "refused");
   EXPECT_EQ(taken(Times::recorded, 0, now), "a 0 x=1");
   EXPECT_EQ(taken(Times::recorded, 200 * kOneDay, now),
             "a " + std::to_string(200 * kOneDay) + " x=1");
@@ -120,6 +124,29 @@ TEST_F(SelfDefiningStreamsTest, AClockThatIsNotSetIsMarkedAndNotBelieved) {
   // A machine whose clock is not set accepts the timestamp, because it cannot tell whether that
   // time is in the future.
   EXPECT_EQ(taken(Times::live, kPresent, {5, true}), "a " + std::to_string(kPresent) + " x=1");
+}
+
+TEST_F(SelfDefiningStreamsTest, TellsAWrongTimeZoneFromAForecast) {
+  struct Sink : test::FakeSink {
+    void doubt_times(const std::string&) override { doubts += 1; }
+    int doubts = 0;
+  };
+  // Sends a message each minute, whose readings are so many hours ahead.
+  const auto doubts = [](const std::vector<std::int64_t>& hours) {
+    SelfDefiningStreams streams;
+    Sink sink;
+    for (std::int64_t minute = 0; minute < 3; ++minute) {
+      const Stamp now{1'700'000'000'000'000 + minute * 60'000'000};
+      for (const std::int64_t hour : hours) {
+        Reading one = reading("a x=1 " + std::to_string(now.time_us + hour * 3'600'000'000));
+        EXPECT_TRUE(streams.add(one, now, sink).ok());
+      }
+    }
+    return sink.doubts;
+  };
+  EXPECT_EQ(doubts({2}), 2);
+  EXPECT_EQ(doubts({0, 1, 2, 3}), 0);
+  EXPECT_EQ(doubts({24}), 0);
 }
 
 TEST_F(SelfDefiningStreamsTest, StampsSinceBootKeepApart) {

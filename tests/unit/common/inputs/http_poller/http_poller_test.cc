@@ -171,6 +171,21 @@ TEST_F(HttpPollerTest, OutlastsAMissedPollAndStoresADatedReadingOnce) {
   EXPECT_EQ(sink.reports().size(), 1u);
 }
 
+TEST_F(HttpPollerTest, StoresEachPriceOnceAtItsOwnTime) {
+  std::atomic<int> polls = 0;
+  const PolledDevice device([&](const std::string&) {
+    ++polls;
+    return kOk + std::string(R"([{"t":1700000000,"a":1}, {"t":1700200000,"a":2},)") +
+           R"({"t":1710000000,"a":3}])";
+  });
+  test::FakeSink sink;
+  test::InputRun run(sink, input(device.url(), "time = 't'"));
+  ASSERT_TRUE(test::eventually([&] { return polls > 3; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink.lines(), ElementsAre("s 1700000000000000 a=1", "s 1700200000000000 a=2"));
+  EXPECT_THAT(sink.reports().at(0).error.context, HasSubstr("over 90 days ahead"));
+}
+
 TEST_F(HttpPollerTest, APresetNeedsOnlyTheAddress) {
   const PolledDevice device([](const std::string& request) -> std::string {
     if (!request.starts_with("GET /cm?cmnd=Status%2010 ")) return "HTTP/1.1 404 No\r\n\r\n";
