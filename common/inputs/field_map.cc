@@ -145,17 +145,28 @@ class FieldMap::Mapper final : public Parser {
         parts.reset();
         const std::optional<std::string> pattern = fill_placeholders(from, value_of);
         if (pattern && plain) parts = match_wildcards(*pattern, envelope_.topic);
+        const bool by_topic = parts.has_value();
         if (pattern && !parts) parts = match_wildcards(*pattern, field);
         if (!parts || (rule.where && !rule.where->matches(variables))) continue;
         const auto to = fill_placeholders(rule.to, value_of),
                    channel = fill_placeholders(rule.channel, value_of),
                    unit = fill_placeholders(rule.unit, value_of);
-        if (to && channel && unit)
-          return {&rule, *to, *channel, *unit,
-                  fill_placeholders(rule.label, value_of).value_or("")};
+        if (!to || !channel || !unit) continue;
+        if (by_topic && envelope_.on_topic_used && uses_all(rule, parts->size()))
+          envelope_.on_topic_used();
+        return {&rule, *to, *channel, *unit, fill_placeholders(rule.label, value_of).value_or("")};
       }
     }
     return {};
+  }
+
+  // Returns whether a rule names the value, and uses each of so many wildcards for that.
+  static bool uses_all(const Rule& rule, std::size_t wildcards) {
+    const std::string names = rule.to + rule.channel;
+    for (std::size_t n = 1; n <= wildcards; ++n) {
+      if (names.find("{" + std::to_string(n) + "}") == names.npos) return false;
+    }
+    return !names.empty();
   }
 
   static void translate(const Match& match, NamedValue& value) {

@@ -31,6 +31,8 @@ class FieldMap {
     // Returns the values of announced_members() for a field, or none.
     std::function<std::vector<std::string>(const std::string& field)> announced;
     std::function<void()> on_nothing_left;
+    // Is called when a rule matches the topic, and puts all its wildcards into the value's names.
+    std::function<void()> on_topic_used;
   };
   // Returns a format that applies `map` to the readings of `format`.
   static DataFormat applied(std::shared_ptr<const FieldMap> map, DataFormat format,

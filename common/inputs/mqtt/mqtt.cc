@@ -73,6 +73,35 @@ std::vector<std::string_view> levels_of(std::string_view topic) {
   return levels;
 }
 
+bool is_wildcard(std::string_view level) {
+  return level == "+" || level == "#";
+}
+
+// Keeps a reading apart from those of other topics. The topic's last level names a plain value if
+// `may_rename`, and the tag `topic` keeps the other unused levels.
+void keep_topic(Reading& reading, std::string topic, TopicPattern::UnusedLevels unused,
+                bool may_rename) {
+  std::vector<NamedValue>& values = reading.values;
+  const auto is_field = [](const NamedValue& value) { return !value.is_tag(); };
+  const std::size_t last = topic.rfind('/') + 1;
+  if (unused.last && may_rename && std::ranges::count_if(values, is_field) == 1) {
+    std::string& name = std::ranges::find_if(values, is_field)->field.name;
+    if (name == "value" && check_field_name(topic.substr(last)).ok()) {
+      name = topic.substr(last);
+      topic.replace(last, topic.npos, "+");
+      unused.last = false;
+    }
+  }
+  if (!unused.last && !unused.others) return;
+  std::string key = "topic";
+  const auto has_key = [&](const NamedValue& each) {
+    return each.is_tag() && each.field.name == key;
+  };
+  while (std::ranges::any_of(values, has_key)) key = "mqtt_" + key;
+  reading.add_tag(key, topic);
+  std::rotate(values.begin(), values.end() - 1, values.end());
+}
+
 // Passes messages from the transport's thread to the driver's. Drops new messages when full.
 class Mailbox final : public TransportEvents {
  public:
@@ -188,7 +217,7 @@ class MqttInput final : public Input {
     std::vector<std::string> ignored_topics = {};
     std::shared_ptr<const FieldMap> map = {};
     Announcements announcements = {};
-    bool topics_of_preset = false;
+    bool has_preset = false, topics_of_preset = false;
   };
   explicit MqttInput(Options options) : options_(std::move(options)) {}
 
@@ -512,8 +541,9 @@ class MqttInput final : public Input {
       return {Errc::too_large, "the payload is longer than 64 KiB"};
     }
     TopicPattern::Parts parts = pattern.split(message.topic);
-    if (!parts.tags.empty() && !is_utf8(message.topic))
-      return {Errc::malformed, "the topic is not UTF-8"};
+    if (!is_utf8(message.topic)) return {Errc::malformed, "the topic is not UTF-8"};
+    // A preset joins the topics of one sensor on purpose.
+    bool joins_topics = options_.has_preset && !parts.tags.empty();
     DUNLIN_ASSIGN(const std::string stream,
                   options_.stream.name(message.topic, parts.rest.empty() ? "mqtt" : parts.rest));
     const FieldMap::Envelope envelope{
@@ -527,7 +557,8 @@ class MqttInput final : public Input {
             [&] {
               sink.discarded({Discard::Reason::filtered,
                               stream + ": the message, because `map` leaves no value"});
-            }};
+            },
+        .on_topic_used = [&] { joins_topics = true; }};
     if (!options_.map->empty() && message.payload == "{}") {
       envelope.on_nothing_left();
       return {};
@@ -535,6 +566,14 @@ class MqttInput final : public Input {
     Intake intake({FieldMap::applied(options_.map, options_.format, envelope), stream},
                   "topic " + excerpt(message.topic), streams_, sink);
     intake.set_shown();
+    intake.amend_with([&](Reading& reading) {
+      if (joins_topics) return;
+      const bool names_stream = options_.format.names_streams || reading.stream != stream;
+      keep_topic(reading, message.topic,
+                 pattern.unused_levels(message.topic, options_.topics,
+                                       names_stream ? StreamTemplate() : options_.stream),
+                 !names_stream);
+    });
     const std::uint64_t stamped = streams_.stamped();
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
       using enum RecentMessages::Kind;
@@ -623,13 +662,16 @@ Result<TopicPattern> TopicPattern::from(std::string_view text, int depth) {
     const std::string_view wildcard = takes_rest && last ? "#" : "+";
     for (int n = takes_rest && !last ? depth : 1; n > 0; --n) {
       out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(named ? wildcard : level);
+      out.levels_.emplace_back(named ? wildcard : level);
       out.tags_.push_back(tag);
     }
   }
   if (!daemon::is_subscription(out.filter_)) return invalid("is not a topic filter");
   // The levels "$share" and the group are no part of the topics that arrive.
-  if (out.filter_.starts_with("$share/") && out.tags_.size() > 2)
+  if (out.filter_.starts_with("$share/") && out.tags_.size() > 2) {
+    out.levels_.erase(out.levels_.begin(), out.levels_.begin() + 2);
     out.tags_.erase(out.tags_.begin(), out.tags_.begin() + 2);
+  }
   return out;
 }
 
@@ -652,6 +694,56 @@ TopicPattern::Parts TopicPattern::split(std::string_view topic) const {
   }
   std::ranges::sort(parts.tags);
   return parts;
+}
+
+std::vector<std::string_view> TopicPattern::untagged_levels() const {
+  std::vector<std::string_view> levels;
+  for (std::size_t i = 0; i < levels_.size(); ++i) {
+    if (tags_[i].empty()) levels.push_back(levels_[i]);
+  }
+  return levels;
+}
+
+bool TopicPattern::may_share_series(const TopicPattern& other, const StreamTemplate& stream) const {
+  for (std::size_t i = 0; i < std::min(levels_.size(), other.levels_.size()); ++i) {
+    if (stream.has_level(i) && levels_[i] != other.levels_[i] && !is_wildcard(levels_[i]) &&
+        !is_wildcard(other.levels_[i]))
+      return false;
+  }
+  const auto names = [](const std::vector<std::string>& tags) {
+    std::set<std::string_view> all(tags.begin(), tags.end());
+    all.erase("");
+    return all;
+  };
+  return names(tags_) == names(other.tags_);
+}
+
+TopicPattern::UnusedLevels TopicPattern::unused_levels(std::string_view topic,
+                                                       std::span<const TopicPattern> all,
+                                                       const StreamTemplate& stream) const {
+  UnusedLevels unused;
+  const std::size_t count = levels_of(topic).size();
+  // A "#" may match no level at all, so the loop also covers the filter's levels.
+  for (std::size_t at = 0, untagged = 0; at < std::max(count, levels_.size()); ++at) {
+    const std::size_t own = std::min(at, levels_.size() - 1);
+    if (!tags_[own].empty()) continue;
+    const std::size_t place = untagged++;
+    if (stream.has_level(at)) continue;
+    const auto differs = [&](const TopicPattern& other) {
+      const std::vector<std::string_view> levels = other.untagged_levels();
+      return (place >= levels.size() || levels[place] != levels_[own]) &&
+             may_share_series(other, stream);
+    };
+    if (is_wildcard(levels_[own]) || std::ranges::any_of(all, differs))
+      (at + 1 == count ? unused.last : unused.others) = true;
+  }
+  return unused;
+}
+
+bool StreamTemplate::has_level(std::size_t level) const {
+  return std::ranges::any_of(parts_, [level](const Part& part) {
+    return part.level == kTopic || part.level == static_cast<int>(level);
+  });
 }
 
 Result<StreamTemplate> StreamTemplate::from(std::string_view text) {
@@ -713,6 +805,7 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
       .stream = {},
       .format = DataFormat::from(table, format_key(table), DataFormat::Source::messages),
       .retained = table.boolean("retained", false)};
+  options.has_preset = table.has("preset");
   options.topics_of_preset = table.is_default("topics");
   options.ignored_topics = table.texts("ignore_topics");
   options.map = std::make_shared<const FieldMap>(FieldMap::from(table));

@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,6 +16,8 @@ namespace dunlin::inputs {
 // Tasmota or ESPHome. Each input is one more MQTT client in the process.
 // docs/reference/configuration.md describes the keys.
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
+
+class StreamTemplate;
 
 // A topic filter whose levels may be tags, such as "zigbee2mqtt/{room}". Such a level matches like
 // "+". A last level such as "{room#}" matches like "#", and its tag has all remaining levels.
@@ -33,9 +36,22 @@ class TopicPattern {
   // The topic must match the filter. An empty level gives no tag.
   Parts split(std::string_view topic) const;
 
+  // The levels that tell a topic from the input's other topics, but that are neither tags nor parts
+  // of the stream's name. Readings of different topics would share a series without them.
+  struct UnusedLevels {
+    bool last = false, others = false;
+  };
+  // The topic must match the filter. `all` has the patterns of the input.
+  UnusedLevels unused_levels(std::string_view topic, std::span<const TopicPattern> all,
+                             const StreamTemplate& stream) const;
+
  private:
+  bool may_share_series(const TopicPattern& other, const StreamTemplate& stream) const;
+  std::vector<std::string_view> untagged_levels() const;
+
   std::string filter_;
-  std::vector<std::string> tags_;  // the tag of each level of a topic, or ""
+  std::vector<std::string> levels_;  // those of the filter, without "$share" and its group
+  std::vector<std::string> tags_;    // the tag of each of these levels, or ""
 };
 
 // Derives the name of a stream from the topic of a message.
@@ -47,6 +63,8 @@ class StreamTemplate {
   // levels.
   Result<std::string> name(std::string_view topic,
                            std::optional<std::string_view> untagged = {}) const;
+  // Returns whether the names contain this level of their topic.
+  bool has_level(std::size_t level) const;
 
  private:
   static constexpr int kLiteral = -2, kTopic = -1;

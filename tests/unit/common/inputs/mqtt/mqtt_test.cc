@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <filesystem>
+#include <random>
 
 #include "dunlin/transport.h"
 #include "tests/support/eventually.h"
@@ -153,7 +154,7 @@ TEST_F(MqttInputTest, NamesStreamsAndFieldsAsConfigured) {
   bus_.publish("zigbee2mqtt/a", R"({"temperature":21.5,"other":1})", true);
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 1; }));
   EXPECT_TRUE(run.stop().ok());
-  EXPECT_THAT(sink_.lines(), ElementsAre("room/a 1700000000000000 t=215"));
+  EXPECT_THAT(sink_.lines(), ElementsAre("room/a 1700000000000000 topic='zigbee2mqtt/a' t=215"));
 }
 
 TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
@@ -213,14 +214,16 @@ TEST(StreamTemplate, BuildsStreamNamesFromTopicLevels) {
 
 TEST_F(MqttInputTest, EachMessageOfCsvHasItsOwnHeader) {
   test::FakeSink sink;
-  test::InputRun run(sink, input("format = 'csv'\nheader = true\ntime = 'at'\nstream = '{1}'\n"));
+  test::InputRun run(sink,
+                     input("format = 'csv'\nheader = true\ntime = 'at'\nstream = '{0}_{1}'\n"));
   connected();
   bus_.publish("zigbee2mqtt/hall", "at,t\n1600000000,21\n1600000001,22");
   bus_.publish("zigbee2mqtt/shed", "when,t\n1600000002,5\n");
   bus_.publish("zigbee2mqtt/pond", "level;at\r\n3;1600000003\r\n");
   ASSERT_TRUE(test::eventually([&] { return sink.rows() == 3; }));
-  EXPECT_THAT(sink.lines(), ElementsAre("hall 1600000000000000 t=21", "hall 1600000001000000 t=22",
-                                        "pond 1600000003000000 level=3"));
+  EXPECT_THAT(sink.lines(), ElementsAre("zigbee2mqtt_hall 1600000000000000 t=21",
+                                        "zigbee2mqtt_hall 1600000001000000 t=22",
+                                        "zigbee2mqtt_pond 1600000003000000 level=3"));
   ASSERT_EQ(sink.reports().size(), 1U);
   EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/shed\"");
 }
@@ -231,8 +234,8 @@ TEST_F(MqttInputTest, AMessageOfLineProtocolMayHaveSeveralLines) {
   connected();
   bus_.publish("zigbee2mqtt/hall", "air t=21i 1600000000\nbroken\nsoil wet=true");
   ASSERT_TRUE(test::eventually([&] { return sink.rows() == 2; }));
-  EXPECT_THAT(sink.lines(), ElementsAre("air 1600000000000000 t=21",
-                                        ::testing::StartsWith("soil 1700000000000000 wet=")));
+  EXPECT_THAT(sink.lines(), ElementsAre("air 1600000000000000 topic='zigbee2mqtt/hall' t=21",
+                                        ::testing::StartsWith("soil 1700000000000000 topic=")));
   ASSERT_EQ(sink.reports().size(), 1U);
   EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/hall\":2");
 }
@@ -251,6 +254,88 @@ TEST_F(MqttInputTest, LevelsOfTheTopicAndMembersAreTags) {
   EXPECT_THAT(sink_.lines(),
               ElementsAre("home/air 1700000000000000 room='living room' id='1' t=21 room_1=5",
                           "radio/a/b 1700000000000000 site='north' id='2' t=4"));
+}
+
+// Returns the reading that an input makes of a message, without its time.
+std::string reading_of(const std::string& keys, const std::string& topic,
+                       const std::string& payload) {
+  const auto made = test::make_input("url = 'mqtt://x'\n" + keys +
+                                     (keys.starts_with("preset") ? "" : "\ntype = 'mqtt'"));
+  test::FakeSink sink;
+  if (!made.input || !made.input->take_sample({payload, topic}, sink).ok() || sink.rows() != 1)
+    return "";
+  std::string line = sink.lines().front();
+  return line.erase(line.find(" 1700000000000000"), 17);
+}
+
+TEST(MqttTopics, ATagKeepsTheLevelsThatTheStreamLacks) {
+  const std::string json = R"({"t":-18})";
+  EXPECT_EQ(reading_of("topics = ['s/+']\nstream = 'mqtt'", "s/freezer", json),
+            "mqtt topic='s/freezer' t=-18");
+  EXPECT_EQ(reading_of("topics = ['s/freezer', 's/kitchen']\nstream = 'mqtt'", "s/freezer", json),
+            "mqtt topic='s/freezer' t=-18");
+  EXPECT_EQ(reading_of("topics = ['+/{topic}']\nstream = 'a'", "x/y", json),
+            "a mqtt_topic='x/y' topic='y' t=-18");
+  EXPECT_EQ(reading_of("topics = ['s/+']\nname = 'n'", "s/x", R"({"n":"air","t":1})"),
+            "air topic='s/x' t=1");
+  EXPECT_EQ(reading_of("preset = 'zigbee2mqtt'\ntopics = ['z/+']", "z/x", R"({"co2":1})"),
+            "zigbee2mqtt topic='z/x' co2=1");
+}
+
+TEST(MqttTopics, AnInputThatMixedNothingKeepsItsSeries) {
+  const std::string json = R"({"t":1})";
+  EXPECT_EQ(reading_of("topics = ['s/freezer']\nstream = 'mqtt'", "s/freezer", json), "mqtt t=1");
+  EXPECT_EQ(reading_of("topics = ['s/freezer']\nstream = 'mqtt'", "s/freezer", "1"),
+            "mqtt value=1");
+  EXPECT_EQ(reading_of("topics = ['s/#']", "s/a/b", "1"), "s/a/b value=1");
+  EXPECT_EQ(reading_of("topics = ['s/+']\nstream = '{1}'", "s/a", json), "a t=1");
+  EXPECT_EQ(reading_of("topics = ['$share/g/s/{room#}/x']\nstream = 'a'", "s/b/c/x", json),
+            "a room='b/c' t=1");
+  EXPECT_EQ(reading_of("topics = ['a/{room}/x', 'b/{room}/y']\nstream = '{0}'", "a/r/x", json),
+            "a room='r' t=1");
+  EXPECT_EQ(reading_of("topics = ['a/{room}', 'b/{plug}']\nstream = 's'", "a/r", json),
+            "s room='r' t=1");
+  EXPECT_EQ(reading_of("topics = ['s/+']\nstream = 's'\nclean.topic.drop = true", "s/a", json),
+            "s t=1");
+}
+
+TEST(MqttTopics, TheLastLevelNamesAPlainValue) {
+  const auto solar = [](const std::string& pattern, const std::string& keys = "") {
+    return reading_of("stream = 'solar'\ntopics = ['" + pattern + "']\n" + keys,
+                      "solar/1164/0/power", "410.5");
+  };
+  EXPECT_EQ(solar("solar/#"), "solar topic='solar/1164/0/+' power=410.5");
+  EXPECT_EQ(solar("solar/{inverter}/{channel}/+"), "solar inverter='1164' channel='0' power=410.5");
+  EXPECT_EQ(solar("solar/+/0/power"), "solar topic='solar/1164/0/power' value=410.5");
+  EXPECT_EQ(solar("solar/{i}/{c}/+", "map = [{from = 'solar/*', to = 'ac_{1}'}]"),
+            "solar i='1164' c='0' ac_power=410.5");
+  EXPECT_EQ(solar("solar/{i}/{c}/+", "map = [{from = '*', to = 'x'}]"),
+            "solar topic='solar/1164/0/power' i='1164' c='0' x=410.5");
+}
+
+TEST(MqttTopics, DifferentTopicsNeverShareAFieldOfASeries) {
+  std::mt19937 random(7);
+  const auto one_of = [&](std::vector<std::string> all) { return all[random() % all.size()]; };
+  const auto pattern = [&] {
+    return "'" + one_of({"a", "b", "+"}) + one_of({"", "/a", "/b", "/+", "/{x}"}) +
+           one_of({"", "/a", "/b", "/+", "/#"}) + "'";
+  };
+  std::size_t compared = 0;
+  for (int round = 0; round < 150; ++round) {
+    const std::string keys = "topics = [" + pattern() + ", " + pattern() + "]\nstream = '" +
+                             one_of({"s", "{0}", "{1}", "{topic}"}) + "'";
+    std::map<std::string, std::string> topics;  // by reading
+    for (const std::string topic : {"a", "b", "a/a", "a/b", "b/a", "b/b", "a/a/a", "a/a/b", "a/b/a",
+                                    "b/a/a", "b/b/a", "a/a/a/a", "a/a/b/a"}) {
+      for (const char* const payload : {"1", R"({"t":1})"}) {
+        const std::string reading = reading_of(keys, topic, payload);
+        if (reading.empty()) continue;
+        compared += topics.size();
+        ASSERT_EQ(topics.emplace(reading, topic).first->second, topic) << keys << "\n" << reading;
+      }
+    }
+  }
+  EXPECT_GT(compared, 1000U);
 }
 
 TEST(TopicPattern, ATagTakesAWholeLevelAndANameOfItsOwn) {
@@ -388,8 +473,8 @@ TEST_F(MqttInputTest, ANumberMayHaveBlanksAroundIt) {
     Input::Sample sample;
     sample.topic = "tele/x/SENSOR";
     sample.message = message;
-    EXPECT_TRUE(input("stream = 's'\n" + keys)->take_sample(sample, sink_).ok());
-    return sink_.lines().back().substr(19);
+    EXPECT_TRUE(input(keys)->take_sample(sample, sink_).ok());
+    return sink_.lines().back().substr(sample.topic.size() + 18);
   };
   const std::string csv = "format = 'csv'\nheader = true\n";
   EXPECT_EQ(take(csv,
