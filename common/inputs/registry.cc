@@ -132,6 +132,18 @@ bool same_settings(const config::Tree& a, const config::Tree& b, bool is_input =
          std::ranges::equal(counted(a), counted(b), same_member);
 }
 
+// Returns the stream of an input that puts all its readings into one series, or else "".
+std::string untagged_stream(config::Tree& input) {
+  constexpr std::string_view kTypes[] = {"gpio",   "http",   "http_poller",
+                                         "modbus", "serial", "socket"};
+  const auto text = [&](const char* key) { return input.find(key) ? input.find(key)->text : ""; };
+  for (const char* const key : {"preset", "tags", "fixed_tags", "name"}) {
+    if (input.find(key) != nullptr) return "";
+  }
+  if (std::ranges::count(kTypes, text("type")) == 0 || text("format") == "line_protocol") return "";
+  return input.find("stream") != nullptr ? text("stream") : text("type");
+}
+
 // Stands for an input whose settings are wrong.
 class WrongInput final : public Input {
  public:
@@ -169,6 +181,7 @@ class InputReader {
                       "one input reads every ds18b20; give it all pins, as in pin = [4, 17]");
     const Duration sleep_max = table.duration("sleep_max", Duration());
     Result<std::unique_ptr<Input>> input = make_wired_input(table, wires_);
+    refuse_shared_stream(table, id);
     refuse_repeat(table, id);
     const config::Tree* const stream = table.tree()->find("stream");
     const config::Tree* const given = table.tree()->find("interval");
@@ -210,9 +223,25 @@ class InputReader {
     earlier_.emplace_back(id, table.tree());
   }
 
+  // Two meters whose inputs name no stream would become one series. The check of new settings
+  // refuses that. A device does not, because it would stop an input that has run so far.
+  void refuse_shared_stream(config::Table& table, const std::string& id) {
+    config::Tree& own = *table.tree();
+    const std::string stream = untagged_stream(own);
+    if (!table.is_foreign() || stream.empty()) return;
+    for (const auto& [name, other] : earlier_) {
+      if (untagged_stream(*other) != stream || (own.find("stream") && other->find("stream")) ||
+          same_settings(*other, own, true))
+        continue;
+      return table.add_error("stream", "the inputs " + name + " and " + id +
+                                           " would mix their readings in the stream " + stream +
+                                           "; give each its own stream");
+    }
+  }
+
   const std::string data_dir_;
   std::vector<ConfiguredInput> all_;
-  std::vector<std::pair<std::string, const config::Tree*>> earlier_;  // with their ids
+  std::vector<std::pair<std::string, config::Tree*>> earlier_;  // with their ids
   UsedWires wires_;
   int presets_left_ = 32;  // each takes memory, and a gateway reads what devices report
 };

@@ -130,7 +130,7 @@ for (const phone of [false, true]) {
     await page.getByLabel('Find a kind of sensor').fill('rs-485');
     await choose(page, 'Modbus meter on RS-485');
     await eventually(async () => await control(page, 'Serial port').inputValue() === ADAPTER);
-    await enter(page, { 'Unit id': '3', 'Read every': '1s' });
+    await enter(page, { 'Unit id': '3', 'Read every': '1s', Stream: 'meter' });
     await enter(register(page, 1), { 'Field name': 'voltage', Unit: 'V', 'Register address': '0',
       Table: 'Input (3xxxx)', 'Data type': 'Float, 32 bits' });
     await click(page, 'Add a register');
@@ -234,7 +234,7 @@ scenario('a label gives an input to its devices, also to an offline one', async 
     'Field name': 'volts', 'Stored as': '1 decimal place', 'Register address': '3' });
   await click(page, 'Save');
   assert.match(await mistakeAt(page, control(page, 'Name')), /Another input has this name/);
-  await enter(page, { Name: 'mains', For: 'Label meters (2 devices)' });
+  await enter(page, { Name: 'mains', Stream: 'mains', For: 'Label meters (2 devices)' });
   await shows(page, '.device-effect', /2 devices: mast and pond. 1 device is offline/);
   await click(page, 'Test');
   await shows(page, '.input-verdict', /^It works on mast/);
@@ -313,7 +313,7 @@ scenario("one device's RS-485 meter goes to the fleet, whose adapters differ", a
   await save(page);
   await shows(page, cell('meter', 'Input'), /Whole fleet/);
   await eventually(async () => assert.deepEqual(
-    await values(gateway, "SELECT device, value FROM latest('meter', 'voltage') ORDER BY device"),
+    await values(gateway, "SELECT device, value FROM latest('modbus', 'voltage') ORDER BY device"),
     ['barn,230.5', 'shed,230.5']));
 });
 
@@ -366,7 +366,6 @@ scenario('a password reaches its device, and no draft or answer', async (fleet, 
   await enter(page, { 'MQTT broker': 'mqtt://thief.example:1883' });
   await click(page, 'Save');
   assert.match(await mistakeAt(page, control(page, 'Password')), /again/);
-  await page.getByText('More settings').click();
   await enter(page, { 'MQTT broker': broker.url, Stream: 'shed' });
   await save(page);
   await shows(page, cell('mqtt', 'Last reading'), /^shed +temperature=8.5/);
@@ -423,7 +422,7 @@ scenario('a phone picks one value of an inverter that has a URL', async (fleet, 
   const page = await browser.signedIn(home, { path: `#/device?id=${home.id}`, phone: true });
   await click(page, 'Add a sensor');
   await choose(page, 'Inverter or plug with a URL');
-  await enter(page, { Name: 'röof', URL: `${HOST}:${port}/flow`, 'May sleep for': '18h' });
+  await enter(page, { Name: 'röof', URL: `${HOST}:${port}/flow`, 'May sleep for': '18h', Stream: 'roof' });
   await click(page, 'Test');
   await shows(page, '.input-messages b', /Site.P_PV=1520.5/);
   await click(page, 'Add a row');
@@ -432,6 +431,24 @@ scenario('a phone picks one value of an inverter that has a URL', async (fleet, 
   await look(page, 'inverter');
   await save(page);
   await shows(page, `${cell('roof', 'Last reading')} code`, ['roof  power=1520.5 W']);
+}, { alone: true });
+
+scenario('the form saves only what it shows, and keeps topics apart', async (fleet, browser) => {
+  const broker = await homeBroker(fleet), home = await fleet.gateway({ name: 'home' });
+  broker.retain('sensors/freezer', { temperature: -18 });
+  broker.retain('sensors/kitchen', { temperature: 22 });
+  const page = await browser.signedIn(home, { path: `#/device?id=${home.id}` });
+  await click(page, 'Add a sensor');
+  await choose(page, 'MQTT messages');
+  await page.getByText('More settings').click();
+  await enter(page, { 'MQTT broker': broker.url, Topics: 'sensors/+', TOML: 'retained = true' });
+  await look(page, 'topics');
+  await save(page);
+  const { inputs } = await home.get(`v1/inputs/definitions?scope=device:${home.id}`);
+  assert.equal(inputs.find(({ name }) => name === 'mqtt').input.stream, undefined);
+  await eventually(async () => assert.deepEqual(
+    await values(home, "SELECT stream, value FROM latest('*', 'temperature') ORDER BY 1"),
+    ['sensors/freezer,-18', 'sensors/kitchen,22']));
 }, { alone: true });
 
 scenario('a long test begins with its reading, and names its port once', async (fleet, browser) => {

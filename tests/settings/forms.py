@@ -17,7 +17,7 @@ Key = namedtuple("Key", "heading section name function type default meaning")
 CONTROLS = {"integer": "integer", "real": "number", "boolean": "switch", "table": "pairs",
             "texts": "list", "text_or_texts": "list", "scalars": "list"}
 KEY_WORDS = {"label", "help", "example", "suggest", "options", "offer", "secret", "hex", "columns",
-             "row", "keys", "only_if", "unless", "follows_name", "required", "shared"}
+             "row", "keys", "only_if", "unless", "required", "shared"}
 KIND_WORDS = {"title", "about", "group", "name", "start", "keys", "more", "help", "example",
               "closed", "machine_streams"}
 
@@ -93,6 +93,8 @@ def describe(input_keys, errors):
         refuse(f"{title} does not show", {*kind.get("help", {}), *kind.get("example", {})} - {*names})
         kind["is"] = {key: start.pop(key) for key in ("type", "preset") if key in start}
         covered.update(kind["is"].items())
+        if "inputs.stream" in kind["keys"] and not kind.get("closed"):  # its default is the type
+            kind.setdefault("example", {})["stream"] = kind["is"]["type"]
         if "preset" in kind["is"]:
             preset = tomllib.loads((INPUTS / f"presets/{kind['is']['preset']}.toml").read_text())
             kind["defaults"] = {name: preset[name] for name in names if name in preset}

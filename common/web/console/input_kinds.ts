@@ -18,7 +18,7 @@ export interface Key {
   shared?: { value: string; label: string; instead_of: string; caution: string };
   row?: string; keys?: string[];
   only_if?: Record<string, Setting[]>; unless?: Record<string, Setting[]>;
-  secret?: boolean; hex?: boolean; follows_name?: boolean;
+  secret?: boolean; hex?: boolean;
 }
 
 export interface Kind {

@@ -2,10 +2,13 @@
 import { Definition, KEYS } from "./input_kinds";
 import { Sensor } from "./sensor_list";
 
-// Returns the stream that an input writes. Each "{…}" stands for a part that its messages choose.
-function streamOf({ type, preset, format, stream, name }: Definition) {
-  if (type === "line_protocol" || format === "line_protocol" || name) return "{any}";
-  return String(stream ?? preset ?? KEYS[`${type}.stream`]?.default ?? type);
+// Returns the streams that an input writes. Each "{…}" stands for a part that its messages choose.
+function streamsOf({ type, preset, format, stream, name, topics }: Definition) {
+  if (type === "line_protocol" || format === "line_protocol" || name) return ["{any}"];
+  const pattern = String(stream ?? preset ?? KEYS[`${type}.stream`]?.default ?? type);
+  return !Array.isArray(topics) ? [pattern] : topics.map(topic => pattern.replace("{topic}",
+    String(topic).replace(/^\$share\/[^/]*\//, "").split("/").filter(level => !level.startsWith("{"))
+      .map(level => (/^[\w.:-]*$/.test(level) ? level : "{any}")).join("/") || "mqtt"));
 }
 
 const escaped = (text: string) => text.replace(/[^\w]/g, "\\$&");
@@ -15,7 +18,8 @@ const fits = (pattern: string, stream: string) =>
 // Returns those inputs of the sensor's device that may read it. The answer is `certain` if exactly
 // one input names the sensor's stream.
 export function inputsOf<Input extends { input: Definition }>({ stream }: Sensor, all: Input[]) {
-  const naming = all.filter(each => streamOf(each.input) === stream);
+  const naming = all.filter(each => streamsOf(each.input).includes(stream));
   return { certain: naming.length === 1,
-    inputs: naming.length ? naming : all.filter(each => fits(streamOf(each.input), stream)) };
+    inputs: naming.length ? naming
+      : all.filter(each => streamsOf(each.input).some(pattern => fits(pattern, stream))) };
 }

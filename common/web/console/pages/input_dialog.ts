@@ -148,11 +148,7 @@ class InputDialog {
       this.explain();
     };
     // A change of the text while the user types would break the keyboard's composition of accents.
-    this.name.onchange = () => {
-      this.name.value = withoutAccents(this.name.value);
-      this.followName();
-    };
-    this.name.addEventListener("input", () => this.followName());
+    this.name.onchange = () => this.name.value = withoutAccents(this.name.value);
     this.dialog.form.parentElement!.addEventListener("close", () => {
       clearTimeout(this.timer);
       this.running?.abort();
@@ -178,9 +174,8 @@ class InputDialog {
       const base = kind.name ?? Object.values(kind.is)[0];
       let name = base;
       for (let number = 2; this.taken.includes(name); number++) name = `${base}-${number}`;
-      const followers = keysOf(kind).filter(key => key.follows_name).map(key => [key.name, name]);
       this.showForm({ kind: kind.title, name, scope: this.scope.value, toml: "",
-        input: { ...kind.is, ...kind.start, ...Object.fromEntries(followers) } });
+        input: { ...kind.is, ...kind.start } });
       this.explain();
       this.body.querySelector<HTMLElement>("h3")!.focus();
       this.dialog.form.parentElement!.scrollTo(0, 0);
@@ -190,12 +185,12 @@ class InputDialog {
   private showForm({ kind: title, name, scope, input, toml }: Entries) {
     const kind = this.kind = KINDS.find(each => each.title === title)!;
     this.form = new Form(keysOf(kind), input);
-    this.name.value = this.name.dataset.before = name;
+    this.name.value = name;
     if (this.targets.some(each => each.value === scope)) this.scope.value = scope;
     this.showOffers();
     this.toml.value = toml;
     this.more.open = toml !== "" || !kind.keys.length;
-    fill(this.more, h("summary", {}, "More settings"), this.form.uncommon, this.tomlField,
+    fill(this.more, h("summary", {}, "More settings"), this.tomlField,
       kind.closed && muted("Only the device's own files can name other programs and files."),
       furtherKeys(kind));
     fill(this.result);
@@ -211,14 +206,6 @@ class InputDialog {
         this.targets.length > 1 && field("For", this.scope)),
       this.form.element, this.more, this.effect, this.testNote, this.result);
     clearErrors(this.body);
-  }
-
-  // Gives the input's name to the keys that still have its former name.
-  private followName() {
-    for (const input of this.body.querySelectorAll<HTMLInputElement>("[data-follows-name]")) {
-      if (input.value === this.name.dataset.before) input.value = this.name.value;
-    }
-    this.name.dataset.before = this.name.value;
   }
 
   // Says what Test and Save will do. It runs every few seconds, because devices come and go.

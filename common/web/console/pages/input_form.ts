@@ -34,7 +34,7 @@ function textControl(key: Key, value?: Setting): Control {
   const list = key.suggest &&
     h("datalist", { id: `input-${++ids}` }, key.suggest.map(each => h("option", { value: each })));
   const input = h("input", {
-    ...PLAIN, required: key.required, list: list?.id, "data-follows-name": key.follows_name,
+    ...PLAIN, required: key.required, list: list?.id,
     value: key.hex && typeof value === "number" ? `0x${value.toString(16)}` : String(value ?? ""),
     placeholder: key.example ?? String(key.default ?? key.default_text ?? ""),
     inputmode: key.control === "integer" && !key.hex && "numeric",
@@ -227,7 +227,6 @@ export function clearErrors(root: Element) {
 // those for which it has no control.
 export class Form {
   readonly element = h("div", { class: "input-form" });
-  readonly uncommon = h("div", { class: "input-form" });  // has the keys that follow the name
   private readonly entries;
 
   constructor(keys: Key[], private readonly initial: Definition) {
@@ -241,9 +240,7 @@ export class Form {
       if (hint) control.element.querySelector(":scope > legend")?.after(hint);
       return { key, control, place, untouched: control.read() };
     });
-    for (const { key, place } of this.entries) {
-      (key.follows_name ? this.uncommon : this.element).append(place);
-    }
+    this.element.append(...this.entries.map(each => each.place));
     this.element.addEventListener("input", () => this.showRelevant());
     this.showRelevant();
   }

@@ -72,6 +72,18 @@ TEST(SettingsCheck, RefusesAnInputThatRepeatsAnother) {
   }
 }
 
+TEST(SettingsCheck, RefusesASecondMeterInTheSameDefaultStream) {
+  const std::string first = "input.roof={type = 'http_poller', url = 'http://a/'}\n";
+  const auto second = [](const std::string& keys) {
+    return "input.shed={type = 'http_poller', url = 'http://b/'" + keys + "}\n";
+  };
+  const KnownDevice device{.settings = fleet::settings_from(first)};
+  EXPECT_THAT(refusal_by(device, second("")), testing::HasSubstr("roof and shed would mix"));
+  EXPECT_EQ(refusal_by(device, second(", stream = 'shed'")), "");
+  EXPECT_EQ(refusal_by(device, second(", fixed_tags.place = 'shed'")), "");
+  EXPECT_EQ(refusal_by(device, first), "");
+}
+
 TEST(SettingsCheck, ADefinitionShowsSingleSettingsWithTheirTypesAndNoPreset) {
   const KnownDevice device{.settings =
                                fleet::settings_from("input.z.preset=zigbee2mqtt\ninput.z.url=mqtt:/"
