@@ -36,7 +36,7 @@ RUN apt-get update -q && \
 # The programs look for their configuration in the working directory first.
 WORKDIR /var/lib/dunlin
 STOPSIGNAL SIGTERM
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 ARG REVISION=
 LABEL org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}" \
