@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -437,6 +438,17 @@ struct Database::Impl {
   std::optional<node::MissingReadingsWatch> missing;
 };
 
+std::uint64_t DatabaseOptions::size_limit() const {
+  if (bytes_max || role == Role::gateway) return bytes_max.value_or(0);
+  std::error_code unknown;
+  std::filesystem::path folder = std::filesystem::absolute(data_dir, unknown);
+  struct statvfs disk {};
+  while (::statvfs(folder.c_str(), &disk) != 0 && folder.has_relative_path())
+    folder = folder.parent_path();
+  const std::uint64_t mebibytes = std::uint64_t{disk.f_blocks} * disk.f_frsize / 10 >> 20;
+  return std::clamp<std::uint64_t>(mebibytes, 64, 1024) << 20;
+}
+
 Database::Database(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Database::~Database() {
   close();
@@ -449,6 +461,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   options.on_progress();
   DUNLIN_TRY(storage::check_data_format(options.data_dir));
   DUNLIN_TRY(make_data_dir(options.data_dir));
+  options.bytes_max = options.size_limit();
   adopt_membership(options);
   const bool gateway = options.role == Role::gateway;
   auto impl = std::make_unique<Impl>();

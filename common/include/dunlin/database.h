@@ -64,12 +64,12 @@ struct DatabaseOptions {
   // Settings for the broker connection. open() sets the fields `url`, `client_id`, `seed` and
   // `keep_alive` itself.
   TransportOptions transport{};
-  // The size limit of the database; 0 = none. By default an agent has 64 MiB, and a gateway none.
-  // open() refuses limits of size and age for a gateway; only dunlin-gateway enforces them.
+  // The size limit of the database; 0 = none. By default a gateway has none, and an agent a tenth
+  // of the disk of `data_dir`, between 64 MiB and 1 GiB. open() refuses limits of size and age for
+  // a gateway; only dunlin-gateway enforces them.
   std::optional<std::uint64_t> bytes_max{};
-  std::uint64_t size_limit() const {
-    return bytes_max.value_or(role == Role::gateway ? 0 : 64 << 20);
-  }
+  // Returns `bytes_max`, or else the default. `data_dir` need not exist yet.
+  std::uint64_t size_limit() const;
   // With less free space on the disk, an agent deletes readings, and a gateway refuses new ones.
   std::uint64_t disk_free_min = 16 * 1024 * 1024;
   // How many bytes of the shared tables one device may fill. Gateways, the operator, and the nodes

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/security/private_file.h"
+#include "tests/support/small_disk.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::daemon {
@@ -337,6 +338,21 @@ TEST(NodeConfig, EveryFileForTheBrokerMustBeReadable) {
               ElementsAre(HasSubstr("cert_file: " + none)));
   EXPECT_THAT(broker("cert_file" + quoted(cert) + "key_file" + quoted(key)),
               ElementsAre(HasSubstr("key values mismatch")));
+}
+
+TEST(NodeConfig, AnAgentTakesATenthOfItsDiskByDefault) {
+  const test::TempDir folder;
+  for (const auto& [disk_mib, limit_mib] :
+       {std::pair(100U, 64U), {3000U, 300U}, {32'000U, 1024U}}) {
+    DUNLIN_SMALL_DISK(disk, folder.file("disk"), std::size_t{disk_mib} << 20);
+    const std::string data_dir = folder.file("disk/not/yet/made");
+    EXPECT_EQ(ReadConfig("", Role::agent, data_dir).options.size_limit() >> 20, limit_mib);
+    EXPECT_EQ(DatabaseOptions{.data_dir = data_dir}.size_limit() >> 20, limit_mib);
+    EXPECT_EQ(
+        ReadConfig("[storage]\nmax_bytes = '32MiB'", Role::agent, data_dir).options.size_limit() >>
+            20,
+        32U);
+  }
 }
 
 TEST(NodeConfig, ATrackInheritsTheOverflowPolicyByDefault) {
