@@ -52,7 +52,7 @@ Result<int> query_files(const NodeArguments& args, const std::string& sql,
                         const std::string& tables = {}) {
   const std::string database = log_file_in(args.node.data_dir);
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database, tables));
-  reader.show_originals(args.original);
+  DUNLIN_TRY(reader.show_originals(args.original));
   CompletenessCheck check(args);
   if (check.waits()) {
     NoRows ignored;

@@ -165,7 +165,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
   bool changed = false;
   // Unknown corrections must not stop an input. Deleted readings then count as stored.
   const auto corrections = series::CorrectionWatch(path).get();
-  reader.show_originals(!corrections.ok());
+  DUNLIN_TRY(reader.show_originals(!corrections.ok()));
   for (const series::Correction& each : corrections.ok() ? **corrections : series::Corrections()) {
     if (each.undone || each.action == series::Correction::Action::remove ||
         !std::ranges::binary_search(each.streams, name))
@@ -179,7 +179,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
                                                            TimeSpan{times.front(), times.back()},
                                                            std::ref(rolled_up))));
   }
-  reader.show_originals(true);
+  DUNLIN_TRY(reader.show_originals(true));
   DUNLIN_ASSIGN(const ReadingsByPlace written,
                 changed ? shown_readings(reader, node, stream, times, stop) : ReadingsByPlace());
   const auto count = [](const Readings& readings) {
@@ -231,7 +231,7 @@ Result<std::set<std::string>> imported_streams(const std::string& path, const No
     if (!has_imports) return streams;
   }
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
-  reader.show_originals(true);
+  DUNLIN_TRY(reader.show_originals(true));
   const series::Value id[] = {node.to_string()};
   const std::string sql =
       "SELECT stream FROM (SELECT stream, last, 0 AS time FROM \"stream_@imports\" WHERE node = ?1"

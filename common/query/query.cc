@@ -962,15 +962,19 @@ void Reader::use_archives(Archives archives) {
     };
   }
   impl_->archives = std::move(archives);
-  show_originals(impl_->originals);
+  (void)show_originals(impl_->originals);
 }
 
-void Reader::show_originals(bool shown) {
+Result<void> Reader::show_originals(bool shown) {
+  if (shown && !impl_->limit.empty())
+    return {Errc::untrusted,
+            "you are limited to some devices, so you can read only corrected readings"};
   // Archives have only corrected readings.
   impl_->context.archives = shown || impl_->archives.empty() ? nullptr : &impl_->archives;
-  if (std::exchange(impl_->originals, shown) == shown || impl_->corrections->empty()) return;
+  if (std::exchange(impl_->originals, shown) == shown || impl_->corrections->empty()) return {};
   impl_->data_version = -1;
   impl_->counts.fill(-1);
+  return {};
 }
 
 void Reader::limit_series(std::size_t series_max) {

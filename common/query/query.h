@@ -109,8 +109,9 @@ class Reader {
                     const std::function<Result<void>(Snapshot&)>& read);
   void restart_clock();
 
-  // Makes later queries show the readings as they were written, without corrections.
-  void show_originals(bool shown);
+  // Makes later queries show the readings as they were written, without corrections. Returns
+  // `untrusted` if the reader is limited to some devices.
+  Result<void> show_originals(bool shown);
 
   // Lets later questions by series ask these archives. Their time does not count against a query.
   void use_archives(std::vector<Archive> archives);

@@ -1488,7 +1488,7 @@ components:
     from: {name: from, in: query, schema: {$ref: "#/components/schemas/Time"}}
     format: {name: format, in: query, schema: {type: string, enum: [json, csv], default: json}}
     completeness: {name: completeness, in: query, description: "always: a complete answer has this member too. header: CSV omits a warning that misses the header.", schema: {type: string, enum: [always, header]}}
-    original: {name: original, in: query, description: Shows the readings without corrections., schema: {type: boolean}}
+    original: {name: original, in: query, description: "Shows the readings without corrections, except to customers.", schema: {type: boolean}}
     precision: {name: precision, in: query, description: The unit of the lines' times., schema: {type: string, enum: [ns, "n", us, u, ms, s, m, h]}}
     password: {name: p, in: query, description: A token., schema: {type: string}}
     tags:

@@ -556,7 +556,7 @@ Result<std::string> export_page(Reader& reader, const json& request, std::size_t
   ExportPage page;
   page.page_bytes = page_bytes;
   DUNLIN_TRY(page.parse(request));
-  reader.show_originals(page.original);
+  DUNLIN_TRY(reader.show_originals(page.original));
   DUNLIN_ASSIGN(const std::optional<View> view, find_view(reader, page.request.stream));
   DUNLIN_TRY(view ? page.add_view(reader, *view) : page.add_stream(reader));
   constexpr auto kReplace = json::error_handler_t::replace;

@@ -89,7 +89,7 @@ Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& 
   if (is_micro(*device))
     return {Errc::invalid_argument, fleet::micro_lacks("fetching; it withholds no readings")};
   series::FetchEstimate estimate;
-  reader.show_originals(false);
+  DUNLIN_TRY(reader.show_originals(false));
   DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](auto& samples) -> Result<void> {
     DUNLIN_ASSIGN(estimate,
                   series::estimate_fetch(samples, question.node, question.from, question.to - 1));

@@ -101,8 +101,9 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
                              lenient = header_suffices(request), types = place_of_types(request),
                              send = std::move(send)](query::Reader& reader, http::Deferred& out,
                                                      const std::stop_token& stop) {
-    reader.show_originals(originals);
     ResultStream result(chosen, out, stop);
+    if (const auto shown = reader.show_originals(originals); !shown.ok())
+      return result.finish(shown);
     result.rows().show_types(types);
     result.set_completeness(begin_assessment(reader, always), lenient);
     result.finish(send(reader, result));
@@ -193,8 +194,9 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
                       [this, always, originals = wants_originals(request), read = *sql, rows_max,
                        types = place_of_types(request)](query::Reader& reader, http::Deferred& out,
                                                         const std::stop_token& stop) {
-                        reader.show_originals(originals);
                         ResultStream result(query::RowWriter::Format::json, out, stop);
+                        if (const auto shown = reader.show_originals(originals); !shown.ok())
+                          return result.finish(shown);
                         result.set_completeness(begin_assessment(reader, always));
                         const Result<query::Table> table =
                             reader.query(read.sql, read.values, {.rows_max = rows_max});

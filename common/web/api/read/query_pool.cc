@@ -268,7 +268,7 @@ void QueryPool::run(Worker& worker) {
   const std::stop_callback program_stops(stop_, end_query);
   const std::stop_callback pool_closes(closing_.get_token(), end_query);
   worker.reader->stop_at(stop.get_token());
-  worker.reader->show_originals(false);
+  (void)worker.reader->show_originals(false);
   try {
     const RequestBudget::Scope scope(worker.job->budget);
     worker.job->work(*worker.reader, out, stop.get_token());

@@ -304,7 +304,7 @@ TEST_F(CorrectedReadings, ADeletedRangeCanBeWrittenAgainEvenIfTheClockOfTheDevic
   deliver();
   EXPECT_THAT(values(), ElementsAre("hall 20 -"))
       << "the deleted point gives no value to the new one";
-  reader().show_originals(true);
+  ASSERT_TRUE(reader().show_originals(true).ok());
   EXPECT_THAT(values(), ElementsAre("hall 20 2.0"));
 }
 
@@ -341,7 +341,7 @@ TEST_F(CorrectedReadings, APurgeTakesItsReadingsWithThoseTheyReplacedAndNoOthers
   ASSERT_TRUE(record("purge", "[]", "1").ok());
   pack({.merges = false});
   EXPECT_THAT(values(), ElementsAre("hall 21 -"));
-  reader().show_originals(true);
+  ASSERT_TRUE(reader().show_originals(true).ok());
   EXPECT_THAT(values(), ElementsAre("hall -99 -", "hall 21 -"));
 }
 
