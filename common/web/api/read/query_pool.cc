@@ -27,6 +27,11 @@ bool have_one_share(const RequestBudget& a, const RequestBudget& b) {
   return a.client() == b.client() || (!a.labels().empty() && !b.labels().empty());
 }
 
+// A customer may have several users and tokens.
+bool are_one_customer(const RequestBudget& a, const RequestBudget& b) {
+  return !a.labels().empty() && a.labels() == b.labels();
+}
+
 }  // namespace
 
 QueryPool::QueryPool(std::string path, Options options, std::stop_token stop,
@@ -81,10 +86,10 @@ QueryPool::Load QueryPool::load() const {
   return load;
 }
 
-QueryPool::Running QueryPool::running_beside(const Job& job) const {
+QueryPool::Running QueryPool::running_beside(const Job& job, IsAlike is_alike) const {
   Running running;
   for (const Worker& worker : workers_) {
-    if (!worker.job || !have_one_share(*worker.job->budget, *job.budget)) continue;
+    if (!worker.job || !is_alike(*worker.job->budget, *job.budget)) continue;
     running.all += 1;
     running.others += worker.job->kind == Kind::other ? 1U : 0U;
   }
@@ -92,16 +97,23 @@ QueryPool::Running QueryPool::running_beside(const Job& job) const {
 }
 
 bool QueryPool::exceeds_share(const Job& job) const {
-  const Running running = running_beside(job);
-  if (!job.budget->has_share() || running.all == 0) return false;
-  return running.all + 1 >= workers_.size() ||
-         (job.kind == Kind::other &&
-          running.others + 1 + options_.readers_for_charts >= workers_.size());
+  const auto takes_spared = [&](const Running& running, std::size_t spared) {
+    if (running.all == 0) return false;
+    return running.all + spared >= workers_.size() ||
+           (job.kind == Kind::other &&
+            running.others + spared + options_.readers_for_charts >= workers_.size());
+  };
+  return job.budget->has_share() && (takes_spared(running_beside(job, have_one_share), 1) ||
+                                     takes_spared(running_beside(job, are_one_customer), 2));
 }
 
 // Takes the first free worker, so that the later ones become idle and close their readers. But it
 // spares a reader with other labels if it can, because that one would have to close.
 void QueryPool::assign_jobs() {
+  const auto served = [this](const Job& job) {
+    return std::pair(running_beside(job, have_one_share).all,
+                     running_beside(job, are_one_customer).all);
+  };
   std::erase_if(waiting_, [](const Job& job) { return job.out->cancelled().stop_requested(); });
   while (!waiting_.empty() && Clock::now() >= paused_until_) {
     std::size_t short_ones = 0, others = 0;
@@ -113,7 +125,7 @@ void QueryPool::assign_jobs() {
     auto job = waiting_.end();
     for (auto each = waiting_.begin(); each != waiting_.end(); ++each) {
       if ((only_charts && each->kind != Kind::chart) || exceeds_share(*each)) continue;
-      if (job == waiting_.end() || running_beside(*each).all < running_beside(*job).all) job = each;
+      if (job == waiting_.end() || served(*each) < served(*job)) job = each;
     }
     if (short_ones >= short_max_ || job == waiting_.end()) return;
     auto worker = std::ranges::find_if(workers_, [&job](const Worker& each) {

@@ -20,7 +20,8 @@ namespace dunlin::api {
 //
 // As many short queries run at once as the machine has cores, and further ones wait in a queue. A
 // query that runs for long drops in priority, and lets the next one start. A client leaves one
-// reader to the others, and the client with the fewest running queries goes first.
+// reader to the others, and the client with the fewest running queries goes first. All customers
+// together count as one client, and they divide that share by the same rules.
 class QueryPool {
  public:
   struct Options {
@@ -85,7 +86,8 @@ class QueryPool {
   struct Running {
     std::size_t all = 0, others = 0;  // `others` are of Kind::other
   };
-  Running running_beside(const Job& job) const;  // counts the queries of the job's client
+  using IsAlike = bool (*)(const RequestBudget&, const RequestBudget&);
+  Running running_beside(const Job& job, IsAlike is_alike) const;
   bool exceeds_share(const Job& job) const;
   // Returns when the worker's query becomes a long one, or its idle reader closes.
   Clock::time_point due_time(const Worker& worker) const;

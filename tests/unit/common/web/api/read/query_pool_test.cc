@@ -182,6 +182,24 @@ TEST_F(QueryStreams, AllCustomersTogetherLeaveAReaderToOthers) {
   EXPECT_TRUE(runs(0));
 }
 
+TEST_F(QueryStreams, OneCustomerLeavesAReaderToTheNext) {
+  std::atomic<int> tokens = 0;
+  serve({.long_after = milliseconds(0), .wait_max = std::chrono::hours(1)},
+        {.identify = [&](http::Request& request) {
+          request.budget = std::make_shared<RequestBudget>(
+              RequestBudget::Options{.client = std::to_string(++tokens), .labels = {request.path}});
+        }});
+  const FileDescriptor greedy[] = {hold(), hold(), hold(), hold()};
+  ASSERT_TRUE(test::eventually([&] {
+    const QueryPool::Load load = queries_->load();
+    return load.running + load.waiting == 4 && load.running >= 2;
+  }));
+  EXPECT_EQ(post("/v1/sql", "SELECT 1")->status, 200);
+  EXPECT_TRUE(runs(2));
+  stop_.request_stop();
+  EXPECT_TRUE(runs(0));
+}
+
 TEST_F(QueryStreams, NeitherTemporaryFilesNorTheWalTakeTheDisksReserve) {
   storage::Connection writer = storage::Connection::open(path_, SQLITE_OPEN_READWRITE).value();
   ASSERT_TRUE(writer.execute("CREATE TABLE fills_the_wal(x)").ok());
