@@ -15,12 +15,17 @@ struct FleetTable {
   // Devices must not read the settings, rules, commands or alerts of others, so they get no rows.
   bool reaches_devices = false;
   bool replaces_rows = false;  // each write replaces a whole row
+  // Only administrators change the rows with SQL. They alone replace or rename devices and give
+  // addresses to inputs, and the timeline trusts the rows of corrections.
+  bool administered = false;
 };
 
 inline constexpr FleetTable kFleetTables[] = {
-    {"fleet_settings",
-     "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, requested_by TEXT,"
-     " time INTEGER, PRIMARY KEY(scope, key)) WRITERS operator"},
+    {.name = "fleet_settings",
+     .definition =
+         "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, requested_by TEXT,"
+         " time INTEGER, PRIMARY KEY(scope, key)) WRITERS operator",
+     .administered = true},
     {.name = "fleet_rules",
      .definition =
          "CREATE TABLE fleet_rules(name TEXT PRIMARY KEY, condition TEXT, scope TEXT DEFAULT"
@@ -42,16 +47,19 @@ inline constexpr FleetTable kFleetTables[] = {
     {.name = "fleet_replacements",
      .definition = "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT,"
                    " name TEXT, requested_by TEXT, time INTEGER) WRITERS operator",
-     .reaches_devices = true},
+     .reaches_devices = true,
+     .administered = true},
     {.name = "fleet_names",
      .definition = "CREATE TABLE fleet_names(node TEXT, time INTEGER, name TEXT,"
                    " requested_by TEXT, PRIMARY KEY(node, time)) WRITERS operator",
-     .reaches_devices = true},
+     .reaches_devices = true,
+     .administered = true},
     {.name = "fleet_corrections",
      .definition = "CREATE TABLE fleet_corrections(id TEXT PRIMARY KEY, time INTEGER, action TEXT,"
                    " streams TEXT, details TEXT, reason TEXT, readings INTEGER, requested_by TEXT)"
                    " WRITERS operator",
-     .reaches_devices = true},
+     .reaches_devices = true,
+     .administered = true},
     {.name = "fleet_retention",
      .definition = "CREATE TABLE fleet_retention(streams TEXT, db TEXT, raw INTEGER,"
                    " hourly INTEGER, strict INTEGER, policy TEXT, default_since INTEGER,"

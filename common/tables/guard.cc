@@ -1,5 +1,9 @@
 #include "common/tables/guard.h"
 
+#include <algorithm>
+
+#include "common/tables/fleet_schema.h"
+
 namespace dunlin::tables {
 
 namespace {
@@ -13,6 +17,12 @@ constexpr std::size_t kRecordedMax = 16 << 20;  // limit on the bytes of recorde
 
 std::string_view view(const char* text) {
   return text == nullptr ? "" : text;
+}
+
+bool is_administered(const Table& table) {
+  return std::ranges::any_of(kFleetTables, [&](const FleetTable& each) {
+    return each.administered && each.name == table.name;
+  });
 }
 
 }  // namespace
@@ -77,10 +87,15 @@ void Guard::leave() {
 }
 
 std::optional<Error> Guard::refuse_table(int action, std::string_view name,
-                                         std::string_view column) const {
+                                         std::string_view column) {
   if (action != SQLITE_INSERT && action != SQLITE_UPDATE && action != SQLITE_DELETE) return {};
   const Table* const table = schema_->find_name(name);
   if (table == nullptr) return {};
+  if (is_administered(*table)) {
+    if (!administers_)
+      return Error{Errc::untrusted, "a change of " + table->name + " needs an administrator"};
+    administered_ = true;
+  }
   if (table->definition.agreed() != agreed_) return agreed_ ? mixes_tables() : needs_consensus();
   if (!agreed_ || column != kRevisionColumn) return {};
   return Error{Errc::invalid_argument,

@@ -21,8 +21,8 @@ Error mixes_tables();
 // Reads the steady clock, which may only decide when SQL has run for too long.
 Duration steady_time();
 
-// Gives the sandbox of tables.db its rules. Keeps agreed tables and others apart, and aborts
-// statements that run too long or change too much data.
+// Gives the sandbox of tables.db its rules. Keeps agreed tables and others apart, protects the
+// administrators' tables, and aborts statements that run too long or change too much data.
 class Guard {
  public:
   // `time_max` limits the total run time of the statements between enter() and leave().
@@ -39,19 +39,23 @@ class Guard {
   void resume();
   // Returns the columns after SET in the statements that were prepared since the last call.
   std::vector<std::string> take_updated() { return std::exchange(updated_, {}); }
+  // Sets whether the next statements may change the tables with FleetTable::administered.
+  void set_administrator(bool administers) { administers_ = administers; }
+  // Returns whether a statement that changes such a table was prepared since the last call.
+  bool take_administered() { return std::exchange(administered_, false); }
   // Returns the guard's reason if the guard stopped the statement, and otherwise `error`.
   Error explain(const Error& error) const { return reason_.value_or(error); }
 
  private:
   bool allows(const storage::Sandbox::Action& action);
   bool expired();
-  std::optional<Error> refuse_table(int action, std::string_view name,
-                                    std::string_view column) const;
+  std::optional<Error> refuse_table(int action, std::string_view name, std::string_view column);
 
   sqlite3* db_ = nullptr;
   Schema* schema_ = nullptr;
   bool agreed_ = false;
   bool entered_ = false;
+  bool administers_ = false, administered_ = false;
   const Recorder* recorder_ = nullptr;
   std::vector<std::string> updated_;
   const Duration time_max_;

@@ -339,7 +339,7 @@ class Tables::Script {
   // Runs the statements since the last definition, and adds their rows to those of earlier ones.
   Result<void> write_rows() {
     if (pending_.empty()) return {};
-    const Sql sql{std::exchange(pending_, {}), sql_.values};
+    const Sql sql{std::exchange(pending_, {}), sql_.values, "", sql_.administers};
     DUNLIN_ASSIGN(const Change written, tables_.record({&sql, 1}, change_.time));
     change_.as_agent = change_.as_agent || written.as_agent;
     for (const Change::Part& part : written.parts) {
@@ -424,14 +424,12 @@ class Tables::Script {
   std::optional<std::int64_t> own_id_;  // from the first migration on: the node's own next id
 };
 
-Result<Written> Tables::define(std::string_view sql, UtcMicros now,
-                               const std::vector<Value>& values) {
+Result<Written> Tables::define(const Sql& script, UtcMicros now) {
   if (!self_.may_define) return {Errc::untrusted, "this node may not define tables"};
   DUNLIN_TRY(check_complete());
   DUNLIN_TRY(begin(Scope::structure));
   guard_.enter(nullptr, rehearsing_);  // starts the time limit for has_row()
   guard_.leave();
-  const Sql script{std::string(sql), values};
   return finish(Script(*this, script, now).run());
 }
 

@@ -57,8 +57,10 @@ class Tables {
 
   // Like write(), but the script may also change the schema (parse_definitions.h), and may have
   // migrations (docs/internals/tables.md, "Scripts and migrations").
-  Result<Written> define(std::string_view sql, UtcMicros now,
-                         const std::vector<Value>& values = {});
+  Result<Written> define(const Sql& script, UtcMicros now);
+  Result<Written> define(std::string_view sql, UtcMicros now) {
+    return define(Sql{std::string(sql)}, now);
+  }
   // Runs statements in one transaction. If rows changed, the transaction stays open until commit()
   // or roll_back(); until then, other calls return `backpressure`. Errors roll it back:
   // - `untrusted`: this node may not write one of the rows.

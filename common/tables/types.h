@@ -19,7 +19,8 @@ namespace dunlin::tables {
 struct Sql {
   std::string text;
   std::vector<Value> values = {};
-  std::string user = {};  // who asked, for the tables fleet_*; "" if the node itself writes
+  std::string user = {};    // who asked, for the tables fleet_*; "" if the node itself writes
+  bool administers = true;  // false refuses changes of the tables with FleetTable::administered
 };
 
 // The reason of `exists` when a write repeats a primary key.

@@ -160,7 +160,7 @@ Result<Written> Tables::rehearse(const Sql& sql, bool defines, UtcMicros now) {
   // The guard checks a statement when it is prepared, so the two kinds of writes share none.
   auto others = std::exchange(statements_, {});
   rehearsing_ = true;
-  Result<Written> written = defines ? define(sql.text, now, sql.values) : write(sql, now);
+  Result<Written> written = defines ? define(sql, now) : write(sql, now);
   rehearsing_ = false;
   statements_ = std::move(others);
   return written;
@@ -188,6 +188,7 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   guard_.enter(&running_.recorder.emplace(db, store_->schema()), rehearsing_);
   Result<void> done;
   for (const Sql& sql : statements) {
+    guard_.set_administrator(sql.administers);
     done = run(sql);
     if (done.ok() && scope_ == Scope::rows) done = check_end(sql);
     if (!done.ok()) break;
@@ -280,7 +281,7 @@ Result<void> Tables::run(const Sql& sql) {
   });
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
     auto known = spells_times ? statements_.end() : statements_.find(rest);
-    std::optional<Prepared> once;  // a statement with readings or times is not cached
+    std::optional<Prepared> once;  // a statement that is not cached
     std::size_t length = 0;
     if (known == statements_.end()) {
       const std::string_view first = first_statement(rest);
@@ -317,7 +318,9 @@ Result<void> Tables::run(const Sql& sql) {
       }
       if (!statement.ok()) return statement.error();
       Prepared prepared{*std::move(statement), {guard_.take_updated(), insert_form(first)}};
-      if (reads || text != written || spells_times || (times.has_times && !sql.values.empty()))
+      // The guard does not see a cached statement, and the next user may have fewer rights.
+      if (guard_.take_administered() || reads || text != written || spells_times ||
+          (times.has_times && !sql.values.empty()))
         once = std::move(prepared);
       else
         known = statements_.emplace(rest, std::move(prepared)).first;

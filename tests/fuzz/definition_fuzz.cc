@@ -52,7 +52,7 @@ void take(ByteView input) {
   auto tables = open();
   Seq seq = 0;
   const auto write = [&](const std::string& sql, const std::vector<tables::Value>& values = {}) {
-    return tables->define(sql, kNow, values).ok() && tables->commit(++seq).ok();
+    return tables->define({sql, values}, kNow).ok() && tables->commit(++seq).ok();
   };
   DUNLIN_CHECK(write("CREATE TABLE t(k PRIMARY KEY, c); INSERT INTO t(k) VALUES(1), ('{')"));
   if (kKinds.contains(kind))

@@ -71,6 +71,29 @@ def only_an_administrator_gives_an_input_its_address(rig):
     same("the log", ["log" in each.ask("/v1/system") for each in (vic, eve)], [False, True])
 
 
+def only_an_administrator_changes_the_protected_tables(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    ada, eve = add(gate, "ada", "administrator"), add(gate, "eve", "operator")
+    gate.sql("CREATE TABLE notes(id INTEGER PRIMARY KEY, fleet_names TEXT)")
+    gate.sql("CREATE VIEW names AS SELECT * FROM fleet_names")
+    gate.sql("INSERT INTO fleet_names(node, time, name) VALUES ('a', 1, 'pond')")
+    for table in "fleet_names", "fleet_replacements", "fleet_corrections", "fleet_settings":
+        cached = f"DELETE FROM {table} WHERE time = 2"
+        ada.sql(cached)
+        for sql in (cached, f'UPDATE main."{table.upper()}" SET time = 2', f"DELETE FROM '{table}'",
+                    f"WITH notes AS (SELECT 2) REPLACE INTO `{table}`(time) SELECT * FROM notes",
+                    f"DELETE FROM notes; DELETE FROM [{table}]",
+                    f"CREATE TABLE more(id INTEGER PRIMARY KEY); DELETE FROM {table}"):
+            same(sql, [eve.status_of("/v1/sql", {"sql": sql, "dry_run": dry}) for dry in (True, False)], [403, 403])
+    for sql in ("DELETE FROM names", "DROP TABLE fleet_names", "ALTER TABLE fleet_names RENAME TO mine",
+                "ALTER TABLE fleet_names DROP COLUMN name", "CREATE UNIQUE INDEX one ON fleet_names(name)",
+                "CREATE TRIGGER t AFTER INSERT ON notes BEGIN DELETE FROM fleet_names; END"):
+        same(sql, eve.status_of("/v1/sql", {"sql": sql}), 400)
+    eve.sql("INSERT INTO notes(fleet_names) VALUES ('see fleet_settings') -- or fleet_corrections")
+    eve.sql("INSERT INTO notes(fleet_names) SELECT name FROM fleet_names")
+    same("the notes", gate.sql("SELECT fleet_names FROM notes ORDER BY 1"), [["pond"], ["see fleet_settings"]])
+
+
 def the_first_account_closes_loopback(rig):
     gate = Node(rig, "gateway", "gate").start()
     local = Client(gate.port, {"User-Agent": "Telegraf"})
@@ -333,7 +356,8 @@ for test in (the_first_account_closes_loopback, rights_end_with_the_account,
              proxies_as_the_guide_has_them,
              join_tokens_end_with_their_maker, only_the_first_start_makes_a_join_token,
              passwords_resist_guessers_and_open_screens, a_wall_screen_stays_signed_in,
-             an_operator_hides_no_change, only_an_administrator_gives_an_input_its_address):
+             an_operator_hides_no_change, only_an_administrator_gives_an_input_its_address,
+             only_an_administrator_changes_the_protected_tables):
     if test.__name__ in (sys.argv[1:] or [test.__name__]):
         print(test.__name__)
         with Rig() as made:

@@ -69,11 +69,12 @@ class SharedTables {
   virtual Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) = 0;
   // Like write() and dry_run(), for a user whom the caller has authenticated. The node records
   // `user` in the column `requested_by` of the tables fleet_*. After connect(), the node always
-  // records the user of the calling process instead.
+  // records the user of the calling process instead. Unless the user `administers`, a change of
+  // settings, names, replacements or corrections returns `untrusted`; that needs open().
   virtual Result<Written> write_as(const std::string& user, const std::string& sql,
-                                   const SqlValues& values);
+                                   const SqlValues& values, bool administers = true);
   virtual Result<SqlResult> dry_run_as(const std::string& user, const std::string& sql,
-                                       const SqlValues& values);
+                                       const SqlValues& values, bool administers = true);
 
   // Returns how many gateways have acknowledged a write, including this node if it is a gateway.
   virtual Result<std::size_t> gateways_holding(const Written& written) = 0;

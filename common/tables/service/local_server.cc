@@ -26,7 +26,7 @@ Result<http::Response> answer_sql(SharedTables& tables, const std::string& path,
                                   node::MissingReadingsWatch& missing,
                                   const http::Request& request) {
   DUNLIN_ASSIGN(const SqlRequest sql, read_sql_request(request));
-  if (sql.writes) return answer_write(tables, user_at_host(request.client_user.value()), sql);
+  if (sql.writes) return answer_write(tables, user_at_host(request.client_user.value()), sql, true);
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
   const node::AssessAnswer assess =
       node::begin_assessment(missing.get(), reader, request.parameter("completeness") == "always");

@@ -47,17 +47,21 @@ struct SharedTables::Readers {
   std::mutex changes_mutex = {}, rows_mutex = {};
 };
 
+constexpr const char* kCannotLimit = "only the tables of SharedTables::open() can limit a user";
+
 SharedTables::SharedTables(const std::string& data_dir)
     : data_dir_(data_dir), readers_(new Readers{tables::ChangeReader(data_dir)}) {}
 SharedTables::~SharedTables() = default;
 
 Result<SharedTables::Written> SharedTables::write_as(const std::string&, const std::string& sql,
-                                                     const SqlValues& values) {
+                                                     const SqlValues& values, bool administers) {
+  if (!administers) return {Errc::unsupported, kCannotLimit};
   return write(sql, values);
 }
 
 Result<SqlResult> SharedTables::dry_run_as(const std::string&, const std::string& sql,
-                                           const SqlValues& values) {
+                                           const SqlValues& values, bool administers) {
+  if (!administers) return {Errc::unsupported, kCannotLimit};
   return dry_run(sql, values);
 }
 

@@ -90,14 +90,15 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
   return out;
 }
 
-http::Response answer_write(SharedTables& tables, const std::string& user,
-                            const SqlRequest& write) {
+http::Response answer_write(SharedTables& tables, const std::string& user, const SqlRequest& write,
+                            bool administers) {
   if (write.dry_run) {
-    const Result<SqlResult> changes = tables.dry_run_as(user, write.sql, write.values);
+    const Result<SqlResult> changes = tables.dry_run_as(user, write.sql, write.values, administers);
     if (!changes.ok()) return http::problem(changes.error());
     return {.body = query::format_json(*changes) + "\n"};
   }
-  const Result<SharedTables::Written> written = tables.write_as(user, write.sql, write.values);
+  const Result<SharedTables::Written> written =
+      tables.write_as(user, write.sql, write.values, administers);
   if (!written.ok()) return http::problem(written.error());
   return answer_written(tables, write, *written,
                         write.exact ? exact_answer(*written) : query::format_json(*written) + "\n");

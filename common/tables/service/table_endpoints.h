@@ -27,7 +27,8 @@ struct SqlRequest {
 };
 Result<SqlRequest> read_sql_request(const http::Request& request);
 // Runs a write for a user, whose right to write the caller has checked.
-http::Response answer_write(SharedTables& tables, const std::string& user, const SqlRequest& write);
+http::Response answer_write(SharedTables& tables, const std::string& user, const SqlRequest& write,
+                            bool administers);
 // Waits for as many gateways as the request names, and then answers it with `body`.
 http::Response answer_written(SharedTables& tables, const SqlRequest& write,
                               const SharedTables::Written& written, std::string body);

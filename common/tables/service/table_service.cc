@@ -69,17 +69,14 @@ TableService::~TableService() {
     job->done.set_value({Errc::closed, "the program is stopping; nothing was written"});
 }
 
-Result<TableService::Outcome> TableService::execute(const std::string& user,
-                                                    const std::string& text,
-                                                    const SqlValues& values, bool dry) {
-  const auto sql = std::make_shared<Sql>(Sql{.text = text, .user = user});
+Result<TableService::Outcome> TableService::execute(Sql asked, const SqlValues& values, bool dry) {
+  const auto sql = std::make_shared<Sql>(std::move(asked));
   for (const SqlValue& value : values) sql->values.push_back(value_of(value));
-  const bool defines = query::kind_of_statement(text) == query::StatementKind::defines;
+  const bool defines = query::kind_of_statement(sql->text) == query::StatementKind::defines;
   const auto step = [sql, defines, dry](Tables& tables) {
     const RequestBudget::Scope scope;
     const UtcMicros now = utc_now();
-    Result<tables::Written> written =
-        defines ? tables.define(sql->text, now, sql->values) : tables.write(*sql, now);
+    Result<tables::Written> written = defines ? tables.define(*sql, now) : tables.write(*sql, now);
     if (written.ok() && !dry) note_author(tables, *sql, *written, now);
     return written;
   };
@@ -115,8 +112,8 @@ Result<SharedTables::Written> TableService::write(const std::string& sql, const 
 
 Result<SharedTables::Written> TableService::write_as(const std::string& user,
                                                      const std::string& sql,
-                                                     const SqlValues& values) {
-  DUNLIN_ASSIGN(const Outcome outcome, execute(user, sql, values, false));
+                                                     const SqlValues& values, bool administers) {
+  DUNLIN_ASSIGN(const Outcome outcome, execute({sql, {}, user, administers}, values, false));
   return outcome.written;
 }
 
@@ -125,8 +122,8 @@ Result<SqlResult> TableService::dry_run(const std::string& sql, const SqlValues&
 }
 
 Result<SqlResult> TableService::dry_run_as(const std::string& user, const std::string& sql,
-                                           const SqlValues& values) {
-  DUNLIN_ASSIGN(Outcome outcome, execute(user, sql, values, true));
+                                           const SqlValues& values, bool administers) {
+  DUNLIN_ASSIGN(Outcome outcome, execute({sql, {}, user, administers}, values, true));
   return std::move(outcome.changes);
 }
 

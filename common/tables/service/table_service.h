@@ -39,10 +39,10 @@ class TableService final : public SharedTables {
   }
   Result<Written> write(const std::string& sql, const SqlValues& values = {}) override;
   Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) override;
-  Result<Written> write_as(const std::string& user, const std::string& sql,
-                           const SqlValues& values) override;
+  Result<Written> write_as(const std::string& user, const std::string& sql, const SqlValues& values,
+                           bool administers = true) override;
   Result<SqlResult> dry_run_as(const std::string& user, const std::string& sql,
-                               const SqlValues& values) override;
+                               const SqlValues& values, bool administers = true) override;
   Result<std::size_t> gateways_holding(const Written& written) override;
   Result<void> on_event(OnEvent callback) override;
   // Sets a second callback for events, which must not block. The destructor destroys it first, so
@@ -61,8 +61,7 @@ class TableService final : public SharedTables {
   TableService(node::ChangeLog& log, const std::string& data_dir)
       : SharedTables(data_dir), log_(log) {}
 
-  Result<Outcome> execute(const std::string& user, const std::string& text, const SqlValues& values,
-                          bool dry);
+  Result<Outcome> execute(Sql asked, const SqlValues& values, bool dry);
   Result<Outcome> submit(TableStep step, bool dry);
   void on_node_event(const Event& event);
   void publish(const Event& event);

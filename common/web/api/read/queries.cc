@@ -1,6 +1,5 @@
 #include "common/web/api/read/queries.h"
 
-#include "common/base/text.h"
 #include "common/query/export/export.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/samples_table.h"
@@ -158,17 +157,9 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     const Rights rights = guard.rights_of(request);
     const std::string user = rights.user;
     if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
-    // Only administrators replace or rename devices and give addresses to inputs, and the timeline
-    // trusts the rows of corrections. SQL has no way to write to a table without spelling out its
-    // name.
-    for (const char* const name :
-         {"fleet_replacements", "fleet_names", "fleet_corrections", "fleet_settings"}) {
-      if (!rights.admin && lower(sql->sql).find(name) != std::string::npos)
-        return http::problem({Errc::untrusted, std::string("a write that names ") + name +
-                                                   " needs an administrator"});
-    }
     if (tables == nullptr) return no_tables();
-    http::Response response = write([&] { return tables::answer_write(*tables, user, *sql); });
+    http::Response response =
+        write([&] { return tables::answer_write(*tables, user, *sql, rights.admin); });
     if (response.status != 400 || !query::may_correct(sql->sql)) return response;
     return correct_by_sql(*this, {*tables, user, node}, *sql, std::move(response));
   }

@@ -36,6 +36,10 @@ class NotingTables final : public SharedTables {
     seen.push_back(sql + " " + std::to_string(values.size()));
     return Written{2, 7};
   }
+  Result<Written> write_as(const std::string&, const std::string& sql, const SqlValues& values,
+                           bool) override {
+    return write(sql, values);
+  }
 
   // The number of the newest change event. Cursors below 5 are rejected as too old.
   std::atomic<int> last = 7;
