@@ -87,6 +87,12 @@ RecentMessages::Kind RecentMessages::note(const Message& message, const Reading&
   return kind;
 }
 
+void RecentMessages::forget(const Message& message) {
+  if (!seen_.empty() && seen_.front().source == short_hash(message.source) &&
+      seen_.front().payload == short_hash(message.payload))
+    seen_.pop_front();
+}
+
 void RecentMessages::save(std::ostream& out) const {
   out << seen_.size() << '\n';
   for (const Seen& each : seen_) {

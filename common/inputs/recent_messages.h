@@ -27,6 +27,8 @@ class RecentMessages {
   };
   // Classifies and remembers a message. `timed` is its first reading with a time.
   Kind note(const Message& message, const Reading& timed);
+  // Forgets a message that was not stored, so that its repetition counts as unseen.
+  void forget(const Message& message);
   bool empty() const { return seen_.empty(); }
 
   // These two functions carry the messages over a restart. A damaged text makes the stream fail.

@@ -423,6 +423,8 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
     stream.rows = Rows(stream.schema.fields.size());
   } else if (!source_.empty()) {
     return result;
+  } else {
+    refusal_ = result.error();
   }
   sink.report(stream.schema.name, result.error());
   return {};

@@ -56,6 +56,10 @@ class SelfDefiningStreams {
   // Returns whether add() would keep the time that the source has given to a reading.
   bool has_own_time(const Reading& reading, const Stamp& stamp) const;
 
+  // Returns the sink's last refusal of a batch since the last call. Without a source, add() and
+  // flush() only report it.
+  std::optional<Error> take_refusal() { return std::exchange(refusal_, {}); }
+
   // Returns how many readings add() has kept with the time `stamp`.
   std::uint64_t stamped() const { return stamped_; }
 
@@ -104,6 +108,7 @@ class SelfDefiningStreams {
   const Times times_;
   std::string source_;
   bool repeated_ = false;
+  std::optional<Error> refusal_;
   std::uint64_t stamped_ = 0;
   RepeatedHour repeated_hour_;
   std::size_t defined_ = 0;  // the definition_cost() of all versions of all streams

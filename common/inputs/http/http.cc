@@ -68,7 +68,12 @@ class HttpInput final : public Input {
     });
     DUNLIN_TRY(intake.take_message(message, arrival, station_tags(message)));
     DUNLIN_TRY(streams.flush(sink));
-    return intake.parsed();
+    std::optional<Error> refusal = streams.take_refusal();
+    if (!refusal) return intake.parsed();
+    // The sender has the only copy of these readings, and may try again.
+    recent_.forget({sender, message});
+    if (refusal->code == Errc::io) refusal->code = Errc::backpressure;  // the database reopens
+    return *refusal;
   }
 
   const http::SensorPort port_;
