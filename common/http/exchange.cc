@@ -27,6 +27,9 @@ constexpr milliseconds kDownloadTimeout = std::chrono::minutes(2);
 constexpr std::size_t kUploadPieceBytes = 100 << 10;
 constexpr int kUploadReads = 8;
 constexpr std::string_view kVersion = "HTTP/1.1 ";
+// InfluxDB's libraries try five times, with this pause in place of their own. So it is not shorter.
+constexpr std::string_view kRetryAfterSeconds = "5";
+constexpr std::string_view kTlsHandshake = "\x16\x03";  // the first bytes of a client with TLS
 
 // How the client finds the end of a body.
 enum class Framing { length, chunks, close };
@@ -59,6 +62,7 @@ std::string format(const Response& response, Framing framing, bool with_body, bo
   if (last) add("Connection", "close");
   // Without this header, Node.js may reuse a connection just when the server closes it.
   if (!last) add("Keep-Alive", "timeout=" + std::to_string(idle_timeout.count() / 1000));
+  if (response.status == 503) add("Retry-After", kRetryAfterSeconds);
   for (const auto& [name, value] : response.headers) add(name, value);
   out += "\r\n\r\n";
   if (with_body && !empty) out += response.body;
@@ -171,11 +175,13 @@ Exchange::Next Exchange::advance() {
 }
 
 Exchange::Next Exchange::on_timeout() {
-  if (phase_ == Phase::handshake && options_.on_no_handshake)
-    options_.on_no_handshake({Errc::timeout, "the TLS handshake takes too long"});
+  if (phase_ == Phase::handshake)
+    report_no_handshake({Errc::timeout, "the TLS handshake takes too long"});
   if (phase_ == Phase::stream) return Next::handler;
   if (phase_ != Phase::request || !begun_) return Next::over;
-  refuse_unreadable(plain_problem(408, "the request takes too long"));
+  // The delay may be the network's or our own, so the client must try again.
+  refuse_unreadable(
+      problem(503, "request_timeout", reason_phrase(503), "the request takes too long"));
   return write_answer().value_or(Next::client);
 }
 

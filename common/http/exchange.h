@@ -37,7 +37,7 @@ class Exchange {
   // part.
   void handle(const Router& router);
 
-  // Answers with 429 in place of handle(), or of a stream that has not begun.
+  // Answers with 503 in place of handle(), or of a stream that has not begun.
   void refuse(const std::string& thing);
   // Returns whether the request has lost its credential, so that the server should call advance().
   bool revoked() const { return admitted_ && request().budget && request().budget->revoked(); }

@@ -84,7 +84,7 @@ Response problem(int status, std::string_view code, std::string_view title,
 }
 
 Response problem(const Error& error) {
-  if (error.reason == kOverShare) return problem(429, kBusy, reason_phrase(429), error.context);
+  if (error.reason == kOverShare) return problem(503, kBusy, reason_phrase(503), error.context);
   const int status = status_of(error.code);
   Response response = problem(status, to_string(error.code), reason_phrase(status), error.context);
   if (error.reason.empty() && error.payload.empty()) return response;
@@ -137,7 +137,6 @@ std::string_view reason_phrase(int status) {
       {403, "Forbidden"},
       {404, "Not Found"},
       {405, "Method Not Allowed"},
-      {408, "Request Timeout"},
       {409, "Conflict"},
       {411, "Length Required"},
       {412, "Precondition Failed"},

@@ -87,9 +87,10 @@ struct Response {
 Response problem(int status, std::string_view code, std::string_view title,
                  std::string_view detail);
 
-// Converts an Error into an HTTP response: 400 for client errors, 404, 409, 413, 429, 503 or 507
+// Converts an Error into an HTTP response: 400 for client errors, 404, 409, 413, 503 or 507
 // where they fit, else 500. The error's reason becomes the member `reason`, and each member of its
-// payload becomes a further one.
+// payload becomes a further one. An error that a retry can cure must never get a 4xx, after which
+// writers such as Telegraf drop their readings.
 Response problem(const Error& error);
 // Reads the error back from the body of a response. Returns nothing for a body of another form.
 std::optional<Error> error_in(int status, const std::string& body);

@@ -291,7 +291,7 @@ struct Server::Impl {
   }
 
   // Picks the client that holds most, and closes its longest-waiting connection. So one client
-  // cannot crowd out others.
+  // cannot crowd out others. A stored upload goes last, because its client would send it again.
   template <typename Weight>
   bool close_one(const Weight& weight) {
     std::map<std::string_view, std::size_t> of_client;
@@ -299,7 +299,9 @@ struct Server::Impl {
     const auto before = [&](const Client& a, const Client& b) {
       const std::size_t of_a = of_client[a.exchange.client()];
       const std::size_t of_b = of_client[b.exchange.client()];
-      return of_a != of_b ? of_a > of_b : a.exchange.since() < b.exchange.since();
+      if (of_a != of_b) return of_a > of_b;
+      return std::pair(a.exchange.awaits_commit(), a.exchange.since()) <
+             std::pair(b.exchange.awaits_commit(), b.exchange.since());
     };
     auto chosen = clients.end();
     for (auto each = clients.begin(); each != clients.end(); ++each) {

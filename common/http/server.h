@@ -68,8 +68,8 @@ struct ServerOptions {
 // Serves 128 connections. Beyond that, the client with the most connections loses its oldest one.
 // Also keeps 256 idle connections, and beyond that closes the one that has been idle longest.
 // Over TLS, a client without credentials may send 16 KiB and has 2 s each for head and body,
-// except in an upload that the guard has admitted. Every error is a problem+json. No ranges or
-// multipart.
+// except in an upload that the guard has admitted. Every error is a problem+json, and each 503 has
+// Retry-After. No ranges or multipart.
 //
 //   Server server;
 //   server.route("GET", "/healthz", [](const Request&) { return Response{.body = "{}"}; });

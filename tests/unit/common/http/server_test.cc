@@ -290,7 +290,7 @@ TEST_F(HttpServer, NoClientTakesAllThreadsAndAHealthCheckNeedsNone) {
   for (int i = 0; i < 80; ++i) get("/block", "a");
   blocked.wait(0);
   EXPECT_EQ(status_of(get("/other", "b")->answer()), 200);
-  EXPECT_EQ(status_of(get("/other", "a")->answer()), 429);
+  EXPECT_EQ(status_of(get("/other", "a")->answer()), 503);
   get("/block", "b");
   blocked.wait(1);
   EXPECT_EQ(status_of(get("/up", "a")->answer()), 200);

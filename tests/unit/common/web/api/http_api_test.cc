@@ -167,7 +167,7 @@ TEST_F(HttpApiTest, BoundsTheStreams) {
   const auto status = [&] {
     return test::http_follow(port(), "/v1/changes?table=stock", "", "reset")->status;
   };
-  EXPECT_TRUE(test::eventually([&] { return status() == 429; }));
+  EXPECT_TRUE(test::eventually([&] { return status() == 503; }));
   EXPECT_EQ(test::http_get(port(), "/healthz")->status, 200);
   tables.last = 8;
   tables.changed({});
