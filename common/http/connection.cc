@@ -12,6 +12,8 @@
 #include <array>
 #include <cerrno>
 
+#include "common/http/message.h"
+
 namespace dunlin::http {
 
 namespace {
@@ -21,10 +23,25 @@ constexpr std::size_t kRecordBytes = 16 << 10;  // maximum size of a TLS record
 Error handshake_fault(const SSL* session) {
   const long shown = SSL_get_verify_result(session);
   if (shown == X509_V_ERR_CERT_HAS_EXPIRED || shown == X509_V_ERR_CERT_NOT_YET_VALID)
-    return {Errc::expired, X509_verify_cert_error_string(shown)};
-  if (shown != X509_V_OK) return {Errc::untrusted, X509_verify_cert_error_string(shown)};
-  return {Errc::malformed,
-          "the TLS handshake failed: the client does not speak TLS, or refused our certificate"};
+    return {Errc::expired, X509_verify_cert_error_string(shown), kClientCertificate};
+  if (shown != X509_V_OK)
+    return {Errc::untrusted, X509_verify_cert_error_string(shown), kClientCertificate};
+  switch (ERR_GET_REASON(ERR_peek_error())) {
+    case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
+    case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
+    case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
+      return {Errc::malformed, "the client does not trust this server's certificate",
+              kServerCertificate};
+    case SSL_R_NO_SHARED_CIPHER:
+    case SSL_R_UNSUPPORTED_PROTOCOL:
+    case SSL_R_VERSION_TOO_LOW:
+      return {Errc::malformed, "the client's version or ciphers of TLS are too old", kTlsVersion};
+    default:
+      return {Errc::malformed,
+              "the TLS handshake failed: the client has left, or does not speak TLS"};
+  }
 }
 
 }  // namespace

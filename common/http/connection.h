@@ -26,8 +26,8 @@ class Connection {
   std::optional<std::string> peek(std::size_t size) const;
   void skip(std::size_t size);
   // Continues the TLS handshake; returns true once it is complete. Errors: `untrusted` or `expired`
-  // (also if not valid yet) for the client's certificate, `malformed` when the client does not
-  // speak TLS.
+  // (also if not valid yet) for the client's certificate, and else `malformed`. They have a reason
+  // of message.h if the cause is known.
   Result<bool> shake_hands(TlsContext& context);
   // Returns the client's certificate as DER; empty if it presented none, or without TLS.
   Bytes client_certificate() const;

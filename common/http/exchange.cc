@@ -123,8 +123,20 @@ void Exchange::refuse(const std::string& thing) {
 }
 
 void Exchange::refuse_unreadable(const Response& response) {
-  if (options_.on_unreadable) options_.on_unreadable(response);
+  locate();
+  if (options_.on_unreadable) options_.on_unreadable(request(), response);
   answer(response, true);
+}
+
+void Exchange::report_no_handshake(const Error& why) {
+  locate();
+  if (options_.on_no_handshake) options_.on_no_handshake(request(), why);
+}
+
+void Exchange::refuse_protocol(const Error& why) {
+  if (!options_.on_no_handshake) return refuse_unreadable(problem(why));
+  report_no_handshake(why);
+  answer(problem(why), true);
 }
 
 Exchange::Next Exchange::end_revoked() {
@@ -194,9 +206,7 @@ std::optional<Exchange::Next> Exchange::read_proxy_header() {
   if (proxy_header_.state() == ProxyHeader::State::incomplete) return Next::client;
   input_ = proxy_header_.false_start();
   if (proxy_header_.state() == ProxyHeader::State::invalid || (options_.tls && !input_.empty())) {
-    if (options_.on_no_handshake)
-      options_.on_no_handshake(
-          {Errc::invalid_argument, "a proxy has sent an invalid PROXY header"});
+    report_no_handshake({Errc::invalid_argument, "a proxy has sent an invalid PROXY header"});
     return Next::over;
   }
   if (!proxy_header_.client().empty()) client_ = proxy_header_.client();
@@ -208,14 +218,14 @@ std::optional<Exchange::Next> Exchange::shake_hands() {
   if (!connection_.has_tls()) {
     const std::optional<std::string> first = connection_.peek(1);
     if (!first) return Next::client;
-    if (*first == "G") {  // of GET; TLS begins with 0x16
+    if (*first == "G" || *first == "P") {  // of GET, POST or PUT
       await_request();
       return std::nullopt;
     }
   }
   const Result<bool> done = connection_.shake_hands(*options_.tls);
   if (!done.ok()) {
-    if (options_.on_no_handshake) options_.on_no_handshake(done.error());
+    report_no_handshake(done.error());
     return Next::over;
   }
   if (!*done) return Next::client;
@@ -230,6 +240,11 @@ std::optional<Exchange::Next> Exchange::read_request() {
       begun_ = true;
       enter(Phase::request, timeout_for_peer(options_.head_timeout));
     }
+    if (options_.tls == nullptr && request().method.empty() && input_.starts_with(kTlsHandshake)) {
+      refuse_protocol(
+          {Errc::malformed, "this port has no TLS; begin the address with http://", kHasNoTls});
+      return std::nullopt;
+    }
     const auto state = reader_.read(input_, body_bytes_max());
     if (state == RequestReader::State::refused) {
       refuse_unreadable(reader_.refusal());
@@ -239,9 +254,8 @@ std::optional<Exchange::Next> Exchange::read_request() {
     if (whole_ || (state == RequestReader::State::body && !admitted_)) {
       if (skips_tls() && (request().method != "GET" || options_.plain_prefix.empty() ||
                           !request().path.starts_with(options_.plain_prefix))) {
-        const Error fault{Errc::malformed, "this port needs TLS; begin the address with https://"};
-        if (options_.on_no_handshake) options_.on_no_handshake(fault);
-        answer(problem(fault), true);
+        refuse_protocol(
+            {Errc::malformed, "this port needs TLS; begin the address with https://", kNeedsTls});
         return std::nullopt;
       }
       if (!upload_) identify();
@@ -255,6 +269,15 @@ std::optional<Exchange::Next> Exchange::read_request() {
   }
 }
 
+void Exchange::locate() {
+  Request& asked = reader_.request();
+  if (!asked.client_address.empty()) return;
+  const bool named = !proxy_header_.client().empty();
+  asked.client_address = named ? proxy_header_.client() : address_;
+  if (named) asked.proxy = Request::Proxy::names_client;
+  follow_proxies(options_.trusted_proxies, asked);
+}
+
 void Exchange::identify() {
   Request& asked = reader_.request();
   if (!admitted_) {
@@ -262,12 +285,7 @@ void Exchange::identify() {
     asked.client_user = user_;
     asked.tls = connection_.has_tls();
   }
-  if (asked.client_address.empty()) {
-    const bool named = !proxy_header_.client().empty();
-    asked.client_address = named ? proxy_header_.client() : address_;
-    if (named) asked.proxy = Request::Proxy::names_client;
-    follow_proxies(options_.trusted_proxies, asked);
-  }
+  locate();
   if (options_.identify) options_.identify(asked);
   if (!asked.client.empty()) client_ = asked.client;
   if (!asked.budget) asked.budget = std::make_shared<RequestBudget>(RequestBudget::Options());
@@ -304,8 +322,11 @@ void Exchange::admit(const Router& router) {
   const bool last = !whole_ || !reader_.keeps_alive();
   if (request.headers.contains(kPollerHeader))
     return answer(plain_problem(403, kPollerRefusal), true);
+  std::optional<Response> no_route = router.refusal(request);
+  request.has_route = !no_route;
   if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
     return answer(*std::move(refused), last || !certificate_.empty());
+  if (no_route) return answer(*std::move(no_route), last);
   admitted_ = true;
   if (options_.is_upload && options_.is_upload(request)) {
     Response response = router.dispatch(request);

@@ -72,6 +72,10 @@ class Exchange {
   void await_client();
   void await_request();
   void refuse_unreadable(const Response& response);
+  void report_no_handshake(const Error& why);
+  void refuse_protocol(const Error& why);
+  // Gives the request the address of its client.
+  void locate();
   void identify();
   Next end_revoked();
   void admit(const Router& router);

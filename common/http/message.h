@@ -37,6 +37,7 @@ struct Request {
   // `client_address` is the proxy's.
   enum class Proxy { none, names_client, hides_client };
   Proxy proxy = Proxy::none;
+  bool has_route = true;  // false if the server will answer 404 or 405; for the guard
   // ServerOptions::identify sets the remaining members.
   std::string client = {};  // whose shares the request uses, such as "the token grafana"
   bool may_read = true;     // false if the client may only write
@@ -100,6 +101,14 @@ std::optional<Error> error_in(int status, const std::string& body);
 inline constexpr const char* kBusy = "busy";
 // The reason of `not_found` when the server has no endpoint with the request's path.
 inline constexpr const char* kNoRoute = "no_route";
+// The reasons of `malformed` when a client speaks plain HTTP to a port with TLS, or the reverse.
+inline constexpr const char* kNeedsTls = "needs_tls";
+inline constexpr const char* kHasNoTls = "has_no_tls";
+// The reasons of a failed TLS handshake: the client refuses the server's certificate, the server
+// refuses the client's, or the two have no version or cipher in common.
+inline constexpr const char* kServerCertificate = "server_certificate";
+inline constexpr const char* kClientCertificate = "client_certificate";
+inline constexpr const char* kTlsVersion = "tls_version";
 
 // Returns "Not Found" for 404, and so on; "Error" for codes that this server does not use.
 std::string_view reason_phrase(int status);

@@ -26,7 +26,7 @@ std::optional<Response> catching(const Request& request,
   }
 }
 
-Response Router::dispatch(const Request& request) const {
+const Router::ByMethod* Router::find(const Request& request) const {
   auto found = handlers_.find(request.path);
   if (found == handlers_.end()) {
     found = std::ranges::find_if(handlers_, [&](const auto& route) {
@@ -34,13 +34,20 @@ Response Router::dispatch(const Request& request) const {
       return path.ends_with("/*") && request.path.starts_with(path.substr(0, path.size() - 1));
     });
   }
-  if (found == handlers_.end())
-    return problem({Errc::not_found, "not found: " + request.path, kNoRoute});
-  const auto& methods = found->second;
-  if (const auto handler = methods.find(request.method); handler != methods.end())
-    return *catching(request, [&] { return handler->second(request); });
+  return found == handlers_.end() ? nullptr : &found->second;
+}
+
+Response Router::dispatch(const Request& request) const {
+  if (std::optional<Response> refused = refusal(request)) return *std::move(refused);
+  return *catching(request, [&] { return find(request)->at(request.method)(request); });
+}
+
+std::optional<Response> Router::refusal(const Request& request) const {
+  const ByMethod* const methods = find(request);
+  if (methods == nullptr) return problem({Errc::not_found, "not found: " + request.path, kNoRoute});
+  if (methods->contains(request.method)) return std::nullopt;
   std::string allow;
-  for (const auto& [method, handler] : methods)
+  for (const auto& [method, handler] : *methods)
     allow += (allow.empty() ? "" : ", ") + (method == "GET" ? "GET, HEAD" : method);
   Response response = problem(405, "method_not_allowed", reason_phrase(405),
                               request.method + " is not supported at " + request.path);

@@ -23,10 +23,14 @@ class Router {
   // Runs the handler and returns its response. Responds with 404 or 405 (with Allow) if there is no
   // handler, 500 if the handler throws.
   Response dispatch(const Request& request) const;
+  // Returns the 404 or 405 of dispatch(), or nothing if the request has a handler.
+  std::optional<Response> refusal(const Request& request) const;
 
  private:
-  // The handlers, keyed by path and then by method.
-  std::map<std::string, std::map<std::string, Handler>> handlers_;
+  using ByMethod = std::map<std::string, Handler>;
+  const ByMethod* find(const Request& request) const;  // null for an unknown path
+
+  std::map<std::string, ByMethod> handlers_;  // by path
 };
 
 }  // namespace dunlin::http

@@ -44,8 +44,9 @@ Response answer_sensor(const SensorPort& port, const Request& request) {
 }  // namespace
 
 Result<std::shared_ptr<void>> open_sensor_port(const SensorPort& port) {
-  const auto report = [refused = port.refused](const Response& response) {
-    if (const auto error = error_in(response.status, response.body)) refused(error->context);
+  const auto report = [refused = port.refused](const Request& request, const Response& response) {
+    if (const auto error = error_in(response.status, response.body))
+      refused("a request from " + address_text(request) + " is refused: " + error->context);
   };
   const auto server =
       std::make_shared<Server>(ServerOptions{.threads = 1,

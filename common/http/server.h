@@ -43,9 +43,11 @@ struct ServerOptions {
   // it (Response::upload). The body may have any size and a Content-Encoding, and `body_timeout`
   // holds for each piece. Runs on the same threads as handlers.
   std::function<bool(const Request&)> is_upload = {};
-  // Called when a TLS handshake fails, with `untrusted`, `expired`, `malformed` or `timeout`. Must
-  // not block, because it runs on the thread that serves all clients.
-  std::function<void(const Error&)> on_no_handshake = {};
+  // Called when the TLS handshake fails, or a client errs about whether the port has TLS. The
+  // error is `untrusted`, `expired`, `malformed` or `timeout`, with a reason of message.h if one is
+  // known. The request may have only its address. Must not block, because it runs on the thread
+  // that serves all clients.
+  std::function<void(const Request&, const Error&)> on_no_handshake = {};
   // Names the client of a request, and gives the request its budget. Called after the head, and
   // again after a body that may hold credentials. Without it, a client is an address. Must not
   // block.
@@ -54,8 +56,9 @@ struct ServerOptions {
   // handler must not block.
   std::function<bool(const Request&)> is_health_check = {};
   bool lenient = false;  // accepts the requests of careless firmware; see RequestReader
-  // Called with the answer to a request that is invalid, too large or too slow. Must not block.
-  std::function<void(const Response&)> on_unreadable = {};
+  // Called with the answer to a request that is invalid, too large or too slow. The request has
+  // its address, and what was read of it. Must not block.
+  std::function<void(const Request&, const Response&)> on_unreadable = {};
   // These peers may name their client, with the PROXY protocol or with X-Forwarded-For.
   Networks trusted_proxies = {};
 };

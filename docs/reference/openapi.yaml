@@ -426,6 +426,21 @@ paths:
         - $ref: "#/components/parameters/precision"
       requestBody: *lines
       responses: *written
+  /api/v3/write_lp:
+    post:
+      operationId: writeVersion3
+      tags: [influxdb]
+      summary: Stores points as InfluxDB 3 does.
+      parameters:
+        - {name: db, in: query, required: true, schema: {type: string}, example: home}
+        - name: precision
+          in: query
+          description: The unit of the lines' times.
+          schema: {type: string, default: auto, enum: [auto, nanosecond, microsecond, millisecond, second, ns, us, ms, s]}
+        - {name: accept_partial, in: query, description: "With false, a bad line keeps all lines out.", schema: {type: boolean, default: true}}
+        - {name: no_sync, in: query, description: Has no effect., schema: {type: boolean}}
+      requestBody: *lines
+      responses: *written
   /query:
     parameters:
       - {name: db, in: query, schema: {type: string}, example: home}

@@ -193,8 +193,11 @@ class Serving final : public HttpApi {
                                 .is_upload = WriteEndpoints::is_upload,
                                 .identify = std::bind_front(&Guard::identify, &guard_),
                                 .is_health_check = is_health_check};
-    if (guarded) options.guard = std::bind_front(&Guard::refusal, &guard_);
-    if (guarded) options.trusted_proxies = config_.trusted_proxies;
+    if (!guarded) return options;
+    options.guard = std::bind_front(&Guard::refusal, &guard_);
+    options.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
+    options.on_unreadable = std::bind_front(&Guard::note_unreadable, &guard_);
+    options.trusted_proxies = config_.trusted_proxies;
     return options;
   }
 
@@ -317,7 +320,6 @@ class Serving final : public HttpApi {
     options.tls = tls_;
     // The TLS of BusyBox is too old for us, and no bare device trusts our certificate.
     if (!config_.issuer.empty()) options.plain_prefix = offer::kPath;
-    options.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
     https_ = std::make_unique<http::Server>(std::move(options));
     add_routes(*https_);
     DUNLIN_ASSIGN(https_port_, https_->start(config_.https_listen));
@@ -345,7 +347,7 @@ class Serving final : public HttpApi {
   // Set once the servers have started. Only then may other threads use the HTTPS server.
   std::atomic<bool> started_ = false;
   ReadingEndpoints readings_{context_};
-  WriteEndpoints writes_{context_};
+  WriteEndpoints writes_{context_, guard_.refused_writers()};
   // All servers share the queries, so that their limits hold for the whole program.
   const std::shared_ptr<Queries> queries_ =
       std::make_shared<Queries>(context_.log_path(), context_.archives, context_.agreed_writes_max,

@@ -130,6 +130,35 @@ Denial denial_of(const Rights& rights, feature::Permission needed, const http::R
                    : "")};
 }
 
+bool is_remote_write(const http::Request& request) {
+  return request.headers.contains("x-prometheus-remote-write-version") ||
+         request.headers.contains("x-victoriametrics-remote-write-version");
+}
+
+// Quotes a path up to the first part that is long or unusual, and so may be a secret.
+std::string path_without_secrets(const std::string& path) {
+  constexpr std::size_t kPartBytesMax = 12;
+  constexpr const char* kUsual = "abcdefghijklmnopqrstuvwxyz0123456789_-/";
+  for (std::size_t begin = 0, end = 0; begin < path.size(); begin = end + 1) {
+    end = std::min(path.find('/', begin), path.size());
+    if (end - begin > kPartBytesMax || path.find_first_not_of(kUsual, begin) < end)
+      return foreign_text(path.substr(0, begin) + "...");
+  }
+  return foreign_text(path);
+}
+
+// Explains why no route takes the request of a writer.
+Denial denial_of_stray(const http::Request& request) {
+  if (is_remote_write(request))
+    return {404, kRemoteWrite, "Dunlin does not take the remote write of Prometheus"};
+  const std::string path = path_without_secrets(request.path);
+  if (request.path.find("//") != std::string::npos)
+    return {404, http::kNoRoute, "the path " + path + " has a doubled slash"};
+  return {404, http::kNoRoute,
+          "there is no " + request.method + " " + path +
+              "; readings go by POST to /write, /api/v2/write, /api/v3/write_lp or /v1/readings"};
+}
+
 }  // namespace
 
 std::string cookie_name(const http::Request& request, const std::string& prefix) {
@@ -352,11 +381,35 @@ feature::Permission Guard::permission_of(const http::Request& request) const {
   return open ? feature::Permission::anybody : feature::Permission::read;
 }
 
+// Scanners post to many paths, but hardly to these, and have no token.
+bool Guard::is_of_writer(const http::Request& request) const {
+  if ((request.method != "POST" && request.method != "PUT") || http::is_from_browser(request))
+    return false;
+  if (is_remote_write(request) || permission_of(request) == feature::Permission::append)
+    return true;
+  const std::string path = request.path.substr(0, request.path.find_last_not_of('/') + 1);
+  if (path.ends_with("/write") || path.ends_with("/write_lp") || path.ends_with("/v1/readings"))
+    return true;
+  if (request.has_route) return false;
+  return std::ranges::any_of(secrets_of(request), [this](const std::string& secret) {
+    const std::optional<AccessToken> token = tokens_.find(secret);
+    return token && token->append && !token->read;
+  });
+}
+
 std::optional<http::Response> Guard::refusal(const http::Request& request) {
+  if (request.tls && http::is_from_browser(request))
+    refused_writers_.note_browser(WritingClient(request));
   // A token does not help here, because a browser adds a stored password to any page's requests.
   if (is_from_foreign_page(request))
     return refuse(request,
                   {403, "foreign_origin", "a web page of another site may not use this server"});
+  // No token would help such a writer, so it learns this cause first.
+  if ((!request.has_route || is_remote_write(request)) && is_of_writer(request)) {
+    const Denial denied = denial_of_stray(request);
+    refused_writers_.add(WritingClient(request), {denied.code, denied.detail}, utc_now());
+    return refuse(request, denied);
+  }
   const feature::Permission needed = permission_of(request);
   if (needed == feature::Permission::anybody) return std::nullopt;
   if (copies_ != nullptr && !request.client_user) {
@@ -373,13 +426,16 @@ std::optional<http::Response> Guard::check(const http::Request& request, const R
   const bool appends = needed == feature::Permission::append;
   if (permits(rights, needed, request)) {
     if (rights.account) accounts_.extend_session(*rights.account, rights.session, utc_now());
-    if (appends) refused_writers_.forget(request);
     if (appends && rights.role.empty() && would_close_loopback())
-      loopback_writers_.add(request, "", utc_now());
+      loopback_writers_.add(WritingClient(request), {}, utc_now());
     return std::nullopt;
   }
-  const Denial denied = denial_of(rights, needed, request, session_of(request));
-  if (appends) refused_writers_.add(request, denied.detail, utc_now());
+  Denial denied = denial_of(rights, needed, request, session_of(request));
+  if (!appends) return refuse(request, denied);
+  if (denied.status == 401 && tokens_.cannot_check(request))
+    denied = {503, "tokens_unavailable", "this node cannot check the password or token just now"};
+  refused_writers_.add(WritingClient(request),
+                       {denied.status == 503 ? kMayRetry : kLacksRight, denied.detail}, utc_now());
   return refuse(request, denied);
 }
 
@@ -413,16 +469,27 @@ bool Guard::covers(const std::string& cell) const {
   return std::ranges::all_of(cells_, reads) && !node_.keeps_other_cells();
 }
 
-void Guard::note_no_handshake(const Error& why) {
-  if (why.code != Errc::closed) note(std::string(to_string(why.code)), why.context);
+void Guard::note_no_handshake(const http::Request& request, const Error& why) {
+  if (why.code == Errc::closed) return;
+  note(std::string(to_string(why.code)), why.context);
+  // A scanner that connects and leaves gives no reason.
+  if (!why.reason.empty() && (request.method.empty() || is_of_writer(request)))
+    refused_writers_.add(WritingClient(request), {why.reason, why.context}, utc_now());
+}
+
+void Guard::note_unreadable(const http::Request& request, const http::Response& answer) {
+  const std::optional<Error> why = http::error_in(answer.status, answer.body);
+  if (!why || !is_of_writer(request)) return;
+  refused_writers_.add(WritingClient(request),
+                       {answer.status == 503 ? kMayRetry : kBadRequest, why->context}, utc_now());
 }
 
 http::Response Guard::refuse(const http::Request& request, const Denial& why) {
   note(why.code, why.detail);
-  const bool influx =
-      request.path == "/write" || request.path.starts_with("/api/v2/") || request.path == "/query";
+  const bool influx = request.path == "/write" || request.path.starts_with("/api/") ||
+                      request.path == "/query" || why.code == http::kNoRoute;
   // InfluxDB's clients take only 401 and 403 for refusals, and show `error` or `message`.
-  const int status = influx && why.status != 401 ? 403 : why.status;
+  const int status = influx && why.status == 421 ? 403 : why.status;
   http::Response response =
       http::problem(status, why.code, http::reason_phrase(status), why.detail);
   if (influx) {

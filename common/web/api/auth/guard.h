@@ -88,8 +88,11 @@ class Guard {
   // Returns whether the certificate or the administrator that made a token still has that right.
   bool has_valid_maker(const AccessToken& token, bool ask_node = true) const;
 
-  // Counts a client whose TLS handshake failed.
-  void note_no_handshake(const Error& why);
+  // These serve as ServerOptions::on_no_handshake and on_unreadable.
+  void note_no_handshake(const http::Request& request, const Error& why);
+  void note_unreadable(const http::Request& request, const http::Response& answer);
+  // The handlers of writes add their own refusals and successes.
+  RecentWriters& refused_writers() { return refused_writers_; }
   // Returns the number of refused requests and failed handshakes for each reason, such as
   // "revoked".
   std::map<std::string, std::uint64_t> refused() const;
@@ -113,6 +116,8 @@ class Guard {
   void end_requests(const std::function<bool(const Running&)>& is_revoked);
   void watch_certificates(const std::stop_token& stop);
   feature::Permission permission_of(const http::Request& request) const;
+  // Returns whether a request seems meant to write readings, even if no route takes it.
+  bool is_of_writer(const http::Request& request) const;
   // Returns whether a certificate for `cell` (a group of nodes) may read all data of this node.
   bool covers(const std::string& cell) const;
   void note(const std::string& code, const std::string& detail);

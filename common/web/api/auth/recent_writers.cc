@@ -1,6 +1,7 @@
 #include "common/web/api/auth/recent_writers.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "common/base/problem_table.h"
 #include "common/base/text.h"
@@ -10,37 +11,101 @@ namespace dunlin::api {
 
 namespace {
 
-// Returns a text such as `192.168.1.7 ("Telegraf/1.30")`.
-std::string writer_text(const http::Request& request) {
-  const std::string from = address_text(request);
-  const std::string program = request.header("user-agent");
-  return program.empty() ? from : from + " (" + foreign_text(program) + ")";
+// Without a request, only persistence tells a writer from a port scanner.
+constexpr UtcMicros kWriterRoundMicros = 5'000'000;
+constexpr int kWriterRoundsMin = 5;
+
+// The advice of the problem's code holds for the other reasons.
+constexpr std::pair<std::string_view, std::string_view> kWriterAdvice[] = {
+    {http::kNoRoute, "If the client is yours, correct its URL."},
+    {http::kNeedsTls, "If the client is yours, begin its URL with https://."},
+    {http::kHasNoTls,
+     "If the client is yours, begin its URL with http://, or use the port of [https]."},
+    {http::kServerCertificate,
+     "If the client is yours, let it trust this server's certificate, and use a host name that "
+     "the certificate has."},
+    {http::kClientCertificate, "If the client is yours, give it a valid certificate or a token."},
+    {http::kTlsVersion, "If the client is yours, update it to TLS 1.2 or later."},
+    {kRemoteWrite,
+     "Remove this address from remote_write. Telegraf can scrape the same targets, and write "
+     "here."},
+    {kBadRequest, "If the client is yours, correct what it sends."},
+    {kMayRetry, "The client may try again. If it stays refused, check its link and this device."},
+};
+
+std::string advice_for_writer(const std::string& reason) {
+  for (const auto& [each, advice] : kWriterAdvice) {
+    if (each == reason) return std::string(advice);
+  }
+  return "";
 }
 
 }  // namespace
 
-void RecentWriters::add(const http::Request& request, const std::string& why, UtcMicros now) {
-  const std::string name = writer_text(request);
-  const std::lock_guard lock(mutex_);
-  if (clients_.size() == kClientsMax && !clients_.contains(name)) {
-    clients_.erase(std::ranges::min_element(
-        clients_, {}, [](const auto& each) { return each.second.writes.last(); }));
-  }
-  Client& client = clients_[name];
-  client.writes.add(Duration(now));
-  client.why = why;
+WritingClient::WritingClient(const http::Request& request)
+    : address(request.client_user ? "this machine" : address_text(request)),
+      program(request.header("user-agent")),
+      asked(!request.method.empty()) {
+  if (!program.empty()) program = foreign_text(program);
 }
 
-void RecentWriters::forget(const http::Request& request) {
+std::string WritingClient::text() const {
+  return program.empty() ? address : address + " (" + program + ")";
+}
+
+bool RecentWriters::is_shown(const Clients::value_type& client, UtcMicros now) {
+  return !client.second.ended && client.second.writes.is_recent(Duration(now));
+}
+
+bool RecentWriters::is_problem(const Clients::value_type& client, UtcMicros now) {
+  return is_shown(client, now) && client.second.writes.goes_on(Duration(now)) &&
+         (client.first.asked || client.second.rounds >= kWriterRoundsMin);
+}
+
+void RecentWriters::add(const WritingClient& writer, const Refusal& refusal, UtcMicros now) {
   const std::lock_guard lock(mutex_);
-  if (!clients_.empty()) clients_.erase(writer_text(request));
+  if (clients_.size() == kClientsMax && !clients_.contains(writer)) {
+    clients_.erase(std::ranges::min_element(clients_, {}, [now](const auto& each) {
+      return std::tuple(is_problem(each, now), is_shown(each, now) && each.first.asked,
+                        each.second.writes.last());
+    }));
+  }
+  Client& client = clients_[writer];
+  const bool same = client.refusal.reason == refusal.reason;
+  // A writer whose retry has worked has lost nothing.
+  if (!client.writes.is_recent(Duration(now)) ||
+      (client.ended && (!same || refusal.reason == kMayRetry)))
+    client = {};
+  client.came_back = same && (client.came_back || client.ended);
+  client.ended = false;
+  client.writes.add(Duration(now));
+  client.refusal = refusal;
+  if (client.rounds > 0 && now - client.round_began < kWriterRoundMicros) return;
+  client.rounds = std::min(client.rounds + 1, kWriterRoundsMin);
+  client.round_began = now;
+}
+
+void RecentWriters::note_success(const WritingClient& writer) {
+  const std::lock_guard lock(mutex_);
+  for (auto& [each, client] : clients_) {
+    if (each == writer || (!each.asked && each.address == writer.address))
+      client.ended = !client.came_back;
+  }
+}
+
+void RecentWriters::note_browser(const WritingClient& browser) {
+  const std::lock_guard lock(mutex_);
+  std::erase_if(clients_, [&](const auto& each) {
+    return each.first.address == browser.address &&
+           each.second.refusal.reason == http::kServerCertificate;
+  });
 }
 
 std::vector<std::string> RecentWriters::names_since(UtcMicros time) const {
   std::vector<std::string> names;
   const std::lock_guard lock(mutex_);
-  for (const auto& [name, client] : clients_) {
-    if (client.writes.last().count() >= time) names.push_back(name);
+  for (const auto& [writer, client] : clients_) {
+    if (client.writes.last().count() >= time) names.push_back(writer.text());
   }
   return names;
 }
@@ -48,15 +113,18 @@ std::vector<std::string> RecentWriters::names_since(UtcMicros time) const {
 std::vector<Problem> RecentWriters::problems(UtcMicros now) const {
   std::vector<Problem> problems;
   const std::lock_guard lock(mutex_);
-  for (const auto& [name, client] : clients_) {
+  for (const auto& each : clients_) {
+    if (!is_shown(each, now)) continue;
+    const auto& [writer, client] = each;
     const Recurrence& writes = client.writes;
-    if (!writes.is_recent(Duration(now))) continue;
-    const std::string cause = "The device refused " + count_of(writes.count(), "write") + " from " +
-                              name + ", the last at " + utc_second_text(writes.last().count()) +
-                              ": " + client.why + ".";
-    problems.push_back(
-        notice_unless(writes.goes_on(Duration(now)),
-                      make_problem("writes_refused", cause, {.since = writes.first().count()})));
+    const std::string cause =
+        "The device refused " + count_of(writes.count(), writer.asked ? "write" : "connection") +
+        " from " + writer.text() + ", the last at " + utc_second_text(writes.last().count()) +
+        ": " + client.refusal.why + ".";
+    problems.push_back(notice_unless(
+        is_problem(each, now), make_problem("writes_refused", cause,
+                                            {.since = writes.first().count(),
+                                             .advice = advice_for_writer(client.refusal.reason)})));
   }
   return problems;
 }

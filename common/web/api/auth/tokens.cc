@@ -227,17 +227,31 @@ std::optional<AccessToken> AccessTokens::named(const std::string& name) const {
 }
 
 // A guesser may have many addresses, so all unproven ones also share a limit. Needs mutex_.
-std::optional<AccessToken> AccessTokens::try_password(const http::Request& request,
-                                                      const std::string& password) const {
-  constexpr std::size_t kOfAllMax = 250, kProvenMax = 1000;
+bool AccessTokens::ignores_passwords(const std::string& address) const {
+  constexpr std::size_t kOfAllMax = 250;
   constexpr int kOfOneMax = 5;
-  const std::string& address = request.client_address;
-  const std::string guess = secret_hash(password);
-  auto& senders = guesses_.senders;
+  const auto& senders = guesses_.senders;
   const auto own =
       std::ranges::count_if(senders, [&](const auto& each) { return each.second == address; });
-  const bool blocked =
-      own >= kOfOneMax || (senders.size() >= kOfAllMax && !proven_.contains(address));
+  return own >= kOfOneMax || (senders.size() >= kOfAllMax && !proven_.contains(address));
+}
+
+bool AccessTokens::cannot_check(const http::Request& request) const {
+  const auto is_password = [](const std::string& each) { return !each.starts_with(kTokenPrefix); };
+  const std::lock_guard lock(mutex_);
+  if (!tokens_.ok()) return true;
+  return ignores_passwords(request.client_address) &&
+         steady_now() - guesses_.since < kGuessPeriod &&
+         std::ranges::any_of(secrets_of(request), is_password);
+}
+
+// Needs mutex_.
+std::optional<AccessToken> AccessTokens::try_password(const http::Request& request,
+                                                      const std::string& password) const {
+  constexpr std::size_t kProvenMax = 1000;
+  const std::string& address = request.client_address;
+  const std::string guess = secret_hash(password);
+  const bool blocked = ignores_passwords(address);
   bool tried = false;
   for (const auto& [hash, token] : *tokens_) {
     if (!token.append || token.salt.empty() || !token.from.contains(address)) continue;
@@ -250,7 +264,7 @@ std::optional<AccessToken> AccessTokens::try_password(const http::Request& reque
     if (proven_.size() < kProvenMax) proven_.insert(address);
     return token;
   }
-  if (tried) senders.emplace(guess, address);
+  if (tried) guesses_.senders.emplace(guess, address);
   return std::nullopt;
 }
 

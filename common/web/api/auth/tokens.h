@@ -67,6 +67,9 @@ class AccessTokens {
   // Returns the sensor's token for a request: that of its password, or else that of its address.
   // Ignores passwords for some minutes if the client has tried too many; problems() then says so.
   std::optional<AccessToken> of_sensor(const http::Request& request, Instant now) const;
+  // Returns whether a right secret of this client would not count now, because the file is damaged
+  // or of_sensor() ignores the client's passwords.
+  bool cannot_check(const http::Request& request) const;
   // Returns whether the file exists. That stays so after the last token is revoked.
   bool were_used() const { return used_; }
   // Returns all tokens, sorted by name.
@@ -81,6 +84,7 @@ class AccessTokens {
   static std::string file_text(const ByHash& tokens);
   void save_revocations();
   Result<void> replace_all(ByHash tokens);
+  bool ignores_passwords(const std::string& address) const;
   std::optional<AccessToken> try_password(const http::Request& request,
                                           const std::string& password) const;
 

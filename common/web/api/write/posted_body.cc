@@ -17,6 +17,7 @@ namespace dunlin::api {
 namespace {
 
 constexpr std::size_t kJsonBytesMax = 1 << 20;
+constexpr std::size_t kHeldLinesBytesMax = 10 << 20;  // as in InfluxDB 3
 constexpr std::size_t kErrorsMax = 20;
 
 struct Precision {
@@ -35,6 +36,11 @@ constexpr Precision kPrecisions[] = {
     {"s", formats::TimeUnit::seconds, 1, 1'000'000},
     {"m", formats::TimeUnit::seconds, 60, 60'000'000},
     {"h", formats::TimeUnit::seconds, 3600, 3'600'000'000},
+    {"auto", formats::TimeUnit::by_size},
+    {"nanosecond", formats::TimeUnit::nanos},
+    {"microsecond", formats::TimeUnit::micros},
+    {"millisecond", formats::TimeUnit::millis, 1, 1000},
+    {"second", formats::TimeUnit::seconds, 1, 1'000'000},
 };
 
 // Reads the parameters of a URL as if they were the keys of an [[input]].
@@ -112,6 +118,15 @@ Result<void> PostedBody::feed(std::string_view piece, bool last) {
 }
 
 void PostedBody::take(std::string_view text, bool last) {
+  if (pass_ == Pass::hold) {
+    if (text_.size() + text.size() > kHeldLinesBytesMax) {
+      state_ = {Errc::too_large, "with accept_partial=false, a body may have at most 10 MiB"};
+      return;
+    }
+    text_ += text;
+    if (last) take_all_or_none();
+    return;
+  }
   if (const std::size_t first = text.find_first_not_of(" \t\r\n");
       format_ == Format::unknown && first != std::string_view::npos) {
     format_ = text[first] == '{' || text[first] == '[' ? Format::json : Format::lines;
@@ -134,6 +149,21 @@ void PostedBody::take(std::string_view text, bool last) {
     }
   }
   if (state_.ok()) (void)streams_.flush(*this);  // append() keeps the errors
+}
+
+void PostedBody::take_all_or_none() {
+  const auto take_held = [this](PostedBody& body, Pass pass) {
+    constexpr std::size_t kPieceBytes = 100 << 10;
+    body.pass_ = pass;
+    for (std::size_t at = 0; at < text_.size() && body.state_.ok(); at += kPieceBytes)
+      body.take(std::string_view(text_).substr(at, kPieceBytes), at + kPieceBytes >= text_.size());
+  };
+  const std::shared_ptr<PostedBody> trial = open(appender_, options_).value();
+  take_held(*trial, Pass::check);
+  state_ = trial->state_;
+  if (trial->counts_.refused == 0) return take_held(*this, Pass::store);
+  counts_ = {
+      .refused = trial->counts_.refused, .errors = trial->counts_.errors, .refused_all = true};
 }
 
 void PostedBody::take_line(std::uint64_t line, Result<formats::Reading*> reading) {
@@ -281,7 +311,7 @@ Result<void> PostedBody::store(const StreamSchema& schema, Rows rows, bool provi
 }
 
 Result<void> PostedBody::append(const StreamSchema& schema, Rows rows, bool provisional) {
-  if (!state_.ok() || store(schema, rows, provisional).ok()) return {};
+  if (!state_.ok() || pass_ == Pass::check || store(schema, rows, provisional).ok()) return {};
   // The log refuses a whole batch for one field too many. So try each reading with its own fields.
   for (std::size_t row = 0; row < rows.size() && state_.ok(); ++row) {
     StreamSchema own{schema.name, {}};

@@ -24,6 +24,7 @@ class PostedBody final : private inputs::InputSink {
     bool lines = true, json = false;  // the accepted formats; JSON begins with a bracket
     std::string database = {};        // if not empty, the lines are points of it
     std::string precision = {};       // of the lines' times, as InfluxDB names it; empty: by size
+    bool all_or_none = false;         // holds up to 10 MiB of lines, and stores none if one is bad
     bool skip_known = false;          // leave out the lines that the log has already
     decltype(http::Request::query) json_settings = {};  // the keys of an [[input]], and `stream`
     std::int64_t import = 0;                            // as in PostedReadings
@@ -38,6 +39,7 @@ class PostedBody final : private inputs::InputSink {
     std::uint64_t stored = 0;
     std::uint64_t refused = 0;    // readings that were not stored, or not with all their values
     std::vector<Refusal> errors;  // the first of them
+    bool refused_all = false;     // Options::all_or_none has kept the good lines out, too
     std::uint64_t uncertain = 0;  // left out, because a rollup may count them
     bool includes_known = false;  // `stored` also counts the readings that were left out
     std::string long_text;        // the last field that was left out for its length
@@ -60,6 +62,7 @@ class PostedBody final : private inputs::InputSink {
   PostedBody(feature::Appender& appender, Options options, formats::TimeUnit unit,
              std::int64_t factor);
   void take(std::string_view text, bool last);
+  void take_all_or_none();
   void take_line(std::uint64_t line, Result<formats::Reading*> reading);
   void leave_out_long_texts(formats::Reading& point);
   void add(std::uint64_t line, formats::Reading& reading);
@@ -81,7 +84,9 @@ class PostedBody final : private inputs::InputSink {
   inputs::Stamp stamp_;
   std::optional<formats::Gunzip> gunzip_;
   Format format_;
-  std::string text_;  // the JSON so far, or the blanks before the format is known
+  std::string text_;  // the JSON or the held lines so far, or the blanks before the format is known
+  enum class Pass { hold, check, store };  // only Options::all_or_none needs the first two
+  Pass pass_ = options_.all_or_none ? Pass::hold : Pass::store;
   formats::LineProtocolReader lines_;
   inputs::SelfDefiningStreams streams_{inputs::SelfDefiningStreams::Times::believed};
   static constexpr std::size_t kRoomCheckBytes = 1 << 20;

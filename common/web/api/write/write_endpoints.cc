@@ -38,6 +38,24 @@ std::string text_of(const PostedBody::Refusal& refusal) {
   return (refusal.line > 0 ? "line " + std::to_string(refusal.line) + ", " : "") + refusal.error;
 }
 
+http::Response influxdb_refusal(const PostedBody::Counts& counts) {
+  // Telegraf drops a batch after these words, and would repeat it for ever after others.
+  std::string text = "partial write: unable to parse ";
+  for (const PostedBody::Refusal& refusal : counts.errors) text += text_of(refusal) + "; ";
+  return influxdb_error(400, text + "dropped=" + std::to_string(counts.refused));
+}
+
+// The libraries of InfluxDB 3 compare the texts of `error`.
+http::Response influxdb3_refusal(const PostedBody::Counts& counts) {
+  nlohmann::json lines = nlohmann::json::array();
+  for (const auto& [line, error] : counts.errors)
+    lines.push_back({{"line_number", line}, {"error_message", error}});
+  if (counts.refused_all)
+    return as_influxdb(
+        400, {{"error", "parsing failed for write_lp endpoint"}, {"data", lines.front()}});
+  return as_influxdb(400, {{"error", "partial write of line protocol occurred"}, {"data", lines}});
+}
+
 // Returns the name of the client's token, or "".
 std::string writing_token(const http::Request& request) {
   constexpr std::string_view kToken = "the token ";
@@ -105,7 +123,8 @@ http::Response WriteEndpoints::begin_import(const http::Request& request) {
   return {.body = as_influxdb(200, answer).body};
 }
 
-WriteEndpoints::WriteEndpoints(feature::Context& context) : context_(context) {
+WriteEndpoints::WriteEndpoints(feature::Context& context, RecentWriters& refused)
+    : context_(context), refused_writers_(refused) {
   context.on_status(std::bind_front(&WriteEndpoints::add_problem, this));
   context.on_metrics([this](telemetry::MetricsPage& page) {
     const std::lock_guard lock(mutex_);
@@ -115,8 +134,9 @@ WriteEndpoints::WriteEndpoints(feature::Context& context) : context_(context) {
 }
 
 bool WriteEndpoints::is_upload(const http::Request& request) {
-  return request.method == "POST" && (request.path == "/write" || request.path == "/api/v2/write" ||
-                                      request.path == "/v1/readings");
+  return request.method == "POST" &&
+         (request.path == "/write" || request.path == "/api/v2/write" ||
+          request.path == "/api/v3/write_lp" || request.path == "/v1/readings");
 }
 
 std::vector<feature::Route> WriteEndpoints::routes() {
@@ -138,29 +158,41 @@ std::vector<feature::Route> WriteEndpoints::routes() {
           {"POST", "/v1/imports", append, std::bind_front(&WriteEndpoints::begin_import, this)},
           {"POST", "/write", append, std::bind_front(&WriteEndpoints::write, this)},
           {"POST", "/api/v2/write", append, std::bind_front(&WriteEndpoints::write, this)},
+          {"POST", "/api/v3/write_lp", append, std::bind_front(&WriteEndpoints::write, this)},
           {"GET", "/ping", anybody, ping},
           {"GET", "/health", anybody, health}};
 }
 
 http::Response WriteEndpoints::write(const http::Request& request) {
+  const bool version3 = request.path == "/api/v3/write_lp";
+  const Sender sender(version3 ? Api::influx3 : Api::influx, request);
   const Result<std::string> database = database_of(request);
-  if (!database.ok()) return influxdb_error(database.error());
-  if (database->empty())
-    return influxdb_error(400,
-                          request.path == "/write" ? "database is required" : "bucket is required");
-  const std::string precision = request.parameter("precision").value_or("");
-  return receive(Api::influx, request,
-                 {.database = *database, .precision = precision.empty() ? "ns" : precision});
+  if (!database.ok()) return refuse(sender, database.error());
+  if (database->empty()) {
+    const std::string name = request.path == "/api/v2/write" ? "bucket" : "database";
+    return refuse(sender, {Errc::invalid_argument, name + " is required"});
+  }
+  std::string precision = request.parameter("precision").value_or("");
+  if (precision.empty()) precision = version3 ? "auto" : "ns";
+  // The parameter no_sync needs nothing, because it only permits an earlier answer.
+  const std::string partial =
+      version3 ? request.parameter("accept_partial").value_or("true") : "true";
+  if (partial != "true" && partial != "false")
+    return refuse(sender, {Errc::invalid_argument, "accept_partial is true or false"});
+  return receive(
+      sender, request,
+      {.database = *database, .precision = precision, .all_or_none = partial == "false"});
 }
 
 http::Response WriteEndpoints::post(const http::Request& request) {
+  const Sender sender(Api::own, request);
   const Result<std::string> database = database_of(request);
-  if (!database.ok()) return http::problem(database.error());
+  if (!database.ok()) return refuse(sender, database.error());
   const bool lines = lower(request.header("content-type")).starts_with("text/plain");
   const std::optional<std::int64_t> import =
       number_from<std::int64_t>(request.parameter("import").value_or("0"), 16);
   if (!import || *import < 0)
-    return http::problem({Errc::invalid_argument, "import has up to 15 hex digits"});
+    return refuse(sender, {Errc::invalid_argument, "import has up to 15 hex digits"});
   // Without a receipt the batch is only stored again, so errors need not stop the import.
   std::string receipt;
   if (const std::string batch = request.header("idempotency-key"); *import != 0 && !batch.empty()) {
@@ -171,7 +203,7 @@ http::Response WriteEndpoints::post(const http::Request& request) {
     if (const auto found = find_receipt(context_.log_path(), receipt); found.ok() && *found)
       return answer_repeat(**found);
   }
-  return receive(Api::own, request,
+  return receive(sender, request,
                  {.lines = lines,
                   .json = true,
                   .database = *database,
@@ -182,10 +214,19 @@ http::Response WriteEndpoints::post(const http::Request& request) {
                  receipt);
 }
 
-http::Response WriteEndpoints::receive(Api api, const http::Request& request,
+http::Response WriteEndpoints::refuse(const Sender& sender, const Error& error, int status) {
+  const http::Response response =
+      status == 0 ? http::problem(error) : http::plain_problem(status, error.context);
+  // A fault of the node, such as a full disk, has a problem of its own.
+  if (response.status < 500 && !sender.on_socket)
+    refused_writers_.add(sender.client, {kBadRequest, error.context}, utc_now());
+  return sender.api == Api::own ? response : influxdb_error(response.status, error.context);
+}
+
+http::Response WriteEndpoints::receive(const Sender& sender, const http::Request& request,
                                        PostedBody::Options options, const std::string& receipt) {
-  const auto fail = [api](int status, const std::string& text) {
-    return api == Api::own ? http::plain_problem(status, text) : influxdb_error(status, text);
+  const auto fail = [&](int status, const std::string& text) {
+    return refuse(sender, {Errc::invalid_argument, text}, status);
   };
   if (!context_.appender) return fail(503, "this node takes no readings");
   const std::string encoding = lower(request.header("content-encoding"));
@@ -196,17 +237,19 @@ http::Response WriteEndpoints::receive(Api api, const http::Request& request,
     return fail(415, "send the body uncompressed, or with Content-Encoding: gzip");
   const auto body = PostedBody::open(*context_.appender, std::move(options));
   if (!body.ok()) return fail(400, body.error().context);
-  return {.upload = [this, api, receipt, body = *body](std::string_view piece,
-                                                       bool last) -> std::optional<http::Response> {
+  return {.upload = [this, sender, receipt, body = *body](
+                        std::string_view piece, bool last) -> std::optional<http::Response> {
     const Result<void> fed = body->feed(piece, last);
     if (fed.ok() && !last) return std::nullopt;
-    return finish(api, *body, fed, receipt);
+    return finish(sender, *body, fed, receipt);
   }};
 }
 
-http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Result<void>& fed,
-                                      const std::string& receipt) {
-  if (!fed.ok()) return api == Api::own ? http::problem(fed.error()) : influxdb_error(fed.error());
+http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& body,
+                                      const Result<void>& fed, const std::string& receipt) {
+  if (!fed.ok()) return refuse(sender, fed.error());
+  if (!sender.on_socket) refused_writers_.note_success(sender.client);
+  const Api api = sender.api;
   const PostedBody::Counts& counts = body.counts();
   http::Response response;
   if (api == Api::own) {
@@ -224,16 +267,17 @@ http::Response WriteEndpoints::finish(Api api, const PostedBody& body, const Res
   } else if (counts.refused == 0) {
     response = as_influxdb(204);
   } else {
-    // Telegraf drops a batch after these words, and would repeat it for ever after others.
-    std::string text = "partial write: unable to parse ";
-    for (const PostedBody::Refusal& refusal : counts.errors) text += text_of(refusal) + "; ";
-    response = influxdb_error(400, text + "dropped=" + std::to_string(counts.refused));
+    response = api == Api::influx3 ? influxdb3_refusal(counts) : influxdb_refusal(counts);
   }
   const auto deferred = std::make_shared<http::Deferred>();
   const std::lock_guard lock(mutex_);
-  if (api == Api::influx && counts.refused > 0) {
+  if (api != Api::own && counts.refused > 0) {
     refused_ += counts.refused;
-    last_refusal_ = text_of(counts.errors.front());
+    last_refusal_ =
+        "A client from " + sender.client.text() +
+        " has sent lines that cannot be stored: " + text_of(counts.errors.front()) +
+        (counts.refused_all ? ". With accept_partial=false, it has lost the other lines too." : "");
+    refused_all_ = counts.refused_all;
     refusals_.add(steady_now().time_since_epoch());
   }
   if (!counts.long_text.empty()) {
@@ -295,10 +339,10 @@ void WriteEndpoints::add_problem(feature::Status& status) {
   }
   const Duration now = steady_now().time_since_epoch();
   if (!refusals_.is_recent(now)) return;
-  status.problems.push_back(notice_unless(
-      refusals_.goes_on(now),
-      make_problem("lines_refused",
-                   "A client of /write has sent lines that cannot be stored: " + last_refusal_)));
+  status.problems.push_back(
+      notice_unless(refusals_.goes_on(now),
+                    make_problem("lines_refused", last_refusal_,
+                                 {.advice = refused_all_ ? "Check what the client sends." : ""})));
 }
 
 }  // namespace dunlin::api

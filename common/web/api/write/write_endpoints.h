@@ -6,24 +6,33 @@
 
 #include "common/feature/context.h"
 #include "common/series/retention.h"
+#include "common/web/api/auth/recent_writers.h"
 #include "common/web/api/write/import_receipts.h"
 #include "common/web/api/write/posted_body.h"
 
 namespace dunlin::api {
 
-// Takes readings: POST /v1/readings, and InfluxDB's /write and /api/v2/write with /ping and /health
-// (docs/reference/http.md, "Writing readings"). Answers when the readings are durable. Requests
-// wait for that without a thread, and share their commits. Thread-safe. This object must outlive
-// the servers.
+// Takes readings: POST /v1/readings, and InfluxDB's /write, /api/v2/write and /api/v3/write_lp with
+// /ping and /health (docs/reference/http.md, "Writing readings"). Answers when the readings are
+// durable. Requests wait for that without a thread, and share their commits. Thread-safe. This
+// object must outlive the servers.
 class WriteEndpoints {
  public:
-  explicit WriteEndpoints(feature::Context& context);
+  // `refused` learns of each writer's outcome, and must outlive this object.
+  WriteEndpoints(feature::Context& context, RecentWriters& refused);
 
   std::vector<feature::Route> routes();
   static bool is_upload(const http::Request& request);  // for http::ServerOptions
 
  private:
-  enum class Api { own, influx };
+  enum class Api { own, influx, influx3 };
+  struct Sender {
+    Sender(Api its_api, const http::Request& request)
+        : api(its_api), client(request), on_socket(request.client_user.has_value()) {}
+    Api api;
+    WritingClient client;
+    bool on_socket;  // there the person who runs a command sees its errors
+  };
   struct Waiting {
     Api api;
     http::Response response;
@@ -35,15 +44,18 @@ class WriteEndpoints {
   http::Response begin_import(const http::Request& request);
   http::Response write(const http::Request& request);
   http::Response post(const http::Request& request);
-  http::Response receive(Api api, const http::Request& request, PostedBody::Options options,
-                         const std::string& receipt = {});
-  http::Response finish(Api api, const PostedBody& body, const Result<void>& fed,
+  // Returns the response for an error of a whole request, and notes the writer for the status.
+  http::Response refuse(const Sender& sender, const Error& error, int status = 0);
+  http::Response receive(const Sender& sender, const http::Request& request,
+                         PostedBody::Options options, const std::string& receipt = {});
+  http::Response finish(const Sender& sender, const PostedBody& body, const Result<void>& fed,
                         const std::string& receipt);
   Result<series::RetentionWatch::Rules> policies();
   void commit(const std::stop_token& stop);
   void add_problem(feature::Status& status);
 
   feature::Context& context_;
+  RecentWriters& refused_writers_;
   series::RetentionWatch retention_{context_.log_path()};
   std::mutex mutex_;
   std::condition_variable_any wake_;
@@ -55,6 +67,7 @@ class WriteEndpoints {
   std::string long_text_;      // as in PostedBody::Counts
   Instant long_text_at_{};
   std::string last_refusal_;
+  bool refused_all_ = false;  // as in PostedBody::Counts, of the last refusal
   Recurrence refusals_;
   std::jthread committer_;  // starts with the first request
 };

@@ -327,7 +327,8 @@ TEST_F(HttpServer, OnlyAnUploadMayBeLargeOrEncoded) {
       return last ? std::optional(Response{.body = std::to_string(size)}) : std::nullopt;
     }};
   });
-  const Client client(*server.start("127.0.0.1:0"));
+  const int port = *server.start("127.0.0.1:0");
+  const Client client(port);
   const std::string head = " HTTP/1.1\r\nHost: h\r\nContent-Encoding: gzip\r\n";
   client.send("POST /up" + head + "Content-Length: 1000000\r\n\r\n" + std::string(1'000'000, 'x'));
   EXPECT_TRUE(client.answer().ends_with("\r\n1000000"));
@@ -336,6 +337,16 @@ TEST_F(HttpServer, OnlyAnUploadMayBeLargeOrEncoded) {
   EXPECT_TRUE(client.answer().ends_with("\r\n262145"));
   client.send("POST /other" + head + "Content-Length: 1\r\n\r\nx");
   EXPECT_EQ(status_of(client.rest()), 415);
+  const Client stray(port);
+  stray.send("POST /nowhere" + head + "Content-Length: 1\r\n\r\nx");
+  EXPECT_EQ(status_of(stray.rest()), 404) << "the encoding is not the cause";
+}
+
+TEST_F(HttpServer, AClientMayRepeatARequestThatTookTooLong) {
+  start({.body_timeout = milliseconds(1)});
+  const std::string answer = ask(post("Content-Length: 2\r\n", "x"));
+  EXPECT_EQ(status_of(answer), 503);
+  EXPECT_NE(answer.find("\r\nRetry-After: 5\r\n"), std::string::npos) << answer;
 }
 
 TEST_F(HttpServer, EveryErrorIsAProblem) {
@@ -356,7 +367,8 @@ TEST_F(HttpServer, EveryErrorIsAProblem) {
   expect_problem(ask("OPTIONS /echo HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"), 405,
                  "method_not_allowed");
   expect_problem(get("/throws"), 500, "internal");
-  expect_problem(ask("\x16\x03\x01 what is this\r\n\r\n"), 400, "bad_request");
+  expect_problem(ask("\x16\x03\x01 what is this"), 400, "malformed");
+  expect_problem(ask("what is this\r\n\r\n"), 400, "bad_request");
   expect_problem(ask("BREW /echo HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"), 405,
                  "method_not_allowed");
   const std::string large(1'001, 'x');

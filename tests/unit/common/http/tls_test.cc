@@ -131,7 +131,7 @@ TEST_F(TlsTest, LetsNobodyInWithAWrongCertificate) {
   server_->stop();
   std::mutex mutex;
   std::multiset<Errc> told;
-  start({.on_no_handshake = [&](const Error& why) {
+  start({.on_no_handshake = [&](const Request&, const Error& why) {
     const std::lock_guard lock(mutex);
     told.insert(why.code);
   }});

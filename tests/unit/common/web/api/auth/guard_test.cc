@@ -103,10 +103,10 @@ TEST_F(GuardTest, ARevokedClientReadsNothing) {
 }
 
 TEST_F(GuardTest, CountsClientsThatTlsRefuses) {
-  guard_.note_no_handshake({Errc::expired, "over"});
-  guard_.note_no_handshake({Errc::expired, "over"});
-  guard_.note_no_handshake({Errc::untrusted, "foreign"});
-  guard_.note_no_handshake({Errc::closed, "the server stops"});
+  guard_.note_no_handshake({}, {Errc::expired, "over"});
+  guard_.note_no_handshake({}, {Errc::expired, "over"});
+  guard_.note_no_handshake({}, {Errc::untrusted, "foreign"});
+  guard_.note_no_handshake({}, {Errc::closed, "the server stops"});
   EXPECT_EQ(guard_.refused(),
             (std::map<std::string, std::uint64_t>{{"expired", 2}, {"untrusted", 1}}));
 }
@@ -317,6 +317,7 @@ TEST_F(TokenAccess, ARefusedWriterLearnsWhyAndAppearsInTheStatusUntilItMayWrite)
               testing::HasSubstr(R"(1 write from 192.168.1.7 ("Telegraf"))"));
   asked.query.emplace("p", writer_);
   EXPECT_EQ(status(asked), 200);
+  guard_->refused_writers().note_success(WritingClient(asked));
   EXPECT_TRUE(guard_->problems().empty());
 }
 
@@ -369,6 +370,14 @@ TEST_F(TokenAccess, RefusesTokensOfSensorsThatWouldAdmitTooMany) {
     EXPECT_FALSE(Networks::parse({from}).ok()) << from;
   ASSERT_TRUE(tokens_.add(sensor_at("all", {"private"})).ok());
   EXPECT_EQ(tokens_.add(sensor_at("one", {"10.0.0.1"})).error().code, Errc::exists);
+}
+
+TEST_F(TokenAccess, ASensorMayRetryWhileGuessersBlockItsAddress) {
+  ASSERT_TRUE(guard_->tokens().add(sensor_at("cellar", {}), "old").ok());
+  for (int i = 0; i < 4; ++i) EXPECT_EQ(status(request("/write", kThere, std::to_string(i))), 401);
+  (void)status(request("/write", kThere, "the fifth guess"));
+  EXPECT_EQ(status(request("/write", kThere, "old")), 503);
+  EXPECT_EQ(status(request("/write", kThere, "dunlin_revoked")), 401);
 }
 
 TEST_F(TokenAccess, GuessersOfASensorsPasswordGetFewAttempts) {

@@ -5,9 +5,18 @@
 namespace dunlin::api {
 namespace {
 
+constexpr UtcMicros kWriterSecond = 1'000'000;
+
+// Without a method, the client is a connection that has sent no request.
+WritingClient writer_at(char host, const std::string& method = "POST") {
+  return WritingClient({.method = method, .client_address = std::string{10, 0, 0, host}});
+}
+
 TEST(RecentWriters, OnlyAClientThatKeepsTryingIsAProblem) {
   RecentWriters writers;
-  const auto write = [&](UtcMicros second) { writers.add({}, "no token", second * 1'000'000); };
+  const auto write = [&](UtcMicros second) {
+    writers.add(writer_at(1), {}, second * kWriterSecond);
+  };
   const auto is_problem = [&](UtcMicros second) {
     return writers.problems(second * 1'000'000).at(0).severity == Problem::Severity::warning;
   };
@@ -23,18 +32,48 @@ TEST(RecentWriters, OnlyAClientThatKeepsTryingIsAProblem) {
 
 TEST(RecentWriters, KeepsTheNewestClientsForAnHour) {
   RecentWriters writers;
-  const auto from = [](char last) {
-    return http::Request{.client_address = std::string{10, 0, 0, last}};
-  };
   for (char client = 2; client < 100; ++client) {
-    writers.add(from(1), "no token", client);
-    writers.add(from(client), "no token", client);
+    writers.add(writer_at(1), {}, client);
+    writers.add(writer_at(client), {}, client);
   }
   const std::vector<Problem> problems = writers.problems(100);
   ASSERT_EQ(problems.size(), RecentWriters::kClientsMax);
   EXPECT_THAT(problems[0].cause, testing::HasSubstr("98 writes from 10.0.0.1,"));
   EXPECT_EQ(problems[0].since, 2);
   EXPECT_TRUE(writers.problems(100 + Recurrence::kRemembered.count()).empty());
+}
+
+TEST(RecentWriters, APortScanIsNoProblemAndDisplacesNoWriter) {
+  RecentWriters writers;
+  writers.add(writer_at(1), {}, 0);
+  for (char scanner = 2; scanner < 100; ++scanner) {
+    for (const int second : {1, 1, 2, 20, 20, 40})
+      writers.add(writer_at(scanner, ""), {http::kHasNoTls}, second * kWriterSecond);
+  }
+  const std::vector<Problem> problems = writers.problems(40 * kWriterSecond);
+  ASSERT_EQ(problems.size(), RecentWriters::kClientsMax);
+  EXPECT_THAT(problems[0].cause, testing::HasSubstr("1 write from 10.0.0.1,"));
+  for (const Problem& each : problems) EXPECT_EQ(each.severity, Problem::Severity::notice);
+}
+
+TEST(RecentWriters, AHandshakeThatKeepsFailingIsAProblem) {
+  RecentWriters writers;
+  for (int second = 0; second <= 40; second += 10)
+    writers.add(writer_at(1, ""), {http::kServerCertificate}, second * kWriterSecond);
+  EXPECT_EQ(writers.problems(40 * kWriterSecond).at(0).severity, Problem::Severity::warning);
+  writers.note_success(writer_at(1));
+  EXPECT_TRUE(writers.problems(40 * kWriterSecond).empty());
+}
+
+TEST(RecentWriters, AWorkingProgramDoesNotHideARefusedOneWithItsAddress) {
+  for (const char* reason : {http::kNoRoute, kMayRetry}) {
+    RecentWriters writers;
+    for (int second = 0; second <= 30; second += 10) {
+      writers.add(writer_at(1), {reason}, second * kWriterSecond);
+      writers.note_success(writer_at(1));
+    }
+    EXPECT_EQ(writers.problems(30 * kWriterSecond).size(), reason == kMayRetry ? 0U : 1U);
+  }
 }
 
 }  // namespace
