@@ -157,7 +157,8 @@ def strangers_are_no_writers(rig):
         post(https, "/", None, tls=ssl.create_default_context(), method="GET")
     rig.eventually(lambda: same("a browser's warning", [each["severity"] for each in gate.problems("writes_refused")],
                                 ["notice"]))
-    post(https, "/", None, {"Sec-Fetch-Site": "none"}, tls=ssl._create_unverified_context(), method="GET")
+    accepted = ssl.create_default_context(cafile=gate.data / "https.crt")
+    post(https, "/", None, {"Sec-Fetch-Site": "none"}, tls=accepted, method="GET")
     same("after the click", refusals(gate), [])
 
 
