@@ -15,7 +15,7 @@ build_packages=(
 # Needed by the presets of ./quickstart and ./check in addition.
 quick_packages=(clang mold)
 # Needed to run a fleet on this machine.
-fleet_packages=(mosquitto mosquitto-clients curl jq xz-utils)
+fleet_packages=(mosquitto mosquitto-clients curl jq socat)
 # Programs that tests run. promtool is part of Debian's prometheus.
 test_packages=(openssl faketime mtools zstd fdisk e2fsprogs nats-server prometheus zsh fish groff-base)
 # The engines that ./check engines feeds.
