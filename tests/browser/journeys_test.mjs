@@ -127,7 +127,7 @@ for (const phone of [false, true]) {
     if (!phone) {
       await page.setViewportSize({ width: 1440, height: 1304 });
       await page.locator('.sensor-grid[style="--columns: 5;"]').waitFor();
-      await savePicture(page, 'shots/console.png');  // the README's picture
+      await savePicture(page, 'shots/console.png');  // for docs/guides/home.md
     }
     home.publish('zigbee2mqtt/0x00158d0004a1b2c3', { temperature: -4.5 });
     await eventually(() => assert.match(messages.join(), /Freezer is at −4\.5 °C/));
