@@ -253,3 +253,18 @@ scenario('the security policy stops an injected script', async (fleet, browser) 
     return globalThis.ran;
   }), undefined);
 });
+
+scenario("a link with a session's token signs in, but replaces no session", async (fleet, browser) => {
+  const gateway = await fleet.gateway({ locked: true });
+  async function linkOf(name) {
+    gateway.addUser(name, 'viewer');
+    const answer = await fetch(`${gateway.url}v1/sign-in`,
+      { method: 'POST', body: JSON.stringify({ name, password: PASSWORD }) });
+    return `${gateway.url}#token=${(await answer.json()).token}`;
+  }
+  const page = await browser.open(await linkOf('ada'));
+  await shows(page, '#session b', ['ada']);
+  await page.goto(await linkOf('eve'));
+  await eventually(() => !page.url().includes('token'));
+  await shows(page, '#session b', ['ada']);
+}, { alone: true });

@@ -15,7 +15,7 @@ await withFleet(async (fleet, browser) => {
     fleet.launch('quickstart', path.resolve('../../quickstart'), ['--no-install', '--keep-running']);
   const ended = once(quickstart, 'exit');
   const says = (pattern) => eventually(() => pattern.exec(fleet.read('quickstart.log'))[0], 600);
-  const link = await says(/http:\S+/), pages = {};
+  const link = await says(/http:\S+#token=\S+/), pages = {};
   for (const [screen, viewport] of Object.entries(SCREENS)) {
     pages[screen] = await browser.engine.newPage({ viewport, timezoneId });
     await pages[screen].goto(link);

@@ -65,6 +65,8 @@ export function setToken(token?: string) {
   else localStorage.removeItem(TOKEN_KEY);
 }
 
+export const hasToken = () => localStorage.getItem(TOKEN_KEY) !== null;
+
 // X-Requested-With proves that no page of another site sent the request. It also makes the node omit
 // the challenge that opens the browser's password prompt.
 export function requestHeaders(): HeadersInit {
@@ -86,7 +88,7 @@ export async function request<Answer>(
       ? parse(await read(response).catch(noAnswer("The answer broke off."))) : {};
     if (response.ok) return answer;
     // A proxy has got a password since the sign-in, and our token takes the place of that password.
-    if (response.status === 401 && !json && localStorage.getItem(TOKEN_KEY)) {
+    if (response.status === 401 && !json && hasToken()) {
       setToken();
       location.reload();
     }

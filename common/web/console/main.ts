@@ -1,11 +1,12 @@
 // Signs in, connects to the node, and shows the page that the address names.
 import "./style.css";
-import { refreshSession, request, session, setToken } from "./api";
+import { hasToken, refreshSession, request, session, setToken } from "./api";
 import { inform, suspendDialogs } from "./dialog";
 import { button, fill, h, muted, prose, update } from "./dom";
 import { connect, disconnect, listen } from "./fleet";
 import { PAGES, hasPage, showLinks } from "./navigation";
 import { Page } from "./page";
+import { isLoopback } from "./pages/joining";
 import { changePassword, signInPage } from "./sign_in";
 import "./pages/pages.css";
 
@@ -38,6 +39,7 @@ function showConnection(state: "Live" | "Reconnecting" | "") {
 }
 
 const setupCode = () => /^#setup=(.+)/.exec(location.hash)?.[1];
+const linkedToken = () => /^#token=([\w-]+)$/.exec(location.hash)?.[1];
 
 // Sets the page and its dialogs aside, so that the same person finds them again after a sign-in.
 function showSignIn(note?: string) {
@@ -137,7 +139,7 @@ listen("connected", connected => {
 listen("nodes", () => page && showLinks(shown));
 
 addEventListener("hashchange", () => {
-  if (setupCode()) return location.reload();
+  if (setupCode() || linkedToken()) return location.reload();
   if (!admitted) return dropPage();
   if (!page) return;
   document.querySelectorAll("dialog").forEach(dialog => dialog.close());
@@ -158,4 +160,10 @@ document.addEventListener("visibilitychange", () => {
   else checkSession();  // the user may have signed in through another tab
 });
 
+// A program on this machine may sign in, and pass the session's token in a link. Any site can make
+// such a link, so it never replaces a session.
+if (linkedToken()) {
+  if (isLoopback(location.host) && !hasToken()) setToken(linkedToken());
+  history.replaceState(null, "", "#/");
+}
 checkSession();
