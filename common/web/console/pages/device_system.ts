@@ -60,7 +60,8 @@ export class SystemWatch {
     this.log.hidden = !answer;
     update(this.note, answer ? (!answer.live || metered) &&
       muted(`The device gave these details ${ago(answer.asked_us / 1000)}`,
-        answer.why ? `; ${localWords(answer.why)}.` : ".") : muted(prose(localWords(this.why))),
+        answer.why ? `; ${localWords(answer.why)}.` : ".")
+      : this.why && muted(prose(`There are no further details; ${localWords(this.why)}.`)),
     metered && button("Ask again", this.ask));
     if (withLog && answer) this.showLog(answer);
     this.listeners.forEach(listener => listener());

@@ -15,7 +15,9 @@ const SIGNS =
 
 function devicesByState() {
   const amounts = new Map<Condition, number>();
-  for (const { condition } of members.values()) {
+  for (const { id, condition } of members.values()) {
+    // The headline counts only devices, and a gateway without sensors is none.
+    if (id === status.self && condition === "ok" && members.size > status.devices) continue;
     amounts.set(condition, (amounts.get(condition) ?? 0) + 1);
   }
   return amounts;
