@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/data_files.h"
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/utf8.h"
 #include "common/core/codec/log_state_codec.h"
@@ -71,7 +72,7 @@ Result<std::string> with_copy_claim(const std::string& body, const CardCopy& cop
   const std::string claim = members.dump(-1, ' ', false, json::error_handler_t::replace);
   DUNLIN_ASSIGN(const auto key, security::NodeKey::from_pem(copy.original.key_pem));
   DUNLIN_ASSIGN(const Signature signature, key->sign(as_bytes(copy_statement(node, claim))));
-  json request = json::parse(body);
+  json request = parse_json(body);
   request["copy"] = claim;
   request["signature"] = to_hex(signature);
   return request.dump();
@@ -79,7 +80,7 @@ Result<std::string> with_copy_claim(const std::string& body, const CardCopy& cop
 
 Result<CardCopy> read_copy_claim(const std::string& claim, const std::string& signature,
                                  const NodeId& node, const security::Certificate& authority) {
-  const json read = json::parse(claim, nullptr, false);
+  const json read = parse_json(claim);
   Signature given{};
   DUNLIN_TRY(read_hex_into(given, signature));
   DUNLIN_ASSIGN(const auto original, security::Certificate::from_pem(text_of(read, "certificate")));

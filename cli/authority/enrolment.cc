@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/authority/join_tokens.h"
+#include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "common/client/remote_node.h"
 #include "common/http/json_text.h"
@@ -92,7 +93,7 @@ bool is_answer(const Error& error) {
 }
 
 Error refusal_of_gateway(const GatewayCall::Answer& answer) {
-  const json problem = json::parse(answer.body, nullptr, false);
+  const json problem = parse_json(answer.body);
   const std::string code = text_of(problem, "code");
   const bool passing = answer.status == 408 || answer.status == 429 || answer.status >= 500;
   return {passing ? Errc::not_connected : Errc::untrusted,
@@ -207,7 +208,7 @@ Result<json> open_signed(const json& message, std::string_view label, ByteView p
   DUNLIN_ASSIGN(const Signature signature, read_signature(text_of(message, "signature")));
   DUNLIN_TRY(security::make_mbedtls_verifier()->verify(
       public_key, as_bytes(std::string(label) + text), signature));
-  return json::parse(text, nullptr, false);
+  return parse_json(text);
 }
 
 Result<std::string> write_answer(const Membership& membership, Signer& authority) {
@@ -222,8 +223,8 @@ Result<std::string> write_answer(const Membership& membership, Signer& authority
 
 Result<Membership> read_answer(std::string_view body, const Certificate& authority,
                                ByteView public_key) {
-  DUNLIN_ASSIGN(const json signed_by_it, open_signed(json::parse(body, nullptr, false),
-                                                     kAnswerLabel, authority.public_key()));
+  DUNLIN_ASSIGN(const json signed_by_it,
+                open_signed(parse_json(body), kAnswerLabel, authority.public_key()));
   DUNLIN_ASSIGN(Certificate certificate,
                 Certificate::from_pem(text_of(signed_by_it, "certificate")));
   DUNLIN_TRY(verify(certificate, authority, std::nullopt));

@@ -11,6 +11,7 @@
 #include "cli/authority/revocation.h"
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/units.h"
 #include "common/base/utf8.h"
@@ -54,7 +55,7 @@ struct Application {
 // Costs one lookup and one HMAC.
 Result<Application> read_application(MemberStore& store, const std::string& body) {
   constexpr std::size_t kHostsMax = 16;
-  const json read = json::parse(body, nullptr, false);
+  const json read = parse_json(body);
   Application asked;
   asked.request = text_of(read, "request");
   if (asked.request.empty())
@@ -274,7 +275,7 @@ Result<json> grant(Fleet& fleet, Application& asked, UtcMicros now, int days) {
       telemetry::warn("credentials_outdated", {{"advice", advice}});
   }
   DUNLIN_ASSIGN(const std::string text, fleet.answer(certificate));
-  json answer = json::parse(text);
+  json answer = parse_json(text);
   json& device = answer["device"] = {{"node", asked.node.to_string()}, {"name", asked.name}};
   if (asked.copy && !asked.token) {
     DUNLIN_ASSIGN(const std::string replaced, fleet.members().replaced_by(asked.node));
@@ -394,8 +395,7 @@ Result<json> revoke_device(Fleet& fleet, const NodeId& node, const json& body, U
 Result<Certificate> listed_or_shown(Fleet& fleet, const NodeId& node, const json& body) {
   Result<Certificate> listed = fleet.member(node);
   if (listed.ok() || listed.error().code != Errc::not_found) return listed;
-  auto shown = Certificate::from_pem(
-      text_of(json::parse(text_of(body, "evidence"), nullptr, false), "certificate"));
+  auto shown = Certificate::from_pem(text_of(parse_json(text_of(body, "evidence")), "certificate"));
   if (!shown.ok() || shown->node() != node)
     return {Errc::not_found, node.to_string() +
                                  " is not a member, and has not tried to connect. To revoke it "
@@ -571,7 +571,8 @@ Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMic
     return json{{"id", last}};
   }
   try {
-    const json body = json::parse(request.body);
+    const json body = parse_json(request.body);
+    if (!body.is_object()) return {Errc::malformed, "the body is no JSON object"};
     if (last == "join-tokens") return add_join_token(fleet, body, now);
     if (last == "sync") return answer_server(fleet, body, now);
     if (last == "log") return take_back_log(fleet, body, now);
@@ -581,7 +582,7 @@ Result<json> administer_fleet(Fleet& fleet, const http::Request& request, UtcMic
     if (last == "recover") return recover_members(fleet, body, now, days);
     return revoke_or_replace(fleet, last == "replace", body, now);
   } catch (const json::exception&) {
-    return {Errc::malformed, "the body is no JSON object, or has a member of the wrong type"};
+    return {Errc::malformed, "a member of the body is missing, or has the wrong type"};
   }
 }
 
@@ -627,7 +628,7 @@ http::Response Issuer::answer(const std::string& body, UtcMicros now, const std:
   const Error& error = granted.error();
   failures_.count_failure(account, steady_now());
   http::Response refusal = refusal_of(error);
-  json problem = json::parse(refusal.body);
+  json problem = parse_json(refusal.body);
   if (const auto silent = logged_.pass(text_of(problem, "code"), steady_now()))
     telemetry::warn("security", {{"what", asked->renews ? "renewal" : "enrolment"},
                                  {"reason", text_of(problem, "code")},

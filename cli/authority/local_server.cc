@@ -5,6 +5,7 @@
 
 #include "common/base/files.h"
 #include "common/base/host_port.h"
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -52,7 +53,7 @@ Result<LocalServer> LocalServer::read(const std::string& folder) try {
   DUNLIN_ASSIGN(const std::string text, read_small_file(folder + "/server"));
   LocalServer server;
   if (text.empty()) return server;
-  const nlohmann::json file = nlohmann::json::parse(text);
+  const nlohmann::json file = parse_json(text);
   DUNLIN_ASSIGN(server.gateway, NodeId::from_string(file.at("gateway").get<std::string>()));
   file.at("chosen").get_to(server.chosen);
   file.at("hosts").get_to(server.hosts);

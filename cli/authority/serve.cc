@@ -11,6 +11,7 @@
 #include "cli/authority/issuer.h"
 #include "cli/authority/local_server.h"
 #include "common/base/host_port.h"
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/http/server.h"
@@ -198,7 +199,7 @@ Result<void> serve_follower(const std::string& folder, const std::string& socket
     return json_or_problem(follower.registration(addresses.look()));
   });
   server.route("POST", "/v1/servers/sync", [&](const http::Request& request) {
-    const Result<void> taken = follower.take(nlohmann::json::parse(request.body, nullptr, false));
+    const Result<void> taken = follower.take(parse_json(request.body));
     return taken.ok() ? json_or_problem(nlohmann::json::object()) : http::problem(taken.error());
   });
   server.route("DELETE", "/v1/servers/sync", [&](const http::Request&) {

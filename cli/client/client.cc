@@ -10,6 +10,7 @@
 #include "cli/client/json_rows.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/client/remote_node.h"
@@ -168,7 +169,7 @@ bool has_archive(const Target& target) {
     return false;
   const auto node = open_node(target);
   const auto answer = node.ok() ? (*node)->send({"GET", "/v1/sinks"}) : node.error();
-  nlohmann::json sinks = nlohmann::json::parse(answer.ok() ? answer->body : "", nullptr, false);
+  nlohmann::json sinks = parse_json(answer.ok() ? answer->body : "");
   if (!sinks.contains("rows")) return false;
   for (nlohmann::json& row : sinks["rows"]) {
     if (row[1] == "postgresql" || row[1] == "clickhouse") return true;

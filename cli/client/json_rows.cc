@@ -2,6 +2,7 @@
 
 #include <charconv>
 
+#include "common/base/json.h"
 #include "common/http/message.h"
 
 namespace dunlin::cli {
@@ -36,7 +37,7 @@ bool parse_cell(std::string_view text, query::ValueView& cell) {
 }
 
 query::ColumnTypes types_in(std::string_view members, std::size_t columns) {
-  const auto parsed = nlohmann::json::parse("{" + std::string(members) + "}", nullptr, false);
+  const auto parsed = parse_json("{" + std::string(members) + "}");
   const auto text_at = [&parsed](const char* key, std::size_t i) {
     const auto list = parsed.find(key);
     const bool known = list != parsed.end() && list->is_array() && i < list->size();
@@ -115,7 +116,7 @@ Result<bool> JsonRows::take_array(std::string_view& text) {
     text.remove_prefix(length);
     query::ValueView& cell = cells_.emplace_back();
     if (has_escapes) {
-      const auto parsed = nlohmann::json::parse(value, nullptr, false);
+      const auto parsed = parse_json(value);
       if (!parsed.is_string()) return no_table();
       cell = std::string_view(unescaped_.emplace_back(parsed.get<std::string>()));
     } else if (value[0] == '"') {
@@ -134,8 +135,7 @@ Result<bool> JsonRows::take_end(std::string_view& text) {
   if (text[0] == '\n')
     return http::error_in(500, std::string(text.substr(1, end))).value_or(no_table());
   if (!text.starts_with("],\"truncated\":false")) return no_table();
-  const auto members =
-      nlohmann::json::parse("{" + std::string(text.substr(2, end - 2)), nullptr, false);
+  const auto members = parse_json("{" + std::string(text.substr(2, end - 2)));
   if (members.contains("completeness")) completeness_ = members["completeness"];
   text.remove_prefix(end + 1);
   state_ = State::complete;

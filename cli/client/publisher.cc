@@ -1,6 +1,7 @@
 #include "cli/client/publisher.h"
 
 #include "cli/authority/fleet_folder.h"
+#include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/update/patch.h"
 #include "common/security/private_file.h"
@@ -142,7 +143,7 @@ Result<void> Publisher::add_patch(Release::File& file, ByteView content, ByteVie
 
 Result<bool> Publisher::holds(const Blob& blob) {
   DUNLIN_ASSIGN(const auto answer, gateway_->send({"POST", path_of(blob, blob.size)}));
-  return nlohmann::json::parse(answer.body).at("complete").get<bool>();
+  return parse_json(answer.body).at("complete").get<bool>();
 }
 
 // The gateway answers each part with the number of bytes that it has, so an upload resumes.
@@ -151,7 +152,7 @@ Result<Blob> Publisher::upload(ByteView bytes) {
   for (std::size_t at = 0;;) {
     const std::string part(as_text(bytes).substr(at, kUploadPartBytes));
     DUNLIN_ASSIGN(const auto answer, gateway_->send({"POST", path_of(blob, at), part}));
-    const nlohmann::json state = nlohmann::json::parse(answer.body);
+    const nlohmann::json state = parse_json(answer.body);
     if (state.at("complete") == true) return blob;
     const auto received = state.at("received").get<std::size_t>();
     if (received == at || received > bytes.size())

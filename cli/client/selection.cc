@@ -3,6 +3,7 @@
 #include <set>
 
 #include "common/base/data_files.h"
+#include "common/base/json.h"
 #include "common/base/time_parser.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
@@ -19,7 +20,7 @@ Result<std::vector<std::string>> stream_names(const Target& target) {
       node("SELECT DISTINCT present_stream(node, epoch, id) AS shown FROM streams"
            " WHERE shown NOT NULL ORDER BY 1",
            {}, rows));
-  const auto table = nlohmann::json::parse(rows.finish());
+  const auto table = parse_json(rows.finish());
   std::vector<std::string> names;
   for (const nlohmann::json& row : table.at("rows")) names.push_back(row.at(0));
   std::erase_if(names, is_internal_stream);
@@ -75,7 +76,7 @@ Result<Exporter> open_export(const Target& target, bool archives) {
     while (true) {
       DUNLIN_ASSIGN(const std::string page, fetch(request));
       const std::size_t begin = page.find('\n') + 1;
-      const json head = json::parse(page.substr(0, begin), nullptr, false);
+      const json head = parse_json(page.substr(0, begin));
       if (!head.contains("rows")) return {Errc::malformed, "the node's answer has no readings"};
       DUNLIN_TRY(take(std::string_view(page).substr(begin), head["rows"]));
       for (const Warning& warning : query::warnings_in(head)) {

@@ -11,6 +11,7 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
+#include "common/base/json.h"
 #include "common/daemon/node_config.h"
 #include "common/http/json_text.h"
 #include "common/node/local_socket.h"
@@ -150,7 +151,7 @@ Result<Contexts> Contexts::load() {
   std::error_code hidden;
   if (!std::filesystem::exists(contexts_file(), hidden)) return contexts;
   DUNLIN_ASSIGN(const std::string text, read_small_file(contexts_file()));
-  const auto stored = nlohmann::json::parse(text, nullptr, false);
+  const auto stored = parse_json(text);
   const Error damaged{
       Errc::config,
       contexts_file().string() + " is damaged; delete it, and run `dunlin context add` again"};

@@ -15,6 +15,7 @@
 #include "cli/import/point_line.h"
 #include "cli/import/table_guess.h"
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
@@ -395,8 +396,7 @@ class ImportTarget {
                          request.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)});
         if (!page.ok() && page.error().code == Errc::invalid_argument) break;  // no such stream
         if (!page.ok()) return page.error();
-        if (nlohmann::json::parse(page->body.substr(0, page->body.find('\n'))).at("rows") == 0)
-          continue;
+        if (parse_json(page->body.substr(0, page->body.find('\n'))).at("rows") == 0) continue;
         return {Errc::invalid_argument,
                 "the file looks like an export of this fleet: " + formats::excerpt(tag.stream) +
                     " has a reading of " + formats::excerpt(tag.device) + " at " + utc_text(time) +
@@ -430,7 +430,7 @@ class ImportTarget {
     DUNLIN_ASSIGN(const client::Answer sent,
                   node_->send({"POST", "/v1/readings?import=" + id_ + parameters, std::move(body),
                                std::move(headers)}));
-    nlohmann::json answer = nlohmann::json::parse(sent.body);
+    nlohmann::json answer = parse_json(sent.body);
     includes_known_ = includes_known_ || answer.contains("includes_known");
     marked_ = answer.contains("marked");
     stored_ = stored_ || answer.at("stored") != 0;

@@ -7,6 +7,7 @@
 #include "cli/client/selection.h"
 #include "cli/commands/node_command.h"
 #include "common/base/data_files.h"
+#include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/inspect.h"
@@ -83,7 +84,7 @@ Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::in
     request["stream"] = stream;
     const Result<void> done = read(request, [&](std::string_view text, std::int64_t) {
       for (std::size_t end = 0; (end = text.find('\n')) != text.npos; text.remove_prefix(end + 1))
-        by_time.emplace(json::parse(text.substr(0, end)).at("time").get<UtcMicros>(),
+        by_time.emplace(parse_json(text.substr(0, end)).at("time").get<UtcMicros>(),
                         text.substr(0, end));
       return Result<void>();
     });
@@ -102,7 +103,7 @@ Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::in
 }
 
 std::string reading_text(const std::string& line) {
-  const auto reading = nlohmann::ordered_json::parse(line);
+  const auto reading = parse_json<nlohmann::ordered_json>(line);
   std::string tags, values;
   const auto all_tags = reading.value("tags", nlohmann::ordered_json::object());
   for (const auto& [key, value] : all_tags.items())
@@ -136,11 +137,11 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
                     newest_lines(args, std::min(options.last, options.count), where));
       std::ranges::for_each(lines, print);
       shown.emplace();
-      for (const std::string& each : lines) shown->insert(json::parse(each));
+      for (const std::string& each : lines) shown->insert(parse_json(each));
       if (lines.empty()) std::fputs("Waiting for readings; Ctrl-C stops.\n", stderr);
       pause_progress();
     }
-    const json parsed = line.empty() ? json() : json::parse(line);
+    const json parsed = line.empty() ? json() : parse_json(line);
     if (parsed.contains("missed")) {
       // A copy of expired history would repeat the warning thousands of times.
       if (warned.insert(parsed.at("missed").get<std::string>()).second)
@@ -192,7 +193,7 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
     if (pair.starts_with("time="))
       return {Errc::invalid_argument, "give the reading's time with --time"};
     const std::string text = pair.substr(equals + 1);
-    const json parsed = json::parse(text, nullptr, false);
+    const json parsed = parse_json(text);
     columns.push_back(pair.substr(0, equals));
     row.push_back(parsed.is_primitive() ? parsed : json(text));
     if (!parsed.is_primitive() && text.find_first_not_of("+-.,0123456789") == std::string::npos)

@@ -7,6 +7,7 @@
 
 #include "cli/client/selection.h"
 #include "common/base/config/nearest.h"
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/http/json_text.h"
 #include "common/query/query.h"
@@ -55,7 +56,7 @@ std::string advice_for(const Error& error, const std::string& sql, const Target&
       names_stream(sql, R"(^\s*insert\s+into)", node))
     return "; add readings with `dunlin reading append` or `dunlin reading import`";
   if (error.reason == query::kNoSuchTable) {
-    const std::string name = text_of(nlohmann::json::parse(error.payload, nullptr, false), "name");
+    const std::string name = text_of(parse_json(error.payload), "name");
     const bool prefixed = name.starts_with("stream_");
     const std::string meant = config::nearest(name.substr(prefixed ? 7 : 0), streams_of(node));
     if (meant.empty())

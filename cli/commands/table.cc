@@ -11,6 +11,7 @@
 #include "cli/commands/sql_advice.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/correction_request.h"
@@ -115,7 +116,7 @@ Result<int> change_rows_or_readings(const NodeArguments& args, const std::string
     if (request.target.starts_with("/v1/sql?"))
       request.target += "&reason=" + client::escaped(args.reason);
     DUNLIN_ASSIGN(answer, node->send(request));
-    const auto body = nlohmann::json::parse(answer.body, nullptr, false);
+    const auto body = parse_json(answer.body);
     if (body.contains("correction")) correction = body["correction"];
     return {};
   };

@@ -8,6 +8,7 @@
 #include "cli/image/command.h"
 #include "cli/image/files.h"
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/sha256.h"
 #include "dunlin/bytes.h"
 
@@ -75,7 +76,7 @@ Result<Layout> read_layout(const std::string& file) {
   Layout layout;
   DUNLIN_ASSIGN(layout.size, size_of(file));
   try {
-    const nlohmann::json partitions = nlohmann::json::parse(text)["partitiontable"]["partitions"];
+    const nlohmann::json partitions = parse_json(text)["partitiontable"]["partitions"];
     if (partitions.size() != Layout::kCount)
       return {Errc::malformed, file + " does not have the four partitions of an image"};
     for (int i = 0; i < Layout::kCount; ++i) {

@@ -2,6 +2,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
+
 namespace dunlin::image {
 
 namespace {
@@ -26,7 +28,7 @@ std::string write_manifest(const Manifest& manifest) {
 
 Result<Manifest> read_manifest(const std::string& text) {
   try {
-    const nlohmann::json json = nlohmann::json::parse(text);
+    const nlohmann::json json = parse_json(text);
     if (json.at("format") != kFormat)
       return {Errc::unsupported, "the manifest does not have format " + std::to_string(kFormat)};
     return json.get<Manifest>();

@@ -6,6 +6,7 @@
 #include "cli/import/annotated_csv.h"
 #include "cli/import/field_joiner.h"
 #include "cli/import/point_line.h"
+#include "common/base/json.h"
 #include "common/core/log/points.h"
 #include "common/query/output/export_format.h"
 
@@ -27,10 +28,7 @@ Result<std::string> line_value_of(const nlohmann::ordered_json& value) {
 // false if the line has no value.
 Result<bool> convert_json_line(std::string_view text, std::string& line) try {
   if (text.find_first_not_of(" \t\r") == text.npos) return false;
-  // Refuse deep nesting first, because copying such a value would recurse.
-  const auto is_shallow = [](int depth, nlohmann::ordered_json::parse_event_t,
-                             const nlohmann::ordered_json&) { return depth < 4; };
-  const auto reading = nlohmann::ordered_json::parse(text, is_shallow);
+  const auto reading = parse_json<nlohmann::ordered_json>(text);
   const auto tags = reading.value("tags", std::map<std::string, std::string>());
   const nlohmann::ordered_json& fields = reading.at("fields");
   const nlohmann::ordered_json& micros = reading.at("time");

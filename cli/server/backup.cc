@@ -23,6 +23,7 @@
 #include "common/base/child_program.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/problem.h"
 #include "common/base/sha256.h"
 #include "common/daemon/backup_request.h"
@@ -238,12 +239,11 @@ Result<void> need_empty(const fs::path& folder) {
 Result<void> drop_sessions(const std::string& path) {
   if (!is_present(path)) return {};
   DUNLIN_ASSIGN(const std::string text, read_small_file(path));
-  const auto drop = [](int, nlohmann::json::parse_event_t, nlohmann::json& value) {
-    if (value.contains("sessions") && value.contains("role")) value["sessions"].clear();
-    return true;
-  };
-  const auto accounts = nlohmann::json::parse(text, drop, false);
-  if (accounts.is_discarded()) return {};  // a damaged file admits nobody
+  nlohmann::json accounts = parse_json(text);
+  if (!accounts.contains("users")) return {};  // a damaged file admits nobody
+  for (nlohmann::json& user : accounts["users"]) {
+    if (user.contains("sessions")) user["sessions"].clear();
+  }
   return security::write_private_file(path, accounts.dump() + "\n");
 }
 

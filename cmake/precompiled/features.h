@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cmake/precompiled/core.h"
+#include "common/base/json.h"
 #include "common/feature/context.h"
 #include "common/fleet/desired_state.h"
 #include "common/node/node.h"
@@ -16,7 +17,7 @@ namespace dunlin::precompiled {
 // Nothing calls these functions. They make the compiler instantiate common templates only once.
 template <typename Json>
 void use_json(std::string text, const std::string& constant, std::string_view view) {
-  Json json = {Json::parse(text), Json::parse(constant), Json::parse(view), Json::array()};
+  Json json = {parse_json<Json>(view), Json::array()};
   json[text] = {1, 1.0, true, std::int64_t{}, std::uint64_t{}, text, constant, view, nullptr};
   json.push_back(json == json["key"]);
   for (const auto& item : json.items()) text = item.value().template get<std::string>();

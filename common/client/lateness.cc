@@ -2,6 +2,8 @@
 
 #include <future>
 
+#include "common/base/json.h"
+
 namespace dunlin::client {
 
 namespace {
@@ -15,7 +17,7 @@ Result<std::string> ask_briefly(const NodeClient& node, const std::string& targe
   });
   if (asked.wait_for(std::chrono::seconds(5)) == std::future_status::timeout) stop.request_stop();
   DUNLIN_ASSIGN(const Answer answer, asked.get());
-  const auto body = nlohmann::json::parse(answer.body, nullptr, false);
+  const auto body = parse_json(answer.body);
   if (!body.contains(member) || !body[member].is_string())
     return Error{Errc::malformed, "its answer has no " + std::string(member)};
   return body[member].get<std::string>();

@@ -2,6 +2,7 @@
 
 #include <thread>
 
+#include "common/base/json.h"
 #include "common/http/message.h"
 
 namespace dunlin::client {
@@ -46,7 +47,7 @@ Error no_answer(const std::string& name) {
 }
 
 Result<nlohmann::json> object_in(const Answer& answer) {
-  nlohmann::json parsed = nlohmann::json::parse(answer.body, nullptr, false);
+  nlohmann::json parsed = parse_json(answer.body);
   if (answer.status == 200 && parsed.is_object()) return parsed;
   return http::error_in(answer.status, answer.body)
       .value_or(Error{Errc::io, "another program than Dunlin answers"});
@@ -93,7 +94,7 @@ Result<void> NodeClient::receive(const Request& request, const TakeBody& take) c
 Result<nlohmann::json> NodeClient::call(const std::string& method, const std::string& target,
                                         const nlohmann::json& body) const {
   DUNLIN_ASSIGN(const Answer answer, send({method, target, body.is_null() ? "" : body.dump()}));
-  nlohmann::json parsed = nlohmann::json::parse(answer.body, nullptr, false);
+  nlohmann::json parsed = parse_json(answer.body);
   if (!parsed.is_object()) return refusal_in(answer);
   return parsed;
 }

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "common/base/data_files.h"
+#include "common/base/json.h"
 #include "common/base/utf8.h"
 #include "common/client/lateness.h"
 #include "common/client/node_client.h"
@@ -50,12 +51,12 @@ class RemoteTables final : public SharedTables {
   Result<SqlResult> query(const std::string& sql, const SqlValues& values) override {
     if (!data_dir_.empty()) return files_.query(sql, values);
     DUNLIN_ASSIGN(const Answer answer, post("/v1/sql?limit=10000", {{"sql", sql}}, values));
-    return tables::rows_in(json::parse(answer.body, nullptr, false));
+    return tables::rows_in(parse_json(answer.body));
   }
 
   Result<Written> write(const std::string& sql, const SqlValues& values) override {
     DUNLIN_ASSIGN(Answer answer, post("/v1/sql?write=true", {{"sql", sql}}, values));
-    const json body = json::parse(answer.body, nullptr, false);
+    const json body = parse_json(answer.body);
     if (!body.contains("entry"))
       return {Errc::malformed, "the node's answer is not that of a write"};
     Written written{static_cast<std::size_t>(count_in(body, "changed")), count_in(body, "entry"),
@@ -69,7 +70,7 @@ class RemoteTables final : public SharedTables {
   Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values) override {
     DUNLIN_ASSIGN(const Answer answer,
                   post("/v1/sql?write=true", {{"sql", sql}, {"dry_run", true}}, values));
-    return tables::rows_in(json::parse(answer.body, nullptr, false));
+    return tables::rows_in(parse_json(answer.body));
   }
 
   Result<std::size_t> gateways_holding(const Written& written) override {
@@ -115,8 +116,7 @@ class RemoteTables final : public SharedTables {
         if (!connected && !first)
           callback({Event::Kind::error, "", "the program runs again; events may be missing"});
         connected = true;
-        if (line.starts_with("data: "))
-          callback(event_in(json::parse(line.substr(6), nullptr, false)));
+        if (line.starts_with("data: ")) callback(event_in(parse_json(line.substr(6))));
         return !stop.stop_requested();
       };
       const Result<void> ended =

@@ -4,6 +4,7 @@
 #include <cctype>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/request_budget.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
@@ -172,9 +173,10 @@ std::string tag_text(const Json& json) {
   return text;
 }
 
-// The JSON library copies nested values by recursion, and searches an object for each new member.
+// The JSON library searches an object for each new member.
 Result<void> check_size(std::string_view json) {
-  constexpr std::size_t kNestingMax = 100, kMembersMax = 10'000;
+  if (nests_too_deeply(json)) return {Errc::malformed, "the JSON is nested too deeply"};
+  constexpr std::size_t kMembersMax = 10'000;
   std::vector<std::size_t> members;  // of each open object or array
   bool quoted = false;
   for (std::size_t i = 0; i < json.size(); ++i) {
@@ -184,7 +186,6 @@ Result<void> check_size(std::string_view json) {
     if (quoted) continue;
     if (c == '{' || c == '[') members.push_back(0);
     if ((c == '}' || c == ']') && !members.empty()) members.pop_back();
-    if (members.size() > kNestingMax) return {Errc::malformed, "the JSON is nested too deeply"};
     if (c == ':' && !members.empty() && ++members.back() > kMembersMax)
       return {Errc::too_large, "a JSON object has more than 10000 members"};
   }
@@ -192,10 +193,10 @@ Result<void> check_size(std::string_view json) {
 }
 
 Json parse(std::string_view text) {
-  Json document = Json::parse(text.begin(), text.end(), nullptr, false);
+  Json document = parse_json<Json>(text);
   if (!document.is_discarded()) return document;
   const std::string cleared = repaired_json(text);
-  return cleared == text ? document : Json::parse(cleared, nullptr, false);
+  return cleared == text ? document : parse_json<Json>(cleared);
 }
 
 // Returns whether `text` is printable UTF-8 that does not start like a JSON object, array or

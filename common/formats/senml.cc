@@ -4,6 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/formats/text.h"
 
 namespace dunlin::formats {
@@ -113,7 +114,7 @@ Result<void> read_senml(std::string_view json, const std::string& stream, std::i
   const std::size_t before = out.size();
   Result<void> read;
   try {
-    const Json document = Json::parse(json.begin(), json.end(), nullptr, false);
+    const Json document = parse_json<Json>(json);
     if (!document.is_array()) return {Errc::malformed, excerpt(json) + " is not a SenML pack"};
     Pack pack(stream, now_us, out);
     for (const Json& record : document) {

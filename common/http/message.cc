@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/request_budget.h"
 #include "common/http/json_text.h"
 
@@ -56,7 +57,7 @@ std::optional<std::string> Request::parameter(const std::string& name) const {
 
 Result<void> check_brackets(std::string_view text) {
   if (std::ranges::count(text, '[') + std::ranges::count(text, '{') <= 150'000) return {};
-  return {Errc::too_large, "the body has more than 150000 nested arrays and objects"};
+  return {Errc::too_large, "the body has more than 150000 arrays and objects"};
 }
 
 bool is_loopback(std::string_view client_address) {
@@ -88,9 +89,9 @@ Response problem(const Error& error) {
   const int status = status_of(error.code);
   Response response = problem(status, to_string(error.code), reason_phrase(status), error.context);
   if (error.reason.empty() && error.payload.empty()) return response;
-  auto body = nlohmann::ordered_json::parse(response.body);
+  auto body = parse_json<nlohmann::ordered_json>(response.body);
   if (!error.reason.empty()) body["reason"] = error.reason;
-  const auto payload = nlohmann::ordered_json::parse(error.payload, nullptr, false);
+  const auto payload = parse_json<nlohmann::ordered_json>(error.payload);
   if (payload.is_object()) {
     for (const auto& [name, value] : payload.items()) {
       if (!body.contains(name)) body[name] = value;
@@ -101,11 +102,7 @@ Response problem(const Error& error) {
 }
 
 std::optional<Error> error_in(int status, const std::string& body) {
-  // Leave out deeply nested values, because writing them recurses.
-  const auto is_shallow = [](int depth, nlohmann::json::parse_event_t, const nlohmann::json&) {
-    return depth < 8;
-  };
-  auto members = nlohmann::json::parse(body, is_shallow, false);
+  auto members = parse_json(body);
   const std::string code = text_of(members, "code");
   if (code.empty()) return std::nullopt;
   // A code that names no kind of errors, such as "busy", becomes the reason.

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/data_files.h"
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
@@ -20,7 +21,7 @@ namespace {
 std::optional<Tags> text_members_of(std::string_view text) {
   constexpr std::size_t kJsonBytesMax = 8192;
   if (text.size() > kJsonBytesMax) return std::nullopt;
-  const nlohmann::json object = nlohmann::json::parse(text, nullptr, false);
+  const nlohmann::json object = parse_json(text);
   if (!object.is_object()) return std::nullopt;
   Tags members;
   for (auto at = object.begin(); at != object.end(); ++at) {

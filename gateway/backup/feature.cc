@@ -11,6 +11,7 @@
 #include "common/base/child_program.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/daemon/backup_request.h"
 #include "common/http/json_text.h"
@@ -38,7 +39,7 @@ Result<json> exchange(const FileDescriptor& socket, BackupRequest request,
     if (size <= 0) break;
     text.append(part, static_cast<std::size_t>(size));
   }
-  json answer = json::parse(text, nullptr, false);
+  json answer = parse_json(text);
   if (answer.is_object()) return answer;
   return {Errc::closed, "`dunlin __backup` has ended without an answer; see the log"};
 }

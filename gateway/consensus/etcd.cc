@@ -6,6 +6,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "dunlin/bytes.h"
 
@@ -70,7 +71,7 @@ Result<void> read_pairs(const json& range, Etcd::Answer& answer) {
 // the request.
 Error refusal_of(const RemoteServer::Answer& answer) {
   constexpr std::size_t kShownMax = 200;
-  const std::string message = text_in(json::parse(answer.body, nullptr, false), "message");
+  const std::string message = text_in(parse_json(answer.body), "message");
   const std::string text = message.empty() ? "HTTP status " + std::to_string(answer.status)
                                            : message.substr(0, kShownMax);
   const auto says = [&](const char* words) { return message.find(words) != message.npos; };
@@ -85,7 +86,7 @@ Error refusal_of(const RemoteServer::Answer& answer) {
 }  // namespace
 
 Result<Etcd::Answer> parse_etcd_answer(std::string_view body) {
-  const json parsed = json::parse(body, nullptr, false);
+  const json parsed = parse_json(body);
   const json& header = member(parsed, "header");
   Etcd::Answer answer{text_in(header, "cluster_id"),
                       std::strtoull(text_in(header, "revision").c_str(), nullptr, 10),
@@ -170,7 +171,7 @@ Result<std::string> Etcd::attempt(const std::string& path, const std::string& bo
         post(kSignInPath, login.dump(-1, ' ', false, json::error_handler_t::replace), stop);
     if (!answer.ok() && answer.error().code == Errc::config) return answer;
     if (!answer.ok()) return {Errc::not_connected, answer.error().context};
-    token_ = text_in(json::parse(*answer, nullptr, false), "token");
+    token_ = text_in(parse_json(*answer), "token");
     std::erase_if(token_, [](char c) { return c <= ' '; });  // the token becomes a header
   }
   Result<std::string> answer = post(path, body, stop);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/data_files.h"
+#include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
@@ -183,7 +184,7 @@ http::Response AuthorityLink::relay(const std::string& body, const std::string& 
   if (!answer.ok())
     return http::problem(503, answer.error().reason, "No issuer", answer.error().context);
   http::Response response{answer->status, answer->headers["content-type"], answer->body};
-  json parsed = json::parse(answer->body, nullptr, false);
+  json parsed = parse_json(answer->body);
   if (!parsed.contains("device")) return response;
   const json device = std::move(parsed["device"]);
   parsed.erase("device");

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -284,7 +285,7 @@ Result<json> ServerLink::answer_sync(const http::Request& request) {
     return {Errc::untrusted, "only the gateway of a further server may ask this"};
   if (context_.node().revoked(sender->node()))
     return {Errc::revoked, "this server is revoked, and has closed its broker"};
-  json body = json::parse(request.body, nullptr, false);
+  json body = parse_json(request.body);
   if (!body.is_object()) return {Errc::malformed, "the body must be a JSON object"};
   const json returned = std::exchange(body["credentials"], nullptr);
   body["gateway"] = sender->node().to_string();
@@ -366,7 +367,7 @@ void ServerLink::find_lost_servers(const std::stop_token& stop) {
 
 Result<json> ServerLink::take_list(const http::Request& request) {
   const UtcMicros before = servers().version;
-  const json body = json::parse(request.body, nullptr, false);
+  const json body = parse_json(request.body);
   const Result<void> adopted = adopt_list(text_of(body, "servers"));
   if (!adopted.ok() && adopted.error().code == Errc::bad_signature)
     return {Errc::untrusted, "the fleet's authority has not signed this list"};

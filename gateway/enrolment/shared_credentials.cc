@@ -2,6 +2,7 @@
 
 #include <fstream>
 
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/http/json_text.h"
@@ -24,8 +25,9 @@ SharedCredentials::SharedCredentials(const feature::ServerCopies& stores,
                                      const std::string& data_dir)
     : stores_(stores),
       file_(data_dir + "/credentials.json"),
-      key_file_(security::key_file(data_dir)),
-      last_(nlohmann::json::parse(std::ifstream(file_), nullptr, false)) {
+      key_file_(security::key_file(data_dir)) {
+  std::ifstream in(file_);
+  last_ = parse_json(std::string(std::istreambuf_iterator<char>(in), {}));
   if (!last_.is_object()) last_ = nullptr;
 }
 
@@ -80,7 +82,7 @@ Result<void> SharedCredentials::take_back(const nlohmann::json& copy) {
 
 Result<void> SharedCredentials::install(const nlohmann::json& copy) {
   const std::lock_guard lock(mutex_);
-  const auto items = nlohmann::json::parse(text_of(copy, "items"), nullptr, false);
+  const auto items = parse_json(text_of(copy, "items"));
   Result<void> outcome;
   for (const auto& [name, store] : stores_.items) {
     const std::string wanted = text_of(items, name.c_str());

@@ -1,5 +1,6 @@
 #include "gateway/manage/input_endpoints.h"
 
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/input_settings.h"
@@ -73,7 +74,7 @@ Result<Posted> read_posted(api::Body& body, const http::Request& request) {
   Tree definition;
   if (has_input) {
     // Parse the body again, because the order of columns and fields counts.
-    DUNLIN_ASSIGN(definition, definition_from(ordered_json::parse(request.body).at("input")));
+    DUNLIN_ASSIGN(definition, definition_from(parse_json<ordered_json>(request.body).at("input")));
   }
   Result<std::vector<Tree>> tables = config::parse_definitions(toml, "TOML");
   if (!tables.ok()) {
@@ -275,7 +276,7 @@ Result<ordered_json> InputEndpoints::check(const http::Request& request) {
     DUNLIN_ASSIGN(const auto found, writer_.errors_of(scope, posted.changes()));
     errors = errors_payload(found);
   }
-  ordered_json answer = ordered_json::parse(errors);
+  ordered_json answer = parse_json<ordered_json>(errors);
   answer["input"] = definition_json(*posted.definition);
   answer["toml"] = config::file_toml(*posted.definition);
   return answer;

@@ -1,5 +1,6 @@
 #include "gateway/manage/live_answers.h"
 
+#include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "common/http/message.h"
 
@@ -31,13 +32,12 @@ json conformed(const json& value, const json& schema) {
 }
 
 Result<json> read_answer(const std::string& text, std::string_view schema) {
-  const auto is_shallow = [](int depth, json::parse_event_t, const json&) { return depth < 8; };
   DUNLIN_TRY(http::check_brackets(text));
-  const json answer = json::parse(text, is_shallow, false);
+  const json answer = parse_json(text);
   if (!answer.is_object()) return Error{Errc::unsupported, "the device's answer is malformed"};
   if (answer.contains("error"))
     return Error{Errc::unsupported, conformed(answer.at("error"), "").get<std::string>()};
-  return conformed(answer, json::parse(schema));
+  return conformed(answer, parse_json(schema));
 }
 
 }  // namespace

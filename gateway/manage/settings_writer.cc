@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
@@ -286,7 +287,7 @@ Result<std::vector<inputs::KeyError>> SettingsWriter::errors_of(const std::strin
     errors.clear();
     const std::optional<Error> refusal = refusal_by(group, with_separate_passwords(changes), {});
     if (!refusal) break;
-    const nlohmann::json payload = nlohmann::json::parse(refusal->payload);
+    const nlohmann::json payload = parse_json(refusal->payload);
     for (const nlohmann::json& each : payload.at("errors"))
       errors.push_back({each.at("key"), each.at("message")});
   }

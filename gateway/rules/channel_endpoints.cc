@@ -3,6 +3,7 @@
 #include <atomic>
 #include <list>
 
+#include "common/base/json.h"
 #include "common/feature/server_copies.h"
 #include "common/http/deferred.h"
 #include "common/web/api/fleet/audit.h"
@@ -55,7 +56,7 @@ class ChannelEndpoints {
     const std::string name = name_in(request);
     const std::lock_guard lock(mutex_);
     const char* const action = store_.settings(name).ok() ? "changed" : "added";
-    const Result<void> done = store_.put(name, json::parse(request.body, nullptr, false));
+    const Result<void> done = store_.put(name, parse_json(request.body));
     if (!done.ok()) return http::problem(done.error());
     apply();
     api::record_change(
@@ -79,8 +80,8 @@ class ChannelEndpoints {
     tests_.remove_if([](const Test& each) { return each.done.load(); });
     if (tests_.size() >= kChannelTestsMax)
       return http::problem(Error{Errc::backpressure, "other tests are still running; try again"});
-    const Result<ConfiguredChannel> made = store_.draft(
-        name, request.body.empty() ? json::object() : json::parse(request.body, nullptr, false));
+    const Result<ConfiguredChannel> made =
+        store_.draft(name, request.body.empty() ? json::object() : parse_json(request.body));
     if (!made.ok()) return http::problem(made.error());
     api::record_change(context_, {"channel", "tested", name, made->type, "", request.user});
     const Message sample = test_message(context_.config().database.fleet, name, made->audience);

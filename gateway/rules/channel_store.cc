@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/node/topics.h"
 #include "common/query/output/format_table.h"
@@ -27,7 +28,6 @@ std::string server_of_url(const std::string& url) {
   return url.substr(0, url.find_first_of("/?#,", url.find("://") + 3));
 }
 
-// Call it before copying foreign JSON, because a copy recurses as deep as the value nests.
 Result<void> check_keys_of_client(const nlohmann::json& keys) {
   if (!keys.is_object()) return {Errc::invalid_argument, "the settings must be a JSON object"};
   const auto is_line = [](const nlohmann::json& value) {
@@ -85,7 +85,7 @@ ChannelStore::ChannelStore(Channels configured, const std::string& data_dir, boo
 }
 
 void ChannelStore::load(const std::string& text) {
-  nlohmann::json all = nlohmann::json::parse(text, nullptr, false);
+  nlohmann::json all = parse_json(text);
   damaged_ = !all.is_object() || !std::all_of(all.begin(), all.end(),
                                               [](const auto& each) { return each.is_object(); });
   if (damaged_) return;

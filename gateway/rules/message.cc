@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/base/json.h"
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
@@ -250,7 +251,7 @@ Message test_message(const std::string& fleet, const std::string& channel,
   rules::Alert alert{rules::State::firing, "test", "gateway"};
   alert.episode.id = alert.episode.began = now;
   Message message = message_of({fleet, "test", "", "test"}, alert, nullptr, audience);
-  nlohmann::json facts = nlohmann::json::parse(message.json, nullptr, false);
+  nlohmann::json facts = parse_json(message.json);
   facts["state"] = "test";
   facts["id"] = message.id = facts.value("episode", "") + "-test";
   facts["title"] = message.title = "TEST of the channel " + channel;
@@ -337,7 +338,7 @@ void MessageFormat::check_json_body(config::Table& table) const {
         {rules::state_from(state), "condition", "device", {1, 1, 1, 1}, "text"}, nullptr);
     for (const std::vector<Message>& alerts : {std::vector{sample}, std::vector{sample, sample}}) {
       const std::string body = compose(alerts).body;
-      if (nlohmann::json::accept(body)) continue;
+      if (!parse_json(body).is_discarded()) continue;
       return table.add_error("body",
                              "gives no valid JSON; put each value in quotes, and write "
                              "{{^last}},{{/last}} between alerts");
@@ -350,7 +351,7 @@ Message MessageFormat::compose(std::span<const Message> alerts) const {
   constexpr auto kLine = TextTemplate::Escape::line;
   json all = json::array();
   for (const Message& each : alerts) {
-    json facts = json::parse(each.json, nullptr, false);
+    json facts = parse_json(each.json);
     if (text_) facts["text"] = text_->render(for_templates(facts), kLine);
     all.push_back(std::move(facts));
   }

@@ -3,6 +3,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/request_budget.h"
 #include "common/base/text.h"
 #include "common/node/completeness.h"
@@ -65,7 +66,7 @@ struct AlertRow {
   // Takes the column `tags` of latest(), series() and samples.
   bool add_tags(const std::string& text) {
     if (text.size() > rules::kSeriesKeyBytesMax) return false;
-    const auto object = nlohmann::json::parse(text, nullptr, false);
+    const auto object = parse_json(text);
     if (!object.is_object()) return false;
     for (const auto& [key, value] : object.items()) {
       if (value.is_string()) tags[key] = value.get<std::string>();

@@ -1,5 +1,6 @@
 // POST /v1/segments, through which `dunlin node import` delivers segments without the broker.
 #include "gateway/feature.h"
+#include "common/base/json.h"
 #include "common/http/json_text.h"
 #include "common/node/local_socket.h"
 #include "common/node/node.h"
@@ -9,7 +10,7 @@ namespace dunlin::gateway {
 namespace {
 
 Result<bool> import_posted(node::ChangeLog& log, const http::Request& request) {
-  const auto body = nlohmann::json::parse(request.body, nullptr, false);
+  const auto body = parse_json(request.body);
   DUNLIN_ASSIGN(Bytes segment, from_hex(text_of(body, "segment")));
   DUNLIN_ASSIGN(Bytes certificate, from_hex(text_of(body, "certificate")));
   const Result<bool> stored = log.import_segment(std::move(segment), std::move(certificate));

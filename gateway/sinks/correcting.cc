@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -76,7 +77,7 @@ std::string outcomes_text(const Correcting::Outcomes& outcomes) {
 Correcting::Outcomes outcomes_in(const std::string& text) {
   Correcting::Outcomes outcomes;
   try {
-    const nlohmann::json all = nlohmann::json::parse(text);
+    const nlohmann::json all = parse_json(text);
     for (const auto& [id, each] : all.items()) {
       Correcting::Outcome& outcome = outcomes[id];
       outcome = {.undone = each.at("undone"),

@@ -297,7 +297,7 @@ TEST(Plan, ItsEndpointsCheckTheirInputAndRecordTheUser) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
   DUNLIN_ASSERT_OK(fleet.start());
-  const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
+  const std::string deep = std::string(50, '[') + std::string(50, ']');
   for (const auto& [path, body, said] : std::vector<std::array<std::string, 3>>{
            {"settings", "[]", "JSON object"},
            {"settings", R"({"scopes":["north"],"settings":{"log.level":"warn"}})", "a scope is"},

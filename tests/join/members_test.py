@@ -62,6 +62,12 @@ def expect_turned_away(device):
     expect(device, "the broker admits the device")
 
 
+def deep_json_is_refused():
+    deep = '{"sensor": %s}' % ("[" * 140_000 + "]" * 140_000)
+    for path in "/v1/sensors/attach", "/v1/join-tokens":
+        same(f"deep JSON at {path}", server.status_of(path, deep), 400)
+
+
 def tokens_fail():
     twin, first, second, late = (Joiner(rig, name) for name in ["Pond", "first", "second", "x"])
     same("a taken name", twin.join(server.token), "name_taken")
@@ -136,6 +142,7 @@ with Rig() as rig:
     pond = start_device("pond", server.token, "--name", "pond")
     pond.write("air n=1i")
     expect_readings([1])
-    for step in tokens_fail, the_broker_refuses, an_expired_agent_returns, replace_and_revoke:
+    for step in (deep_json_is_refused, tokens_fail, the_broker_refuses, an_expired_agent_returns,
+                 replace_and_revoke):
         print(step.__name__)
         step()

@@ -160,6 +160,22 @@ TEST(Architecture, ForeignSqlRunsOnlyInTheSandbox) {
   }
 }
 
+TEST(Architecture, OneFunctionParsesJson) {
+  const std::regex parses(R"(son::(parse|accept|sax_parse|from_\w+)\()");
+  for (const Source& source : sources()) {
+    if (source.path == "common/base/json.h") continue;
+    for (const std::string& line : source.lines) {
+      if (line.find("son::") == line.npos || !std::regex_search(line, parses)) continue;
+      // A scanner builds no value, but its file must bound the depth all the same.
+      const auto bounds = [](const std::string& each) {
+        return each.find("nests_too_deeply(") != each.npos;
+      };
+      EXPECT_TRUE(line.find("sax_parse") != line.npos && std::ranges::any_of(source.lines, bounds))
+          << source.path << " must use parse_json(): " << line;
+    }
+  }
+}
+
 // ---- errors ----
 
 TEST(House, NoCodeDecidesByTheTextOfAnError) {

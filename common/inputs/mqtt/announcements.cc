@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/daemon/broker_access.h"
 #include "common/formats/field_spec.h"
@@ -58,7 +59,7 @@ class Announcements::Scanner final : public nlohmann::json_sax<nlohmann::json> {
   }
   bool start_object(std::size_t) override {
     open_.push_back({{}, {}, lines_.size()});
-    return open_.size() <= kNestingMax;
+    return true;
   }
   bool end_object() override {
     Object& object = open_.back();
@@ -74,7 +75,7 @@ class Announcements::Scanner final : public nlohmann::json_sax<nlohmann::json> {
   }
 
  private:
-  static constexpr std::size_t kNestingMax = 32, kKeyBytesMax = 128;
+  static constexpr std::size_t kKeyBytesMax = 128;
   struct Object {
     std::string key;  // of the member that is being read
     Members members;
@@ -168,7 +169,8 @@ Result<void> Announcements::learn(const std::vector<std::string_view>& levels,
     ++group_sizes_[group];
     topics_.emplace(*topic, lines);
   });
-  if (!json.empty() && !nlohmann::json::sax_parse(json.begin(), json.end(), &scanner))
+  if (nests_too_deeply(json) ||
+      (!json.empty() && !nlohmann::json::sax_parse(json.begin(), json.end(), &scanner)))
     return {Errc::malformed, "the announcement is not JSON, or is nested too deeply"};
   return state;
 }

@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "common/base/config/nearest.h"
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
@@ -135,7 +136,7 @@ Result<void> ExportPage::parse(const json& asked) try {
     return {Errc::invalid_argument, "format is csv, jsonl or line"};
   if (asked.contains("last")) newest = asked["last"].get<std::int64_t>();
   is_first = !asked.contains("next");
-  if (!is_first) at = json::parse(asked["next"].get<std::string>()).get<Position>();
+  if (!is_first) at = parse_json(asked["next"].get<std::string>()).get<Position>();
   Texts options = asked.value("options", Texts());
   const std::string every = asked.value("every", "");
   if (every.empty() ? !options.empty() : newest.has_value())

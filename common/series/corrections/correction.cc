@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 
@@ -94,23 +95,16 @@ bool read_member(const std::string& key, const Json& value, Correction& out) {
   return true;
 }
 
-// An operator can write the table with SQL, so a row may hold anything.
-Json parse_flat(std::string_view text) {
-  constexpr int kDepthMax = 8;
-  const auto shallow = [](int depth, Json::parse_event_t, Json&) { return depth < kDepthMax; };
-  return Json::parse(text, shallow, false);
-}
-
 Correction correction_in(const storage::Statement& row) {
   Correction out{.id = std::string(row.text(0)),
                  .time = row.integer(1),
                  .requested_by = std::string(row.text(6)),
                  .reason = std::string(row.text(5))};
   const auto* const action = std::ranges::find(kActions, row.text(2));
-  const Json details = parse_flat(row.text(4));
+  const Json details = parse_json(row.text(4));
   bool valid = action != std::end(kActions) && details.is_object();
   try {
-    parse_flat(row.text(3)).get_to(out.streams);
+    parse_json(row.text(3)).get_to(out.streams);
     for (const auto& [key, value] : details.items()) valid = valid && read_member(key, value, out);
   } catch (const Json::exception&) {
     valid = false;

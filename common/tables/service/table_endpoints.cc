@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/time_parser.h"
 #include "common/query/output/format_table.h"
@@ -50,9 +51,7 @@ std::string server_sent(const Event& event) {
 }  // namespace
 
 Result<SqlRequest> read_sql_request(const http::Request& request) {
-  // Read the values in place. Copying JSON recurses, so a deeply nested value could overflow the
-  // stack.
-  const auto body = nlohmann::json::parse(request.body, nullptr, false);
+  const auto body = parse_json(request.body);
   if (!body.is_object() || !body.contains("sql") || !body["sql"].is_string())
     return {Errc::invalid_argument, R"(the body must be {"sql": text, "params": [...]})"};
   SqlRequest out{.sql = body["sql"], .exact = request.parameter("write") == "true"};

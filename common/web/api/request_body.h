@@ -4,6 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/time.h"
 #include "common/http/message.h"
 
@@ -23,7 +24,7 @@ class Body {
  public:
   using json = nlohmann::json;
 
-  explicit Body(const http::Request& request) : unread_(json::parse(request.body, nullptr, false)) {
+  explicit Body(const http::Request& request) : unread_(parse_json(request.body)) {
     require(unread_.is_object(), "the body must be a JSON object");
   }
 

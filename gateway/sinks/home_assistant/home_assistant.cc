@@ -6,6 +6,7 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/broker_access.h"
@@ -506,7 +507,7 @@ class HomeAssistant final : public Output, private TransportEvents {
   void note_config(const std::string& topic, std::string_view payload) {
     constexpr std::size_t kConfigBytesMax = 8192;
     if (payload.size() > kConfigBytesMax) return;
-    const nlohmann::json config = nlohmann::json::parse(payload, nullptr, false);
+    const nlohmann::json config = parse_json(payload);
     const auto text = [&config](const char* key) {
       return config.contains(key) && config[key].is_string() ? config[key].get<std::string>() : "";
     };

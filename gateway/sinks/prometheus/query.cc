@@ -4,6 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "gateway/remote_server.h"
 #include "gateway/sinks/output.h"
 
@@ -14,7 +15,7 @@ Result<std::vector<NotedSeries>> parse_answer(std::string_view answer) {
   const Error wrong{Errc::malformed,
                     "the answer to a query is not that of Prometheus; let the "
                     "url of [sink.query] end with /api/v1/query"};
-  const json parsed = json::parse(answer, nullptr, false);
+  const json parsed = parse_json(answer);
   const auto member = [](const json& object, const char* key) -> const json& {
     static const json kAbsent;
     return object.contains(key) ? object[key] : kAbsent;

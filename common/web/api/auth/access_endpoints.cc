@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -62,8 +63,7 @@ class AccessEndpoints {
 
   PasswordQueue::Client client_of(const http::Request& request, feature::Permission needed) const {
     if (needed != feature::Permission::anybody) return {request.client, false};
-    const std::string name =
-        lower(text_of(nlohmann::json::parse(request.body, nullptr, false), "name"));
+    const std::string name = lower(text_of(parse_json(request.body), "name"));
     if (is_same_secret(cookie_of(request, kDeviceCookie), accounts_.device_cookie(name)))
       return {"a browser of " + name, false};
     return {sign_in_source(request)};
@@ -338,7 +338,7 @@ class AccessEndpoints {
         409, "would_lock_out", http::reason_phrase(409),
         "the first user or token locks out these writers, which send no token: " + names +
             ". Give each a token afterwards, from `dunlin token add NAME --write`");
-    nlohmann::json body = nlohmann::json::parse(response.body);
+    nlohmann::json body = parse_json(response.body);
     body["writers"] = writers;
     response.body = reply(body).body;
     return response;

@@ -9,6 +9,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/security/private_file.h"
@@ -70,7 +71,7 @@ Result<Accounts::ByName> Accounts::load() {
 
 Result<Accounts::ByName> Accounts::parse(const std::string& text) const try {
   ByName all;
-  const nlohmann::json file = nlohmann::json::parse(text);
+  const nlohmann::json file = parse_json(text);
   bool valid = file.at("users").is_array();
   for (const nlohmann::json& each : file.at("users")) {
     const auto member = [&](const char* key) { return each.at(key).get<std::string>(); };

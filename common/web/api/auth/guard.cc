@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/base/data_files.h"
+#include "common/base/json.h"
 #include "common/base/local_user.h"
 #include "common/base/sha256.h"
 #include "common/base/telemetry/log.h"
@@ -493,7 +494,7 @@ http::Response Guard::refuse(const http::Request& request, const Denial& why) {
   http::Response response =
       http::problem(status, why.code, http::reason_phrase(status), why.detail);
   if (influx) {
-    auto body = nlohmann::ordered_json::parse(response.body);
+    auto body = parse_json<nlohmann::ordered_json>(response.body);
     const std::string detail = body["detail"].get<std::string>();  // now valid UTF-8
     body["error"] = detail;
     body["message"] = detail;

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/files.h"
+#include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
@@ -85,7 +86,7 @@ Result<AccessTokens::ByHash> AccessTokens::load(const std::string& file) {
 Result<AccessTokens::ByHash> AccessTokens::parse(const std::string& text,
                                                  const std::string& file) try {
   ByHash tokens;
-  const nlohmann::json stored = nlohmann::json::parse(text);
+  const nlohmann::json stored = parse_json(text);
   for (const nlohmann::json& each : stored.at("tokens")) {
     std::optional<NodeId> maker;
     if (each.contains("maker")) {

@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/http/json_text.h"
@@ -25,7 +26,7 @@ struct KeysQuery {
 
 // Recognises the two queries with which ioBroker's adapter starts.
 std::optional<KeysQuery> keys_query(const http::Request& request) {
-  const std::string flux = text_of(nlohmann::json::parse(request.body, nullptr, false), "query");
+  const std::string flux = text_of(parse_json(request.body), "query");
   for (const auto& [function, statement] :
        {std::pair("tagKeys", "SHOW TAG KEYS"), std::pair("fieldKeys", "SHOW FIELD KEYS")}) {
     const std::string start =
@@ -71,7 +72,7 @@ struct InfluxBuckets {
           influxql::run(statements, request, snapshot, writer);
           return {};
         }));
-    const nlohmann::json result = nlohmann::json::parse(writer.finish()).at("results").at(0);
+    const nlohmann::json result = parse_json(writer.finish()).at("results").at(0);
     if (result.contains("error")) return {Errc::backpressure, text_of(result, "error")};
     std::set<std::string> all;
     for (const nlohmann::json& series : result.value("series", nlohmann::json::array())) {
@@ -116,7 +117,7 @@ struct InfluxBuckets {
   }
 
   Result<http::Response> confirm_mapping(const http::Request& request) const {
-    const nlohmann::json body = nlohmann::json::parse(request.body, nullptr, false);
+    const nlohmann::json body = parse_json(request.body);
     const std::string name = text_of(body, "database");
     if (text_of(body, "bucketID") != id_for(name))
       return {Errc::invalid_argument, "database must be the name of the bucket with this bucketID"};
@@ -163,7 +164,7 @@ struct InfluxBuckets {
     if (request.path == "/api/v2/dbrps")
       return request.method == "POST" ? confirm_mapping(request) : list_mappings(request);
     if (request.method == "POST") {
-      const nlohmann::json body = nlohmann::json::parse(request.body);
+      const nlohmann::json body = parse_json(request.body);
       const std::string name = body.at("name").get<std::string>();
       DUNLIN_TRY(check_unchanged(name, body));
       DUNLIN_TRY(influx.created->add(influx.client, name));
@@ -173,8 +174,7 @@ struct InfluxBuckets {
     DUNLIN_ASSIGN(const std::vector<std::string> all, names());
     for (const std::string& name : all) {
       if (!request.path.ends_with("buckets/" + id_for(name))) continue;
-      if (request.method == "PATCH")
-        DUNLIN_TRY(check_unchanged(name, nlohmann::json::parse(request.body)));
+      if (request.method == "PATCH") DUNLIN_TRY(check_unchanged(name, parse_json(request.body)));
       return version2_reply(bucket(name));
     }
     return {Errc::not_found, "bucket not found"};

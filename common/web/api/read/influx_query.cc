@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/http/request_reader.h"
@@ -61,7 +62,7 @@ Result<influxql::Parameters> bound_parameters(const std::string& text) {
                       "params must be a JSON object of strings, numbers and booleans"};
   influxql::Parameters parameters;
   if (text.empty()) return parameters;
-  const nlohmann::json all = nlohmann::json::parse(text, nullptr, false);
+  const nlohmann::json all = parse_json(text);
   if (all.is_null()) return parameters;
   if (!all.is_object()) return invalid;
   for (const auto& [name, value] : all.items()) {

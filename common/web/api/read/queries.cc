@@ -1,5 +1,6 @@
 #include "common/web/api/read/queries.h"
 
+#include "common/base/json.h"
 #include "common/query/export/export.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/samples_table.h"
@@ -203,9 +204,8 @@ http::Response Queries::export_page(const http::Request& request) {
   return pool_.submit(
       QueryPool::Kind::other,
       [body = request.body](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
-        Result<std::string> page =
-            query::export_page(reader, nlohmann::json::parse(body, nullptr, false),
-                               reader.catalog().has_history() ? 4 << 20 : 512 << 10);
+        Result<std::string> page = query::export_page(
+            reader, parse_json(body), reader.catalog().has_history() ? 4 << 20 : 512 << 10);
         if (!page.ok()) return out.fail(http::problem(page.error()));
         out.begin({.content_type = "text/plain; charset=utf-8"});
         out.end(*std::move(page));

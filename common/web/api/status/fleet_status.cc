@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <unordered_map>
 
+#include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/web/api/status/node_state.h"
 #include "common/web/api/status/problems.h"
@@ -164,7 +165,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
                {"problems", most_urgent(std::move(all))},
                {"notices", most_urgent(std::move(notices))}};
   for (const auto& [name, text] : features.members) {
-    if (!limited) summary[name] = json::parse(text, nullptr, false);
+    if (!limited) summary[name] = parse_json(text);
   }
   summary_ = dumped(summary);
 }

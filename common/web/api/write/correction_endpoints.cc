@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
@@ -207,7 +208,7 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   body.require(action.has_value(),
                "action is delete, update, rename_tag, rename_field or rename_stream");
   // An empty selection would select everything, and mostly comes from an unset variable.
-  const json given = json::parse(request.body, nullptr, false);
+  const json given = parse_json(request.body);
   for (const std::string key : {"devices", "tags", "where"}) {
     const bool blank = given.contains(key) &&
                        (given[key] == "" || (given[key].is_structured() && given[key].empty()));

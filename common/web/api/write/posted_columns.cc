@@ -4,6 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/base/json.h"
 #include "common/core/log/points.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/text.h"
@@ -177,7 +178,7 @@ Result<PostedColumns> posted_in(const json& body) {
 
 Result<PostedColumns> parse_posted_columns(const std::string& body) {
   try {
-    return posted_in(json::parse(body));
+    return posted_in(parse_json(body));
   } catch (const json::exception&) {
     return {Errc::invalid_argument,
             R"(write the body like {"stream": "air", "columns": ["temp"], "rows": [[21.5]]})"};
@@ -185,7 +186,7 @@ Result<PostedColumns> parse_posted_columns(const std::string& body) {
 }
 
 bool is_posted_columns(const std::string& body) {
-  const json outer = json::parse(body, nullptr, false);
+  const json outer = parse_json(body);
   return outer.is_discarded() || outer.contains("columns") || outer.contains("rows");
 }
 

@@ -24,7 +24,7 @@ TEST(Problem, ACodeOfHttpAloneBecomesTheReason) {
 TEST(Problem, ForeignBodiesAreSafe) {
   for (const char* body : {"", "<html>", "[]", R"({"code":7})"}) EXPECT_FALSE(error_in(500, body));
   const std::string deep = std::string(200'000, '[') + std::string(200'000, ']');
-  EXPECT_LT(error_in(500, R"({"code":"io","a":)" + deep + "}").value().payload.size(), 100U);
+  EXPECT_FALSE(error_in(500, R"({"code":"io","a":)" + deep + "}"));
 }
 
 }  // namespace

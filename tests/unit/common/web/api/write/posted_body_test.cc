@@ -88,7 +88,7 @@ TEST(PostedBody, TheNewFieldsOfOneBodyShareADefinition) {
 
 TEST(PostedBody, RefusesJsonThatWouldTakeTheStackOrMuchTime) {
   const PostedBody::Options options{.json = true, .json_settings = {{"stream", "j"}}};
-  const std::string deep = std::string(400'000, '[') + std::string(400'000, ']');
+  const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
   EXPECT_THAT(outcome(R"({"a":)" + deep + R"(,"b":1,"c":2})", options), HasSubstr("nested"));
   std::string wide = "{";
   for (int i = 0; i < 20'000; ++i) wide += '"' + std::to_string(i) + "\":1,";
