@@ -225,9 +225,22 @@ Result<std::pair<NodeId, security::Member>> find_revocable(const DeviceOptions& 
   return std::pair(*id, security::Member{});
 }
 
+// The first server cannot start with a revoked gateway, and no other server can admit members.
+Result<void> check_not_first_server(const DeviceOptions& args, const NodeId& node) {
+  DUNLIN_ASSIGN(const Fleet fleet, Fleet::open(args.folder));
+  const std::vector<security::Server>& servers = fleet.addresses().servers.servers;
+  if (servers.empty() || servers.front().gateway != node) return {};
+  return {Errc::invalid_argument,
+          args.name +
+              " is the first server, without which the fleet cannot work. If its gateway's key was "
+              "stolen, stop the server, move the gateway's data directory away, and run `dunlin "
+              "server`, which offers to revoke that key"};
+}
+
 Result<int> revoke(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const auto found, find_revocable(args));
   const auto& [node, member] = found;
+  DUNLIN_TRY(check_not_first_server(args, node));
   const bool has_logs = member.role != "reader";
   const bool keeps = has_logs && !args.invalidate_all;
   Result<nlohmann::json> report = nlohmann::json();

@@ -397,8 +397,24 @@ class FleetServer {
     if (former.empty() || options_.admitted_gateway == id) return {};
     return {Errc::untrusted, "the key in " + paths_.gateway.string() +
                                  " has no right to manage this fleet. Restore that folder. If you "
-                                 "want a new gateway and trust this machine, add --admit-gateway " +
+                                 "trust this machine, and want to revoke the former gateway for a "
+                                 "new one, add --admit-gateway " +
                                  id};
+  }
+
+  // `dunlin device revoke` refuses the first server, so its key ends when another takes its place.
+  Result<void> revoke_former_gateway(Fleet& fleet, const NodeId& successor) const {
+    const std::vector<security::Server>& servers = fleet.addresses().servers.servers;
+    if (servers.empty() || servers.front().gateway == successor) return {};
+    const NodeId former = servers.front().gateway;
+    DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
+    if (revoked.contains(former)) return {};
+    DUNLIN_TRY(fleet.lock_out(former, utc_now()));
+    std::printf(
+        "The former gateway is locked out. Run `dunlin device revoke %s` to keep its readings, or "
+        "add --invalidate-all to hide them.\n",
+        former.to_string().c_str());
+    return {};
   }
 
   Result<security::Certificate> certify_gateway(Fleet& fleet, const security::NodeKey& key) {
@@ -416,7 +432,10 @@ class FleetServer {
     if (certificate.ok()) member = *certificate->member();
     if (member.role != "gateway")
       return {Errc::untrusted, paths_.gateway.string() + " has the key of " + member.name};
-    if (!member.manages) DUNLIN_TRY(check_admitted(fleet, key.node().to_string()));
+    if (!member.manages) {
+      DUNLIN_TRY(check_admitted(fleet, key.node().to_string()));
+      DUNLIN_TRY(revoke_former_gateway(fleet, key.node()));
+    }
     if (!settings_.name.empty()) member.name = settings_.name;
     if (!settings_.cells.empty()) member.cell = settings_.cells;
     member.manages = true;

@@ -193,8 +193,11 @@ class Fleet:
     def a_new_gateway_needs_consent(self):
         server = Server(self.rig, "robbed", self.office).start_with()
         expect("clients of a local proxy" in server.said, server.said)
-        run(*self.office, BIN / "dunlin", "device", "revoke", "server", "--invalidate-all",
-            "--dir", server.dir / "authority")
+        former = server.ask("/v1/status")["self"]
+        revoke = [*self.office, BIN / "dunlin", "device", "revoke", "--dir", server.dir / "authority"]
+        refused("is the first server", *revoke, "server")
+        refused("is the first server", *revoke, former, "--invalidate-all")
+        same("HTTP", server.status_of("/v1/members/revoke", {"node": former}), 403)
         server.stop()
         folder = server.dir / "gateway"
         for file in "fleet.crt", "node.crt":
@@ -204,6 +207,9 @@ class Fleet:
         refused("--admit-gateway", *server.command, "--admit-gateway", "0" * 32)
         node = attempt(*server.command).stderr.partition("--admit-gateway ")[2][:32]
         same("node", server.start_with("--admit-gateway", node).ask("/v1/status")["self"], node)
+        expect(f"dunlin device revoke {former}" in server.said, server.said)
+        run(*revoke, former, "--invalidate-all")
+        refused("is the first server", *revoke, node)
         server.stop()
 
     def a_lone_gateway_becomes_a_server_without_root(self):
