@@ -507,7 +507,7 @@ void add_roles(CLI::App& command, std::string& chosen) {
 
 struct ReplaceArguments {
   std::string old_board, new_board;
-  bool undo = false;
+  bool undo = false, yes = false;
 };
 
 struct Board {
@@ -604,8 +604,8 @@ Result<int> replace_board(const NodeArguments& args, const ReplaceArguments& giv
   DUNLIN_ASSIGN(const Board old, find_board(boards, given.old_board, false));
   DUNLIN_ASSIGN(const Board next, find_board(boards, given.new_board, true, old.gateway));
   DUNLIN_TRY(check_boards(boards, old, next));
-  DUNLIN_TRY(call_gateway(args, "PUT", "/v1/replacements/" + old.node,
-                          {{"new_node", next.node}, {"name", old.name}}));
+  DUNLIN_TRY(call_confirmed(args, "PUT", "/v1/replacements/" + old.node,
+                            {{"new_node", next.node}, {"name", old.name}}, given.yes));
   if (old.gateway) {
     explain_replaced_gateway(old, next);
     return kOk;
@@ -861,6 +861,7 @@ void add_replace_command(CLI::App& device, Command& chosen) {
   replace.app->add_option("old", given->old_board, "Name or id of the broken device")->required();
   replace.app->add_option("new", given->new_board, "Name or id of the new board");
   replace.app->add_flag("--undo", given->undo, "Take back the last replacement of this device");
+  replace.app->add_flag("--yes", given->yes, "Do not ask before customers gain readings");
 }
 
 }  // namespace

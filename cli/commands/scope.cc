@@ -1,8 +1,12 @@
 #include "cli/commands/scope.h"
 
+#include <cstdio>
+
+#include "cli/commands/terminal.h"
 #include "common/base/config/nearest.h"
 #include "common/daemon/print_sql.h"
 #include "common/http/message.h"
+#include "common/inputs/settings_check.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
@@ -117,6 +121,19 @@ Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string
       Errc::not_found,
       args.node.describe() +
           " is not a gateway; run this command on a gateway, or name one with --url or --context"};
+}
+
+Result<nlohmann::json> call_confirmed(const NodeArguments& args, const std::string& method,
+                                      const std::string& path, nlohmann::json body, bool yes) {
+  Result<nlohmann::json> answer = call_gateway(args, method, path, body);
+  if (answer.ok() || answer.error().reason != inputs::kNeedsConfirmation) return answer;
+  std::fprintf(stderr, "Warning: %s.\n", query::printable(answer.error().context).c_str());
+  if (!yes) {
+    DUNLIN_ASSIGN(const bool agreed, confirms("Save it?"));
+    if (!agreed) return Error{Errc::closed, "nothing was changed"};
+  }
+  body["confirm"] = true;
+  return call_gateway(args, method, path, body);
 }
 
 Result<SqlResult> ask_gateway(const NodeArguments& args, const std::string& path) {

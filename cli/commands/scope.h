@@ -38,6 +38,9 @@ bool is_called(const nlohmann::json& node, const std::string& name);
 // Sends a request that only a gateway answers, and explains it if the node is no gateway.
 Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string& method,
                                     const std::string& path, const nlohmann::json& body = {});
+// Like call_gateway(), but asks the user if the node wants a confirmation, unless `yes` is set.
+Result<nlohmann::json> call_confirmed(const NodeArguments& args, const std::string& method,
+                                      const std::string& path, nlohmann::json body, bool yes);
 // Asks a gateway for a table about its devices, such as "/v1/settings".
 Result<SqlResult> ask_gateway(const NodeArguments& args, const std::string& path);
 // Prints such a table. The text format leaves out a last column `node` or `manifest`.

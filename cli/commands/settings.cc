@@ -5,7 +5,6 @@
 #include "cli/commands/terminal.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/plan.h"
-#include "common/inputs/settings_check.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
@@ -42,20 +41,6 @@ void print_settings_warnings(const nlohmann::json& answer) {
 
 constexpr char kYesToUnreachable[] = "Do not ask before making devices unreachable for over a day";
 
-// Posts a change, and asks the user if the node wants a confirmation.
-Result<nlohmann::json> post_confirmed(const NodeArguments& args, const char* path,
-                                      nlohmann::json request, bool yes) {
-  Result<nlohmann::json> answer = call_gateway(args, "POST", path, request);
-  if (answer.ok() || answer.error().reason != inputs::kNeedsConfirmation) return answer;
-  std::fprintf(stderr, "Warning: %s.\n", query::printable(answer.error().context).c_str());
-  if (!yes) {
-    DUNLIN_ASSIGN(const bool agreed, confirms("Save it?"));
-    if (!agreed) return Error{Errc::closed, "nothing was changed"};
-  }
-  request["confirm"] = true;
-  return call_gateway(args, "POST", path, request);
-}
-
 Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
@@ -70,7 +55,7 @@ Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   DUNLIN_ASSIGN(const nlohmann::json settings, settings_in(given.words));
   const nlohmann::json request{{"scopes", scopes}, {"settings", settings}, {"force", given.force}};
   DUNLIN_ASSIGN(const nlohmann::json answer,
-                post_confirmed(args, "/v1/settings", request, given.yes));
+                call_confirmed(args, "POST", "/v1/settings", request, given.yes));
   print_settings_warnings(answer);
   note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin setting diff` shows whether the devices have it.");
@@ -133,7 +118,7 @@ Result<int> change_labels(const NodeArguments& args, const SettingsArguments& gi
   for (const NamedDevice& device : devices) request["nodes"].push_back(device.node);
   for (const std::string& label : given.words) request["labels"][label] = attached;
   DUNLIN_ASSIGN(const nlohmann::json answer,
-                post_confirmed(args, "/v1/labels", request, given.yes));
+                call_confirmed(args, "POST", "/v1/labels", request, given.yes));
   if (!attached && answer.value("changed", 0) == 0)
     return {Errc::not_found, "these devices have no such label; `dunlin label list` shows all"};
   print_settings_warnings(answer);

@@ -1286,7 +1286,7 @@ paths:
             schema:
               type: object
               required: [new_node, name]
-              properties: {new_node: {type: string}, name: {type: string}}
+              properties: {new_node: {type: string}, name: {type: string}, confirm: {type: boolean}}
       responses: *object
     delete: {operationId: undoReplacement, tags: [management], summary: Takes a replacement back., responses: *object}
 

@@ -360,7 +360,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   });
   add_key_values(routes, queries, tables);
   add_correction_endpoints(routes, queries, tables, node);
-  if (tables != nullptr) add_plan_endpoints(routes, context, queries);
+  if (tables != nullptr) add_plan_endpoints(routes, context, guard, queries);
   add_link_endpoints(routes, context, queries);
   get("/v1/changes",
       std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));

@@ -11,6 +11,8 @@
 #include "common/fleet/input_settings.h"
 #include "common/fleet/link_commands.h"
 #include "common/fleet/micro_devices.h"
+#include "common/inputs/settings_check.h"
+#include "common/query/query.h"
 #include "common/rules/condition.h"
 #include "common/rules/formula.h"
 #include "common/rules/query_rule.h"
@@ -352,32 +354,73 @@ Result<json> pause_rollout(const PlanWriter& plan, const http::Request& request)
   return json::object();
 }
 
-// A device keeps the labels of both boards, so a label of the new one would reveal the old one's
-// history to another customer.
-Result<void> check_labels_of_spare(const std::string& log_path, const NodeId& old_node,
-                                   const NodeId& new_node) {
-  DUNLIN_ASSIGN(series::DeviceLabels labels, series::DeviceLabels::beside(log_path));
-  const std::set<std::string>& of_old = labels.by_node[old_node.to_string()];
-  for (const std::string& label : labels.by_node[new_node.to_string()]) {
-    if (!of_old.empty() && !of_old.contains(label))
-      return {Errc::invalid_argument,
-              "only the new board has the label " + label +
-                  ", whose customers would see the old board's history; remove that label from "
-                  "the new board, or give it to the old one"};
-  }
-  return {};
+// Returns whether a user or token may be limited to this label. Other gateways have tokens of their
+// own, which this node does not know.
+Result<bool> may_have_customer(const node::NodeReport& report, Guard& guard,
+                               const std::string& label) {
+  const auto is_other_gateway = [&](const replication::NodeStatus& each) {
+    return each.role == Role::gateway && each.node != report.self && !each.revoked;
+  };
+  const auto is_limited = [&](const auto& each) { return each.labels.contains(label); };
+  DUNLIN_ASSIGN(const auto accounts, guard.accounts().list());
+  DUNLIN_ASSIGN(const auto tokens, guard.tokens().list());
+  return std::ranges::any_of(accounts, is_limited) || std::ranges::any_of(tokens, is_limited) ||
+         std::ranges::any_of(report.nodes, is_other_gateway);
 }
 
-Result<json> put_replacement(const feature::Context& context, const PlanWriter& plan,
+// Returns the labels whose customers would gain readings of the board `from`, if it became one
+// device with the board `with`. That device has the labels and the history of both.
+Result<std::set<std::string>> gaining_labels(const feature::Context& context, Guard& guard,
+                                             const NodeId& from, const NodeId& with) {
+  DUNLIN_ASSIGN(const auto devices, series::Replacements::beside(context.log_path()));
+  DUNLIN_ASSIGN(series::DeviceLabels labels, series::DeviceLabels::beside(context.log_path()));
+  const std::string source = devices.present(from.to_string());
+  const node::NodeReport report = context.node().gaps_report();
+  std::set<std::string> gaining;
+  for (const std::string& label : labels.by_node[devices.present(with.to_string())]) {
+    DUNLIN_ASSIGN(const bool matters, may_have_customer(report, guard, label));
+    if (matters && !labels.by_node[source].contains(label)) gaining.insert(label);
+  }
+  if (gaining.empty()) return gaining;
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+  const Result<query::Table> found =
+      reader.query("SELECT 1 FROM samples WHERE node = ? LIMIT 1", SqlValues{source});
+  // After an error, such as a timeout, the board may have readings.
+  if (found.ok() && found->rows.empty()) gaining.clear();
+  return gaining;
+}
+
+Result<void> check_no_customer_gains(const feature::Context& context, Guard& guard,
+                                     const NodeId& old_node, const NodeId& new_node) {
+  DUNLIN_ASSIGN(const auto of_new, gaining_labels(context, guard, new_node, old_node));
+  DUNLIN_ASSIGN(const auto of_old, gaining_labels(context, guard, old_node, new_node));
+  if (of_new.empty() && of_old.empty()) return {};
+  std::string gains;
+  if (!of_new.empty())
+    gains = "customers with the label " + joined(of_new, " or ") +
+            " would see the earlier readings of the new board";
+  if (!of_old.empty())
+    gains += (gains.empty() ? "" : ", and ") +
+             ("customers with the label " + joined(of_old, " or ")) +
+             " would see all readings of the old board";
+  return Error{Errc::invalid_argument,
+               gains +
+                   ". To prevent that, erase the new board first: stop its agent, empty its data "
+                   "directory, and add it again as a new device without labels",
+               inputs::kNeedsConfirmation};
+}
+
+Result<json> put_replacement(const feature::Context& context, Guard& guard, const PlanWriter& plan,
                              const http::Request& request) {
   Body body(request);
   const auto successor = body.get<std::string>("new_node");
   const auto name = body.get<std::string>("name");
+  const bool confirmed = body.get<bool>("confirm", false);
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in(request)));
   DUNLIN_ASSIGN(const NodeId new_node, NodeId::from_string(successor));
   if (old_node == new_node) return {Errc::invalid_argument, "a board cannot replace itself"};
-  DUNLIN_TRY(check_labels_of_spare(context.log_path(), old_node, new_node));
+  if (!confirmed) DUNLIN_TRY(check_no_customer_gains(context, guard, old_node, new_node));
   DUNLIN_TRY(plan.replace_board(old_node, new_node, name));
   return json::object();
 }
@@ -503,7 +546,7 @@ http::Response plan_problem(Error error) {
 }
 
 void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
-                        const std::shared_ptr<Queries>& queries) {
+                        Guard& guard, const std::shared_ptr<Queries>& queries) {
   SharedTables& tables = *context.tables();
   const auto writes = [&](const char* method, const char* path, auto handle,
                           feature::Permission needed = feature::Permission::write) {
@@ -529,7 +572,8 @@ void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Cont
   writes("POST", "/v1/rollouts/stop", stop_rollout);
   writes("POST", "/v1/names", std::bind_front(post_name, std::cref(context)),
          feature::Permission::admin);
-  writes("PUT", "/v1/replacements/*", std::bind_front(put_replacement, std::cref(context)),
+  writes("PUT", "/v1/replacements/*",
+         std::bind_front(put_replacement, std::cref(context), std::ref(guard)),
          feature::Permission::admin);
   writes("DELETE", "/v1/replacements/*", delete_replacement, feature::Permission::admin);
   const auto reads = [&](const char* path, auto list) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/feature/context.h"
+#include "common/web/api/auth/guard.h"
 #include "common/web/api/read/queries.h"
 
 namespace dunlin::api {
@@ -10,7 +11,7 @@ namespace dunlin::api {
 // feature of the gateway, because the operator's agent writes the plan, too. `context` must have
 // tables, and outlive the routes.
 void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
-                        const std::shared_ptr<Queries>& queries);
+                        Guard& guard, const std::shared_ptr<Queries>& queries);
 
 // Returns a new id for a command, rollout or correction. Later ids sort after earlier ones.
 std::string new_id(UtcMicros now);
