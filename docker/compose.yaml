@@ -15,6 +15,8 @@ services:
       --https-port ${DUNLIN_HTTPS_PORT:-7443} --broker-port ${DUNLIN_BROKER_PORT:-8883}
       --public-port ${DUNLIN_PUBLIC_PORT:-0}
       ${DUNLIN_JOIN:+--join ${DUNLIN_JOIN}}
+    environment:
+      DUNLIN_TRUST_CLOCK: ${DUNLIN_TRUST_CLOCK:-}
     # The server tells devices its ports, so they must be the same inside and outside.
     ports:
       - ${DUNLIN_HTTPS_PORT:-7443}:${DUNLIN_HTTPS_PORT:-7443}

@@ -216,7 +216,9 @@ void Rules::take(const StreamSchema& schema, const Rows& rows, bool provisional)
   const auto time_of = [&](UtcMicros time) {
     // The clock may have been corrected since the input read it.
     if (provisional) time += clocks.second.anchor_offset.count();
-    if (clocks.second.plausible()) return time;
+    // A sensor with a good clock must not look like a forecast while our own clock is behind.
+    if (clocks.second.plausible())
+      return clocks.second.probably_behind ? std::min(time, now) : time;
     return std::min(time + (now - clocks.second.utc), now);
   };
   for (Running& running : running_) {
@@ -238,7 +240,7 @@ void Rules::catch_up() {
   for (Running& running : running_) {
     std::unique_lock lock(mutex_);
     if (!running.evaluated || running.caught_up || !knows_time_) continue;
-    const UtcMicros now = read_clock().first;
+    const auto [now, clock] = read_clock();
     lock.unlock();
     Database& database = device_.database();
     // The rule has not seen the readings that wait in the buffer. Without them, it still works.
@@ -247,6 +249,7 @@ void Rules::catch_up() {
     const rules::CatchUp request{.devices = {{database.node_id(), {&running.engine}}},
                                  .now = now,
                                  .clock_was = last_run_until_,
+                                 .probably_behind = clock.probably_behind,
                                  .time_max = kStoredValuesTimeMax,
                                  .series_max = kStoredSeriesMax,
                                  .mutex = &mutex_};

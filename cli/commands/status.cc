@@ -63,7 +63,12 @@ Result<int> print_status(const NodeArguments& args) {
     return kOk;
   }
   std::string text = headline_of(status) + "\n";
-  for (const json& problem : status.at("problems")) {
+  json shown = status.at("problems");
+  // This notice explains why times are off and sinks wait, and how to end that.
+  for (const json& notice : status.value("notices", json::array())) {
+    if (notice.at("code") == "clock_unconfirmed") shown.push_back(notice);
+  }
+  for (const json& problem : shown) {
     const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
     std::string severity = said("severity");
     const Colour colour = severity == "critical" ? Colour::red : Colour::yellow;

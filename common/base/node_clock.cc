@@ -27,12 +27,17 @@ Moment NodeClock::read(const SystemClock& system) {
   } else if (!plausible || state.source == ClockSource::none) {
     state.offset -= step;
   }
-  if (plausible && gateway_ && state.source == ClockSource::none && system.uptime >= kGatewayWait)
-    state.source = ClockSource::unconfirmed;
+  // An offset means that the log ends after the hardware clock's time, so that clock is wrong.
+  const bool backed = system.hardware && std::chrono::abs(state.offset) <= kDriftMax;
+  if (plausible && gateway_ && state.source == ClockSource::none) {
+    if (system.uptime >= kGatewayWait) state.source = ClockSource::unconfirmed;
+    if (backed) state.source = ClockSource::hardware;
+  }
 
   Moment now{system.mono, system.utc + state.offset.count(), state.source,
              Duration(state.boot_time - state.first_boot_time) + state.offset};
   if (told_uncertainty_) now.uncertainty = *told_uncertainty_;
+  now.probably_behind = !now.synchronised() && !backed && system.uptime >= kNtpWait;
   return now;
 }
 

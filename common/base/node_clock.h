@@ -11,7 +11,8 @@ struct SystemClock {
   Instant mono;
   Duration uptime{};  // the time since the boot, suspends included
   UtcMicros utc = 0;
-  bool ntp = false;  // the kernel says that NTP keeps `utc`
+  bool ntp = false;       // the kernel says that NTP keeps `utc`
+  bool hardware = false;  // a hardware clock with a battery agrees with `utc`
 };
 
 // A gateway's answer to a question for the time.
@@ -30,7 +31,9 @@ struct GatewayTime {
 class NodeClock {
  public:
   // A gateway waits this long after the boot for a confirmation, and then uses its own clock.
-  static constexpr Duration kGatewayWait = std::chrono::minutes(15);
+  static constexpr Duration kGatewayWait = std::chrono::hours(12);
+  // With a working network, NTP answers this soon after the boot.
+  static constexpr Duration kNtpWait = std::chrono::minutes(1);
   // The system clock has stepped if it moves this far against the uptime.
   static constexpr Duration kStepMin = std::chrono::milliseconds(100);
   // A step of this size confirms the clock. Smaller ones may only make up for drift.
@@ -51,7 +54,7 @@ class NodeClock {
 
   explicit NodeClock(std::optional<State> state = {}) : state_(state) {}
 
-  // Makes the clock end its wait after kGatewayWait.
+  // Makes the clock rely on a hardware clock, or else end its wait after kGatewayWait.
   void serve_as_gateway() { gateway_ = true; }
   // Lets an unconfirmed clock go on from `logged`, where the node's log ends, if that is later.
   // Some systems save their time only once an hour. Call it before the boot's first reading.

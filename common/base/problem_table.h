@@ -173,6 +173,9 @@ inline constexpr ProblemKind kRows[] = {
     {"points_split", notice, "Write all fields of such a point again in one line."},
     {"times_uncertain", notice,
      "Let the sensors send their time in UTC, and set `time` in the [[input]]."},
+    {"clock_unconfirmed", notice,
+     "Let the gateway reach a time server, set its clock, or fit a clock battery. If its clock is "
+     "always right, start it with the environment variable DUNLIN_TRUST_CLOCK=1."},
     {"sensor_silent", notice,
      "If that is unusual, check the sensor, and press Test on the tab Sensors of the device."},
     {"no_effect", notice, "Compare the names with those of `dunlin stream list`."},

@@ -31,6 +31,7 @@ inline constexpr UtcMicros kLatestUtc = ((UtcMicros{1} << 48) - 1) * 1000;
 enum class ClockSource : std::uint8_t {
   none,         // the clock may be stale, so new readings get provisional times
   unconfirmed,  // the node has settled on its own clock, or on an unconfirmed gateway's
+  hardware,     // the gateway's hardware clock agrees with its system clock
   gateway,      // the node follows a confirmed gateway
   set,          // a person or NTP has set the system clock, but NTP does not keep it
   ntp,          // NTP keeps the system clock
@@ -46,10 +47,13 @@ struct Moment {
   // value in this boot, so it is 0 while the source is `none`.
   Duration anchor_offset{};
   Duration uncertainty = std::chrono::seconds(1);  // of `utc`, against its source
+  // Nothing has vouched for the clock, although NTP has had time to answer. A reading that is dated
+  // ahead of `utc` then probably has the true time.
+  bool probably_behind = false;
 
   // Returns whether `utc` is final for the readings that get it.
   bool synchronised() const { return source != ClockSource::none; }
-  bool confirmed() const { return source >= ClockSource::gateway; }
+  bool confirmed() const { return source >= ClockSource::hardware; }
   // Returns whether `utc` may be right. It is then good enough for anything that is not stored.
   bool plausible() const { return utc >= kEarliestPlausibleUtc; }
 };

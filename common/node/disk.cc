@@ -13,6 +13,7 @@
 #include "common/base/check.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/node/process_clock.h"
 
 namespace dunlin::node {
 
@@ -277,6 +278,12 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
     }
   }
   if (changes.epoch) next_epoch_ = changes.epoch;
+  if (options_.role == Role::gateway) {
+    // A gateway that waits for its clock tells no device the time, but its charts must go on.
+    const Moment now = process_clock::now();
+    store_->set_arrival(!now.synchronised() && now.plausible() ? std::optional(now.utc)
+                                                               : std::nullopt);
+  }
   Result<std::vector<WriteOutcome>> outcomes = store_->commit(changes);
   if (outcomes.ok() && changes.epoch) epoch_ = *changes.epoch;
   return outcomes;

@@ -121,6 +121,7 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
       process_clock::start(options.replica.role == Role::gateway,
                            static_cast<UtcMicros>(contents.own_hlc.millis()) * 1000);
   options.replica.origin.boot_id = boot.kernel_id;
+  options.replica.origin.hardware_clock = boot.hardware_clock;
   DUNLIN_ASSIGN(options.replica.origin.boot, store.note_boot(boot.key));
   options.disk.node = signer.node();
   options.disk.role = options.replica.role;

@@ -12,6 +12,7 @@
 
 #include "common/base/files.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::node::process_clock {
@@ -47,15 +48,43 @@ bool is_synchronised_by_ntp() {
   return ::access("/run/systemd/timesync/synchronized", F_OK) == 0;
 }
 
+// Returns whether a hardware clock shows the system's time. A container sees the clocks of its
+// host, whose system clock it shares. A hardware clock without a battery restarts in the distant
+// past.
+bool hardware_clock_agrees() {
+  const auto number_in = [](const std::string& path) -> std::optional<std::int64_t> {
+    const Result<std::string> text = read_small_file(path);
+    if (!text.ok()) return std::nullopt;
+    return number_from<std::int64_t>(text->substr(0, text->find('\n')));
+  };
+  for (const char* const name : {"rtc0", "rtc1"}) {
+    const std::string folder = std::string("/sys/class/rtc/") + name;
+    // A Raspberry Pi 5 reports its battery, which it usually lacks. Its clock still agrees once NTP
+    // or a script has copied the system's time into it.
+    constexpr std::int64_t kMicrovoltsMin = 1'000'000;
+    if (number_in(folder + "/battery_voltage").value_or(kMicrovoltsMin) < kMicrovoltsMin) continue;
+    const std::optional<std::int64_t> seconds = number_in(folder + "/since_epoch");
+    if (seconds && *seconds >= kEarliestPlausibleUtc / 1'000'000 &&
+        std::abs(*seconds - system_utc() / 1'000'000) <=
+            NodeClock::kDriftMax / std::chrono::seconds(1))
+      return true;
+  }
+  return false;
+}
+
 const char* name_of(ClockSource source) {
-  constexpr const char* kNames[] = {"none", "unconfirmed", "gateway", "set", "ntp"};
+  constexpr const char* kNames[] = {"none", "unconfirmed", "hardware", "gateway", "set", "ntp"};
   return kNames[static_cast<std::size_t>(source)];
 }
 
-std::string text_of(const std::string& kernel_id, const NodeClock::State& state) {
+// Ends the saved state of a boot in which no hardware clock has agreed.
+constexpr std::string_view kNoHardware = " no-hardware-clock\n";
+
+std::string text_of(const std::string& kernel_id, const NodeClock::State& state, bool hardware) {
   std::ostringstream text;
   text << kernel_id << ' ' << state.first_boot_time << ' ' << state.boot_time << ' '
-       << state.offset.count() << ' ' << static_cast<int>(state.source) << '\n';
+       << state.offset.count() << ' ' << static_cast<int>(state.source)
+       << (hardware ? "\n" : kNoHardware);
   return text.str();
 }
 
@@ -130,7 +159,8 @@ class ProcessClock {
     if (gateway) clock_.serve_as_gateway();
     clock_.read(read_system());
     return {kernel_id_,
-            kernel_id_ + " " + std::to_string(clock_.state()->first_boot_time / 1'000'000)};
+            kernel_id_ + " " + std::to_string(clock_.state()->first_boot_time / 1'000'000),
+            hardware_ && !lacked_hardware_};
   }
 
  private:
@@ -140,6 +170,7 @@ class ProcessClock {
     if (id.ok()) kernel_id_ = id->substr(0, id->find('\n'));
     const Result<std::string> text = read_small_file(path);
     const auto saved = state_from(text.ok() ? *text : "", kernel_id_);
+    lacked_hardware_ = text.ok() && text->ends_with(kNoHardware);
     if (saved) clock_ = NodeClock(saved);
     published_.reset();
     return saved.has_value();
@@ -152,7 +183,7 @@ class ProcessClock {
       ntp_ = is_synchronised_by_ntp();
       ask_at_ = uptime + std::chrono::seconds(1);
     }
-    SystemClock system{.ntp = ntp_};
+    SystemClock system{.ntp = ntp_, .hardware = hardware_};
     // A thread that pauses between the clocks would see a step.
     do {
       system.uptime = system_uptime();
@@ -168,7 +199,7 @@ class ProcessClock {
     const bool ntp_from_the_start =
         state.source == ClockSource::ntp && state.boot_time == state.first_boot_time;
     if (!path_.empty() && !ntp_from_the_start)
-      (void)overwrite_small_file(path_, text_of(kernel_id_, state));
+      (void)overwrite_small_file(path_, text_of(kernel_id_, state, hardware_));
   }
 
   std::mutex mutex_;
@@ -176,6 +207,10 @@ class ProcessClock {
   std::optional<NodeClock::State> published_;  // as utc_now() and the file have it
   std::string path_, kernel_id_;
   bool first_of_boot_ = false;  // no node has started in this boot
+  const bool hardware_ = hardware_clock_agrees();
+  // NTP also sets a hardware clock that has no battery. So the verdict of the last boot that began
+  // without NTP counts, too.
+  bool lacked_hardware_ = false;
   bool ntp_ = false;
   Duration ask_at_{};  // the uptime at which `ntp_` expires
 };

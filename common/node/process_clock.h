@@ -18,7 +18,8 @@ void tell(const GatewayTime& told);
 // Identifies the boot that the provisional times of this process belong to.
 struct Boot {
   std::string kernel_id;
-  std::string key;  // processes with the same key give the same provisional times
+  std::string key;              // processes with the same key give the same provisional times
+  bool hardware_clock = false;  // the board has kept its time since the previous boot
 };
 // Lets the clock of the first node continue where the last process of this boot has left it. From
 // then on, the clock keeps its state in the file `clock` of `data_dir`.

@@ -1,8 +1,10 @@
 #include "common/storage/anchors.h"
 
+#include <algorithm>
 #include <map>
 #include <sstream>
 
+#include "common/base/node_clock.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 
@@ -25,6 +27,18 @@ Result<std::optional<std::int64_t>> first_anchor_of(Connection& db, const NodeId
   return seq;
 }
 
+// Returns whether the segment, or a row of `anchors`, shows that the node has started again.
+Result<bool> has_later_boot(Connection& db, const SegmentInfo& segment, std::uint64_t boot) {
+  if (std::ranges::any_of(segment.boots, [&](const BootSpan& each) { return each.boot > boot; }))
+    return true;
+  DUNLIN_ASSIGN(Statement select,
+                db.cached("SELECT 1 FROM anchors WHERE node = ?1 AND epoch = ?2 AND boot > ?3"));
+  const Result<bool> found =
+      select.with(segment.log.node.bytes, segment.log.epoch.value, boot).step();
+  select.reset();
+  return found;
+}
+
 constexpr const char* kInsertAnchor =
     "INSERT OR IGNORE INTO anchors(node, epoch, boot, seq, boot_id, monotonic, utc, uncertainty)"
     " VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)";
@@ -45,14 +59,26 @@ Result<void> add_anchor(Connection& db, const LogId& log, Seq seq, const TimeAnc
   return note_redefined(db);
 }
 
-Result<void> show_provisional_times(Connection& db, const SegmentInfo& segment, bool own) {
+Result<void> show_provisional_times(Connection& db, const SegmentInfo& segment, bool own,
+                                    std::optional<UtcMicros> arrival) {
   const LogId& log = segment.log;
   for (const BootSpan& span : segment.boots) {
-    if (!own && span.low < kEarliestPlausibleUtc) continue;
+    const bool unset = !own && span.low < kEarliestPlausibleUtc;
+    if (unset && !arrival) continue;
     DUNLIN_ASSIGN(const auto known, first_anchor_of(db, log.node, log.epoch, span.boot));
     if (known) continue;
+    TimeAnchor shown;
+    if (unset) {
+      DUNLIN_ASSIGN(const bool ended, has_later_boot(db, segment, span.boot));
+      if (ended || span.high < 0 || span.high >= kEarliestPlausibleUtc) continue;
+      // The estimate covers the time for which a gateway may keep the anchor back.
+      const std::int64_t half = NodeClock::kGatewayWait.count() / 2;
+      shown = {.monotonic_us = span.high + half,
+               .utc_us = *arrival + half,
+               .uncertainty_us = static_cast<std::uint64_t>(half)};
+    }
     DUNLIN_TRY(db.run(kInsertAnchor, log.node.bytes, log.epoch.value, span.boot, kProvisionalSeq,
-                      std::string(), std::int64_t{0}, std::int64_t{0}, std::int64_t{0}));
+                      shown.boot_id, shown.monotonic_us, shown.utc_us, shown.uncertainty_us));
     DUNLIN_TRY(note_redefined(db));
   }
   return {};

@@ -337,7 +337,7 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   row.segments += 1;
   DUNLIN_TRY(note_snapshot(db_, info));
   if (has_history_) DUNLIN_TRY(mark_used(db_, info.log, info.streams));
-  DUNLIN_TRY(show_provisional_times(db_, info, is_own(info.log)));
+  DUNLIN_TRY(show_provisional_times(db_, info, is_own(info.log), arrival_));
   return insert_boot_spans(last_segment_, info);
 }
 

@@ -68,6 +68,10 @@ class LogStore {
   // Rolling back a node's log of metadata undoes only its stream definitions and anchors.
   Result<std::vector<WriteOutcome>> commit(const Changes& changes);
 
+  // Makes later commits show the readings of nodes without a clock at about this time, until their
+  // anchor arrives. Without a time, such readings have none.
+  void set_arrival(std::optional<UtcMicros> time) { arrival_ = time; }
+
   // Returns stored segments that hold entries of `wanted`, newest first, up to `bytes_max` bytes
   // but at least one segment. O(log n + result size).
   Result<std::vector<StoredSegment>> read(const LogId& log, Interval wanted,
@@ -185,6 +189,7 @@ class LogStore {
   Options options_;
   NodeId node_;
   Epoch epoch_;
+  std::optional<UtcMicros> arrival_;
   std::int64_t page_size_ = 0;    // 0 until the first commit
   std::map<LogId, LogRow> rows_;  // the state of each log as of the last commit
   std::map<Track, std::uint64_t> track_bytes_;

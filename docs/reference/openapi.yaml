@@ -1647,6 +1647,7 @@ components:
         devices: {type: integer}
         reporting: {type: integer}
         attention: {type: integer}
+        clock_confirmed: {type: boolean}
         problems_total: {type: integer}
         problems: &problems
           type: array

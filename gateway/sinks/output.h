@@ -141,6 +141,9 @@ struct OutputConfig {
       false;  // the output implements write_table(), and has a table for each stream
   bool answers_series = false;  // the output implements series()
   bool replaces = false;        // the output implements replace()
+  // The output shows only present values, so it gets provisional times while the gateway waits for
+  // its clock.
+  bool live = false;
   // After a failure, the output may have rows of entries that its cursors lack.
   bool keeps_unconfirmed = false;
   // Which values the output keeps of a point that is written again.

@@ -9,6 +9,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/node/node.h"
+#include "common/node/process_clock.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::gateway {
@@ -449,6 +450,7 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
       break;
     }
     request->weight_max = weight_max - weight;
+    request->provisional = config_.output.live && !node::process_clock::now().synchronised();
     if (!request->overdue.empty()) {
       DUNLIN_ASSIGN(request->awaits_anchors, logs_->awaits_anchors(log, steady_now()));
     }

@@ -224,7 +224,8 @@ std::optional<std::size_t> StoredLogs::add(const series::FollowedSegment& segmen
   bool timed = true;
   for (const series::SegmentRows::Part& part : written) {
     defined += part.end - part.begin;
-    timed = timed && ((part.started && !part.provisional) || !segment.fresh.contains(part.seq));
+    const bool has_time = part.started && (!part.provisional || request.provisional);
+    timed = timed && (has_time || !segment.fresh.contains(part.seq));
   }
   // The catalog leaves out a definition of compacted readings only after they are gone.
   if (defined < segment.readings && log != nullptr && (log->over_quota || log->purged) &&

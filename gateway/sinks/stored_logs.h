@@ -57,6 +57,7 @@ class StoredLogs {
     const std::set<std::string>* whole = nullptr;
     bool shared = false;          // another gateway may deliver the entries whole
     bool awaits_anchors = false;  // readings without a time wait, even if they are overdue
+    bool provisional = false;     // readings with provisional times do not wait
   };
   struct Collected {
     // The work for an output, in readings. A wide reading or a small segment counts as several.

@@ -2,7 +2,8 @@
 //
 // TEST_KERNEL names a folder. Its file `boot_id` replaces the kernel's, and NTP keeps the clock
 // while the file `ntp` exists. TEST_UPTIME_OFFSET is added to the uptime, in seconds. With
-// TEST_KILL_ON_ADJTIMEX, a filter of system calls kills the process that asks about NTP.
+// TEST_KILL_ON_ADJTIMEX, a filter of system calls kills the process that asks about NTP. The folder
+// `rtc` replaces /sys/class/rtc.
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <linux/filter.h>
@@ -19,6 +20,7 @@
 #include <ctime>
 #include <iterator>
 #include <string>
+#include <string_view>
 
 namespace {
 
@@ -67,6 +69,9 @@ extern "C" int open(const char* path, int flags, ...) {
   va_start(more, flags);
   const mode_t mode = (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(more, mode_t) : 0;
   va_end(more);
+  constexpr std::string_view kClocks = "/sys/class/rtc/";
+  if (std::string_view(path).starts_with(kClocks))
+    return ::openat(AT_FDCWD, (file("rtc/") + (path + kClocks.size())).c_str(), flags, mode);
   const bool is_boot_id = std::strcmp(path, "/proc/sys/kernel/random/boot_id") == 0;
   return ::openat(AT_FDCWD, is_boot_id ? file("boot_id").c_str() : path, flags, mode);
 }

@@ -93,7 +93,7 @@ SystemClock SimNode::system_clock() const {
     return {now_, uptime, (clock.saves_time ? saved_time_ : 0) + uptime.count()};
   return {now_, uptime,
           kSimulationStart + (booted_.time_since_epoch() + uptime + clock.offset).count(),
-          set ? !clock.by_hand : clock.ntp_at_boot};
+          set ? !clock.by_hand : clock.ntp_at_boot, clock.battery};
 }
 
 Moment SimNode::moment() const {
@@ -134,6 +134,7 @@ bool SimNode::start(Instant now) {
   clock_.go_on_after(system_clock(), static_cast<UtcMicros>(contents->own_hlc.millis()) * 1000);
   options_.replica.seed = random_.next();
   options_.replica.origin.boot += 1;
+  options_.replica.origin.hardware_clock = options_.clock.battery;
   instance_ = Nonce{random_.next()};
   {
     const HeapOwner owner(heap_owner());

@@ -30,6 +30,12 @@ class Machine:
         else:
             (self.folder / "ntp").unlink(missing_ok=True)
 
+    def show_hardware_clock(self, ahead, **more):
+        """Gives the machine a hardware clock, which a program reads when it starts."""
+        (self.folder / "rtc/rtc0").mkdir(parents=True, exist_ok=True)
+        for name, value in {"since_epoch": round(time.time() + ahead), **more}.items():
+            (self.folder / "rtc/rtc0" / name).write_text(f"{value}\n")
+
     @property
     def environment(self):
         faketime, = Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")

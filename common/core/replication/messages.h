@@ -190,7 +190,7 @@ struct TimeReply {
   std::uint64_t request = 0;
   UtcMicros utc = 0;       // when the gateway sent this reply
   Signature signature{};   // signature of the bytes that time_statement() returns
-  bool confirmed = false;  // NTP, a person or a confirmed gateway has set the sender's clock
+  bool confirmed = false;  // whether the sender's clock is confirmed (Moment)
   bool operator==(const TimeReply&) const = default;
 };
 

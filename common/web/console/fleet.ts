@@ -23,7 +23,7 @@ export interface Sink {
 export interface Status {
   self: string; time_us: number; devices: number; reporting: number; attention: number;
   has_broker: boolean; problems: Problem[]; problems_total: number; notices: Problem[];
-  sinks: Sink[];
+  clock_confirmed: boolean; sinks: Sink[];
   storage?: {
     limit: "disk" | "max_bytes"; days_left: number | null;
     quota_bytes_per_day: number; quota_series: number;
@@ -44,6 +44,8 @@ let clockOffset = 0;
 
 // Returns the node's time, because the browser's clock may be wrong.
 export const now = () => Date.now() + clockOffset;
+// Returns how far the node's clock may be behind the devices that have the true time.
+export const clockLag = () => (status?.clock_confirmed === false ? Math.max(-clockOffset, 0) : 0);
 
 // Returns whether this node works without a broker. Pages then avoid the words of a fleet.
 export const isAlone = () => !status.has_broker;

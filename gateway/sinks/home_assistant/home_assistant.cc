@@ -10,6 +10,7 @@
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/broker_access.h"
+#include "common/node/process_clock.h"
 #include "common/security/keys.h"
 #include "common/series/metadata.h"
 #include "common/series/rollups/totals.h"
@@ -149,6 +150,12 @@ struct HomeOptions {
   std::shared_ptr<Entities> entities = std::make_shared<Entities>();
 };
 
+// Returns the latest time that may be the present. A gateway's clock may be behind by as long as
+// the power was off, and then the devices with a good clock are ahead.
+UtcMicros latest_present(const Moment& now) {
+  return now.utc + (now.probably_behind ? 90 * kUtcDay : kClockLeadMax);
+}
+
 std::string home_json(const nlohmann::ordered_json& json) {
   return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
@@ -282,10 +289,10 @@ class HomeAssistant final : public Output, private TransportEvents {
  private:
   Refused take(const Batch& batch) {
     Refused refused;
-    const UtcMicros latest = utc_now() + kClockLeadMax;
+    const Moment now = node::process_clock::now();
     for (const auto& [stream, blocks] : batch.streams) {
       for (const Block& block : blocks) {
-        for (const SeriesRows& series : series_in(block)) take(block, series, latest, refused);
+        for (const SeriesRows& series : series_in(block)) take(block, series, now, refused);
       }
     }
     if (const std::string crowded = options_.limit->take_refusals(); !crowded.empty())
@@ -302,7 +309,8 @@ class HomeAssistant final : public Output, private TransportEvents {
             tags.empty() ? "" : "/" + to_hex(sha256(as_bytes(tags_json(tags)))).substr(0, 16)};
   }
 
-  void take(const Block& block, const SeriesRows& series, UtcMicros latest, Refused& refused) {
+  void take(const Block& block, const SeriesRows& series, const Moment& now, Refused& refused) {
+    const UtcMicros latest = latest_present(now);
     const auto [begin, end] = topic_around_field(block, series.tags);
     bool fits = true;
     for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
@@ -311,7 +319,9 @@ class HomeAssistant final : public Output, private TransportEvents {
         fits &= take_newest(block, series, i, begin + identifier(field.name) + end, latest);
     }
     for (const std::size_t at : series.rows) {
-      if (fits && block.part.time(at).value_or(INT64_MAX) <= latest) continue;
+      // A gateway without the time cannot blame a device for its clock.
+      if (fits && (!now.synchronised() || block.part.time(at).value_or(INT64_MAX) <= latest))
+        continue;
       refused.add(block, 1,
                   fits ? "the time of a reading is unknown or in the future"
                        : "there are too many entities");
@@ -326,6 +336,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     HomeOptions::Entities& entities = *options_.entities;
     const auto known = entities.find(topic);
     Recency newest = known == entities.end() ? Recency() : known->second.newest;
+    if (newest.time > latest) newest = {};  // the clock has shown that this was not the present
     nlohmann::ordered_json value;
     // Go backwards. The newest readings are usually last, and the older ones are then skipped
     // cheaply.
@@ -405,6 +416,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     // gateway's last will sets the shared status to "offline".
     if (must_announce()) DUNLIN_TRY(announce());
     DUNLIN_TRY(await_echoes(0));
+    const UtcMicros latest = latest_present(node::process_clock::now());
     for (auto& [topic, entity] : *options_.entities) {
       Entity& sent = configs_sent_[topic];
       if (sent.config != entity.config || sent.config_topic != entity.config_topic) {
@@ -415,6 +427,7 @@ class HomeAssistant final : public Output, private TransportEvents {
         DUNLIN_TRY(publish(entity.config_topic, entity.config));
         sent = entity;
       }
+      if (entity.newest.time > latest) continue;
       const UtcMicros shown = time_on_broker(topic);
       if (shown < entity.newest.time || (shown == entity.newest.time && entity.replaces))
         DUNLIN_TRY(publish(topic, entity.state));
@@ -448,9 +461,10 @@ class HomeAssistant final : public Output, private TransportEvents {
   }
 
   UtcMicros time_on_broker(const std::string& topic) {
+    const UtcMicros latest = latest_present(node::process_clock::now());
     const std::lock_guard lock(mutex_);
     const auto found = times_on_broker_.find(topic);
-    return found == times_on_broker_.end() ? 0 : found->second;
+    return found == times_on_broker_.end() || found->second > latest ? 0 : found->second;
   }
 
   Result<void> publish(const std::string& topic, const std::string& payload) {
@@ -498,7 +512,7 @@ class HomeAssistant final : public Output, private TransportEvents {
         (times_on_broker_.size() < 2 * kEntitiesMax || times_on_broker_.contains(topic))) {
       UtcMicros time = 0;
       std::from_chars(payload.data() + kStateStart.size(), payload.data() + payload.size(), time);
-      times_on_broker_[topic] = time <= utc_now() + kClockLeadMax ? time : 0;
+      times_on_broker_[topic] = time;
     }
     changed_.notify_all();
   }
@@ -566,7 +580,8 @@ OutputConfig read_home_assistant(config::Table& table, Duration timeout) {
             return {std::make_unique<HomeAssistant>(options, user)};
           },
           .gather = table.duration("interval", std::chrono::seconds(1)),
-          .replaces = true};
+          .replaces = true,
+          .live = true};
 }
 
 }  // namespace dunlin::gateway

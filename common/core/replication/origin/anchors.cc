@@ -39,46 +39,39 @@ std::vector<TimeAnchor> estimate_anchors(std::span<const UnanchoredBoot> boots,
       next.shift = end + kRebootUs - next.own.first;
   }
 
-  // The error of the present clock has built up over all pauses since the last anchor.
-  std::int64_t error = present.anchor_offset.count();
-  if (std::abs(error) <= kToleranceUs) error = 0;
-  for (auto i = std::ssize(placed) - 1; i >= 0; --i) {
-    Placement& boot = placed[static_cast<std::size_t>(i)];
-    const bool newest = &boot == &placed.back();
-    const UtcMicros next = newest ? present.began : (&boot + 1)->first();
-    const std::int64_t room = next - boot.last();
-    if (boot.first() + error < std::max(before, kEarliestPlausibleUtc) && error < 0)
-      error = 0;  // the clock went ahead after this boot
-    std::int64_t shift = boot.shift != 0 && error == 0 ? room : std::min(room, error);
-    if (boot.last() < kEarliestPlausibleUtc) {
-      shift = room - kRebootUs;  // nothing is known about the time before
-    } else if (shift > 0) {
-      shift = shift / (i + 2) * (i + 1);
-      if (error > 0) error = shift;
-    } else if (shift < 0 && shift == room) {
-      // Two runs of a good clock may overlap a little, if a gateway has corrected one of them.
-      shift = boot.shift == 0 && room >= -kToleranceUs ? 0 : room - kRebootUs;
-    }
-    boot.shift += shift;
+  // No boot ends after the next one begins.
+  UtcMicros next = present.began;
+  for (auto boot = placed.rbegin(); boot != placed.rend(); ++boot) {
+    const std::int64_t room = next - boot->last();
+    // Two runs of a good clock may overlap a little, if a gateway has corrected one of them.
+    const bool overlaps = room < (boot->shift == 0 ? -kToleranceUs : 0);
+    // If nothing is known about the time before a boot, only the next boot can place it.
+    if (overlaps || boot->last() < kEarliestPlausibleUtc) boot->shift += room - kRebootUs;
+    next = boot->first();
   }
+  const bool clock_is_right =
+      present.hardware_clock && std::abs(present.anchor_offset.count()) <= kToleranceUs;
 
   // Answers warn within an estimate's uncertainty. It covers the boot and its pauses, but a short
   // boot has too few readings to cast doubt on long pauses.
   std::vector<TimeAnchor> anchors;
   for (std::size_t i = 0; i < placed.size(); ++i) {
     const Placement& boot = placed[i];
-    const std::int64_t half = (boot.own.last - boot.own.first) / 2;
-    const std::int64_t pause =
-        std::min(boot.first() - (i == 0 ? before : placed[i - 1].last()),
-                 (i + 1 == placed.size() ? present.began : placed[i + 1].first()) - boot.last());
+    const std::int64_t length = boot.own.last - boot.own.first;
+    const std::int64_t earlier = std::clamp<std::int64_t>(
+        boot.first() - (i == 0 ? before : placed[i - 1].last()), 0, length);
+    const std::int64_t later = std::clamp<std::int64_t>(
+        (i + 1 == placed.size() ? present.began : placed[i + 1].first()) - boot.last(), 0, length);
+    const std::int64_t half = (earlier + length + later) / 2;
     const auto uncertainty =
-        static_cast<std::uint64_t>(half + 1 + std::clamp<std::int64_t>(pause, 0, 2 * half));
+        std::max(static_cast<std::uint64_t>(half + 1), TimeAnchor::kEstimateUs);
+    const UtcMicros middle = boot.own.first - earlier + half;
     anchors.push_back({.boot = boots[i].boot,
-                       .monotonic_us = boot.own.first + half,
-                       .utc_us = std::max<UtcMicros>(boot.first() + half, 0),
-                       .uncertainty_us = boot.shift == 0
+                       .monotonic_us = middle,
+                       .utc_us = std::max<UtcMicros>(middle + boot.shift, 0),
+                       .uncertainty_us = clock_is_right && boot.shift == 0
                                              ? static_cast<std::uint64_t>(kRebootUs)
-                                             : std::max(uncertainty, TimeAnchor::kEstimateUs)});
+                                             : uncertainty});
   }
   return anchors;
 }

@@ -936,6 +936,11 @@ void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) 
 
 void Origin::check_clock(const Moment& now) {
   mark_misdated(now);
+  write_anchors(now);
+  mark_unconfirmed(now);
+}
+
+void Origin::write_anchors(const Moment& now) {
   if (!now.synchronised() || (unanchored_.empty() && (anchored_ || !has_provisional_))) return;
   if (c_.role == Role::gateway && std::exchange(perhaps_copied_, false)) epoch_wanted_ = true;
   const auto write = [&](const TimeAnchor& anchor, const std::set<Epoch>& epochs) {
@@ -944,7 +949,8 @@ void Origin::check_clock(const Moment& now) {
     cut_former_anchors(now, anchor, epochs);
   };
   std::vector<UnanchoredBoot> ended = std::exchange(unanchored_, {});
-  AnchoredBoot present{now.utc - (now.mono - started_).count(), now.anchor_offset};
+  AnchoredBoot present{now.utc - (now.mono - started_).count(), now.anchor_offset,
+                       options_.hardware_clock};
   std::optional<std::set<Epoch>> earlier_runs;  // of this boot
   if (!ended.empty() && ended.back().boot == options_.boot) {
     present.began = std::min(present.began,
@@ -965,19 +971,43 @@ void Origin::check_clock(const Moment& now) {
   start_write(now);
 }
 
-// Stored times never move. So if a confirmation shows that the clock was wrong, an uncertain anchor
-// with the former offset marks both the stored and the true times of this run as approximate.
+// The power may fail before anything confirms the clock, so each mark reaches into the future. The
+// marks grow with the run, and a year needs about forty.
+void Origin::mark_unconfirmed(const Moment& now) {
+  const bool backed =
+      options_.hardware_clock && std::chrono::abs(now.anchor_offset) <= NodeClock::kDriftMax;
+  if (now.source != ClockSource::unconfirmed || backed || c_.stats.readings_appended == 0 ||
+      (marked_until_ && now.mono < *marked_until_))
+    return;
+  const Duration run = now.mono - started_;
+  const Duration ahead = std::max<Duration>(run / 4, std::chrono::hours(1));
+  const Duration back = now.mono - marked_until_.value_or(started_);
+  marked_until_ = now.mono + ahead;
+  mark_approximate(now, {now.utc - (back + NodeClock::kDriftMax).count(), now.utc + ahead.count()},
+                   now.anchor_offset);
+}
+
+// Stored times never move. So if a confirmation shows that the clock was wrong, both the stored and
+// the true times of this run are approximate.
 void Origin::mark_misdated(const Moment& now) {
-  const bool unconfirmed = now.source == ClockSource::unconfirmed;
+  const bool unchecked =
+      now.source == ClockSource::unconfirmed || now.source == ClockSource::hardware;
   const std::optional<Duration> before = std::exchange(
-      unconfirmed_offset_, unconfirmed ? std::optional(now.anchor_offset) : std::nullopt);
-  if (!before || unconfirmed || c_.stats.readings_appended == 0) return;
+      unconfirmed_offset_, unchecked ? std::optional(now.anchor_offset) : std::nullopt);
+  if (!before || unchecked || c_.stats.readings_appended == 0) return;
   const Duration error = now.anchor_offset - *before;
   if (std::chrono::abs(error) <= NodeClock::kDriftMax) return;
-  const std::int64_t half = (now.mono - started_ + std::chrono::abs(error)).count() / 2;
-  const UtcMicros middle = now.utc - std::min<std::int64_t>(error.count(), 0) - half;
+  const UtcMicros last = now.utc - std::min<std::int64_t>(error.count(), 0);
+  mark_approximate(now, {last - (now.mono - started_ + std::chrono::abs(error)).count(), last},
+                   *before);
+}
+
+// Writes an uncertain anchor. It moves no reading, because only a boot's first anchor does.
+void Origin::mark_approximate(const Moment& now, TimeSpan times, Duration anchor_offset) {
+  const std::int64_t half = (times.last - times.first) / 2;
+  const UtcMicros middle = times.last - half;
   cut_entry(now, control_,
-            {TimeAnchor{options_.boot, options_.boot_id, middle - before->count(), middle,
+            {TimeAnchor{options_.boot, options_.boot_id, middle - anchor_offset.count(), middle,
                         static_cast<std::uint64_t>(half)}});
   start_write(now);
 }

@@ -168,7 +168,10 @@ class Origin {
   bool withholds(const Append& append, const OwnTrack& home, const Define& define);
   Samples& pending_samples(OwnTrack& track, const Define& define,
                            std::optional<std::uint64_t> boot);
+  void write_anchors(const Moment& now);
+  void mark_unconfirmed(const Moment& now);
   void mark_misdated(const Moment& now);
+  void mark_approximate(const Moment& now, TimeSpan times, Duration anchor_offset);
   void cut_former_anchors(const Moment& now, TimeAnchor anchor, const std::set<Epoch>& epochs);
   void cut_pending(const Moment& now, OwnTrack& track);
   Samples import_mark(const OwnTrack& track) const;
@@ -239,7 +242,8 @@ class Origin {
   Instant started_{};
   // The boots of earlier runs whose readings wait for an anchor, oldest first.
   std::vector<UnanchoredBoot> unanchored_;
-  std::optional<Duration> unconfirmed_offset_;  // the last Moment's, if its source was unconfirmed
+  std::optional<Duration> unconfirmed_offset_;  // the last Moment's, if its clock was unchecked
+  std::optional<Instant> marked_until_;         // mark_unconfirmed() has covered this run that far
   bool has_provisional_ = false;      // this run has taken readings with provisional times
   std::optional<TimeAnchor> anchor_;  // of this boot
   bool anchored_ = false;             // this run has written `anchor_` into the current logs

@@ -35,6 +35,7 @@ struct OriginOptions {
   std::map<std::string, std::string> stream_tracks;  // stream name -> track name
   std::uint64_t boot = 0;               // number of the current boot, for provisional times
   std::string boot_id = {};             // the kernel's id of this boot
+  bool hardware_clock = false;          // the board has kept its time since the previous boot
   std::uint64_t storage_bytes_max = 0;  // size limit of the database; 0: none
   std::uint64_t disk_free_min = 0;
   // Appends must wait while more than this many uncompressed bytes are not yet on disk.

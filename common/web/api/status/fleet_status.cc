@@ -160,6 +160,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
                {"reporting", reporting},
                {"attention", attention},
                {"has_broker", report.broker.configured},
+               {"clock_confirmed", report.now.confirmed()},
                {"sinks", json::array()},
                {"problems_total", total},
                {"problems", most_urgent(std::move(all))},

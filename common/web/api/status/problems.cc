@@ -200,6 +200,24 @@ bool hears_nothing(const replication::Stats& stats) {
   return sent_roster;
 }
 
+Problem unconfirmed_clock(const Moment& now) {
+  if (!now.synchronised())
+    return make_problem(
+        "clock_unconfirmed",
+        "Nothing has confirmed the gateway's clock since the boot, so times may be "
+        "too early. The gateway waits up to twelve hours, and then corrects them if "
+        "it can. Charts, rules and Home Assistant go on, but other sinks wait.");
+  if (Duration(utc_now() - system_utc()) <= NodeClock::kDriftMax)
+    return make_problem("clock_unconfirmed",
+                        "Nothing has confirmed the gateway's clock since the boot, so the times of "
+                        "new readings count as approximate.");
+  return make_problem(
+      "clock_skew",
+      "The system clock was behind after the boot, and nothing has confirmed the time since. New "
+      "readings may be dated too early.",
+      {.advice = "Set the clock of the gateway, or let it reach a time server."});
+}
+
 }  // namespace
 
 Problems own_problems(const node::NodeReport& report) {
@@ -211,14 +229,8 @@ Problems own_problems(const node::NodeReport& report) {
   const auto is_this_gateway = [&](const NodeStatus& node) {
     return node.node == report.self && node.role == Role::gateway;
   };
-  if (report.now.source == ClockSource::unconfirmed &&
-      std::ranges::any_of(report.nodes, is_this_gateway) &&
-      Duration(utc_now() - system_utc()) > NodeClock::kDriftMax)
-    out.push_back(make_problem(
-        "clock_skew",
-        "The system clock was behind after the boot, and nothing has confirmed the time since. New "
-        "readings may be dated too early.",
-        {.advice = "Set the clock of the gateway, or let it reach a time server."}));
+  if (!report.now.confirmed() && std::ranges::any_of(report.nodes, is_this_gateway))
+    out.push_back(unconfirmed_clock(report.now));
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back(
         make_problem("broker_not_connected", "The broker is unreachable: " + report.broker.reason));

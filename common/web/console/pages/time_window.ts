@@ -1,5 +1,5 @@
 import { button, h, muted, toggle } from "../dom";
-import { now } from "../fleet";
+import { clockLag, now } from "../fleet";
 import { DAY, HOUR, MINUTE, SECOND, duration } from "../format";
 import { Range } from "../series";
 import { SPAN_MAX, isWhole, pickDates, rangeText } from "./date_picker";
@@ -32,9 +32,10 @@ export class TimeWindow {
   }
 
   // A live range reaches a little into the future, so that the newest dot is never cut off.
+  // While the node's clock is behind, the range also covers the browser's time.
   get range(): Range {
     const end = this.end ?? now();
-    return [end - this.span, end + (this.live ? Math.max(this.span / 100, SECOND) : 0)];
+    return [end - this.span, end + (this.live ? clockLag() + Math.max(this.span / 100, SECOND) : 0)];
   }
 
   get params() {

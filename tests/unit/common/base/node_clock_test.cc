@@ -12,7 +12,7 @@ constexpr UtcMicros kTrueBoot = 1'790'000'000'000'000;
 class NodeClockTest : public testing::Test {
  protected:
   SystemClock system() const {
-    return {Instant(uptime_ - suspended_), uptime_, truth() + error_.count(), ntp_};
+    return {Instant(uptime_ - suspended_), uptime_, truth() + error_.count(), ntp_, hardware_};
   }
   UtcMicros truth() const { return kTrueBoot + uptime_.count(); }
   Moment now() { return clock_.read(system()); }
@@ -23,7 +23,7 @@ class NodeClockTest : public testing::Test {
 
   NodeClock clock_;
   Duration uptime_ = 30s, suspended_{}, error_ = -6h;
-  bool ntp_ = false;
+  bool ntp_ = false, hardware_ = false;
 };
 
 TEST_F(NodeClockTest, AStepOfTheClockGivesTheCorrectionOfEarlierTimes) {
@@ -41,20 +41,40 @@ TEST_F(NodeClockTest, AStepOfTheClockGivesTheCorrectionOfEarlierTimes) {
   EXPECT_TRUE(now().confirmed()) << "the clock stays right when the network is gone";
 }
 
-TEST_F(NodeClockTest, AGatewayWaitsAQuarterOfAnHour) {
+TEST_F(NodeClockTest, AGatewayWaitsTwelveHours) {
   clock_.serve_as_gateway();
-  uptime_ = 15min - 1s;
+  EXPECT_FALSE(now().probably_behind) << "NTP may answer in a moment";
+  uptime_ = 12h - 1s;
   EXPECT_FALSE(now().synchronised());
-  uptime_ = 15min;
+  EXPECT_TRUE(now().probably_behind);
+  uptime_ = 12h;
   EXPECT_EQ(now().source, ClockSource::unconfirmed);
   EXPECT_EQ(now().anchor_offset, 0s);
+}
+
+TEST_F(NodeClockTest, AHardwareClockSparesOnlyAGatewayTheWait) {
+  hardware_ = true;
+  uptime_ = 1h;
+  EXPECT_FALSE(now().synchronised());
+  EXPECT_FALSE(now().probably_behind);
+  clock_.serve_as_gateway();
+  EXPECT_EQ(now().source, ClockSource::hardware);
+  tell({}, true);
+  EXPECT_EQ(off(), 0s) << "a confirmed gateway knows better";
+}
+
+TEST_F(NodeClockTest, AHardwareClockBeforeTheEndOfTheLogCountsForNothing) {
+  hardware_ = true;
+  clock_.go_on_after(system(), truth() - Duration(1h).count());
+  clock_.serve_as_gateway();
+  EXPECT_FALSE(now().synchronised());
 }
 
 TEST_F(NodeClockTest, AClockOf1970NeverCounts) {
   clock_.serve_as_gateway();
   error_ = Duration(-kTrueBoot);
   ntp_ = true;
-  uptime_ = 1h;
+  uptime_ = 13h;
   EXPECT_FALSE(now().synchronised());
   const UtcMicros before = now().utc;
   error_ += 24h;
