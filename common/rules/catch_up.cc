@@ -181,10 +181,9 @@ class CatchUpRun {
     sample.history = sample.time < history_before_.at(id.node) && !completes;
     if (sample.history && condition_.is_missing()) return;
     if (device.inherits) return engine.expect(id.key, request_.now);
-    const UtcMicros latest = request_.probably_behind ? request_.now : INT64_MAX;
-    sample.time = std::min(sample.time - device.skew.count(), latest);
+    sample.time -= device.skew.count();
     for (std::optional<TimedValue>& value : sample.values) {
-      if (value) value->time = std::min(value->time - device.skew.count(), latest);
+      if (value) value->time -= device.skew.count();
     }
     if (sample.time > request_.now || (engine.seeded() && ++deferred_ <= kDeferredSamplesMax))
       return engine.enqueue(id.key, std::move(sample), request_.now);

@@ -31,7 +31,6 @@ struct CatchUp {
   UtcMicros oldest = kLatestUtc;  // a new engine gets the last values at least back to this time
   // The host's clock has gone back from this time, so readings up to it are no forecasts.
   UtcMicros clock_was = 0;
-  bool probably_behind = false;  // as in Moment: readings of the future count as present
   std::chrono::milliseconds time_max{10'000};  // for each scan
   std::size_t series_max = 100'000;
   std::mutex* mutex = nullptr;  // guards the engines if other threads use them

@@ -543,10 +543,7 @@ Result<void> RuleManager::read_streams(bool has_new) {
     }
     evaluator.request_stored(node.to_string(), streams[node], requests);
   }
-  for (auto& [condition, request] : requests) {
-    request.probably_behind = now.probably_behind;
-    read_stored(reader, condition, request, notified);
-  }
+  for (auto& [condition, request] : requests) read_stored(reader, condition, request, notified);
   return {};
 }
 
