@@ -213,12 +213,14 @@ void Rules::take(const StreamSchema& schema, const Rows& rows, bool provisional)
   if (running_.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
   const std::pair<UtcMicros, Moment> clocks = read_clock();
   const UtcMicros now = clocks.first;
+  const auto [first, last] = std::ranges::minmax_element(rows.times());
+  // A sensor with a good clock must not look like a forecast while our own clock is behind.
+  const bool is_present =
+      clocks.second.probably_behind && !rows.empty() && !spans_a_list(*first, *last);
   const auto time_of = [&](UtcMicros time) {
     // The clock may have been corrected since the input read it.
     if (provisional) time += clocks.second.anchor_offset.count();
-    // A sensor with a good clock must not look like a forecast while our own clock is behind.
-    if (clocks.second.plausible())
-      return clocks.second.probably_behind ? std::min(time, now) : time;
+    if (clocks.second.plausible()) return is_present ? std::min(time, now) : time;
     return std::min(time + (now - clocks.second.utc), now);
   };
   for (Running& running : running_) {
@@ -240,7 +242,7 @@ void Rules::catch_up() {
   for (Running& running : running_) {
     std::unique_lock lock(mutex_);
     if (!running.evaluated || running.caught_up || !knows_time_) continue;
-    const auto [now, clock] = read_clock();
+    const UtcMicros now = read_clock().first;
     lock.unlock();
     Database& database = device_.database();
     // The rule has not seen the readings that wait in the buffer. Without them, it still works.
@@ -249,7 +251,6 @@ void Rules::catch_up() {
     const rules::CatchUp request{.devices = {{database.node_id(), {&running.engine}}},
                                  .now = now,
                                  .clock_was = last_run_until_,
-                                 .probably_behind = clock.probably_behind,
                                  .time_max = kStoredValuesTimeMax,
                                  .series_max = kStoredSeriesMax,
                                  .mutex = &mutex_};

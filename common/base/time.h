@@ -27,14 +27,22 @@ inline constexpr UtcMicros kEarliestPlausibleUtc = 1'700'000'000'000'000;
 // The latest time that fits into a hybrid logical clock: the year 10889.
 inline constexpr UtcMicros kLatestUtc = ((UtcMicros{1} << 48) - 1) * 1000;
 
+// Readings that arrive together and lie this far apart are a list, such as a forecast. The readings
+// of a live sensor arrive one by one, or in short batches.
+inline constexpr Duration kListSpanMin = std::chrono::minutes(10);
+inline bool spans_a_list(UtcMicros first, UtcMicros last) {
+  return last > first && static_cast<std::uint64_t>(last) - static_cast<std::uint64_t>(first) >=
+                             static_cast<std::uint64_t>(kListSpanMin.count());
+}
+
 // Says why a node trusts its clock in this boot. NodeClock decides it.
 enum class ClockSource : std::uint8_t {
   none,         // the clock may be stale, so new readings get provisional times
   unconfirmed,  // the node has settled on its own clock, or on an unconfirmed gateway's
-  hardware,     // the gateway's hardware clock agrees with its system clock
   gateway,      // the node follows a confirmed gateway
   set,          // a person or NTP has set the system clock, but NTP does not keep it
   ntp,          // NTP keeps the system clock
+  hardware,     // the gateway's hardware clock agrees with its system clock
 };
 
 // The current time, which the runtime or the simulator passes to every call of the replication
@@ -48,12 +56,12 @@ struct Moment {
   Duration anchor_offset{};
   Duration uncertainty = std::chrono::seconds(1);  // of `utc`, against its source
   // Nothing has vouched for the clock, although NTP has had time to answer. A reading that is dated
-  // ahead of `utc` then probably has the true time.
+  // ahead of `utc` then probably has the true time, unless it has come in a list (kListSpanMin).
   bool probably_behind = false;
 
   // Returns whether `utc` is final for the readings that get it.
   bool synchronised() const { return source != ClockSource::none; }
-  bool confirmed() const { return source >= ClockSource::hardware; }
+  bool confirmed() const { return source >= ClockSource::gateway; }
   // Returns whether `utc` may be right. It is then good enough for anything that is not stored.
   bool plausible() const { return utc >= kEarliestPlausibleUtc; }
 };

@@ -14,6 +14,7 @@ namespace dunlin {
 namespace {
 std::atomic<Instant (*)()> replacement = nullptr;
 std::atomic<UtcMicros (*)()> utc_replacement = nullptr;
+std::atomic<bool> utc_behind = false;
 
 std::int64_t microseconds_of(clockid_t clock) {
   timespec now{};
@@ -31,6 +32,14 @@ UtcMicros utc_now() {
 
 void replace_utc_clock(UtcMicros (*clock)()) {
   utc_replacement = clock;
+}
+
+bool utc_probably_behind() {
+  return utc_behind;
+}
+
+void set_utc_probably_behind(bool behind) {
+  utc_behind = behind;
 }
 
 UtcMicros system_utc() {

@@ -11,6 +11,9 @@ namespace dunlin {
 UtcMicros utc_now();
 // Makes utc_now() call `clock` on all threads. Null restores the system clock.
 void replace_utc_clock(UtcMicros (*clock)());
+// Returns Moment::probably_behind for utc_now(). The process's node sets it.
+bool utc_probably_behind();
+void set_utc_probably_behind(bool behind);
 
 // Returns the system clock; works beyond 2038 on 32-bit processors, too.
 UtcMicros system_utc();

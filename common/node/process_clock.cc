@@ -73,7 +73,7 @@ bool hardware_clock_agrees() {
 }
 
 const char* name_of(ClockSource source) {
-  constexpr const char* kNames[] = {"none", "unconfirmed", "hardware", "gateway", "set", "ntp"};
+  constexpr const char* kNames[] = {"none", "unconfirmed", "gateway", "set", "ntp", "hardware"};
   return kNames[static_cast<std::size_t>(source)];
 }
 
@@ -98,7 +98,7 @@ std::optional<NodeClock::State> state_from(const std::string& text, const std::s
     if (!(in >> number) || number < -kLatestUtc || number > kLatestUtc) return std::nullopt;
   }
   const auto [first_boot_time, boot_time, offset, source] = numbers;
-  if (id != kernel_id || source < 0 || source > static_cast<int>(ClockSource::ntp))
+  if (id != kernel_id || source < 0 || source > static_cast<int>(ClockSource::hardware))
     return std::nullopt;
   return NodeClock::State{first_boot_time, boot_time, Duration(offset),
                           static_cast<ClockSource>(source)};
@@ -121,6 +121,7 @@ class ProcessClock {
   Moment now() {
     std::unique_lock lock(mutex_);
     const Moment moment = clock_.read(read_system());
+    set_utc_probably_behind(moment.probably_behind);
     const NodeClock::State state = *clock_.state();
     const std::optional<NodeClock::State> before = std::exchange(published_, state);
     if (before == state) return moment;

@@ -184,30 +184,46 @@ Result<UtcMicros> PresentValues::present_of(const Catalog::Log& log) {
   return clocks_[&log];
 }
 
-Result<void> PresentValues::read_device(const std::string& node, UtcMicros present) {
-  if (of_device_ && selector_.nodes.front() == node && selector_.time_max == present) return {};
-  selector_.nodes = {node};
-  selector_.time_max = present;
-  of_device_.emplace();
-  SeriesCursor cursor(context_, selector_, fields_, {.order = SeriesCursor::Order::latest});
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, cursor.next_group());
-    if (!more) return {};
-    const Series& series = *cursor.group().front();
-    const std::span<const NearValue> values = cursor.latest(series);
-    (*of_device_)[series.tags].assign(values.begin(), values.end());
+// Reads all series of the device at once, because they usually have the same times.
+Result<std::span<const NearValue>> PresentValues::newest_until(const Series& series,
+                                                               UtcMicros end) {
+  if (std::exchange(device_, series.log->node) != series.log->node) of_device_.clear();
+  if (!of_device_.contains(end)) {
+    selector_.nodes = {device_};
+    selector_.time_max = end;
+    SeriesCursor cursor(context_, selector_, fields_, {.order = SeriesCursor::Order::latest});
+    while (true) {
+      DUNLIN_ASSIGN(const bool more, cursor.next_group());
+      if (!more) break;
+      const Series& each = *cursor.group().front();
+      const std::span<const NearValue> values = cursor.latest(each);
+      of_device_[end][each.tags].assign(values.begin(), values.end());
+    }
   }
+  return std::span<const NearValue>(of_device_[end][series.tags]);
+}
+
+// Returns whether a value ahead is that of a sensor whose clock is better than ours. The entry of a
+// forecast also has much earlier values of the series.
+Result<bool> PresentValues::is_live(const Series& series, std::size_t field,
+                                    const NearValue& newest) {
+  if (!utc_probably_behind()) return false;
+  const std::int64_t span = kListSpanMin.count();
+  DUNLIN_ASSIGN(const auto earlier, newest_until(series, (newest.time / span - 1) * span));
+  return earlier.empty() || earlier[field].from.log != newest.from.log ||
+         earlier[field].from.seq != newest.from.seq;
 }
 
 // The index has the newest values, so only a series that has values ahead needs a second search.
 Result<std::span<const NearValue>> PresentValues::of(SeriesCursor& cursor, const Series& series) {
   std::span<const NearValue> values = cursor.latest(series);
-  for (const NearValue& value : values) {
-    if (!value.exists() || value.time <= now_ + kClocksDiffer.count()) continue;
-    DUNLIN_ASSIGN(const UtcMicros present, present_of(*value.from.log));
-    if (value.time <= present) continue;
-    DUNLIN_TRY(read_device(series.log->node, present));
-    values = (*of_device_)[series.tags];
+  for (std::size_t i = 0; i < values.size(); ++i) {
+    if (!values[i].exists() || values[i].time <= now_ + kClocksDiffer.count()) continue;
+    DUNLIN_ASSIGN(const UtcMicros present, present_of(*values[i].from.log));
+    if (values[i].time <= present) continue;
+    DUNLIN_ASSIGN(const bool live, is_live(series, i, values[i]));
+    if (live) continue;
+    DUNLIN_ASSIGN(values, newest_until(series, present));
     break;
   }
   const auto is_far_ahead = [this](const NearValue& value) {
@@ -215,8 +231,8 @@ Result<std::span<const NearValue>> PresentValues::of(SeriesCursor& cursor, const
   };
   if (std::ranges::any_of(values, is_far_ahead))
     context_.read_set.warn(Warning::Code::approximate,
-                           "Some latest values are dated in the future, because this machine's "
-                           "clock is behind that of",
+                           "Some latest values are dated in the future. This machine's clock is "
+                           "behind, or that of the readings from",
                            series.log->name);
   return values;
 }

@@ -20,7 +20,8 @@ namespace dunlin::query {
 
 // Gives the newest values that are not dated ahead, such as this hour's price in a list that
 // reaches into tomorrow. A time is ahead if neither this machine's clock nor that of the reading's
-// device has reached it. So a device's live values count while this machine's clock is stale.
+// device has reached it. So a device's live values count while this machine's clock is stale. So do
+// those of a sensor with a good clock, as Moment::probably_behind describes.
 class PresentValues {
  public:
   // `context` must outlive the object. The other arguments are those of the cursor.
@@ -32,14 +33,17 @@ class PresentValues {
 
  private:
   Result<UtcMicros> present_of(const Catalog::Log& log);
-  Result<void> read_device(const std::string& node, UtcMicros present);
+  Result<std::span<const NearValue>> newest_until(const Series& series, UtcMicros end);
+  Result<bool> is_live(const Series& series, std::size_t field, const NearValue& newest);
 
   Snapshot& context_;
-  series::Selector selector_;  // has the device and the end of the last read_device()
+  series::Selector selector_;
   const ChosenFields fields_;
   const UtcMicros now_;
   std::map<const Catalog::Log*, UtcMicros> clocks_;
-  std::optional<std::map<std::string, std::vector<NearValue>>> of_device_;  // by tags
+  // The answers of newest_until() for one device, by their end and by tags.
+  std::string device_;
+  std::map<UtcMicros, std::map<std::string, std::vector<NearValue>>> of_device_;
 };
 
 // Registers the SQL function latest().

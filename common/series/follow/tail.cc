@@ -239,6 +239,10 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
     // A stale clock must not make a live reading look late, so rules take the time of its arrival.
     const bool dated = !(summaries_ && part.provisional);
     const std::optional<UtcMicros> bound = needs_place(part) ? bounds.of(*entry) : std::nullopt;
+    TimeSpan times;
+    for (std::size_t row = part.begin; row < part.end; ++row) {
+      if (const auto time = part.time(row)) times.extend({*time, *time});
+    }
     for (std::size_t row = part.begin; row < part.end; ++row) {
       readings.push_back({dated && part.time(row) ? Value(*part.time(row)) : Value(),
                           columns.shape->stream->name,
@@ -248,6 +252,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
                           entry->hlc.value,
                           columns.tags(row),
                           log.log.track == kWithheldTrack});
+      readings.back().listed = spans_a_list(times.first, times.last);
       readings.back().imported = imported.contains(part.seq);
       // A device that does not know the time stamps its entries with an old clock, so rules would
       // take the reading for a forecast. Readers of a track need the stamps for their order.

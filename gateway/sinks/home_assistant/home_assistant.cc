@@ -310,7 +310,12 @@ class HomeAssistant final : public Output, private TransportEvents {
   }
 
   void take(const Block& block, const SeriesRows& series, const Moment& now, Refused& refused) {
-    const UtcMicros latest = latest_present(now);
+    dunlin::TimeSpan times;
+    for (const std::size_t at : series.rows) {
+      if (const auto time = block.part.time(at)) times.extend({*time, *time});
+    }
+    const UtcMicros latest =
+        spans_a_list(times.first, times.last) ? now.utc + kClockLeadMax : latest_present(now);
     const auto [begin, end] = topic_around_field(block, series.tags);
     bool fits = true;
     for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
@@ -336,7 +341,8 @@ class HomeAssistant final : public Output, private TransportEvents {
     HomeOptions::Entities& entities = *options_.entities;
     const auto known = entities.find(topic);
     Recency newest = known == entities.end() ? Recency() : known->second.newest;
-    if (newest.time > latest) newest = {};  // the clock has shown that this was not the present
+    // The clock may have shown since then that this was not the present.
+    if (newest.time > latest_present(node::process_clock::now())) newest = {};
     nlohmann::ordered_json value;
     // Go backwards. The newest readings are usually last, and the older ones are then skipped
     // cheaply.

@@ -582,7 +582,7 @@ TEST_F(SamplesTableTest, AValueIsAheadOnlyIfItsOwnDeviceThinksSo) {
   const Table both = answer_after(ahead, 1000);
   EXPECT_EQ(format_csv(both), "value\r\n1.0\r\n11.0\r\n");
   EXPECT_THAT(test::texts_of(both.warnings),
-              testing::ElementsAre(testing::HasSubstr("clock is behind that of node")));
+              testing::ElementsAre(testing::HasSubstr("that of the readings from node")));
 }
 
 TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
