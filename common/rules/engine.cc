@@ -449,6 +449,8 @@ void Engine::shift(const ClockStep& step) {
       move(*time);
       series.unreported = true;
     }
+    // If `last_ok_at` moved past the episode's beginning, the channels would hear of its end.
+    if (series.firing()) alert.last_ok_at = std::min(alert.last_ok_at, alert.episode.began);
   }
   next_due_ = 0;
   change_ = Change::alerts;

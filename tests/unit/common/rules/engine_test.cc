@@ -214,6 +214,16 @@ TEST_F(RuleEngine, AStepOfTheClockChangesNoDuration) {
   }
 }
 
+TEST_F(RuleEngine, AStepOfTheClockEndsNoEpisode) {
+  start("road.speed > 100");
+  write(kDay, kDay, "speed", 50);
+  write(kDay + 2, kDay + 2, "speed", 200);
+  ASSERT_TRUE(fires(kDay + 3));
+  engine_->shift({.from = (kDay + 4) * kSecond, .to = 2 * kDay * kSecond});
+  const AlertState& alert = engine_->series().at("").alert;
+  EXPECT_LE(alert.last_ok_at, alert.episode.began);
+}
+
 TEST_F(RuleEngine, SavesTheDocumentedBytesAndRefusesEachTruncation) {
   start("road.speed > 1");
   engine_->apply("", {5, {TimedValue{5, 2.0}}}, 6);
