@@ -1,9 +1,5 @@
 #include "common/tables/guard.h"
 
-#include <algorithm>
-
-#include "common/tables/fleet_schema.h"
-
 namespace dunlin::tables {
 
 namespace {
@@ -19,13 +15,11 @@ std::string_view view(const char* text) {
   return text == nullptr ? "" : text;
 }
 
-bool is_administered(const Table& table) {
-  return std::ranges::any_of(kFleetTables, [&](const FleetTable& each) {
-    return each.administered && each.name == table.name;
-  });
-}
-
 }  // namespace
+
+Error needs_administrator(const Table& table) {
+  return {Errc::untrusted, "a change of " + table.name + " needs an administrator"};
+}
 
 Duration steady_time() {
   return std::chrono::duration_cast<Duration>(std::chrono::steady_clock::now().time_since_epoch());
@@ -91,9 +85,8 @@ std::optional<Error> Guard::refuse_table(int action, std::string_view name,
   if (action != SQLITE_INSERT && action != SQLITE_UPDATE && action != SQLITE_DELETE) return {};
   const Table* const table = schema_->find_name(name);
   if (table == nullptr) return {};
-  if (is_administered(*table)) {
-    if (!administers_)
-      return Error{Errc::untrusted, "a change of " + table->name + " needs an administrator"};
+  if (table->is_administered()) {
+    if (!administers_) return needs_administrator(*table);
     administered_ = true;
   }
   if (table->definition.agreed() != agreed_) return agreed_ ? mixes_tables() : needs_consensus();

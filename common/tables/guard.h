@@ -17,6 +17,7 @@ inline constexpr const char* kNeedsConsensus = "needs_consensus";
 Error needs_consensus();
 // The error of a write that changes both agreed tables and others.
 Error mixes_tables();
+Error needs_administrator(const Table& table);
 
 // Reads the steady clock, which may only decide when SQL has run for too long.
 Duration steady_time();

@@ -67,6 +67,11 @@ bool Table::is_register() const {
   return built_in() && name == "kv";
 }
 
+bool Table::is_administered() const {
+  const FleetTable* const fleet = as_fleet_table(*this);
+  return fleet != nullptr && fleet->administered;
+}
+
 Track Table::track() const {
   const FleetTable* const fleet = as_fleet_table(*this);
   return fleet != nullptr && !fleet->reaches_devices ? kManagementTrack : kTablesTrack;

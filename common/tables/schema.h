@@ -63,6 +63,7 @@ struct Table {
   bool built_in() const { return time == 0; }
   // Returns whether each write replaces a whole row, and the later of a put and a delete wins.
   bool is_register() const;
+  bool is_administered() const;  // see FleetTable::administered
   // Returns the track that logs the table's changes. Devices do not get the management track.
   Track track() const;
 

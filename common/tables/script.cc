@@ -219,6 +219,8 @@ class Tables::Script {
         return tables_.rehearsing_ ? mixes_tables() : needs_consensus();
       DUNLIN_TRY(check_no_stream(table_name_in(definition)));
       const Table* const table = schema_.find(table_of(definition));
+      if (table != nullptr && table->is_administered() && !sql_.administers)
+        return needs_administrator(*table);
       auto* const change = std::get_if<Alteration>(&definition);
       if (change != nullptr && tables_.self_.role == Role::fleet_operator) mark(*change);
       if (table != nullptr) tables_.running_.changed.insert(table->name);

@@ -87,8 +87,9 @@ def only_an_administrator_changes_the_protected_tables(rig):
             same(sql, [eve.status_of("/v1/sql", {"sql": sql, "dry_run": dry}) for dry in (True, False)], [403, 403])
     for sql in ("DELETE FROM names", "DROP TABLE fleet_names", "ALTER TABLE fleet_names RENAME TO mine",
                 "ALTER TABLE fleet_names DROP COLUMN name", "CREATE UNIQUE INDEX one ON fleet_names(name)",
+                "CREATE INDEX plain ON fleet_names(name)",
                 "CREATE TRIGGER t AFTER INSERT ON notes BEGIN DELETE FROM fleet_names; END"):
-        same(sql, eve.status_of("/v1/sql", {"sql": sql}), 400)
+        expect(eve.status_of("/v1/sql", {"sql": sql}) in (400, 403), sql)
     eve.sql("INSERT INTO notes(fleet_names) VALUES ('see fleet_settings') -- or fleet_corrections")
     eve.sql("INSERT INTO notes(fleet_names) SELECT name FROM fleet_names")
     same("the notes", gate.sql("SELECT fleet_names FROM notes ORDER BY 1"), [["pond"], ["see fleet_settings"]])
