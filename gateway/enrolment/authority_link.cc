@@ -76,8 +76,7 @@ Error may_not_replace() {
 }
 
 http::Response with_retry_after(http::Response response) {
-  if (response.status == 429 || response.status == 503)
-    response.headers.emplace_back("Retry-After", "5");
+  if (response.status == 429) response.headers.emplace_back("Retry-After", "5");
   return response;
 }
 

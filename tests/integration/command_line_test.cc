@@ -140,7 +140,8 @@ TEST_F(CommandLine, TokensWorkInEveryFormSurviveARestoreAndCanBeRevoked) {
               HasSubstr("the import doubles"));
   EXPECT_EQ(sh(setup + R"sh(dunlin token revoke mast; url=$http; write "p=$w")sh"),
             "Revoked the token mast.\n401 ");
-  EXPECT_THAT(sh("dunlin doctor"), HasSubstr("1 write from this machine"));
+  EXPECT_THAT(sh("dunlin doctor"),
+              testing::ContainsRegex("writes? from this machine .*was revoked"));
   folder_.write("seen.log", gateway_.log());
   EXPECT_EQ(sh("grep -rlF -f w -f r -e hunter2 -D skip seen.log copy " + data), "exit 1");
 }

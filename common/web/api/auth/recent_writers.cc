@@ -6,6 +6,7 @@
 #include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/web/api/auth/tokens.h"
 
 namespace dunlin::api {
 
@@ -45,7 +46,7 @@ std::string advice_for_writer(const std::string& reason) {
 WritingClient::WritingClient(const http::Request& request)
     : address(request.client_user ? "this machine" : address_text(request)),
       program(request.header("user-agent")),
-      asked(!request.method.empty()) {
+      sent_request(!request.method.empty()) {
   if (!program.empty()) program = foreign_text(program);
 }
 
@@ -59,17 +60,29 @@ bool RecentWriters::is_shown(const Clients::value_type& client, UtcMicros now) {
 
 bool RecentWriters::is_problem(const Clients::value_type& client, UtcMicros now) {
   return is_shown(client, now) && client.second.writes.goes_on(Duration(now)) &&
-         (client.first.asked || client.second.rounds >= kWriterRoundsMin);
+         (client.first.sent_request || client.second.rounds >= kWriterRoundsMin);
+}
+
+void RecentWriters::evict_one(UtcMicros now) {
+  const auto is_writer = [now](const auto& each) {
+    return is_shown(each, now) && each.first.sent_request;
+  };
+  const auto evicted = std::ranges::min_element(clients_, {}, [&](const auto& each) {
+    const auto of_address = std::ranges::count(
+        clients_, each.first.address, [](const auto& other) { return other.first.address; });
+    return std::tuple(is_writer(each) || is_problem(each, now), -of_address, is_problem(each, now),
+                      each.second.writes.last());
+  });
+  if (is_writer(*evicted) && evicted->second.refusal.reason != kMayRetry) {
+    evictions_.add(Duration(now));
+    last_evicted_ = evicted->first.text() + ": " + evicted->second.refusal.why;
+  }
+  clients_.erase(evicted);
 }
 
 void RecentWriters::add(const WritingClient& writer, const Refusal& refusal, UtcMicros now) {
   const std::lock_guard lock(mutex_);
-  if (clients_.size() == kClientsMax && !clients_.contains(writer)) {
-    clients_.erase(std::ranges::min_element(clients_, {}, [now](const auto& each) {
-      return std::tuple(is_problem(each, now), is_shown(each, now) && each.first.asked,
-                        each.second.writes.last());
-    }));
-  }
+  if (clients_.size() == kClientsMax && !clients_.contains(writer)) evict_one(now);
   Client& client = clients_[writer];
   const bool same = client.refusal.reason == refusal.reason;
   // A writer whose retry has worked has lost nothing.
@@ -80,6 +93,11 @@ void RecentWriters::add(const WritingClient& writer, const Refusal& refusal, Utc
   client.ended = false;
   client.writes.add(Duration(now));
   client.refusal = refusal;
+  // The cause may quote a parameter, into which a mistyped URL has put its token or password.
+  std::string& why = client.refusal.why;
+  if (const std::size_t secret = std::min(why.find('?'), why.find(kTokenPrefix));
+      secret != why.npos)
+    why.replace(secret, why.npos, "...");
   if (client.rounds > 0 && now - client.round_began < kWriterRoundMicros) return;
   client.rounds = std::min(client.rounds + 1, kWriterRoundsMin);
   client.round_began = now;
@@ -88,7 +106,7 @@ void RecentWriters::add(const WritingClient& writer, const Refusal& refusal, Utc
 void RecentWriters::note_success(const WritingClient& writer) {
   const std::lock_guard lock(mutex_);
   for (auto& [each, client] : clients_) {
-    if (each == writer || (!each.asked && each.address == writer.address))
+    if (each == writer || (!each.sent_request && each.address == writer.address))
       client.ended = !client.came_back;
   }
 }
@@ -118,14 +136,22 @@ std::vector<Problem> RecentWriters::problems(UtcMicros now) const {
     const auto& [writer, client] = each;
     const Recurrence& writes = client.writes;
     const std::string cause =
-        "The device refused " + count_of(writes.count(), writer.asked ? "write" : "connection") +
-        " from " + writer.text() + ", the last at " + utc_second_text(writes.last().count()) +
-        ": " + client.refusal.why + ".";
+        "The device refused " +
+        count_of(writes.count(), writer.sent_request ? "write" : "connection") + " from " +
+        writer.text() + ", the last at " + utc_second_text(writes.last().count()) + ": " +
+        client.refusal.why + ".";
     problems.push_back(notice_unless(
         is_problem(each, now), make_problem("writes_refused", cause,
                                             {.since = writes.first().count(),
                                              .advice = advice_for_writer(client.refusal.reason)})));
   }
+  if (evictions_.is_recent(Duration(now)))
+    problems.push_back(notice_unless(
+        evictions_.goes_on(Duration(now)),
+        make_problem(
+            "writes_refused",
+            "The device refuses more writers than it can list, such as " + last_evicted_ + ".",
+            {.since = evictions_.first().count()})));
   return problems;
 }
 

@@ -24,7 +24,7 @@ struct WritingClient {
 
   std::string address;  // as text
   std::string program;  // the quoted User-Agent, or ""
-  bool asked;           // false if the connection has failed before any request
+  bool sent_request;    // false if the connection has failed before any request
   auto operator<=>(const WritingClient&) const = default;
 };
 
@@ -32,8 +32,9 @@ struct WritingClient {
 // refuses or is about to refuse (docs/reference/http.md, "Refused writers"). Thread-safe.
 class RecentWriters {
  public:
-  // A further client replaces the longest silent one. Problems go last, and connections without a
-  // request first.
+  // A further client evicts another one. Connections without a request go first, then the clients
+  // of the address that has most, and problems last. The evicted writers count together as one
+  // more.
   static constexpr std::size_t kClientsMax = 8;
 
   struct Refusal {
@@ -61,9 +62,12 @@ class RecentWriters {
   using Clients = std::map<WritingClient, Client>;
   static bool is_shown(const Clients::value_type& client, UtcMicros now);
   static bool is_problem(const Clients::value_type& client, UtcMicros now);
+  void evict_one(UtcMicros now);
 
   mutable std::mutex mutex_;
   Clients clients_;
+  Recurrence evictions_;  // of writers that were shown
+  std::string last_evicted_;
 };
 
 }  // namespace dunlin::api

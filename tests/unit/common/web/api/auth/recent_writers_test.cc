@@ -37,10 +37,32 @@ TEST(RecentWriters, KeepsTheNewestClientsForAnHour) {
     writers.add(writer_at(client), {}, client);
   }
   const std::vector<Problem> problems = writers.problems(100);
-  ASSERT_EQ(problems.size(), RecentWriters::kClientsMax);
+  ASSERT_EQ(problems.size(), RecentWriters::kClientsMax + 1);
   EXPECT_THAT(problems[0].cause, testing::HasSubstr("98 writes from 10.0.0.1,"));
   EXPECT_EQ(problems[0].since, 2);
   EXPECT_TRUE(writers.problems(100 + Recurrence::kRemembered.count()).empty());
+}
+
+TEST(RecentWriters, MoreWritersThanPlacesAreAProblem) {
+  RecentWriters writers;
+  for (int second = 0; second <= 40; second += 10) {
+    for (char host = 1; host <= 20; ++host)
+      writers.add(writer_at(host), {}, second * kWriterSecond + host);
+  }
+  EXPECT_EQ(writers.problems(41 * kWriterSecond).back().severity, Problem::Severity::warning);
+}
+
+TEST(RecentWriters, OneAddressDisplacesNoOtherAndNoCauseShowsASecret) {
+  RecentWriters writers;
+  writers.add(writer_at(1), {kBadRequest, R"(invalid precision "s?p=hunter2")"}, 0);
+  for (int n = 0; n < 20; ++n) {
+    WritingClient stranger = writer_at(2);
+    stranger.program = std::to_string(n);
+    writers.add(stranger, {}, kWriterSecond);
+  }
+  EXPECT_THAT(
+      writers.problems(kWriterSecond).at(0).cause,
+      testing::AllOf(testing::HasSubstr("10.0.0.1,"), testing::EndsWith(R"(precision "s....)")));
 }
 
 TEST(RecentWriters, APortScanIsNoProblemAndDisplacesNoWriter) {
