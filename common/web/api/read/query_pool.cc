@@ -27,9 +27,10 @@ bool have_one_share(const RequestBudget& a, const RequestBudget& b) {
   return a.client() == b.client() || (!a.labels().empty() && !b.labels().empty());
 }
 
-// A customer may have several users and tokens.
+// A customer may have several users and tokens, whose labels overlap.
 bool are_one_customer(const RequestBudget& a, const RequestBudget& b) {
-  return !a.labels().empty() && a.labels() == b.labels();
+  return std::ranges::any_of(a.labels(),
+                             [&](const auto& label) { return b.labels().contains(label); });
 }
 
 }  // namespace

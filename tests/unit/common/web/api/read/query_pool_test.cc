@@ -184,11 +184,12 @@ TEST_F(QueryStreams, AllCustomersTogetherLeaveAReaderToOthers) {
 
 TEST_F(QueryStreams, OneCustomerLeavesAReaderToTheNext) {
   std::atomic<int> tokens = 0;
-  serve({.long_after = milliseconds(0), .wait_max = std::chrono::hours(1)},
-        {.identify = [&](http::Request& request) {
-          request.budget = std::make_shared<RequestBudget>(
-              RequestBudget::Options{.client = std::to_string(++tokens), .labels = {request.path}});
-        }});
+  serve(
+      {.long_after = milliseconds(0), .wait_max = std::chrono::hours(1)},
+      {.identify = [&](http::Request& request) {
+        request.budget = std::make_shared<RequestBudget>(RequestBudget::Options{
+            .client = std::to_string(++tokens), .labels = {request.path, std::to_string(tokens)}});
+      }});
   const FileDescriptor greedy[] = {hold(), hold(), hold(), hold()};
   ASSERT_TRUE(test::eventually([&] {
     const QueryPool::Load load = queries_->load();
