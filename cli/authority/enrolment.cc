@@ -89,7 +89,8 @@ Result<Certificate> fetch_authority(const std::string& gateway, const NodeId& au
 constexpr const char* kGatewayAnswered = "gateway_answered";
 
 bool is_answer(const Error& error) {
-  return error.reason == kGatewayAnswered || error.reason == kNameTaken;
+  return error.reason == kGatewayAnswered || error.reason == kNameTaken ||
+         error.reason == kHasReadings;
 }
 
 Error refusal_of_gateway(const GatewayCall::Answer& answer) {
@@ -99,6 +100,7 @@ Error refusal_of_gateway(const GatewayCall::Answer& answer) {
   return {passing ? Errc::not_connected : Errc::untrusted,
           text_of(problem, "detail") + " (HTTP " + std::to_string(answer.status) + " " + code + ")",
           code == kNameTaken                   ? kNameTaken
+          : code == kHasReadings               ? kHasReadings
           : code == "first_server_not_reached" ? ""
                                                : kGatewayAnswered};
 }
@@ -266,7 +268,8 @@ Result<Membership> enrol(const security::Token& token, const std::string& data_d
     // The token still helps if our clock is behind, or if a restored authority has forgotten us.
     if (renewed.ok() || renewed.error().code != Errc::untrusted) return renewed;
   }
-  std::string body = join_request(token, request, applicant.name, applicant.hosts);
+  std::string body =
+      join_request(token, request, applicant.name, applicant.hosts, applicant.has_readings);
   if (applicant.copy && applicant.copy->original.membership.authority.node() == token.authority) {
     DUNLIN_ASSIGN(body, with_copy_claim(body, *applicant.copy, key->node()));
   }

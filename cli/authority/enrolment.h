@@ -34,12 +34,15 @@ Result<security::Membership> read_answer(std::string_view body,
 
 // The reason of enrol()'s error if another member has the name.
 inline constexpr const char* kNameTaken = "name_taken";
+// The reason if the token replaces a device, but Applicant::has_readings is set.
+inline constexpr const char* kHasReadings = "has_readings";
 
 // What a node asks for when it enrols.
 struct Applicant {
   std::string name = {};                // a token with a name overrides it
   std::vector<std::string> hosts = {};  // the names under which a gateway serves HTTPS
   std::optional<CardCopy> copy = {};    // set if the node runs on the copy of a member's card
+  bool has_readings = false;  // it has recorded before, and nobody has agreed to share that
 };
 
 // Enrols this device (docs/reference/http.md, POST /v1/enrol). Generates the device's key in the

@@ -37,7 +37,7 @@ struct Application {
   std::string request;  // the certificate signing request, as PEM
   std::string name;
   std::vector<std::string> hosts;
-  bool renews = false;
+  bool renews = false, has_readings = false;
   std::optional<JoinToken> token;  // set only if the proof is right
   std::string shown;               // the present certificate of a node that renews, as PEM
   std::string claim, signature;    // of the copy of a card
@@ -66,6 +66,7 @@ Result<Application> read_application(MemberStore& store, const std::string& body
   asked.renews = text_of(read, "token").empty();
   if (asked.renews) return asked;
   asked.name = text_of(read, "name");
+  asked.has_readings = read.contains("has_readings") && read.at("has_readings") == true;
   if (read.contains("hosts")) {
     for (const json& each : read.at("hosts")) {
       const HostPort host{each.is_string() ? each.get<std::string>() : std::string()};
@@ -171,12 +172,19 @@ Result<Certificate> admit_newcomer(Fleet& fleet, const Application& asked, UtcMi
   if (now > token.until)
     return Error{Errc::expired, "the token has expired; make a new one", "token_expired"};
   DUNLIN_TRY(check_newcomer(fleet, asked.name, token.member.name.empty(), now));
+  const bool is_its_copy = asked.copy && asked.original().node().to_string() == token.replaces;
+  if (!token.replaces.empty() && asked.has_readings && !is_its_copy)
+    return Error{Errc::exists,
+                 "this board has earlier readings, and whoever may see " + asked.name +
+                     " would see them. To prevent that, erase it first: stop its agent, and empty "
+                     "its data directory",
+                 kHasReadings};
   Member member = token.member;
   member.fleet = fleet.name();
   member.name = asked.name;
   // Count the use first. After a crash in between, the same node can retry, but no further one.
   DUNLIN_TRY(fleet.members().add_use(token.id, asked.node));
-  if (asked.copy && asked.original().node().to_string() == token.replaces) {
+  if (is_its_copy) {
     if (!has_room_for_ends(fleet)) return no_room_for_ends();
     const json no_report{{"nodes", json::array()}};
     DUNLIN_TRY(revoke_with_card(fleet, asked.original().node(), no_report, asked.copy->ends, now));

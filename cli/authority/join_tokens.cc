@@ -137,13 +137,12 @@ std::string proven_text(const std::string& request, const std::string& name,
 }
 
 std::string join_request(const security::Token& token, const std::string& request,
-                         const std::string& name, const std::vector<std::string>& hosts) {
+                         const std::string& name, const std::vector<std::string>& hosts,
+                         bool has_readings) {
   const Hash proof = security::prove(token.secret, proven_text(request, name, hosts));
-  const nlohmann::json body{{"request", request},
-                            {"name", name},
-                            {"hosts", hosts},
-                            {"token", token.id},
-                            {"proof", to_hex(proof)}};
+  const nlohmann::json body{{"request", request}, {"name", name},
+                            {"hosts", hosts},     {"has_readings", has_readings},
+                            {"token", token.id},  {"proof", to_hex(proof)}};
   return body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 

@@ -33,7 +33,8 @@ Result<void> check_chosen_name(const std::string& name);
 // Returns the body of POST /v1/enrol. `request` is a certificate signing request, as PEM. `name`
 // counts unless the token has one. `hosts` are the names under which a gateway serves HTTPS.
 std::string join_request(const security::Token& token, const std::string& request,
-                         const std::string& name, const std::vector<std::string>& hosts = {});
+                         const std::string& name, const std::vector<std::string>& hosts = {},
+                         bool has_readings = false);
 // Returns the text that the proof in that body covers.
 std::string proven_text(const std::string& request, const std::string& name,
                         const std::vector<std::string>& hosts);

@@ -15,6 +15,7 @@
 #include "cli/authority/enrolment.h"
 #include "cli/client/client.h"
 #include "cli/commands/commands.h"
+#include "cli/commands/terminal.h"
 #include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/base/data_files.h"
@@ -23,8 +24,10 @@
 #include "common/base/wall_clock.h"
 #include "common/daemon/health.h"
 #include "common/daemon/renewal.h"
+#include "common/fleet/plan.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/query/output/format_table.h"
+#include "common/query/query.h"
 #include "common/security/board.h"
 #include "common/security/private_file.h"
 
@@ -36,7 +39,7 @@ struct JoinOptions {
   std::string token, token_file, name, dir, data_dir, proxy, timeout = "2m";
   std::vector<std::string> hosts;
   std::uint16_t https_port = 0;
-  bool foreground = false, no_start = false;
+  bool foreground = false, no_start = false, yes = false;
 };
 
 struct RenewOptions {
@@ -259,6 +262,24 @@ class Joining {
         path, "https_proxy=" + settings.https_proxy + "\nno_proxy=" + settings.no_proxy + "\n");
   }
 
+  static bool has_sensor_readings(const std::string& data_dir) {
+    Result<query::Reader> reader = query::Reader::open(log_file_in(data_dir));
+    if (!reader.ok()) return false;
+    const auto found = reader->query(std::string(fleet::kFindSensorReading) + " LIMIT 1");
+    return !found.ok() || !found->rows.empty();
+  }
+
+  Result<security::Membership> enrol_with_consent(const std::string& data_dir,
+                                                  const ProxySettings& proxies) {
+    Result<security::Membership> joined = enrol(*token_, data_dir, utc_now(), applicant_, proxies);
+    if (joined.ok() || joined.error().reason != kHasReadings) return joined;
+    std::fprintf(stderr, "Warning: %s.\n", query::printable(joined.error().context).c_str());
+    DUNLIN_ASSIGN(const bool agreed, confirms("Join with these readings?"));
+    if (!agreed) return Error{Errc::closed, "nothing was changed"};
+    applicant_.has_readings = false;
+    return enrol(*token_, data_dir, utc_now(), applicant_, proxies);
+  }
+
   Result<security::Membership> become_member(const std::string& data_dir) {
     ProxySettings proxies = ProxySettings::current();
     if (!args_.proxy.empty()) {
@@ -277,9 +298,12 @@ class Joining {
     std::optional<security::Membership> before;
     if (auto stored = security::load_membership(data_dir); stored.ok()) before = *std::move(stored);
     if (!token_ && !before) return needs_token();
+    // Images and containers record while they wait for the server, and nobody could answer there.
+    applicant_.has_readings =
+        !args_.yes && !args_.foreground && args_.data_dir.empty() && has_sensor_readings(data_dir);
     const auto attempt = [&] {
       if (!token_) return ask_as_copy(data_dir, *applicant_.copy, proxies);
-      return enrol(*token_, data_dir, utc_now(), applicant_, proxies);
+      return enrol_with_consent(data_dir, proxies);
     };
     // A member's container must start and take readings while the server is away.
     const bool must_start =
@@ -508,6 +532,7 @@ void add_enrol_commands(CLI::App& app, Command& chosen) {
   CLI::Option* const foreground =
       command->add_flag("--foreground", args->foreground, "Run the node in place of this command")
           ->needs(dir);
+  command->add_flag("--yes", args->yes, "Do not ask before a used board replaces a device");
   command->add_flag("--no-start", args->no_start, "Do not start the node")->excludes(foreground);
   command
       ->add_option("--data-dir", args->data_dir, "Only put key and certificates into this folder")

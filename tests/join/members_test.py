@@ -117,6 +117,13 @@ def an_expired_agent_returns():
 def replace_and_revoke():
     made = server.ask("/v1/members/replace", {"node": pond.id})
     expect(made["complete"], made["note"])
+    used = Node(rig, "agent", "used", "broker.url = 'mqtt://127.0.0.1:1'").start()
+    used.write("scale kg=77")
+    used.stop()
+    (rig.folder / "board").mkdir()
+    (rig.folder / "board/agent.toml").write_text(f'node.data_dir = "{used.data}"\n')
+    done = rig.run("dunlin", "join", made["token"], "--dir", "board", "--no-start")
+    expect(done.returncode and "has earlier readings" in done.stderr and "--yes" in done.stderr, done)
     spare = start_device("spare", made["token"])
     spare.write("air n=3i")
     expect_readings([1, 2, 3])

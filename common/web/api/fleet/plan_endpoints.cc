@@ -383,8 +383,8 @@ Result<std::set<std::string>> gaining_labels(const feature::Context& context, Gu
   }
   if (gaining.empty()) return gaining;
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
-  const Result<query::Table> found =
-      reader.query("SELECT 1 FROM samples WHERE node = ? LIMIT 1", SqlValues{source});
+  const Result<query::Table> found = reader.query(
+      std::string(fleet::kFindSensorReading) + " AND node = ? LIMIT 1", SqlValues{source});
   // After an error, such as a timeout, the board may have readings.
   if (found.ok() && found->rows.empty()) gaining.clear();
   return gaining;
