@@ -40,6 +40,7 @@ constexpr std::chrono::days kSessionExpiry{7};
 // After a start, the broker first repeats its unacknowledged messages; mosquitto has at most 20.
 constexpr int kInFlightMax = 100;
 constexpr int kInnerTagLevelsMax = 3;  // MQTT allows "#" only at the end of a filter
+constexpr char kFieldLevel[] = "_field";
 constexpr int kRecentFileVersion = 1;
 constexpr std::chrono::minutes kHarmlessOutage{1};
 // A broker may deliver a reading before the retained announcement that gives its unit.
@@ -77,22 +78,16 @@ bool is_wildcard(std::string_view level) {
   return level == "+" || level == "#";
 }
 
-// Keeps a reading apart from those of other topics. The topic's last level names a plain value if
-// `may_rename`, and the tag `topic` keeps the other unused levels.
-void keep_topic(Reading& reading, std::string topic, TopicPattern::UnusedLevels unused,
-                bool may_rename) {
-  std::vector<NamedValue>& values = reading.values;
-  const auto is_field = [](const NamedValue& value) { return !value.is_tag(); };
-  const std::size_t last = topic.rfind('/') + 1;
-  if (unused.last && may_rename && std::ranges::count_if(values, is_field) == 1) {
-    std::string& name = std::ranges::find_if(values, is_field)->field.name;
-    if (name == "value" && check_field_name(topic.substr(last)).ok()) {
-      name = topic.substr(last);
-      topic.replace(last, topic.npos, "+");
-      unused.last = false;
-    }
+// Gives a plain value the name from its topic, and puts that name before those of other values.
+void name_fields(Reading& reading, const std::string& name) {
+  for (NamedValue& value : reading.values) {
+    if (!value.is_tag())
+      value.field.name = value.field.name == "value" ? name : name + "." + value.field.name;
   }
-  if (!unused.last && !unused.others) return;
+}
+
+void add_topic_tag(Reading& reading, const std::string& topic) {
+  std::vector<NamedValue>& values = reading.values;
   std::string key = "topic";
   const auto has_key = [&](const NamedValue& each) {
     return each.is_tag() && each.field.name == key;
@@ -567,12 +562,12 @@ class MqttInput final : public Input {
                   "topic " + excerpt(message.topic), streams_, sink);
     intake.set_shown();
     intake.amend_with([&](Reading& reading) {
-      if (joins_topics) return;
+      if (!parts.field.empty()) name_fields(reading, parts.field);
       const bool names_stream = options_.format.names_streams || reading.stream != stream;
-      keep_topic(reading, message.topic,
-                 pattern.unused_levels(message.topic, options_.topics,
-                                       names_stream ? StreamTemplate() : options_.stream),
-                 !names_stream);
+      if (!joins_topics &&
+          pattern.has_unused_level(message.topic, options_.topics,
+                                   names_stream ? StreamTemplate() : options_.stream))
+        add_topic_tag(reading, parts.source);
     });
     const std::uint64_t stamped = streams_.stamped();
     intake.drop_unless([&](const Reading& timed) -> Result<bool> {
@@ -692,6 +687,16 @@ TopicPattern::Parts TopicPattern::split(std::string_view topic) const {
     }
     ++at;
   }
+  parts.source = topic;
+  if (const auto named = std::ranges::find(parts.tags, kFieldLevel, &Tags::value_type::first);
+      named != parts.tags.end()) {
+    parts.field = named->second;
+    parts.tags.erase(named);
+    const auto level = std::ranges::find(tags_, kFieldLevel) - tags_.begin();
+    const std::string_view first = levels_of(topic)[static_cast<std::size_t>(level)];
+    parts.source.replace(static_cast<std::size_t>(first.data() - topic.data()), parts.field.size(),
+                         "+");
+  }
   std::ranges::sort(parts.tags);
   return parts;
 }
@@ -713,15 +718,14 @@ bool TopicPattern::may_share_series(const TopicPattern& other, const StreamTempl
   const auto names = [](const std::vector<std::string>& tags) {
     std::set<std::string_view> all(tags.begin(), tags.end());
     all.erase("");
+    all.erase(kFieldLevel);
     return all;
   };
   return names(tags_) == names(other.tags_);
 }
 
-TopicPattern::UnusedLevels TopicPattern::unused_levels(std::string_view topic,
-                                                       std::span<const TopicPattern> all,
-                                                       const StreamTemplate& stream) const {
-  UnusedLevels unused;
+bool TopicPattern::has_unused_level(std::string_view topic, std::span<const TopicPattern> all,
+                                    const StreamTemplate& stream) const {
   const std::size_t count = levels_of(topic).size();
   // A "#" may match no level at all, so the loop also covers the filter's levels.
   for (std::size_t at = 0, untagged = 0; at < std::max(count, levels_.size()); ++at) {
@@ -734,10 +738,9 @@ TopicPattern::UnusedLevels TopicPattern::unused_levels(std::string_view topic,
       return (place >= levels.size() || levels[place] != levels_[own]) &&
              may_share_series(other, stream);
     };
-    if (is_wildcard(levels_[own]) || std::ranges::any_of(all, differs))
-      (at + 1 == count ? unused.last : unused.others) = true;
+    if (is_wildcard(levels_[own]) || std::ranges::any_of(all, differs)) return true;
   }
-  return unused;
+  return false;
 }
 
 bool StreamTemplate::has_level(std::size_t level) const {

@@ -20,7 +20,8 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
 class StreamTemplate;
 
 // A topic filter whose levels may be tags, such as "zigbee2mqtt/{room}". Such a level matches like
-// "+". A last level such as "{room#}" matches like "#", and its tag has all remaining levels.
+// "+". A last level such as "{room#}" matches like "#", and its tag has all remaining levels. The
+// name "_field" makes no tag, but names the message's value.
 class TopicPattern {
  public:
   // Returns `invalid_argument` for an invalid filter or name of a tag. Before the last level,
@@ -31,19 +32,18 @@ class TopicPattern {
 
   struct Parts {
     Tags tags;
-    std::string rest;  // the topic without the levels that are tags
+    std::string rest;    // the topic without the levels in braces
+    std::string field;   // the level {_field}
+    std::string source;  // the topic with "+" in place of that level
   };
   // The topic must match the filter. An empty level gives no tag.
   Parts split(std::string_view topic) const;
 
-  // The levels that tell a topic from the input's other topics, but that are neither tags nor parts
-  // of the stream's name. Readings of different topics would share a series without them.
-  struct UnusedLevels {
-    bool last = false, others = false;
-  };
-  // The topic must match the filter. `all` has the patterns of the input.
-  UnusedLevels unused_levels(std::string_view topic, std::span<const TopicPattern> all,
-                             const StreamTemplate& stream) const;
+  // Returns whether a level tells the topic from other topics of the input, but is neither in
+  // braces nor a part of the stream's name. `all` has the input's patterns. The topic must match
+  // the filter.
+  bool has_unused_level(std::string_view topic, std::span<const TopicPattern> all,
+                        const StreamTemplate& stream) const;
 
  private:
   bool may_share_series(const TopicPattern& other, const StreamTemplate& stream) const;

@@ -139,7 +139,7 @@ TEST_P(EveryFormat, Mqtt) {
   register_transport("onemessage", [bytes = sample_.bytes](TransportOptions) {
     return Result<std::unique_ptr<Transport>>(std::make_unique<OneMessage>(bytes));
   });
-  expect_reading(input("type = 'mqtt'\nurl = 'onemessage://x'\ntopics = ['#']"));
+  expect_reading(input("type = 'mqtt'\nurl = 'onemessage://x'\ntopics = ['topic']"));
 }
 
 }  // namespace

@@ -299,18 +299,21 @@ TEST(MqttTopics, AnInputThatMixedNothingKeepsItsSeries) {
             "s t=1");
 }
 
-TEST(MqttTopics, TheLastLevelNamesAPlainValue) {
-  const auto solar = [](const std::string& pattern, const std::string& keys = "") {
-    return reading_of("stream = 'solar'\ntopics = ['" + pattern + "']\n" + keys,
-                      "solar/1164/0/power", "410.5");
+TEST(MqttTopics, ALevelNamesTheFieldOnlyOnRequest) {
+  const auto solar = [](const std::string& pattern, const std::string& keys = "",
+                        const std::string& payload = "410.5") {
+    return reading_of("topics = ['" + pattern + "']\n" + keys, "solar/1164/0/power", payload);
   };
-  EXPECT_EQ(solar("solar/#"), "solar topic='solar/1164/0/+' power=410.5");
-  EXPECT_EQ(solar("solar/{inverter}/{channel}/+"), "solar inverter='1164' channel='0' power=410.5");
-  EXPECT_EQ(solar("solar/+/0/power"), "solar topic='solar/1164/0/power' value=410.5");
-  EXPECT_EQ(solar("solar/{i}/{c}/+", "map = [{from = 'solar/*', to = 'ac_{1}'}]"),
-            "solar i='1164' c='0' ac_power=410.5");
-  EXPECT_EQ(solar("solar/{i}/{c}/+", "map = [{from = '*', to = 'x'}]"),
-            "solar topic='solar/1164/0/power' i='1164' c='0' x=410.5");
+  const std::string fixed = "stream = 'pv'\n";
+  EXPECT_EQ(solar("solar/{inverter}/{channel}/{_field}"),
+            "solar inverter='1164' channel='0' power=410.5");
+  EXPECT_EQ(solar("solar/{i}/{_field#}", "", R"({"max":1})"), "solar i='1164' 0/power.max=1");
+  EXPECT_EQ(solar("solar/+/+/{_field}", fixed), "pv topic='solar/1164/0/+' power=410.5");
+  EXPECT_EQ(solar("solar/#", fixed), "pv topic='solar/1164/0/power' value=410.5");
+  EXPECT_EQ(solar("solar/{i}/{c}/+", fixed + "map = [{from = 'solar/*', to = 'ac_{1}'}]"),
+            "pv i='1164' c='0' ac_power=410.5");
+  EXPECT_EQ(solar("solar/{i}/{c}/+", fixed + "map = [{from = '*', to = 'x'}]"),
+            "pv topic='solar/1164/0/power' i='1164' c='0' x=410.5");
 }
 
 TEST(MqttTopics, DifferentTopicsNeverShareAFieldOfASeries) {
@@ -318,7 +321,7 @@ TEST(MqttTopics, DifferentTopicsNeverShareAFieldOfASeries) {
   const auto one_of = [&](std::vector<std::string> all) { return all[random() % all.size()]; };
   const auto pattern = [&] {
     return "'" + one_of({"a", "b", "+"}) + one_of({"", "/a", "/b", "/+", "/{x}"}) +
-           one_of({"", "/a", "/b", "/+", "/#"}) + "'";
+           one_of({"", "/a", "/b", "/+", "/#", "/{_field}"}) + "'";
   };
   std::size_t compared = 0;
   for (int round = 0; round < 150; ++round) {
