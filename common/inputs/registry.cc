@@ -2,6 +2,7 @@
 #include <condition_variable>
 #include <map>
 #include <mutex>
+#include <set>
 
 #include "common/base/config/tree.h"
 #include "common/base/text.h"
@@ -140,8 +141,38 @@ std::string untagged_stream(config::Tree& input) {
   for (const char* const key : {"preset", "tags", "fixed_tags", "name"}) {
     if (input.find(key) != nullptr) return "";
   }
-  if (std::ranges::count(kTypes, text("type")) == 0 || text("format") == "line_protocol") return "";
+  if (text("format") == "line_protocol") return "";
+  if (const config::Tree* const topics = input.find("topics"); topics && text("type") == "mqtt") {
+    const std::string only = topics->items.size() == 1 ? topics->items[0].text : "#";
+    return (only + text("stream")).find_first_of("+#{") == only.npos ? text("stream") : "";
+  }
+  if (std::ranges::count(kTypes, text("type")) == 0) return "";
   return input.find("stream") != nullptr ? text("stream") : text("type");
+}
+
+// Returns the fields that an input's settings list. It is empty if the messages choose them.
+std::set<std::string> listed_fields(config::Tree& input) {
+  std::set<std::string> names;
+  const auto add = [&](const config::Tree* definition) {
+    if (definition != nullptr) names.insert(definition->text.substr(0, definition->text.find(':')));
+  };
+  add(input.find("field"));
+  for (auto& [key, value] : input.members) {
+    for (config::Tree& each : value.items) {
+      if (key == "register") add(each.find("field"));
+    }
+    for (const auto& [name, definition] : value.members) {
+      if (key == "fields") add(&definition);
+      if (key == "lines") names.insert(name);
+    }
+  }
+  return names;
+}
+
+bool may_share_a_field(config::Tree& a, config::Tree& b) {
+  const std::set<std::string> of_a = listed_fields(a), of_b = listed_fields(b);
+  return of_a.empty() || of_b.empty() ||
+         std::ranges::any_of(of_a, [&](const std::string& name) { return of_b.contains(name); });
 }
 
 // Stands for an input whose settings are wrong.
@@ -223,19 +254,19 @@ class InputReader {
     earlier_.emplace_back(id, table.tree());
   }
 
-  // Two meters whose inputs name no stream would become one series. The check of new settings
+  // Two meters in one stream and without tags would become one series. The check of new settings
   // refuses that. A device does not, because it would stop an input that has run so far.
   void refuse_shared_stream(config::Table& table, const std::string& id) {
     config::Tree& own = *table.tree();
     const std::string stream = untagged_stream(own);
     if (!table.is_foreign() || stream.empty()) return;
     for (const auto& [name, other] : earlier_) {
-      if (untagged_stream(*other) != stream || (own.find("stream") && other->find("stream")) ||
+      if (untagged_stream(*other) != stream || !may_share_a_field(own, *other) ||
           same_settings(*other, own, true))
         continue;
       return table.add_error("stream", "the inputs " + name + " and " + id +
                                            " would mix their readings in the stream " + stream +
-                                           "; give each its own stream");
+                                           "; give each its own stream, or set `fixed_tags`");
     }
   }
 
