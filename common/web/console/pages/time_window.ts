@@ -73,7 +73,10 @@ export class TimeWindow {
   private move(sign: number) {
     const { range, span } = this;
     if (this.live || !isWhole(range, "1d")) {
-      return this.show(span, until((this.end ?? now()) + sign * span / 2));
+      // A window stops at the present. A further step shows what is dated ahead, such as prices.
+      const end = (this.end ?? now()) + sign * span / 2;
+      const crosses = !this.live && sign * this.end! < sign * now() && sign * end >= sign * now() - SECOND;
+      return this.show(span, crosses ? undefined : end);
     }
     const months = isWhole(range, "1mo") ? sign * Math.round(span / DAY / 30.44) : 0;
     const days = months ? 0 : sign * Math.round(span / DAY);
