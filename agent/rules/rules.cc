@@ -2,6 +2,7 @@
 
 #include <cmath>
 
+#include "common/base/dated_ahead.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/fleet/alert_report.h"
@@ -213,10 +214,10 @@ void Rules::take(const StreamSchema& schema, const Rows& rows, bool provisional)
   if (running_.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
   const std::pair<UtcMicros, Moment> clocks = read_clock();
   const UtcMicros now = clocks.first;
-  const auto [first, last] = std::ranges::minmax_element(rows.times());
+  TimeSpan times;
+  for (const UtcMicros time : rows.times()) times.extend({time, time});
   // A sensor with a good clock must not look like a forecast while our own clock is behind.
-  const bool is_present =
-      clocks.second.probably_behind && !rows.empty() && !spans_a_list(*first, *last);
+  const bool is_present = clocks.second.probably_behind && !may_be_forecast(times);
   const auto time_of = [&](UtcMicros time) {
     // The clock may have been corrected since the input read it.
     if (provisional) time += clocks.second.anchor_offset.count();

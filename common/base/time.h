@@ -27,14 +27,6 @@ inline constexpr UtcMicros kEarliestPlausibleUtc = 1'700'000'000'000'000;
 // The latest time that fits into a hybrid logical clock: the year 10889.
 inline constexpr UtcMicros kLatestUtc = ((UtcMicros{1} << 48) - 1) * 1000;
 
-// Readings that arrive together and lie this far apart are a list, such as a forecast. The readings
-// of a live sensor arrive one by one, or in short batches.
-inline constexpr Duration kListSpanMin = std::chrono::minutes(10);
-inline bool spans_a_list(UtcMicros first, UtcMicros last) {
-  return last > first && static_cast<std::uint64_t>(last) - static_cast<std::uint64_t>(first) >=
-                             static_cast<std::uint64_t>(kListSpanMin.count());
-}
-
 // Says why a node trusts its clock in this boot. NodeClock decides it.
 enum class ClockSource : std::uint8_t {
   none,         // the clock may be stale, so new readings get provisional times
@@ -56,7 +48,7 @@ struct Moment {
   Duration anchor_offset{};
   Duration uncertainty = std::chrono::seconds(1);  // of `utc`, against its source
   // Nothing has vouched for the clock, although NTP has had time to answer. A reading that is dated
-  // ahead of `utc` then probably has the true time, unless it has come in a list (kListSpanMin).
+  // ahead of `utc` then probably has the true time, unless it is a forecast (dated_ahead.h).
   bool probably_behind = false;
 
   // Returns whether `utc` is final for the readings that get it.

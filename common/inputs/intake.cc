@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "common/base/dated_ahead.h"
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
 #include "common/base/wall_clock.h"
@@ -91,6 +92,10 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
     parsed_ = readings.error();
     return {};
   }
+  clock_is_set_ =
+      clock_is_set_ || (arrival_ && std::ranges::any_of(*readings, [&](const auto& each) {
+                          return streams_.has_own_time(each, stamp);
+                        }));
   for (Reading& reading : *readings) {
     for (const auto& [key, value] : tags_) add_tag_unless_set(reading, key, value);
     if (amend_) amend_(reading);
@@ -98,10 +103,11 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
       stamp = sink_.now();
     const bool timed = streams_.has_own_time(reading, stamp);
     if (!timed && clock_is_set_ && reading.time_us > stamp.time_us) {
-      sink_.report(where(), {Errc::too_large, "readings over 90 days ahead are left out"});
+      sink_.report(where(),
+                   {Errc::too_large, "readings over " + std::to_string(kDatedAheadMax.count()) +
+                                         " days ahead are left out"});
       continue;
     }
-    clock_is_set_ = clock_is_set_ || (timed && arrival_);
     if (is_new_ && timed) {
       if (!new_) {
         DUNLIN_ASSIGN(new_, is_new_(reading));

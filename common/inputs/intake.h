@@ -102,7 +102,7 @@ class Intake {
   std::optional<bool> new_;  // the answer of `is_new_`
   Result<void> parsed_;
   bool skip_ = false, shown_ = false;
-  bool clock_is_set_ = false;  // an earlier reading of the message has kept its own time
+  bool clock_is_set_ = false;  // a reading of the message keeps its own time
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };
 

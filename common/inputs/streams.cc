@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/dated_ahead.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
 #include "common/core/log/limits.h"
@@ -236,21 +237,7 @@ bool SelfDefiningStreams::has_own_time(const Reading& reading, const Stamp& stam
   const std::int64_t said = *reading.time_us;
   const bool unset =
       times_ == Times::live ? said < kYear2000 + kUtcDay : said > 0 && said < kUtcDay;
-  // The bound leaves room for forecasts, and for a machine that was switched off for weeks.
-  constexpr std::int64_t kAheadMax = 90 * kUtcDay;
-  return !unset && (!stamp.utc() || said < stamp.time_us + kAheadMax);
-}
-
-// A fast clock or a wrong time zone dates each reading equally far ahead, unlike a forecast.
-void SelfDefiningStreams::note_lead(Stream& stream, std::int64_t time_us, const Stamp& stamp,
-                                    InputSink& sink) {
-  using namespace std::chrono_literals;
-  if (stamp.provisional || time_us < stamp.time_us) return;
-  if (const Duration lead(time_us - stamp.time_us); lead < 5min || lead > 15h) return;
-  const Duration step(time_us - std::exchange(stream.ahead_time, time_us));
-  const Duration waited(stamp.time_us - std::exchange(stream.ahead_arrival, stamp.time_us));
-  if (step > 0s && waited >= 1s && std::chrono::abs(step - waited) < 30s)
-    sink.doubt_times("a sensor's clock is ahead, so its values show late; check it and `timezone`");
+  return !unset && (!stamp.utc() || said < stamp.time_us + Duration(kDatedAheadMax).count());
 }
 
 void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
@@ -393,7 +380,7 @@ Result<void> SelfDefiningStreams::add_clean(Reading& reading, const Stamp& stamp
   if (stream.schema.fields.size() < width) return add_clean(reading, stamp, sink);
   append_row(stream, reading, reading.time_us.value_or(stamp.time_us));
   if (!reading.time_us) ++stamped_;
-  if (reading.time_us && times_ == Times::live) note_lead(stream, *reading.time_us, stamp, sink);
+  stream.arrival_us = stamp.time_us;
   if (reading.reached) stream.rows.reached(source_, *reading.reached);
   if (!stream.queued) pending_.push_back(&stream);
   stream.queued = true;
@@ -404,6 +391,14 @@ Result<void> SelfDefiningStreams::flush(Stream& stream, InputSink& sink) {
   if (stream.rows.empty()) return {};
   Rows rows = std::exchange(stream.rows, Rows(stream.schema.fields.size()));
   stream.text_bytes = 0;
+  if (times_ == Times::live && !utc_probably_behind()) {
+    TimeSpan times;
+    for (const UtcMicros time : rows.times()) times.extend({time, time});
+    if (seems_misdated(times, stream.arrival_us))
+      sink.doubt_times(
+          "readings of " + excerpt(stream.schema.name) +
+          " are dated ahead, so they count late; check `timezone` and the sensor's clock");
+  }
   Result<void> result = repeated_ && !stream.provisional
                             ? sink.append_new(stream.schema, std::move(rows))
                             : sink.append(stream.schema, std::move(rows), stream.provisional);

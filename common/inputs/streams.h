@@ -77,9 +77,9 @@ class SelfDefiningStreams {
     Rows rows = {};
     std::size_t text_bytes = 0;
     bool provisional = false;
-    bool queued = false;  // whether this stream is in the list of streams to flush
-    bool sparse = false;  // it has had more fields than one batch can have
-    std::int64_t ahead_time = 0, ahead_arrival = 0;  // of the last reading that was dated ahead
+    std::int64_t arrival_us = 0;  // of the last row
+    bool queued = false;          // whether this stream is in the list of streams to flush
+    bool sparse = false;          // it has had more fields than one batch can have
   };
 
   // What a reading changes in the schema of its stream.
@@ -93,7 +93,6 @@ class SelfDefiningStreams {
 
   Result<void> add_clean(Reading& reading, const Stamp& stamp, InputSink& sink);
   void check_time(Reading& reading, const Stamp& stamp) const;
-  static void note_lead(Stream& stream, std::int64_t time_us, const Stamp& stamp, InputSink& sink);
   bool fits_in_order(const Stream& stream, const Reading& reading);
   Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
   static Result<std::size_t> place(const Stream& stream, const Field& field, Changes& changes);

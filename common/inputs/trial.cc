@@ -128,6 +128,8 @@ class Trial final : public InputSink {
     add_note(result_.hints, without_secrets_unless_topic(sentence));
   }
 
+  void doubt_times(const std::string& why) override { hint("The " + why + "."); }
+
   void may_be_quiet(Duration time) override {
     const std::lock_guard lock(mutex_);
     heard_ = heard_ || time != Duration::max();

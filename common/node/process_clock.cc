@@ -146,7 +146,9 @@ class ProcessClock {
   bool follow(const std::string& data_dir) {
     const std::lock_guard lock(mutex_);
     if (path_.empty()) load(data_dir + "/clock");
-    return clock_.state() && clock_.state()->offset != Duration();
+    if (!clock_.state()) return false;
+    set_utc_probably_behind(NodeClock(clock_).read(read_system()).probably_behind);
+    return clock_.state()->offset != Duration();
   }
 
   void open(const std::string& data_dir) {

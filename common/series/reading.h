@@ -21,7 +21,7 @@ struct Reading {
   bool withheld = false;  // the device had withheld the reading, so it has arrived late on purpose
   std::vector<std::string> words = {};  // the fields of numbers that have a word in `fields`
   bool imported = false;                // its entry has the mark of an import
-  bool listed = false;                  // it has come in a list, such as a forecast (kListSpanMin)
+  bool may_be_forecast = false;         // see dated_ahead.h
   std::uint64_t overtaken_by = 0;       // without a time: so many later entries have arrived first
 };
 

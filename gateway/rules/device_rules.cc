@@ -175,7 +175,7 @@ void DeviceRules::observe(const series::Reading& reading, const Moment& now, boo
         input.time >= logged - rules::kLagMax.count())
       input.time = std::min(input.time, now.utc);
     // A sensor with a good clock must not look like a forecast while our own clock is behind.
-    if (now.probably_behind && !reading.listed) input.time = std::min(input.time, now.utc);
+    if (now.probably_behind && !reading.may_be_forecast) input.time = std::min(input.time, now.utc);
   } else if (reading.overtaken_by != 0) {
     // The reading belongs before the entries that have overtaken it.
     const std::chrono::milliseconds earlier(

@@ -8,6 +8,7 @@ import signal
 import socket
 import ssl
 import sys
+import time
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
@@ -162,6 +163,15 @@ def strangers_are_no_writers(rig):
     same("after the click", refusals(gate), [])
 
 
+def a_wrong_time_zone_shows(rig):
+    gate = Node(rig, "gateway", "gate").start()
+    hour = round(time.time()) + 3600
+    post(gate.port, "/write?db=home&precision=s", "".join(f"price eur=1 {hour + n * 3600}\n" for n in range(5)))
+    same("after a forecast", gate.problems("times_uncertain"), [])
+    post(gate.port, "/write?db=home&precision=s", f"air t=1 {hour}", {"User-Agent": "Berlin"})
+    expect("Berlin" in gate.problems("times_uncertain")[0]["cause"], "the status lacks the writer")
+
+
 def a_writer_may_retry_while_its_secret_cannot_be_checked(rig):
     gate = Node(rig, "gateway", "gate").start()
     headers = telegraf_of(gate)
@@ -173,7 +183,7 @@ def a_writer_may_retry_while_its_secret_cannot_be_checked(rig):
 
 
 for test in (a_gateway_that_stands_still_loses_no_point, version_3_takes_line_protocol,
-             the_status_names_each_refused_writer, strangers_are_no_writers,
+             the_status_names_each_refused_writer, strangers_are_no_writers, a_wrong_time_zone_shows,
              a_writer_may_retry_while_its_secret_cannot_be_checked):
     if test.__name__ in (sys.argv[1:] or [test.__name__]):
         print(test.__name__)

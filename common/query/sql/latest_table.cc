@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "common/base/dated_ahead.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
 #include "common/query/sql/constraints.h"
@@ -38,7 +39,6 @@ struct LatestLine {
 
 // Clocks that are set differ by this much. A client must find the reading that it has just written.
 constexpr Duration kClocksDiffer = std::chrono::seconds(2);
-constexpr Duration kHarmlessSkew = std::chrono::minutes(5);
 
 Result<void> add_latest(SeriesCursor& cursor, PresentValues present, const ChosenFields& fields,
                         std::vector<LatestLine>& out) {
@@ -203,12 +203,11 @@ Result<std::span<const NearValue>> PresentValues::newest_until(const Series& ser
   return std::span<const NearValue>(of_device_[end][series.tags]);
 }
 
-// Returns whether a value ahead is that of a sensor whose clock is better than ours. The entry of a
-// forecast also has much earlier values of the series.
+// Returns whether a value is no part of a forecast, whose entry also has much earlier values.
 Result<bool> PresentValues::is_live(const Series& series, std::size_t field,
                                     const NearValue& newest) {
-  if (!utc_probably_behind()) return false;
-  const std::int64_t span = kListSpanMin.count();
+  // A round time lets the series of a device share one search.
+  const std::int64_t span = kForecastSpanMin.count();
   DUNLIN_ASSIGN(const auto earlier, newest_until(series, (newest.time / span - 1) * span));
   return earlier.empty() || earlier[field].from.log != newest.from.log ||
          earlier[field].from.seq != newest.from.seq;
@@ -221,13 +220,22 @@ Result<std::span<const NearValue>> PresentValues::of(SeriesCursor& cursor, const
     if (!values[i].exists() || values[i].time <= now_ + kClocksDiffer.count()) continue;
     DUNLIN_ASSIGN(const UtcMicros present, present_of(*values[i].from.log));
     if (values[i].time <= present) continue;
-    DUNLIN_ASSIGN(const bool live, is_live(series, i, values[i]));
-    if (live) continue;
+    const UtcMicros time = values[i].time;
+    const bool tolerated = utc_probably_behind() || time <= now_ + kInexactClockMax.count();
+    if (tolerated || seems_misdated({time, time}, now_)) {
+      DUNLIN_ASSIGN(const bool live, is_live(series, i, values[i]));
+      if (live && tolerated) continue;
+      if (live)
+        context_.read_set.warn(Warning::Code::incomplete,
+                               "Newer values are dated ahead, and count when their time has come. "
+                               "Unless they are forecasts, check the clock and time zone of",
+                               fields_.stream->declared + " from " + series.log->name);
+    }
     DUNLIN_ASSIGN(values, newest_until(series, present));
     break;
   }
   const auto is_far_ahead = [this](const NearValue& value) {
-    return value.exists() && value.time > now_ + kHarmlessSkew.count();
+    return value.exists() && value.time > now_ + kInexactClockMax.count();
   };
   if (std::ranges::any_of(values, is_far_ahead))
     context_.read_set.warn(Warning::Code::approximate,

@@ -20,8 +20,8 @@ namespace dunlin::query {
 
 // Gives the newest values that are not dated ahead, such as this hour's price in a list that
 // reaches into tomorrow. A time is ahead if neither this machine's clock nor that of the reading's
-// device has reached it. So a device's live values count while this machine's clock is stale. So do
-// those of a sensor with a good clock, as Moment::probably_behind describes.
+// device has reached it. The values of a live sensor (dated_ahead.h) also count if they are a
+// little ahead, or while this machine's clock is probably behind.
 class PresentValues {
  public:
   // `context` must outlive the object. The other arguments are those of the cursor.

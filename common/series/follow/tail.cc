@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/dated_ahead.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/import_marks.h"
 #include "common/core/log/internal_stream.h"
@@ -252,7 +253,7 @@ Result<std::vector<Reading>> Tail::readings_of(const Catalog& catalog, const Cat
                           entry->hlc.value,
                           columns.tags(row),
                           log.log.track == kWithheldTrack});
-      readings.back().listed = spans_a_list(times.first, times.last);
+      readings.back().may_be_forecast = may_be_forecast(times);
       readings.back().imported = imported.contains(part.seq);
       // A device that does not know the time stamps its entries with an old clock, so rules would
       // take the reading for a forecast. Readers of a track need the stamps for their order.

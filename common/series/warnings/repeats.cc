@@ -243,7 +243,8 @@ Result<std::set<std::string>> note_repeats(Snapshot& context, const ScanFilter& 
                         const Totals& last) {
     const auto stream = tag_value(tags, "stream");
     if (stream == kAllInDoubt || stream == kCountersInDoubt) devices.insert(log.name);
-    // Later readings are not in doubt, but a sensor's clock may be up to a day ahead.
+    // Later readings are not in doubt, but a sensor's clock may be up to a day ahead. Warning of
+    // all times that a forecast can have would cast doubt on the next months.
     if (stream == kAllInDoubt && last.max + double{kDayMicros} >= static_cast<double>(raw.time_min))
       context.read_set.warn(
           Warning::Code::doubled,

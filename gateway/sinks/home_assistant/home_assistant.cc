@@ -6,6 +6,7 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "common/base/dated_ahead.h"
 #include "common/base/json.h"
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
@@ -153,7 +154,7 @@ struct HomeOptions {
 // Returns the latest time that may be the present. A gateway's clock may be behind by as long as
 // the power was off, and then the devices with a good clock are ahead.
 UtcMicros latest_present(const Moment& now) {
-  return now.utc + (now.probably_behind ? 90 * kUtcDay : kClockLeadMax);
+  return now.utc + (now.probably_behind ? Duration(kDatedAheadMax).count() : kClockLeadMax);
 }
 
 std::string home_json(const nlohmann::ordered_json& json) {
@@ -314,8 +315,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     for (const std::size_t at : series.rows) {
       if (const auto time = block.part.time(at)) times.extend({*time, *time});
     }
-    const UtcMicros latest =
-        spans_a_list(times.first, times.last) ? now.utc + kClockLeadMax : latest_present(now);
+    const UtcMicros latest = may_be_forecast(times) ? now.utc + kClockLeadMax : latest_present(now);
     const auto [begin, end] = topic_around_field(block, series.tags);
     bool fits = true;
     for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {

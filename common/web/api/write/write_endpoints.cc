@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/base/dated_ahead.h"
 #include "common/base/problem_table.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -280,6 +281,10 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
     refused_all_ = counts.refused_all;
     refusals_.add(steady_now().time_since_epoch());
   }
+  if (!utc_probably_behind() && seems_misdated(counts.times, utc_now())) {
+    misdating_writer_ = sender.client.text();
+    misdated_at_ = steady_now();
+  }
   if (!counts.long_text.empty()) {
     long_text_ = counts.long_text;
     long_text_at_ = steady_now();
@@ -336,6 +341,12 @@ void WriteEndpoints::add_problem(feature::Status& status) {
     status.problems.push_back(make_notice(
         "lines_refused",
         "A point had over 16 KiB of text, and is stored without the field " + long_text_ + "."));
+  }
+  if (!misdating_writer_.empty() && steady_now() - misdated_at_ < std::chrono::hours(1)) {
+    status.problems.push_back(make_notice(
+        "times_uncertain",
+        "A client from " + misdating_writer_ + " dates its readings ahead, so they count late.",
+        {.advice = "Unless they are forecasts, check the client's clock and time zone."}));
   }
   const Duration now = steady_now().time_since_epoch();
   if (!refusals_.is_recent(now)) return;

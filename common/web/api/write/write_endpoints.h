@@ -66,6 +66,8 @@ class WriteEndpoints {
   std::uint64_t refused_ = 0;  // lines since the start
   std::string long_text_;      // as in PostedBody::Counts
   Instant long_text_at_{};
+  std::string misdating_writer_;  // the last one whose clock seemed to be ahead
+  Instant misdated_at_{};
   std::string last_refusal_;
   bool refused_all_ = false;  // as in PostedBody::Counts, of the last refusal
   Recurrence refusals_;

@@ -141,10 +141,11 @@ TEST_F(SelfDefiningStreamsTest, TellsAWrongTimeZoneFromAForecast) {
         Reading one = reading("a x=1 " + std::to_string(now.time_us + hour * 3'600'000'000));
         EXPECT_TRUE(streams.add(one, now, sink).ok());
       }
+      EXPECT_TRUE(streams.flush(sink).ok());
     }
     return sink.doubts;
   };
-  EXPECT_EQ(doubts({2}), 2);
+  EXPECT_EQ(doubts({2}), 3);
   EXPECT_EQ(doubts({0, 1, 2, 3}), 0);
   EXPECT_EQ(doubts({24}), 0);
 }

@@ -175,8 +175,8 @@ TEST_F(HttpPollerTest, StoresEachPriceOnceAtItsOwnTime) {
   std::atomic<int> polls = 0;
   const PolledDevice device([&](const std::string&) {
     ++polls;
-    return kOk + std::string(R"([{"t":1700000000,"a":1}, {"t":1700200000,"a":2},)") +
-           R"({"t":1710000000,"a":3}])";
+    return kOk + std::string(R"([{"t":1710000000,"a":3}, {"t":1700000000,"a":1},)") +
+           R"({"t":1700200000,"a":2}])";
   });
   test::FakeSink sink;
   test::InputRun run(sink, input(device.url(), "time = 't'"));
@@ -184,6 +184,21 @@ TEST_F(HttpPollerTest, StoresEachPriceOnceAtItsOwnTime) {
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(sink.lines(), ElementsAre("s 1700000000000000 a=1", "s 1700200000000000 a=2"));
   EXPECT_THAT(sink.reports().at(0).error.context, HasSubstr("over 90 days ahead"));
+}
+
+TEST_F(HttpPollerTest, AForecastMayReturnToAnEarlierValue) {
+  std::atomic<int> polls = 0;
+  const PolledDevice device([&](const std::string&) {
+    return kOk + std::string(R"([{"t":1700000000,"a":1}, {"t":1700200000,"a":)") +
+           (++polls == 3 ? "-3" : "5") + R"(}, {"t":1700300000,"a":1}])";
+  });
+  test::FakeSink sink;
+  test::InputRun run(sink, input(device.url(), "time = 't'"));
+  ASSERT_TRUE(test::eventually([&] { return polls > 6; }));
+  EXPECT_TRUE(run.stop().ok());
+  EXPECT_THAT(sink.lines(), ElementsAre("s 1700000000000000 a=1", "s 1700200000000000 a=5",
+                                        "s 1700300000000000 a=1", "s 1700200000000000 a=-3",
+                                        "s 1700200000000000 a=5"));
 }
 
 TEST_F(HttpPollerTest, APresetNeedsOnlyTheAddress) {

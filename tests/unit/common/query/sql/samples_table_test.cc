@@ -585,6 +585,21 @@ TEST_F(SamplesTableTest, AValueIsAheadOnlyIfItsOwnDeviceThinksSo) {
               testing::ElementsAre(testing::HasSubstr("that of the readings from node")));
 }
 
+TEST_F(SamplesTableTest, LatestToleratesAnInexactClockAndWarnsOfAWrongZone) {
+  const UtcMicros now = utc_now(), minute = 60 * kSecond;
+  Origin origin(*store_, 1);
+  origin.define(1, 1, {"air", {kTemperature}});
+  const auto answer_after = [&](std::vector<IntegerRow> rows) {
+    origin.append({integers(1, std::move(rows))});
+    origin.flush();
+    const Table table = Reader::open(path_)->query("SELECT value FROM latest('air')").value();
+    return format_csv(table).substr(7, 3) + (table.warnings.empty() ? "" : " with a warning");
+  };
+  EXPECT_EQ(answer_after({{now - 56 * minute, {100}}, {now + 3 * minute, {200}}}), "1.0");
+  EXPECT_EQ(answer_after({{now + 4 * minute, {300}}}), "3.0");
+  EXPECT_EQ(answer_after({{now + 120 * minute, {400}}}), "1.0 with a warning");
+}
+
 TEST_F(SamplesTableTest, AnAgentSaysThatLatestMayOmitAnExpiredSeries) {
   Origin origin(*store_, 1);
   origin.define(1, 1, {"gone", {kTemperature}});
