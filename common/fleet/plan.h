@@ -14,7 +14,8 @@ namespace dunlin::fleet {
 // Gives a row if there are readings of sensors, which a board would bring into the history of the
 // device that it replaces. A new board has only those of the machine itself.
 inline constexpr char kFindSensorReading[] =
-    "SELECT 1 FROM samples WHERE stream NOT GLOB '@*'"
+    "SELECT 1 FROM (SELECT node, stream FROM latest('*', '*', 'stored')"  // finds rollups, too
+    " UNION ALL SELECT node, stream FROM samples) WHERE stream NOT GLOB '@*'"
     " AND stream NOT IN ('host', 'host_disk', 'host_interface', 'thermal')";
 
 // The command that makes a device report its configuration.
