@@ -138,7 +138,7 @@ std::string untagged_stream(config::Tree& input) {
   constexpr std::string_view kTypes[] = {"gpio",   "http",   "http_poller",
                                          "modbus", "serial", "socket"};
   const auto text = [&](const char* key) { return input.find(key) ? input.find(key)->text : ""; };
-  for (const char* const key : {"preset", "tags", "fixed_tags", "name"}) {
+  for (const char* const key : {"preset", "tags", "name"}) {
     if (input.find(key) != nullptr) return "";
   }
   if (text("format") == "line_protocol") return "";
@@ -170,6 +170,8 @@ std::set<std::string> listed_fields(config::Tree& input) {
 }
 
 bool may_share_a_field(config::Tree& a, config::Tree& b) {
+  const config::Tree *tags_a = a.find("fixed_tags"), *tags_b = b.find("fixed_tags");
+  if (tags_a && tags_b ? !same_settings(*tags_a, *tags_b) : tags_a || tags_b) return false;
   const std::set<std::string> of_a = listed_fields(a), of_b = listed_fields(b);
   return of_a.empty() || of_b.empty() ||
          std::ranges::any_of(of_a, [&](const std::string& name) { return of_b.contains(name); });
