@@ -14,8 +14,9 @@ def join(folder, token, *options):
     rig.dunlin("join", token, "--data-dir", folder, *options)
     device = Node(rig, "agent", folder)
     device.config.write_text(f'node.data_dir = "{device.data}"\n')
-    device.start(DUNLIN_BOARD_SERIAL=folder).write("air n=1i")
-    count = f"SELECT count(*) > 0 FROM air WHERE node = '{device.id}'"
+    device.start(DUNLIN_BOARD_SERIAL=folder).write(f'air n=1i,board="{folder}"')
+    # A replaced board's readings have the successor's id, so the id does not show an arrival.
+    count = f"SELECT count(*) > 0 FROM air WHERE board = '{folder}'"
     rig.eventually(lambda: same(count, server.sql(count), [[1]]))
     return device
 
