@@ -220,7 +220,8 @@ TEST_F(RuleEngine, AStepOfTheClockEndsNoEpisode) {
   write(kDay + 2, kDay + 2, "speed", 200);
   ASSERT_TRUE(fires(kDay + 3));
   engine_->shift({.from = (kDay + 4) * kSecond, .to = 2 * kDay * kSecond});
-  const AlertState& alert = engine_->series().at("").alert;
+  const AlertState& alert = engine_->series().rbegin()->second.alert;
+  ASSERT_EQ(alert.state, State::firing);
   EXPECT_LE(alert.last_ok_at, alert.episode.began);
 }
 
