@@ -24,8 +24,8 @@ namespace dunlin::gateway {
 
 namespace {
 
-// tests/queries names a file, to choose which readings are compacted. The gateway then compacts
-// only when that file appears, merges no chunks, and removes the file.
+// tests/system/queries names a file, to choose which readings are compacted. The gateway then
+// compacts only when that file appears, merges no chunks, and removes the file.
 const char* test_pack_file() {
   return std::getenv("DUNLIN_TEST_PACK_FILE");
 }

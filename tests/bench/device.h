@@ -9,7 +9,7 @@
 
 #include "cli/image/build.h"
 #include "dunlin/result.h"
-#include "tests/firmware/machine.h"
+#include "tests/install/firmware/machine.h"
 
 namespace dunlin::bench {
 

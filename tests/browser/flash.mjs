@@ -1,4 +1,4 @@
-// Follows docs/guides/flashing.md with an unchanged image in QEMU. tests/firmware/readme runs it.
+// Follows docs/guides/flashing.md with an unchanged image in QEMU. tests/install/firmware/flashing_test.sh runs it.
 //   tests/browser/run flash.mjs IMAGE    takes the full path of an image of qemu-arm64 or x86_64-pc
 import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';

@@ -6,7 +6,7 @@
 
 #include "common/base/owned.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/vectors/samples.h"
+#include "tests/support/vectors/samples.h"
 
 namespace dunlin::fuzz {
 

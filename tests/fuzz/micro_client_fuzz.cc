@@ -3,8 +3,8 @@
 
 #include "agent/micro/client/broker_session.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/micro/board.h"
-#include "tests/micro/fake_broker.h"
+#include "tests/support/micro/board.h"
+#include "tests/support/micro/fake_broker.h"
 
 namespace dunlin::fuzz {
 

@@ -4,8 +4,8 @@
 
 #include "agent/micro/mqtt_messages.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/micro/board.h"
-#include "tests/micro/fast_signature.h"
+#include "tests/support/micro/board.h"
+#include "tests/support/micro/fast_signature.h"
 
 namespace dunlin::fuzz {
 namespace {

@@ -1,6 +1,6 @@
 // `fuzz-seeds FOLDER` writes a seed corpus for each fuzz target into a subfolder. Seeds for
-// Dunlin's formats come from tests/vectors. Text seeds come from the files in seeds/, where "----"
-// lines separate them.
+// Dunlin's formats come from tests/support/vectors. Text seeds come from the files in seeds/, where
+// "----" lines separate them.
 #include <cstdio>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -12,8 +12,8 @@
 #include "common/core/codec/segment_codec.h"
 #include "common/security/bundle.h"
 #include "tests/fuzz/open_token.h"
-#include "tests/vectors/golden.h"
-#include "tests/vectors/samples.h"
+#include "tests/support/vectors/golden.h"
+#include "tests/support/vectors/samples.h"
 
 namespace dunlin::fuzz {
 namespace {

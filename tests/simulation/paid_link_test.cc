@@ -287,8 +287,8 @@ TEST_F(PaidLink, AReadingAMinuteSentHourlyTakesLessThanTwoMegabytes) {
   EXPECT_EQ(StoredAir(gateway()).totals(), taken_);
 }
 
-// JSON gives doubles, which take three times the bytes of decimals. tests/link/run has such a
-// round.
+// JSON gives doubles, which take three times the bytes of decimals. tests/system/link/run has such
+// a round.
 TEST_F(PaidLink, DoublesSentHourlyTakeLessThanTwoMegabytes) {
   options_.pacing.send_interval = 1h;
   start();

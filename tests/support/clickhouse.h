@@ -8,8 +8,8 @@
 namespace dunlin::test {
 
 // Debian's ClickHouse: one server, or the cluster `fleet` of two servers with ZooKeeper. The sink's
-// user `dunlin` has a password. If DUNLIN_CHDB names tests/engines/chdb/server.mjs, that is the
-// only server, whatever the shape.
+// user `dunlin` has a password. If DUNLIN_CHDB names tests/interop/engines/chdb/server.mjs, that is
+// the only server, whatever the shape.
 class ClickHouseServers final : public EngineServer {
  public:
   static constexpr char kPassword[] = "s3cret-of-the-sink";

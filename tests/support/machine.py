@@ -1,6 +1,6 @@
 """Gives processes the clocks of a machine that a test can switch off and on.
 
-It needs faketime, and the library test-kernel (tests/integration/kernel.cc).
+It needs faketime, and the library test-kernel (tests/system/integration/kernel.cc).
 """
 import time
 import uuid

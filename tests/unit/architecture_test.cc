@@ -1,5 +1,5 @@
 // Checks project conventions: allowed includes between folders, and APIs banned from deterministic
-// code. tests/style warns of long files and functions.
+// code. tests/lint/style warns of long files and functions.
 #include <gtest/gtest.h>
 
 #include <algorithm>

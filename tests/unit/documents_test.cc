@@ -1,4 +1,5 @@
-// Checks that the links of all documents resolve. tests/style warns of long lines and paragraphs.
+// Checks that the links of all documents resolve. tests/lint/style warns of long lines and
+// paragraphs.
 #include <gtest/gtest.h>
 
 #include <filesystem>

@@ -12,7 +12,7 @@
 #include "common/fleet/update/transfer.h"
 #include "common/security/bundle.h"
 #include "tests/support/temp_dir.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin::update {
 namespace {

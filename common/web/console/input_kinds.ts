@@ -1,4 +1,4 @@
-// The kinds of sensors, and the keys of their inputs. tests/settings/reference generates the data
+// The kinds of sensors, and the keys of their inputs. tests/system/settings/reference generates the data
 // from the drivers, the reference and common/inputs/forms.toml, which explains most members.
 import forms from "./input_forms.json";
 

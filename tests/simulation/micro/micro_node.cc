@@ -2,7 +2,7 @@
 
 #include "common/base/check.h"
 #include "common/core/codec/segment_codec.h"
-#include "tests/micro/credentials_file.h"
+#include "tests/support/micro/credentials_file.h"
 
 namespace dunlin::simulation {
 namespace {

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "agent/micro/dunlin_micro.h"
-#include "tests/micro/nor_flash.h"
 #include "tests/simulation/cluster.h"
+#include "tests/support/micro/nor_flash.h"
 
 namespace dunlin::simulation {
 

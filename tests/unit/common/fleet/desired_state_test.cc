@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/fleet/report.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin::fleet {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "common/fleet/input_settings.h"
 #include "tests/support/rfc9180_key.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin::fleet {
 namespace {

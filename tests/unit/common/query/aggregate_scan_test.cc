@@ -260,7 +260,8 @@ class OrderedAggregates : public FleetTest, public testing::WithParamInterface<i
     const bool whole = length == "all" && question.fill.empty();
     const bool by_room = question.aggregate != "last" && below(3) == 0;
     std::vector<std::string> options{question.aggregate};
-    // After retention, ask_parts() tests the edges that cut hours, and tests/queries their values.
+    // After retention, ask_parts() tests the edges that cut hours, and tests/system/queries their
+    // values.
     const char* const cutting = expired_ ? "UTC" : "Asia/Kolkata";
     if (!whole) options.push_back(pick({"UTC", "Europe/Berlin", "Europe/Berlin", cutting}));
     if (!question.fill.empty()) options.push_back(question.fill);

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "tests/support/rfc9180_key.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin::security {
 namespace {

@@ -15,8 +15,8 @@
 
 #include "common/base/owned.h"
 #include "tests/support/temp_dir.h"
-#include "tests/vectors/golden.h"
-#include "tests/vectors/samples.h"
+#include "tests/support/vectors/golden.h"
+#include "tests/support/vectors/samples.h"
 
 namespace dunlin::security {
 namespace {

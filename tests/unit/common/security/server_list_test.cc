@@ -4,7 +4,7 @@
 
 #include "common/node/known_servers.h"
 #include "tests/support/temp_dir.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin::security {
 namespace {

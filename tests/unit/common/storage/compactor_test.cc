@@ -7,8 +7,8 @@
 #include "common/inputs/model/greenhouse.h"
 #include "common/query/output/format_table.h"
 #include "tests/simulation/keys.h"
+#include "tests/support/vectors/samples.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
-#include "tests/vectors/samples.h"
 
 namespace dunlin::storage {
 namespace {

@@ -4,8 +4,8 @@
 #include <gtest/gtest.h>
 
 #include "common/core/log/limits.h"
+#include "tests/support/vectors/golden.h"
 #include "tests/unit/common/tables/replica.h"
-#include "tests/vectors/golden.h"
 
 namespace dunlin::tables {
 namespace {
@@ -185,7 +185,8 @@ TEST(ChangeApplier, AFullDiskIsNoRefusal) {
   EXPECT_LT(full, 20);
 }
 
-// ---- Agreed tables, as far as every node knows them. tests/engines has the tests with etcd. ----
+// ---- Agreed tables, as far as every node knows them. tests/interop/engines has the tests with
+// etcd. ----
 
 constexpr const char* kSpares =
     "CREATE TABLE spares(item TEXT PRIMARY KEY, n INTEGER CHECK(n >= 0)) MERGE agreed";

@@ -4,8 +4,8 @@
 
 #include "common/core/codec/entry_codec.h"
 #include "common/tables/operator_mark.h"
+#include "tests/support/vectors/golden.h"
 #include "tests/unit/common/tables/replica.h"
-#include "tests/vectors/golden.h"
 
 namespace dunlin::tables {
 namespace {

@@ -163,7 +163,7 @@ class Comparison {
 
 TEST(Statements, AnswerAsInPlainSqlite) {
   Comparison comparison;
-  std::ifstream file(DUNLIN_SOURCE_DIR "/tests/vectors/statements.test");
+  std::ifstream file(DUNLIN_SOURCE_DIR "/tests/support/vectors/statements.test");
   comparison.run(file);
   EXPECT_GT(comparison.compared(), 50U);
   EXPECT_TRUE(comparison.left_out().empty()) << comparison.left_out().begin()->first;

@@ -5,8 +5,8 @@
 #include <fstream>
 
 #include "common/core/log/limits.h"
+#include "tests/support/vectors/golden.h"
 #include "tests/unit/common/tables/replica.h"
-#include "tests/vectors/golden.h"
 
 namespace dunlin::tables {
 namespace {

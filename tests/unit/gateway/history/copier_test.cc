@@ -6,9 +6,9 @@
 #include "common/query/query.h"
 #include "common/series/warnings/read_set.h"
 #include "tests/support/compaction.h"
+#include "tests/support/vectors/golden.h"
 #include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
-#include "tests/vectors/golden.h"
 
 namespace dunlin::gateway::history {
 namespace {

@@ -279,7 +279,8 @@ TEST_P(RandomCorrections, MatchPlainSqliteThroughCompactionAndRetention) {
     if (below(3) != 0) pack(limits);
   }
   deliver();
-  // tests/queries has the model of counters. Here, no form of the readings may change the answer.
+  // tests/system/queries has the model of counters. Here, no form of the readings may change the
+  // answer.
   const std::string rise = "SELECT printf('%s %d %.2f', room, time, a) FROM air('1h', 'increase')";
   const Lines risen = ask(rise);
   pack(limits);

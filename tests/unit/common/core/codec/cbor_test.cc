@@ -7,7 +7,7 @@
 #include <limits>
 
 #include "common/base/random.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin {
 namespace {

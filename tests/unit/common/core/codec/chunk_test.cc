@@ -6,8 +6,8 @@
 
 #include "common/core/codec/checksum.h"
 #include "common/storage/history_records.h"
-#include "tests/vectors/golden.h"
-#include "tests/vectors/samples.h"
+#include "tests/support/vectors/golden.h"
+#include "tests/support/vectors/samples.h"
 
 namespace dunlin {
 namespace {

@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "common/core/log/limits.h"
-#include "tests/vectors/golden.h"
-#include "tests/vectors/samples.h"
+#include "tests/support/vectors/golden.h"
+#include "tests/support/vectors/samples.h"
 
 namespace dunlin {
 namespace {

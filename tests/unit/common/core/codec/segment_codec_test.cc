@@ -9,8 +9,8 @@
 #include "common/core/codec/columns.h"
 #include "common/core/codec/entry_codec.h"
 #include "common/core/log/limits.h"
-#include "tests/vectors/golden.h"
-#include "tests/vectors/samples.h"
+#include "tests/support/vectors/golden.h"
+#include "tests/support/vectors/samples.h"
 
 namespace dunlin {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "common/base/random.h"
 #include "tests/support/generators.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin {
 namespace {

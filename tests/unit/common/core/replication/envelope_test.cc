@@ -7,8 +7,8 @@
 #include "common/core/codec/cbor.h"
 #include "common/core/log/limits.h"
 #include "tests/support/intervals.h"
-#include "tests/vectors/golden.h"
-#include "tests/vectors/samples.h"
+#include "tests/support/vectors/golden.h"
+#include "tests/support/vectors/samples.h"
 
 namespace dunlin::replication {
 

@@ -1,4 +1,4 @@
-// Tests what InfluxDB cannot check; tests/influxdb compares all the rest with it.
+// Tests what InfluxDB cannot check; tests/interop/influxdb compares all the rest with it.
 #include "common/query/influxql/influxql.h"
 
 #include <gmock/gmock.h>

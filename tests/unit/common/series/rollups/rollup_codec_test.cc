@@ -6,7 +6,7 @@
 #include "common/query/series_names.h"
 #include "common/series/rollups/rolled_points.h"
 #include "gateway/rollup_builder.h"
-#include "tests/vectors/golden.h"
+#include "tests/support/vectors/golden.h"
 
 namespace dunlin::query {
 namespace {

@@ -1,6 +1,6 @@
 // Tests the limits of a receiver: memory, the number of logs and gaps, and the quarantine.
+#include "tests/support/vectors/golden.h"
 #include "tests/unit/common/core/replication/receive/receiver_fixture.h"
-#include "tests/vectors/golden.h"
 
 namespace dunlin::replication {
 namespace {

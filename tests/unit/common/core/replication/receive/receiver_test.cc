@@ -1,7 +1,7 @@
 #include "common/core/replication/receive/receiver.h"
 
+#include "tests/support/vectors/samples.h"
 #include "tests/unit/common/core/replication/receive/receiver_fixture.h"
-#include "tests/vectors/samples.h"
 
 namespace dunlin::replication {
 namespace {

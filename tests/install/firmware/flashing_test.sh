@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# Follows docs/guides/flashing.md with the class qemu-arm64: builds the image with the guide's command, and
+# takes the other steps in a browser.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
+
+# commands FILE HEADING prints the shell blocks of a section.
+commands() {
+  awk -v heading="$2" '/^#+ / { here = $0 == heading } /^ *```$/ { on = 0 } on; here && /^ *```sh$/ { on = 1 }' "$1"
+}
+
+rm -f build/images/dunlin-*-qemu-arm64.img.xz
+bash -euc "$(commands docs/guides/flashing.md '# Flash a device' | sed s/raspberrypi-/qemu-/)"
+DUNLIN_BIN=$PWD/build/release/bin tests/browser/run flash.mjs "$PWD"/build/images/dunlin-*-qemu-arm64.img.xz

@@ -1,0 +1,484 @@
+#!/usr/bin/python3 -Bu
+"""Takes two servers and 20 agents through kills, pulled cables, a partition, a move and a restore.
+
+Each machine has a network namespace. Once a device has joined, the test only feeds it readings,
+or cuts its power.
+After each step, both servers must have each reading once, and know who is there. Needs root.
+With the argument `home`, two machines of the same name run with default settings and DHCP instead.
+"""
+import collections
+import json
+import os
+import re
+import shutil
+import signal
+import ssl
+import subprocess
+import sys
+import threading
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
+from rig import Rig, Server, expect, same
+
+if "INSIDE" not in os.environ:
+    plain = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
+    os.execvpe("unshare", ["unshare", "--net", "--mount", "--uts", *sys.argv], {**plain, "INSIDE": "1"})
+
+OBSERVER, PASSWORD = "10.7.0.254", "three herons wade"
+ADDRESSES = {"one": "10.7.0.1", "two": "10.7.0.2", "spare": "10.7.0.3", "north": "10.7.0.10",
+             "south": "10.7.0.11"}
+NAMES = {"one": "one.example.org new.example.org", "spare": "spare.example.org"}
+
+
+def sh(command):
+    subprocess.run(command, shell=True, check=True)
+
+
+def on(machine):
+    return ["ip", "netns", "exec", machine]
+
+
+def build_network():
+    (rig.folder / "hosts").write_text(
+        "127.0.0.1 localhost\n127.0.1.1 gate\n" + "".join(f"{ADDRESSES[each]} {NAMES[each]}\n" for each in NAMES))
+    (rig.folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")
+    sh(f"hostname gate && mount --bind {rig.folder}/hosts /etc/hosts && mkdir -p /run/netns && "
+       f"mount --bind {rig.folder}/resolv.conf /etc/resolv.conf && mount -t tmpfs none /run/netns && "
+       f"ip link set lo up && ip link add lan up type bridge && ip address add {OBSERVER}/24 dev lan")
+    for name, address in ADDRESSES.items():
+        sh(f"ip netns add {name} && ip link add {name} up master lan type veth peer eth0 netns {name} && "
+           f"ip -n {name} address add {address}/24 dev eth0 && ip -n {name} link set eth0 up && "
+           f"ip -n {name} link set lo up")
+
+
+def cut(machine, *others, mend=False):
+    """Drops all packets between machines without a word, by giving each a wrong hardware address."""
+    for other in others:
+        for here, there in (machine, other), (other, machine):
+            how = f"del {ADDRESSES[there]}" if mend else f"replace {ADDRESSES[there]} lladdr 02:00:00:00:00:99"
+            sh(f"ip -n {here} neighbour {how} dev eth0")
+
+
+def move(machine, address):
+    ADDRESSES[machine] = address
+    sh(f"ip -n {machine} address flush dev eth0 && ip -n {machine} address add {address}/24 dev eth0")
+
+
+class Device:
+    """Stores a numbered reading each second."""
+
+    def __init__(self, name, machine, token):
+        self.name, self.machine, self.folder, self.count, self.heat = name, machine, rig.folder / name, 0, 0
+        (self.folder / "agent.d").mkdir(parents=True)
+        (self.folder / "agent.d/air.toml").write_text('[[input]]\ntype = "stdin"\nformat = "line_protocol"\n')
+        self.command = [*on(machine), rig.programs / "dunlin", "join", token, "--name", name,
+                        "--dir", self.folder, "--foreground"]
+        self.boot()
+
+    def boot(self):
+        self.process = rig.start(self.name, *self.command, options={"stdin": subprocess.PIPE})
+
+    def measure(self):
+        self.count += 1
+        self.process.stdin.write(f"air n={self.count}i,heat={self.heat}\n".encode())
+        self.process.stdin.flush()
+
+    def renews(self):
+        """Runs what the agent would run by itself, and returns whether that works."""
+        return subprocess.run([*on(self.machine), rig.programs / "dunlin", "node", "renew", "--now",
+                               "--data-dir", self.folder / "agent"], capture_output=True).returncode == 0
+
+
+def feed():
+    while True:
+        with feeding:
+            for device in devices:
+                device.measure()
+        time.sleep(1)
+
+
+def start(server, *options):
+    server.start_with(*options)
+    expect("Warning" not in server.said, server.said)
+
+
+def run_on(server, *arguments):
+    subprocess.run([*on(server.name), rig.programs / "dunlin", *arguments, "--dir", server.dir], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def kill(server):
+    """Ends all programs of a server at once."""
+    pid = server.process.pid
+    os.kill(pid, signal.SIGSTOP)
+    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+        os.kill(int(child), signal.SIGKILL)
+    server.kill()
+
+
+def metrics(server):
+    with server.open("/metrics") as page:
+        lines = [line.rsplit(" ", 1) for line in page.read().decode().splitlines() if line[:1] != "#"]
+    return collections.defaultdict(float, {name: float(value) for name, value in lines})
+
+
+def counts_peers(server, agents, gateways):
+    now = metrics(server)
+    found = [now[f'dunlin_peers{{role="{role}",state="up"}}'] for role in ("agent", "gateway")]
+    same(f"agents and gateways that are up at {server.name}", found, [agents, gateways])
+
+
+def gets_live_readings(server, group):
+    """Waits until a reading that each device takes from now on is there."""
+    began, wanted = time.monotonic(), {each.name: each.count + 1 for each in group}
+
+    def check():
+        newest = dict(server.sql("SELECT device, max(n) FROM air GROUP BY 1"))
+        same(f"late at {server.name}", [name for name, n in wanted.items() if newest.get(name, 0) < n], [])
+    rig.eventually(check)
+    print(f"  {server.name} has live readings of {len(group)} devices after {time.monotonic() - began:.0f} s")
+
+
+def is_one_fleet(*servers):
+    def check(server):
+        found = server.sql("SELECT device, count(*), count(DISTINCT n), max(n) FROM air GROUP BY 1")
+        same(f"readings at {server.name}", {name: rest for name, *rest in found if name not in revoked},
+             {each.name: [each.count] * 3 for each in devices})
+        counts_peers(server, len(devices), len(servers) - 1)
+        now = metrics(server)
+        same("lag", [now[f'dunlin_lag_{unit}_max{{cell="default"}}'] for unit in ("entries", "seconds")], [0, 0])
+        # The status may name the stolen devices that still knock.
+        same(f"problems of {server.name}", [each["cause"] for each in server.ask("/v1/status")["problems"]
+                                            if not any(name in each["cause"] for name in revoked)], [])
+
+    for server in servers:
+        gets_live_readings(server, devices)
+    with feeding:
+        for server in servers:
+            rig.eventually(check, server)
+
+
+def all_know(server, *hosts):
+    def check():
+        answer = json.loads(server.dunlin("server", "list", "--json"))
+        same("hosts", [each["hosts"][0] for each in answer["servers"]], list(hosts))
+        same("devices with an old list", answer["outdated"], [])
+    rig.eventually(check)
+
+
+def https(machine, path, body=None, token=None):
+    """Returns the status and the answer of a request from another machine."""
+    tls = ssl.create_default_context(cadata=authority)
+    headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
+    request = urllib.request.Request(f"https://{NAMES.get(machine, ADDRESSES[machine])}:7443{path}",
+                                     body and json.dumps(body).encode(), headers)
+    try:
+        with urllib.request.urlopen(request, context=tls, timeout=30) as answer:
+            return answer.status, json.load(answer)
+    except urllib.error.HTTPError as refusal:
+        return refusal.code, refusal.read().decode()
+
+
+def alerts_once(device):
+    def messages():
+        return [each["state"] for each in map(json.loads, posted) if device.name in json.dumps(each)]
+    for device.heat, states in (50, ["firing"]), (0, ["firing", "ok"]):
+        rig.eventually(lambda: same(f"messages about {device.name}", messages(), states))
+
+
+def revoke(server, device):
+    with feeding:
+        devices.remove(device)
+    revoked.add(device.name)
+    run_on(server, "device", "revoke", device.name)
+
+
+def is_locked_out(device, machine):
+    """Checks at the broker itself that the device's key does not get in."""
+    def check():
+        data = device.folder / "agent"
+        done = subprocess.run(["mosquitto_pub", "-h", ADDRESSES[machine], "-p", "8883", "-t", "x", "-n", "--insecure",
+                               "--cafile", data / "fleet.crt", "--cert", data / "node.crt", "--key", data / "node.key"],
+                              capture_output=True, text=True, timeout=30)
+        expect(done.returncode != 0, f"the broker of {machine} admits {device.name}")
+        expect("Connection refused" not in done.stderr, f"the broker of {machine} does not run")
+    rig.eventually(check)
+
+
+def join_the_second_server():
+    start(two, "--join", rig.dunlin("fleet", "token", "--role", "server", "--dir", one.dir))
+
+
+def a_second_server_joins():
+    join_the_second_server()
+    expect(not (two.dir / "authority/authority.key").exists(), "the second server has the authority's key")
+    all_know(one, "one.example.org", "gate")
+    is_one_fleet(one, two)
+    alerts_once(devices[0])
+
+
+def users_and_tokens_work_at_both():
+    def signs_in(password, status):
+        found, answer = https("two", "/v1/sign-in", {"name": "ada", "password": password, "bearer": True})
+        same("signing in", found, status)
+        return answer
+    query = {"sql": "SELECT count(*) FROM air"}
+    session = rig.eventually(signs_in, PASSWORD, 200)["token"]
+    status, why = https("two", "/v1/tokens", {"name": "mine", "read": True}, session)
+    expect(status == 403 and "one.example.org" in why, why)
+    token = one.ask("/v1/tokens", {"name": "grafana", "read": True})["token"]
+    rig.eventually(lambda: same("a new token", https("two", "/v1/sql", query, token)[0], 200))
+    same("a session after a copy", https("two", "/v1/sql", query, session)[0], 200)
+    one.ask("/v1/tokens/grafana", method="DELETE")
+    one.ask("/v1/users/ada", {"password": PASSWORD + " slowly"})
+    for secret in token, session:
+        rig.eventually(lambda: same("an ended credential", https("two", "/v1/sql", query, secret)[0], 401))
+    signs_in(PASSWORD + " slowly", 200)
+    hashed = json.loads((one.data / "users.json").read_text())["users"][0]["hash"].encode()
+    same("databases with a hash", [each for each in two.data.glob("*.db*") if hashed in each.read_bytes()], [])
+
+
+def the_first_server_is_killed():
+    kill(one)
+    gets_live_readings(two, devices)
+    rig.eventually(counts_peers, two, len(devices), 0)
+    alerts_once(devices[1])
+    expect(not devices[0].renews(), "a renewal works without the authority")
+    start(one)
+    is_one_fleet(one, two)
+
+
+def the_second_server_is_unplugged():
+    cut("two", "one", "north", "south")
+    gets_live_readings(one, devices)
+    rig.eventually(counts_peers, one, len(devices), 0)
+    rig.eventually(counts_peers, two, 0, 0)
+    stale = metrics(two)['dunlin_staleness_seconds_max{cell="default"}']
+    expect(stale > 20, f"the unplugged server thinks that it lacks only {stale} s")
+    alerts_once(devices[2])
+    cut("two", "one", "north", "south", mend=True)
+    is_one_fleet(one, two)
+
+
+def the_servers_are_partitioned():
+    north, south = ([each for each in devices if each.machine == side] for side in ("north", "south"))
+    cut("one", "two", "south")
+    gets_live_readings(two, south)
+    gets_live_readings(one, north)
+    rig.eventually(counts_peers, one, len(north), 0)
+    rig.eventually(counts_peers, two, len(south), 0)
+    alerts_once(south[-1])
+    # The brokers now retain Hellos of different runs of these devices, which they will swap.
+    with feeding:
+        for device, server in (north[-1], one), (south[-2], two):
+            rig.eventually(lambda: same("newest", server.sql(
+                f"SELECT max(n) FROM air WHERE device = '{device.name}'"), [[device.count]]))
+            rig.kill(device.name)
+            device.boot()
+    gets_live_readings(two, south)
+    cut("one", "two", mend=True)
+    is_one_fleet(one, two)
+    # The south still reaches only the second server, which passes joins and renewals on.
+    expect(south[0].renews(), "a renewal does not work through the second server")
+    late = Device("late", "south", rig.dunlin("fleet", "token", "--dir", one.dir))
+    with feeding:
+        devices.append(late)
+    is_one_fleet(one, two)
+    revoke(one, late)
+    is_locked_out(late, "two")
+    cut("one", "south", mend=True)
+
+
+def the_first_server_gets_a_new_name():
+    def names_the_south():
+        listed = re.findall(r"pond-\d+", one.dunlin("server", "list"))
+        same("devices with an old list", sorted(listed), [each.name for each in devices if each.machine == "south"])
+        expect("pond-1" in json.dumps(one.problems("servers_unknown")), "the status names no device")
+
+    both = "--host", "new.example.org", "--host", "one.example.org"
+    cut("south", "one", "two")
+    one.stop()
+    start(one, *both)
+    rig.eventually(names_the_south)
+    one.stop()
+    warning = re.findall("Warning.*", one.start_with("--host", "new.example.org").said)
+    same("warned of", sorted(re.findall(r"pond-\d+", str(warning))), [f"pond-{n}" for n in range(10, 20)])
+    one.stop()
+    start(one, *both)
+    cut("south", "one", "two", mend=True)
+    all_know(one, "new.example.org", "gate")
+    one.stop()
+    (rig.folder / "hosts").write_text((rig.folder / "hosts").read_text().replace("one.example.org", ""))
+    start(one, "--host", "new.example.org")
+    is_one_fleet(one, two)
+    kill(two)
+    gets_live_readings(one, devices)
+    expect(devices[0].renews(), "a renewal does not work under the new name")
+    start(two)
+    is_one_fleet(one, two)
+
+
+def the_second_server_gets_a_new_address():
+    move("two", "10.7.0.22")
+    rig.eventually(lambda: same("the new address", one.ask("/v1/servers")["servers"][1]["hosts"][1], "10.7.0.22"))
+    all_know(one, "new.example.org", "gate")
+    is_one_fleet(one, two)
+    same("HTTPS at the new address", https("two", "/v1/session")[0], 200)
+
+
+def the_first_server_is_restored_elsewhere():
+    def only_the_new_token_works(machine):
+        same("tokens", [https(machine, "/v1/status", token=each)[0] for each in (old, new)], [401, 200])
+
+    def newcomer_refusals():
+        return (rig.folder / "newcomer.log").read_text().count("refuses our certificate")
+
+    old = one.ask("/v1/tokens", {"name": "old", "read": True})["token"]
+    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=old)[0], 200))
+    rig.dunlin("server", "backup", rig.folder / "backup", "--dir", one.dir)
+    one.ask("/v1/tokens/old", method="DELETE")
+    new = one.ask("/v1/tokens", {"name": "new", "read": True})["token"]
+    rig.eventually(only_the_new_token_works, "two")
+    newcomer, stolen = Device("newcomer", "north", rig.dunlin("fleet", "token", "--dir", one.dir)), devices[3]
+    with feeding:
+        devices.append(newcomer)
+    is_one_fleet(one, two)
+    one.dunlin("rule", "add", "later", "air.heat > 99")
+    rig.eventually(lambda: same("devices with the rules", [each["devices"] for each in two.records("/v1/rules")],
+                                [len(devices)] * 2))
+    revoke(one, stolen)
+    is_locked_out(stolen, "two")
+    kill(one)
+    gets_live_readings(two, devices)
+    rig.dunlin("server", "restore", rig.folder / "backup", "--dir", spare.dir)
+    expect("pond" not in (spare.dir / "authority/broker/acl").read_text(), "the restored broker admits devices")
+    cut("spare", "two")
+    start(spare, "--host", "spare.example.org")
+    same("a removed token while it recovers", https("spare", "/v1/status", token=old)[0], 503)
+    same("a change while it recovers", spare.status_of("/v1/tokens", {"name": "early", "read": True}), 503)
+    cut("spare", "two", mend=True)
+    rig.eventually(lambda: expect("newcomer" in (spare.dir / "authority/broker/acl").read_text(), "it recovers"))
+    is_one_fleet(spare, two)
+    # A recovering broker refuses every device that tries it, so only later refusals count.
+    refusals = newcomer_refusals()
+    same("removals of a later rule", two.sql(
+        """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""), [[0]])
+    same("readings of a revoked device", *(
+        each.sql(f"SELECT count(*) FROM air WHERE device = '{stolen.name}'") for each in (spare, two)))
+    all_know(spare, "spare.example.org", "gate")
+    for machine in "spare", "two":
+        is_locked_out(stolen, machine)
+        rig.eventually(only_the_new_token_works, machine)
+    expect(newcomer.renews(), "the restored authority does not renew a later device")
+    same("refusals of a later device", newcomer_refusals(), refusals)
+    spare.dunlin("rule", "remove", "later")
+    rig.eventually(lambda: same("removals", two.sql(
+        """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""), [[len(devices)]]))
+    same("false alarms", spare.problems("changes_lost"), [])
+
+
+def the_second_server_is_revoked():
+    """It still runs, and all devices are connected to it."""
+    token = spare.ask("/v1/tokens", {"name": "last", "read": True})["token"]
+    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=token)[0], 200))
+    run_on(spare, "device", "revoke", "gate")
+    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=token)[0], 401))
+    all_know(spare, "spare.example.org")
+    expect("a bridge" not in (spare.dir / "authority/broker/acl").read_text(), "the bridge keeps its rights")
+    is_one_fleet(spare)
+
+
+def start_fleet(size, *options):
+    global authority
+    start(one, *options)
+    authority = rig.dunlin("fleet", "export", "--dir", one.dir)
+    devices.extend(Device(f"pond-{n:02}", "north" if n < 10 else "south", one.token) for n in range(size))
+    threading.Thread(target=feed, daemon=True).start()
+    one.ask("/v1/users", {"name": "ada", "role": "administrator", "password": PASSWORD})
+    one.ask("/v1/channels/ops", {"type": "webhook", "url": url, "plain": True}, "PUT")
+    one.dunlin("rule", "add", "hot", "air.heat > 40", "--notify", "ops")
+    is_one_fleet(one)
+
+
+def a_backup_is_older_than_the_second_server():
+    rig.dunlin("server", "backup", rig.folder / "backup", "--dir", one.dir)
+    wrong = rig.dunlin("fleet", "token", "--role", "gateway", "--dir", one.dir)
+    said = rig.run("dunlin", "server", "--join", wrong, "--dir", two.dir).stderr
+    expect("not for a server" in said, said)
+    join_the_second_server()
+    later = Device("later", "north", rig.dunlin("fleet", "token", "--dir", one.dir))
+    with feeding:
+        devices.append(later)
+    is_one_fleet(one, two)
+    kill(one)
+    gets_live_readings(two, devices)
+    shutil.rmtree(one.dir)
+    rig.dunlin("server", "restore", rig.folder / "backup", "--dir", one.dir)
+    start(one)
+    rig.eventually(lambda: expect("--join" in str(one.problems("server_unusable")), "the status is silent"))
+    two.stop()
+    join_the_second_server()
+    is_one_fleet(one, two)
+    # This makes all devices turn to the first server.
+    two.stop()
+    gets_live_readings(one, devices)
+    start(two)
+    is_one_fleet(one, two)
+
+
+def the_second_server_tells_of_the_first_ones_new_address():
+    move("one", "10.7.0.21")
+    is_one_fleet(one, two)
+
+
+def a_wrong_host_is_corrected():
+    two.stop()
+    start(two, "--host", "wrong.example.org")
+    rig.eventually(lambda: expect("wrong.example.org" in str(one.problems("server_unusable")), "the status is silent"))
+    same("state", one.ask("/v1/servers")["servers"][1]["state"], "unreachable")
+    two.stop()
+    start(two, "--host", ADDRESSES["two"])
+    is_one_fleet(one, two)
+
+
+def devices_find_a_lone_server_by_its_local_name():
+    kill(two)
+    move("one", "10.7.0.31")
+    (rig.folder / "hosts").write_text((rig.folder / "hosts").read_text() + "10.7.0.31 gate.local\n")
+    gets_live_readings(one, devices)
+    expect(devices[0].renews(), "a renewal does not work under HOST.local")
+
+
+def take(*steps):
+    for step in steps:
+        print(step.__name__.replace("_", " "))
+        step()
+
+
+def home():
+    start_fleet(3)
+    take(a_backup_is_older_than_the_second_server, the_second_server_tells_of_the_first_ones_new_address,
+         a_wrong_host_is_corrected, devices_find_a_lone_server_by_its_local_name)
+
+
+def mountain():
+    start_fleet(20, "--host", "one.example.org")
+    take(a_second_server_joins, users_and_tokens_work_at_both, the_first_server_is_killed,
+         the_second_server_is_unplugged, the_servers_are_partitioned, the_first_server_gets_a_new_name,
+         the_second_server_gets_a_new_address, the_first_server_is_restored_elsewhere,
+         the_second_server_is_revoked)
+    same("messages", len(posted), 8)
+
+
+with Rig() as rig:
+    build_network()
+    one, two, spare = (Server(rig, name, on(name)) for name in ("one", "two", "spare"))
+    devices, revoked, feeding = [], set(), threading.Lock()
+    url, posted = rig.receiver(host=OBSERVER)
+    (home if sys.argv[1:] == ["home"] else mountain)()
+    feeding.acquire()
+    print(f"ok: {sum(each.count for each in devices)} readings")

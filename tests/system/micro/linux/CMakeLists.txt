@@ -1,0 +1,21 @@
+# A project of its own, which board_test.py builds once for each version of Mbed TLS.
+cmake_minimum_required(VERSION 3.25)
+project(linux C CXX)
+if(MBEDTLS_SOURCES)
+  option(ENABLE_PROGRAMS "" OFF)
+  option(ENABLE_TESTING "" OFF)
+  option(MBEDTLS_FATAL_WARNINGS "" OFF)
+  add_subdirectory(${MBEDTLS_SOURCES} mbedtls EXCLUDE_FROM_ALL)
+endif()
+
+add_compile_options(-g -Wall -Werror -fsanitize=address,undefined -fno-sanitize-recover=all)
+add_link_options(-fsanitize=address,undefined)
+add_subdirectory(../../../../agent/micro dunlin)
+link_libraries(dunlin::micro_sockets)
+include_directories(../../../..)
+
+add_executable(thermometer ../../../../examples/micro/thermometer.c like_a_board.c)
+target_link_options(thermometer PRIVATE -Wl,--wrap=getaddrinfo)
+add_executable(sleeper sleeper.c)
+add_executable(sign sign.cc)
+target_include_directories(sign PRIVATE $<TARGET_PROPERTY:dunlin_micro,INCLUDE_DIRECTORIES>)

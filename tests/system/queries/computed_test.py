@@ -1,0 +1,540 @@
+#!/usr/bin/python3
+"""Tests :from and :to, views as streams, formulas, and rules that are queries.
+
+DUNLIN_SEED chooses other random readings. Arguments name the tests to run.
+"""
+import bisect
+import datetime
+import json
+import math
+import os
+import random
+import statistics
+import sys
+import time
+import zoneinfo
+from pathlib import Path
+from urllib.parse import urlencode
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "support"))
+from rig import Failure, Node, Refused, Rig, expect, same  # noqa: E402
+
+SEED = int(os.environ.get("DUNLIN_SEED", 1))
+SECOND = 1_000_000
+MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86400 * SECOND
+BERLIN = zoneinfo.ZoneInfo("Europe/Berlin")
+
+
+def now():
+    return int(time.time()) * SECOND
+
+
+def write(node, series, field, readings):
+    node.write("".join(f"{series} {field}={value} {at}\n" for at, value in readings))
+
+
+def refusal(call, *arguments, **options):
+    try:
+        answer = call(*arguments, **options)
+    except Refused as refused:
+        same(f"status of {arguments}", refused.status, 400)
+        return str(refused)
+    raise Failure(f"{arguments} was accepted: {answer}")
+
+
+def put_rule(node, name, condition, **more):
+    body = {"condition": condition, "scope": "fleet", **more}
+    return node.ask(f"/v1/rules/{name}", body, method="PUT")["condition"]
+
+
+def near(what, found, wanted, error=1e-6):
+    same(f"keys of {what}", sorted(found.keys() ^ wanted.keys())[:3], [])
+    expect(wanted, f"{what} compares nothing")
+    for key, value in wanted.items():
+        expect(abs(found[key] - value) <= error * max(1, abs(value)),
+               f"{what} at {key}, seed {SEED}: found {found[key]}, wanted {value}")
+
+
+# ---- The reference. Readings are sorted lists of (time, value). ----
+
+def increase(readings, begin, end):
+    """Spreads each step of a counter over its time. Returns None outside of the readings."""
+    parts = [(b - a if b >= a else b) * (min(u, end) - max(t, begin)) / (u - t)
+             for (t, a), (u, b) in zip(readings, readings[1:]) if t < end and u > begin]
+    return sum(parts) if parts else None
+
+
+def age_limit(series):
+    """Returns an hour and three usual pauses of the slowest series."""
+    def usual(readings):
+        times = [at for at, _ in readings[-200:]]
+        return statistics.quantiles([b - a for a, b in zip(times, times[1:])], n=10, method="inclusive")[-1]
+    return HOUR + max(3, round(3 * max(map(usual, series)) / MINUTE)) * MINUTE
+
+
+def held_mean(readings, begin, end, hold):
+    """Weights each value by how long it holds."""
+    total = weight = 0
+    for i in range(max(bisect.bisect(readings, (begin,)) - 1, 0), bisect.bisect(readings, (end,))):
+        at, value = readings[i]
+        until = min(end, at + hold, readings[i + 1][0] if i + 1 < len(readings) else end)
+        held = max(until - max(at, begin), 0)
+        total, weight = total + held * value, weight + held
+    return total / weight if weight else None
+
+
+def dew_point(celsius, percent):
+    """Searches the temperature at which the vapour saturates the air."""
+    def pressure(t):
+        return 6.112 * math.exp(17.62 * t / (243.12 + t))
+    low, high = -80, 100
+    while high - low > 1e-9:
+        middle = (low + high) / 2
+        low, high = (middle, high) if pressure(middle) < pressure(celsius) * percent / 100 else (low, middle)
+    return low
+
+
+def random_times(rng, begin, end, step):
+    at = begin + rng.randrange(step)
+    while at < end:
+        yield at
+        at += rng.randrange(step // 2, step * 2) * (40 if rng.random() < 0.01 else 1)
+
+
+def random_counter(rng, begin, end, step):
+    readings, total = [], 50_000
+    for i, at in enumerate(random_times(rng, begin, end, step)):
+        total = rng.randrange(10, 20) if i % 97 == 96 else total + rng.randrange(10, 40)
+        readings.append((at, total))
+    return readings
+
+
+def random_gauge(rng, begin, end, step):
+    return [(at, rng.randrange(10, 90)) for at in random_times(rng, begin, end, step)]
+
+
+class Fleet:
+    def __init__(self, rig):
+        self.rig, port = rig, rig.free_port()
+        rig.start_open_broker(port)
+        url, self.messages = rig.receiver()
+        broker = f'[broker]\nurl = "mqtt://127.0.0.1:{port}"\n'
+        channel = f'[[channel]]\nname = "ops"\ntype = "webhook"\nurl = "{url}"\ngroup_wait = 0\n'
+        track = '[[track]]\nname = "samples"\nflush_interval = "50ms"\n'
+        # A withdrawal waits for longer than the timeout of its channel.
+        quick = channel.replace("ops", "quick") + 'timeout = "1s"\n'
+        self.gate = Node(rig, "gateway", "gate", broker + channel + quick + track).start()
+        self.other = Node(rig, "gateway", "other", broker + channel).start()
+        self.pond = Node(rig, "agent", "pond", broker + track).start()
+
+    def await_count(self, stream, count):
+        for node in self.gate, self.other:
+            self.rig.eventually(lambda: same(stream, node.sql(f'SELECT count(*) FROM "{stream}"'), [[count]]))
+
+    def values(self, formula, begin, end, tag=None):
+        sql = self.gate.ask("/v1/formula", {"formula": formula, "timezone": "Europe/Berlin"})["sql"]
+        answer = self.gate.ask("/v1/sql", {"sql": sql, "from": begin, "to": end - 1})
+        rows = [dict(zip(answer["columns"], row)) for row in answer["rows"]]
+        found = {(row["time"], row["device"], row.get(tag)): row["value"] for row in rows}
+        same(f"rows of {formula}", len(rows), len(found))
+        return found
+
+    def firing(self, condition):
+        """Returns the last value of each row that a rule would have now."""
+        rows = self.gate.records("/v1/episodes?" + urlencode({"condition": condition}))
+        return {row["sensor"]: float(row["value"].split()[-1]) for row in rows}
+
+    def await_rule(self, name, state, problem=""):
+        def check():
+            rule = next(each for each in self.gate.records("/v1/rules") if each["rule"] == name)
+            expect(rule["state"] == state and problem in rule["problems"], rule)
+            expect(problem or not rule["problems"], rule)
+        self.rig.eventually(check)
+
+    def await_messages(self, rule, states):
+        def check():
+            found = [each for each in map(json.loads, self.messages) if each["rule"] == rule]
+            same(f"messages of {rule}", [each["state"] for each in found], states)
+            return found
+        return self.rig.eventually(check)
+
+
+def test_a_view_is_charted_and_exported(fleet):
+    gate, start = fleet.gate, now() // DAY * DAY - 3 * DAY
+    write(gate, "solar", "watts", [(start + m * MINUTE + 3 * SECOND, 3000 + m) for m in range(180)])
+    write(gate, "grid", "watts", [(start + m * MINUTE + 17 * SECOND, -1800) for m in range(180) if m != 70])
+    fleet.await_count("grid", 179)
+    gate.sql("CREATE VIEW house AS SELECT time, s.device, upper('x') AS site, s.watts + g.watts AS watts"
+             " FROM solar('1m') s JOIN grid('1m') g USING (time)")
+    sql = "SELECT count(*), ':from' FROM house WHERE time >= :from AND time < :to"
+    same("all time", gate.sql(sql), [[179, ":from"]])
+    same("an hour", gate.ask("/v1/sql", {"sql": sql, "from": start + HOUR, "to": str(start + 2 * HOUR)})["rows"],
+         [[59, ":from"]])
+    same("command", gate.dunlin("sql", sql, "--from", start + HOUR, "--format", "csv").split()[-1], "119,:from")
+    expect(fleet.rig.run("dunlin", "sql", "SELECT 1", "--from", "1d", "--config", gate.config).returncode,
+           "--from had no effect")
+    same("views", [(each["name"], each["fields"], each["tags"]) for each in gate.records("/v1/views")],
+         [("house", '["watts"]', '["site"]')])
+    path = f"/v1/series?stream=house&bucket=1h&to={start}&values=count,mean,max,last,median"
+    same("chart", gate.ask(path)["rows"],
+         [[start, gate.id, "gate", "watts", 60, 1229.5, 1259, 1259, 1229.5, '{"site":"X"}']])
+    same("other series", gate.ask(path + "&tag.site=Y")["rows"] + gate.ask(path + "&device=pond")["rows"], [])
+    expect("no aggregate increase" in refusal(gate.ask, "/v1/series?stream=house&values=increase"), "increase")
+    lines = gate.dunlin("reading", "export", "house").splitlines()
+    same("export", (len(lines), lines[1].split(",")[1:]), (180, ["gate", "X", "1200.0"]))
+    lines = gate.dunlin("reading", "export", "house", "--every", "1h").splitlines()
+    same("export of hours", (len(lines), lines[1].split(",")[-1]), (4, "1229.5"))
+    answer = gate.ask("/query?" + urlencode({"db": "home", "q": "SELECT mean(watts) FROM house"}))
+    expect("/v1/series" in answer["results"][0]["error"], answer)
+    same("rule without recent rows", gate.status_of("/v1/episodes?condition=house.watts>1000"), 404)
+    gate.write("solar watts=700 {0}\ngrid watts=700 {0}\n".format(now()))
+    fleet.await_count("grid", 180)
+    same("rule on a fresh row", fleet.firing("house.watts > 1000"), {"gate (X)": 1400})
+
+
+def test_an_export_of_a_view_has_each_row_once(fleet):
+    fleet.gate.sql("CREATE VIEW many AS WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n"
+                   " WHERE i < 29999) SELECT i / 3 * 1000000 AS time, printf('%.300c', 'x') AS pad, i FROM n")
+    lines = fleet.gate.dunlin("reading", "export", "many").splitlines()[1:]
+    same("rows", sorted(int(float(line.split(",")[-1])) for line in lines), list(range(30000)))
+
+
+def test_values_agree_with_the_reference(fleet):
+    rng = random.Random(SEED)
+    days = [int(datetime.datetime(2025, 10, day, tzinfo=BERLIN).timestamp()) * SECOND for day in range(24, 30)]
+    begin, end = days[2], days[2] + 8 * HOUR
+    keys = [(node, tag) for node in (fleet.gate, fleet.pond) for tag in ("a", "b")]
+    meters = {key: random_counter(rng, days[0] + HOUR, days[4] + HOUR, 9 * MINUTE) for key in keys}
+    warm = {key: random_gauge(rng, begin - HOUR, end, 20 * SECOND) for key in keys}
+    damp = {key: random_gauge(rng, begin - HOUR, end, 5 * MINUTE) for key in keys}
+    roof = random_gauge(rng, begin - HOUR, end, 3 * MINUTE)
+    shed = random_gauge(rng, begin - HOUR, end, MINUTE)
+    # Rules need present values.
+    for readings in [*warm.values(), *damp.values(), roof, shed]:
+        readings.append((now() - MINUTE, rng.randrange(10, 90)))
+    recent = {key: random_counter(rng, now() - 2 * DAY, now(), 9 * MINUTE) for key in keys}
+    for node, tag in keys:
+        recent[node, tag].append((now(), recent[node, tag][-1][1] + 20))
+        write(node, f"recent,m={tag}", "kwh", recent[node, tag])
+        write(node, f"meter,m={tag}", "kwh", meters[node, tag])
+        write(node, f"air,m={tag}", "t", warm[node, tag])
+        write(node, f"air,m={tag}", "h", damp[node, tag])
+    write(fleet.gate, "roof-top/1,m=c", "t", roof)
+    write(fleet.pond, "shed,m=d", "t", shed)
+    fleet.await_count("roof-top/1", len(roof))
+    fleet.await_count("shed", len(shed))
+
+    def reference(combine, of, bounds, series):
+        results = {}
+        for (device, tag), operands in series.items():
+            holds = [[age_limit(alike)] if of is held_mean else [] for alike in zip(*series.values())]
+            for first, last in zip(bounds, bounds[1:]):
+                if None not in (values := [of(each, first, last, *hold) for each, hold in zip(operands, holds)]):
+                    results[first, device, tag] = combine(*values)
+        return results
+
+    for length, bounds in ("1d", days), ("1h", range(begin, end + 1, HOUR)):
+        near(length, fleet.values(f"increase(meter.kwh, {length}) * 0.32", bounds[0], bounds[-1], "m"),
+             reference(lambda a: a * 0.32, increase, bounds, {(n.name, m): [meters[n, m]] for n, m in keys}))
+    for formula, combine, series in [
+        ("dew_point(air.t, air.h)", dew_point, {(n.name, m): [warm[n, m], damp[n, m]] for n, m in keys}),
+        ("air.t{m=a} - air.h{m=b}*(1/2)", lambda a, b: a - b / 2,
+         {(n.name, None): [warm[n, "a"], damp[n, "b"]] for n, _ in keys}),
+        ("air.t - roof-top/1.t{device=gate}", lambda a, b: a - b,
+         {(n.name, m): [warm[n, m], roof] for n, m in keys}),
+        ("roof-top/1.t/2-shed.t", lambda a, b: a / 2 - b, {("gate", None): [roof, shed]}),
+        ("-max(air.t{device!=gate, m!=a}, 50)", lambda a: -max(a, 50), {("pond", "b"): [warm[fleet.pond, "b"]]}),
+    ]:
+        near(formula, fleet.values(formula, begin, end, "m"),
+             reference(combine, held_mean, range(begin, end + 1, MINUTE), series))
+        newest = {device + (f" ({tag})" if tag else ""): combine(*(each[-1][1] for each in operands))
+                  for (device, tag), operands in series.items()}
+        near(formula, fleet.firing(formula + " > -1000"), newest, 1e-5)
+    # The oldest minute of a window counts in part, so the result may be off by a part of one step.
+    for hours in 1, 24:
+        near(f"{hours} hours", fleet.firing(f"increase(recent.kwh, {hours}h) > 0"),
+             {f"{n.name} ({m})": increase(each, each[-1][0] - hours * HOUR, each[-1][0])
+              for (n, m), each in recent.items()}, 0.02)
+
+
+def test_a_join_has_the_buckets_of_a_scan(fleet):
+    rng, gate, begin = random.Random(SEED), fleet.gate, now() - 3 * DAY
+    readings = {series: random_counter(rng, begin, begin + DAY, 4 * MINUTE) for series in ("ticks,m=a", "ticks")}
+    for series, values in readings.items():
+        write(gate, series, "n", values)
+    fleet.await_count("ticks", sum(map(len, readings.values())))
+    span = f"a.time BETWEEN {begin} AND {begin + DAY}"
+    for arguments in ["'5m'", "'5m', 'increase'", "'5m', 'increase', 'linear'", "'7m', 'max', 'previous'",
+                      "'2m', 'integral', 'hold=3m'", "'2h', 'median', 'Asia/Kolkata'", "'5m', 'sum', 'by='"]:
+        scan = gate.sql(f"SELECT time, m, round(n, 6) FROM ticks({arguments}) a WHERE {span} ORDER BY 1, 2")
+        expect(scan, arguments)
+        same(arguments, gate.sql(
+            f"SELECT b.time, b.m, round(b.n, 6) FROM ticks({arguments}) a CROSS JOIN ticks({arguments}) b"
+            f" ON b.time = a.time AND b.m IS a.m WHERE {span} ORDER BY 1, 2"), scan)
+
+
+def test_silence_and_forecasts_raise_no_false_alarm(fleet):
+    gate, last = fleet.gate, now() - MINUTE
+    write(gate, "tap,m=gap", "total", [(last - 2 * DAY, 100), (last, 580)])
+    write(gate, "tap,m=steady", "total", [(last - m * MINUTE, 9000 - 10 * m) for m in range(90)])
+    write(gate, "tap,m=stuck", "total", [(last - 2 * DAY, 5), (last - 30 * HOUR, 7), (last, 7)])
+    write(gate, "tap,m=back", "total", [(last - 2 * DAY, 100), (last - 5 * HOUR, 101), (last, 100)])
+    write(gate, "tap,m=new", "total", [(last - HOUR, 7), (last, 7)])
+    write(gate, "tap,m=silent", "total", [(last - (30 + m) * MINUTE, 50 - m) for m in range(9)])
+    write(gate, "tap,m=dead", "total", [(last - 30 * DAY - m * MINUTE, 9000 - 10 * m) for m in range(90)])
+    write(gate, "price", "eur", [(last - HOUR, 1), (last, 2), (last + DAY, 9)])
+    gate.write("".join(f"car,id={n} bar=2 {last - (n < 1100) * 9 * DAY}\n" for n in range(1101)))
+    fleet.await_count("car", 1101)
+    same("many stale series", fleet.firing("car.bar * 2 > 1"), {"gate (1100)": 4})
+    same("leak", fleet.firing("increase(tap.total, 1h) > 300"), {"gate (steady)": 600})
+    same("stuck", fleet.firing("tap.total unchanged for 1d"), {"gate (stuck)": 7})
+    same("silent", fleet.firing("tap.total{m=silent} unchanged for 10m"), {})
+    same("price", fleet.firing("price.eur * 10 > 0"), {"gate": 20})
+
+
+def test_a_sleeping_inverter_gives_no_value_or_zero(fleet):
+    gate, end = fleet.gate, now() // MINUTE * MINUTE
+    begin, sunset = end - 5 * HOUR, end - 3 * HOUR
+    write(gate, "pv", "watts", [(at, 300) for at in range(begin, sunset, MINUTE)])
+    write(gate, "pv,m=dusk", "amps", [(end - m * MINUTE, 2) for m in range(10, 20)])
+    write(gate, "tariff", "eur", [(end - h * HOUR, 2) for h in (7, 13, 19)])
+    write(gate, "mains", "watts", [(at, 200 if at < sunset else 500) for at in range(begin, end + 1, MINUTE)])
+    fleet.await_count("mains", 301)
+
+    def chart(formula):
+        return [value for _, value in sorted(fleet.values(formula, begin, end).items())]
+    same("sum", chart("pv.watts + mains.watts"), [500] * 120 + [800] * 62)
+    for formula in "ifnull(pv.watts, 0) + mains.watts", "ifnull(mains.watts, 0) + ifnull(pv.watts, 0)":
+        same(formula, chart(formula), [500] * 120 + [800] * 2 + [500] * 178)
+        same(formula, fleet.firing(formula + " > 0"), {"gate": 500})
+    same("stale", fleet.firing("pv.watts + mains.watts > 700"), {})
+    same("ten minutes old", fleet.firing("pv.amps * 1 > 0"), {"gate (dusk)": 2})
+    same("ten minutes silent", fleet.firing("ifnull(pv.amps, 0) < 1"), {"gate (dusk)": 0})
+    same("seldom", (chart("tariff.eur * 1"), fleet.firing("tariff.eur * 1 > 0")), ([2] * 300, {"gate": 2}))
+    gate.sql("CREATE VIEW pv_sum AS " + gate.ask("/v1/formula", {"formula": "pv.watts + mains.watts"})["view"])
+    same("stale view", fleet.firing("pv_sum.value > 700"), {})
+
+    gate.write(f"pv watts=300 {end}\n")
+    fleet.await_count("pv", 131)
+    sql = gate.ask("/v1/formula", {"formula": "pv.watts + mains.watts > 700"})["condition"]
+    put_rule(gate, "load", sql.replace("\n", "\nevery 1s ", 1), notify="quick")
+    fleet.await_messages("load", ["firing"])
+    gate.dunlin("reading", "delete", "pv", "--from", end, "--yes")
+    fleet.await_messages("load", ["firing", "withdrawn"])
+    fleet.await_rule("load", "ok")
+    gate.ask("/v1/rules/load", method="DELETE")
+
+
+def test_a_formula_survives_an_undone_attachment_and_reports_a_lost_sensor(fleet):
+    gate = fleet.gate
+    gate.write(f"z,sensor=old t=20 {now() - 9 * MINUTE}\nz,sensor=new t=21 {now() - MINUTE}\nha,entity=x t=19 {now() - HOUR}\n")
+    fleet.await_count("ha", 1)
+    sql = gate.ask("/v1/formula", {"formula": "z.t{sensor=old} * 2 > 100"})["condition"]
+    put_rule(gate, "lost", sql.replace("\n", "\nevery 1s ", 1))
+    fleet.await_rule("lost", "ok")
+
+    def attach(stream, **tags):
+        return gate.ask("/v1/sensors/attach", {"sensor": {"stream": "z", "device": "gate", "tags": {"sensor": "new"}},
+                                               "history": {"stream": stream, "device": "gate", "tags": tags}})["id"]
+    imported = attach("ha", entity="x")
+    gate.sql("CREATE VIEW doubled AS " + gate.ask("/v1/formula", {"formula": "z.t * 2"})["view"])
+    gate.ask("/v1/corrections/undo", {"id": imported})
+    same("view", gate.sql("SELECT DISTINCT sensor, value FROM doubled ORDER BY 1"), [["new", 42], ["old", 40]])
+    attach("z", sensor="old")
+    fleet.await_rule("lost", "waiting", "matches no series")
+    gate.dunlin("rule", "remove", "lost")
+
+
+def test_nonsense_is_no_name(fleet):
+    gate = fleet.gate
+    gate.write("even a=1\nodd a-b=1,a=2,b=3,c/d=4,power\\ (W)=5\n")
+    fleet.await_count("odd", 1)
+    for plain in ["odd.a-b > 1", "odd.c/d > 1", "odd.power (W) > 1", '"a.b + c".d > 1', "later-on/x.y-z > 1",
+                  "*.battery < 20", "select.x > 1", "odd.a == v1.2", "odd missing for 1d"]:
+        same("a plain rule", put_rule(gate, "r", plain), plain)
+    for formula in ["odd.a-odd.b > 1", "odd.a/2 > 1", "odd.a == odd.b", "odd.a{device=gate} > 1"]:
+        expect(put_rule(gate, "r", formula).startswith(f"-- {formula}\n"), formula)
+    for condition, advice in [
+        ("increase(x > 1", "needs a number"), ("a.b + c.d > 1", "no stream or view has the field a.b"),
+        ("odd.a + odd.bb > 1", "did you mean"), ("avg(odd.a) > 1", "no function avg"),
+        ("odd.a/odd.typo > 1", "has the field odd.typo"), ("odd.a + odd.b", "compare the value"), ("increase(odd.a, 1d) * odd.b > 1", "may change within"),
+        ("odd.a{x=1} * 2 > 1", "no tag x"), ("odd.a > 1 for 5x", "write the duration"),
+        ("odd.a * 2 > 1 or even.a > 1", "a rule for each side"),
+        ("SELECT nope FROM odd", "no such column"), ("SELECT FROM", "syntax error"),
+        ("WITH x AS (SELECT 1) DELETE FROM odd", "only read"), ("SELECT 1; DROP TABLE x", "one statement"),
+        ("SELECT a FROM odd WHERE time > :from", "no parameters"), ("every 1ms SELECT 1", "interval"),
+    ]:
+        said = refusal(put_rule, gate, "r", condition)
+        expect(advice in said, f"{condition}: {said}")
+    expect("cannot switch" in refusal(put_rule, gate, "r", "odd.a * 2 > 1", switch="siren"), "switch")
+    expect("column device" in refusal(put_rule, gate, "r", "SELECT 1", scope="label:x"), "scope")
+    gate.ask("/v1/rules/r", method="DELETE")
+
+
+def test_a_query_alerts_once_and_a_failure_resolves_nothing(fleet):
+    gate = fleet.gate
+    put_rule(gate, "slow", "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT max(i) FROM n")
+    put_rule(gate, "low", "-- Stock is low\nevery 1s for 1s SELECT item, amount FROM stock WHERE amount < 5",
+             notify="ops")
+    fleet.await_rule("low", "waiting", "no such table")
+    gate.ask("/v1/rules/slow", method="DELETE")
+    gate.sql("CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER)")
+    gate.sql("INSERT INTO stock VALUES ('fuse', 2), ('wire', 9)")
+    text = fleet.await_messages("low", ["firing"])[0]["text"]
+    expect(all(part in text for part in ("low", "fuse", "amount = 2", "Stock is low")), text)
+    fleet.await_rule("low", "firing")
+    # A gateway of 0.3.0 would send a rule of the scope "fleet" to devices, and withdraw what is "firing".
+    fleet.rig.eventually(lambda: same("stored", gate.sql(
+        "SELECT scope, state FROM fleet_rules JOIN fleet_alerts ON rule = name"), [["query:fleet", "query:firing"]]))
+    gate.dunlin("rule", "ack", "low", "--tag", "item=fuse")
+    alerts = gate.records("/v1/alerts?rule=low")
+    expect(alerts[0]["acknowledged_by"], alerts)
+    gate.sql("ALTER TABLE stock RENAME COLUMN amount TO rest")
+    put_rule(gate, "wide", "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n")
+    fleet.await_rule("wide", "broken", "over 1,000 rows")
+    gate.stop()
+    gate.start()
+    fleet.await_rule("low", "firing", "no such column")
+    same("alerts after a restart", gate.records("/v1/alerts?rule=low"), alerts)
+    gate.sql("ALTER TABLE stock RENAME COLUMN rest TO amount")
+    gate.sql("UPDATE stock SET amount = 7")
+    fleet.await_messages("low", ["firing", "ok"])
+    fleet.await_rule("low", "ok")
+
+
+def test_a_formula_knows_the_names_of_its_sensors(fleet):
+    gate = fleet.gate
+    gate.write("well,id=7 metres=4\n")
+    fleet.await_count("well", 1)
+    sensor = {"stream": "well", "device": "gate", "tags": {"id": "7"}}
+    gate.ask("/v1/metadata", {**sensor, "label": "Well", "room": "Garden"})
+    put_rule(gate, "deep", "well.metres * 100 > 300", notify="quick")
+    summary = "Well (Garden): metres * 100 is at 400, above 300."
+    same("message", fleet.await_messages("deep", ["firing"])[0]["summary"], summary)
+    fleet.rig.eventually(lambda: same(
+        "alert", [(each["summary"], each["subjects"], each["tags"]) for each in gate.records("/v1/alerts?rule=deep")],
+        [(summary, '["well.metres"]', '{"id":"7"}')]))
+    same("episode", [each["summary"] for each in gate.records("/v1/episodes?rule=deep")], [summary])
+    gate.ask("/v1/metadata", {**sensor, "retired": True})
+    fleet.rig.eventually(lambda: same("alerts of a retired sensor", gate.records("/v1/alerts?rule=deep"), []))
+    text = fleet.await_messages("deep", ["firing", "withdrawn"])[1]["text"]
+    expect(text.startswith("WITHDRAWN deep: Well (Garden) was retired. A retired sensor raises no"), text)
+
+
+def test_a_formula_speaks_in_the_words_of_the_owner(fleet):
+    gate, last = fleet.gate, now() - MINUTE
+    write(gate, "water", "total", [(last - m * MINUTE, 9000 - 10 * m) for m in range(90)])
+    write(gate, "clime,id=room", "t", [(last - 2 * HOUR, 20), (last, 20)])
+    write(gate, "clime,id=room", "h", [(last, 62)])
+    write(gate, "wall-probe", "t", [(last, 11.5)])
+    write(fleet.pond, "wall-probe", "t", [(last, -2)])
+    fleet.await_count("wall-probe", 2)
+    gate.sql("CREATE VIEW dew AS " + gate.ask("/v1/formula", {"formula": "dew_point(clime.t, clime.h)"})["view"])
+    for said in [{"stream": "water", "device": "gate", "label": "Water meter", "room": "Cellar"},
+                 {"stream": "clime", "device": "gate", "tags": {"id": "room"}, "label": "Climate", "room": "Hall"},
+                 {"stream": "water", "field": "total", "unit": "L"},
+                 {"stream": "clime", "field": "t", "label": "Air", "unit": "Cel"},
+                 {"stream": "wall-probe", "field": "t", "label": "Wall", "unit": "Cel"},
+                 {"stream": "dew", "field": "value", "label": "Dew point", "unit": "°C"}]:
+        gate.ask("/v1/metadata", said)
+    leak, dew = "Water meter (Cellar): total rose by 600 L within 1 hour, above 300 L", f"{dew_point(20, 62):.2f} °C"
+    for formula, subjects, summary in [
+        ("increase(water.total, 1h) > 300", ["water.total"], leak),
+        ("300 < increase(water.total, 1h) for 10m", ["water.total"], leak + " for 10 minutes"),
+        ("water.total < 5 or increase(water.total, 1h) > 300", ["water.total"], leak),
+        ("clime.t unchanged for 1h", ["clime.t"], "Climate (Hall): Air has not changed from 20 °C for 1 hour"),
+        ("dew_point(clime.t, clime.h) > 12", ["clime.t", "clime.h"],
+         f"Climate (Hall): the dew point is at {dew}, above 12 °C"),
+        ("dew.value > 12", [], f"Climate (Hall): Dew point is at {dew}, above 12 °C"),
+        ("wall-probe.t{device=gate} < dew.value + 2", [],
+         f"Climate (Hall): Wall is at 11.5 °C, below Dew point + 2 at {dew_point(20, 62) + 2:.2f} °C"),
+        ("wall-probe.t{device=gate} - wall-probe.t{device=pond} > 5", [],
+         "gate: Wall of gate - Wall of pond is at 13.5 °C, above 5 °C"),
+        ("clime.t-wall-probe.t{device=pond} > 5", [],
+         "Climate (Hall): Air of Climate (Hall)-Wall of pond is at 22 °C, above 5 °C"),
+        ("-- water.total > 1\nSELECT 7 AS rest", [], "rest = 7"),
+    ]:
+        rows = gate.records("/v1/episodes?" + urlencode({"condition": formula}))
+        same(formula, [(json.loads(row["subjects"]), row["summary"]) for row in rows], [(subjects, summary + ".")])
+    condition = gate.ask("/v1/formula", {"formula": "increase(water.total, 1h) > 300"})["condition"]
+    put_rule(gate, "leak", condition.replace("\n", "\nevery 1s\n", 1), notify="quick")
+    same("reading", fleet.await_messages("leak", ["firing"])[0]["reading"], "total rose by 600 L within 1 hour")
+    gate.sql(f"UPDATE water SET total = 8200 WHERE time > {last - 80 * MINUTE}")  # the meter stands still
+    same("end", fleet.await_messages("leak", ["firing", "ok"])[1]["summary"],
+         "Water meter (Cellar): the increase of total within 1 hour is no longer above 300 L.")
+
+
+def test_the_alerts_of_an_offline_device_stay_as_they_are(fleet):
+    gate, pond = fleet.gate, fleet.pond
+    gate.sql("CREATE TABLE bounds(id INTEGER PRIMARY KEY, highest REAL)")
+    gate.sql("INSERT INTO bounds VALUES (1, 5)")
+    for node in gate, pond:
+        node.write("level cm=9\n")
+    sql = "every 1s SELECT device, cm FROM level('latest'), bounds WHERE cm > highest"
+    put_rule(gate, "all", sql)
+    put_rule(gate, "one", sql, scope="device:pond")
+
+    def fires(wanted):
+        found = sorted((each["rule"], each["device"]) for each in gate.records("/v1/alerts"))
+        same("alerts", [each for each in found if each[0] in ("all", "one")], wanted)
+    fleet.rig.eventually(fires, [("all", "gate"), ("all", "pond"), ("one", "pond")])
+    pond.kill()
+    fleet.rig.eventually(lambda: expect(
+        "pond is silent" in json.dumps(gate.ask("/v1/sql", {"sql": "SELECT * FROM level('latest')"})), "heard"))
+    put_rule(gate, "plain", "level.cm > 100", scope="device:pond")
+    fleet.await_rule("plain", "waiting", "has not confirmed")
+    same("false warnings", [each["rule"] for each in gate.records("/v1/rules") if "matches no" in str(each)], [])
+    gate.sql("UPDATE bounds SET highest = 50")
+    fleet.rig.eventually(fires, [("all", "pond"), ("one", "pond")])
+    pond.start()
+    fleet.rig.eventually(fires, [])
+
+
+def test_an_alert_begins_for_an_offline_device_and_waits_for_a_backlog(fleet):
+    gate, pond = fleet.gate, fleet.pond
+    pond.write("beat n=1\n")
+    fleet.await_count("beat", 1)
+    pond.stop()
+    fleet.rig.eventually(lambda: expect(
+        "pond is silent" in json.dumps(gate.ask("/v1/sql", {"sql": "SELECT * FROM beat('latest')"})), "heard"))
+    sql = "SELECT device FROM beat('latest') WHERE time < now()"
+    put_rule(gate, "quiet", "every 1s " + sql)
+    fleet.await_rule("quiet", "firing")
+
+    # The device collects readings without a broker, and then sends only its newest ones at once.
+    online = pond.config.read_text()
+    pond.configure("")
+    pond.start()
+    rng = random.Random(SEED)
+    for _ in range(3):
+        pond.write("".join(f"beat n={rng.random()} {now() - rng.randrange(HOUR)}\n" for _ in range(3000)))
+    pond.stop()
+    pond.config.write_text('link.catch_up_rate = "100B/s"\n' + online)
+    pond.start()
+    pond.write("beat n=2\n")
+    fleet.rig.eventually(lambda: expect(
+        "pond is behind" in json.dumps(gate.ask("/v1/sql", {"sql": "SELECT count(*) FROM beat"})), "complete"))
+    # The gateway's own alert shows that the rule has run.
+    gate.write("beat n=1\n")
+    few = "every 1s SELECT device FROM beat GROUP BY device HAVING count(*) < 8900"
+    put_rule(gate, "few", few)
+    put_rule(gate, "held", few, scope="device:pond")
+    # This rule fires after more runs than an alert waits for an offline device.
+    put_rule(gate, "later", "every 1s for 5s SELECT 'gate' AS device")
+    fleet.await_rule("later", "firing")
+    same("alerts", [each["device"] for each in gate.records("/v1/alerts?rule=few")], ["gate"])
+    fleet.await_rule("held", "waiting")
+    pond.stop()
+    pond.config.write_text(online)
+    pond.start()
+    fleet.await_rule("held", "ok")
+
+
+if __name__ == "__main__":
+    with Rig() as started:
+        shared = Fleet(started)
+        for title, test in list(globals().items()):
+            if title.startswith("test_") and any(word in title for word in sys.argv[1:] or [""]):
+                began = time.monotonic()
+                test(shared)
+                print(f"ok {title[5:].replace('_', ' ')} ({time.monotonic() - began:.1f} s)", flush=True)

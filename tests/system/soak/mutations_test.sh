@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# shellcheck disable=SC2317  # an inner shell calls soak_with
+# Breaks the product with one patch of mutations/ at a time, and shows that the short soak finds it.
+# The first line of a patch is a pattern for the failure. `mutate NAME...` tries only these patches.
+# It needs root and build/release, and works on an overlay that leaves the checkout as it is.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
+
+soak_with() {
+  mount -t tmpfs soak /run
+  mkdir /run/upper /run/work
+  mount -t overlay -o "lowerdir=$PWD,upperdir=/run/upper,workdir=/run/work" soak "$PWD"
+  cd "$PWD"
+  patch -s -p1 -F 0 <"$1"
+  cmake --build build/release --target dunlin-gateway
+  DUNLIN_TIMEOUT=100 tests/system/soak/run --short --seed 1
+}
+export -f soak_with
+
+status=0
+if [[ $# -gt 0 ]]; then patches=("${@/%/.patch}"); else patches=(tests/system/soak/mutations/*.patch); fi
+for name in "${patches[@]##*/}"; do
+  patch=tests/system/soak/mutations/$name
+  # shellcheck disable=SC2016  # the inner shell expands it
+  said=$(unshare --mount bash -ec 'soak_with "$0"' "$patch" 2>&1) || true
+  if found=$(grep -E "^FAILED: $(head -n 1 "$patch")" <<<"$said"); then
+    echo "$name is found: ${found#FAILED: }"
+  else
+    tail -n 20 <<<"$said"
+    echo "FAILED: the soak has not found $name"
+    status=1
+  fi
+done
+exit $status
