@@ -15,6 +15,7 @@
 #include "agent/manage/updates.h"
 #include "agent/module.h"
 #include "agent/rules/rules.h"
+#include "common/api/fleet/settings_check.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
@@ -24,7 +25,6 @@
 #include "common/inputs/settings_check.h"
 #include "common/inputs/trial.h"
 #include "common/node/node.h"
-#include "common/web/api/fleet/settings_check.h"
 
 namespace dunlin::agent {
 

@@ -3,10 +3,10 @@
 #include <memory>
 #include <string>
 
+#include "common/api/http_api.h"
 #include "common/daemon/node_config.h"
 #include "common/inputs/http/http.h"
 #include "common/node/change_log.h"
-#include "common/web/api/http_api.h"
 
 namespace dunlin::agent {
 

@@ -17,7 +17,7 @@ set(layers
     daemon
     feature
     inputs
-    web/console web/api)
+    web/console api)
 foreach(folder ${layers})
   add_subdirectory(${folder})
 endforeach()

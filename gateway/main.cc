@@ -5,6 +5,7 @@
 #include <fstream>
 #include <thread>
 
+#include "common/api/http_api.h"
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
 #include "common/daemon/program.h"
@@ -15,7 +16,6 @@
 #include "common/inputs/trial.h"
 #include "common/node/node.h"
 #include "common/tables/service/table_service.h"
-#include "common/web/api/http_api.h"
 #include "gateway/feature.h"
 #include "gateway/list.h"
 #include "gateway/manage/own_inputs.h"

@@ -5,6 +5,9 @@
 #include <condition_variable>
 #include <utility>
 
+#include "common/api/fleet/audit.h"
+#include "common/api/request_body.h"
+#include "common/api/status/replaced_nodes.h"
 #include "common/base/data_files.h"
 #include "common/base/json.h"
 #include "common/base/problem_table.h"
@@ -19,9 +22,6 @@
 #include "common/node/history_topic.h"
 #include "common/node/peer_state.h"
 #include "common/storage/sqlite.h"
-#include "common/web/api/fleet/audit.h"
-#include "common/web/api/request_body.h"
-#include "common/web/api/status/replaced_nodes.h"
 
 namespace dunlin::gateway {
 

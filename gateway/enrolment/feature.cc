@@ -4,10 +4,10 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "common/api/auth/join_token_remover.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/base/offer.h"
-#include "common/web/api/auth/join_token_remover.h"
 #include "gateway/enrolment/authority_link.h"
 
 namespace dunlin::gateway {

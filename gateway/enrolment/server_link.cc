@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "common/api/status/replaced_nodes.h"
 #include "common/base/json.h"
 #include "common/base/problem_table.h"
 #include "common/base/text.h"
@@ -13,7 +14,6 @@
 #include "common/node/control_channel.h"
 #include "common/node/known_servers.h"
 #include "common/security/private_file.h"
-#include "common/web/api/status/replaced_nodes.h"
 
 namespace dunlin::gateway {
 

@@ -1,7 +1,7 @@
 #pragma once
 
+#include "common/api/fleet/settings_check.h"
 #include "common/inputs/settings_check.h"
-#include "common/web/api/fleet/settings_check.h"
 #include "gateway/feature.h"
 #include "gateway/manage/controller.h"
 #include "gateway/manage/own_inputs.h"

@@ -1,11 +1,11 @@
 #include "gateway/retention/endpoints.h"
 
+#include "common/api/fleet/plan_endpoints.h"
+#include "common/api/request_body.h"
 #include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
-#include "common/web/api/fleet/plan_endpoints.h"
-#include "common/web/api/request_body.h"
 #include "gateway/retention/usage.h"
 
 namespace dunlin::gateway::retention {

@@ -3,6 +3,7 @@
 #include <iomanip>
 #include <sstream>
 
+#include "common/api/auth/tokens.h"
 #include "common/base/data_files.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
@@ -10,7 +11,6 @@
 #include "common/node/disk.h"
 #include "common/storage/log_file.h"
 #include "common/storage/meta.h"
-#include "common/web/api/auth/tokens.h"
 
 namespace dunlin::gateway::retention {
 

@@ -1,11 +1,11 @@
 #include "gateway/retention/rules.h"
 
+#include "common/api/status/replaced_nodes.h"
 #include "common/base/data_files.h"
 #include "common/base/problem_table.h"
 #include "common/base/wall_clock.h"
 #include "common/core/codec/log_state_codec.h"
 #include "common/storage/log_file.h"
-#include "common/web/api/status/replaced_nodes.h"
 
 namespace dunlin::gateway::retention {
 

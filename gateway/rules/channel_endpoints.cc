@@ -3,10 +3,10 @@
 #include <atomic>
 #include <list>
 
+#include "common/api/fleet/audit.h"
 #include "common/base/json.h"
 #include "common/feature/server_copies.h"
 #include "common/http/deferred.h"
-#include "common/web/api/fleet/audit.h"
 
 namespace dunlin::gateway {
 

@@ -1,7 +1,7 @@
 #include "gateway/feature.h"
 
+#include "common/api/auth/limited_clients.h"
 #include "common/security/bundle.h"
-#include "common/web/api/auth/limited_clients.h"
 #include "gateway/rules/channel_endpoints.h"
 #include "gateway/rules/past_episodes.h"
 

@@ -1,11 +1,11 @@
 #include "gateway/rules/past_episodes.h"
 
+#include "common/api/read/result_stream.h"
 #include "common/base/data_files.h"
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
 #include "common/rules/formula.h"
-#include "common/web/api/read/result_stream.h"
 #include "gateway/rules/backtest.h"
 #include "gateway/rules/query_rules.h"
 #include "gateway/rules/wording.h"

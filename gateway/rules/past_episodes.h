@@ -1,7 +1,7 @@
 #pragma once
 
+#include "common/api/read/queries.h"
 #include "common/feature/context.h"
-#include "common/web/api/read/queries.h"
 #include "gateway/manage/controller.h"
 
 namespace dunlin::gateway {

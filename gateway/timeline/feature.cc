@@ -4,11 +4,11 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "common/api/fleet/audit.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
-#include "common/web/api/fleet/audit.h"
 #include "gateway/timeline/changes.h"
 #include "gateway/timeline/happenings.h"
 

@@ -1,7 +1,7 @@
 #include "gateway/timeline/happenings.h"
 
-#include "common/web/api/status/node_state.h"
-#include "common/web/api/status/problems.h"
+#include "common/api/status/node_state.h"
+#include "common/api/status/problems.h"
 
 namespace dunlin::gateway {
 

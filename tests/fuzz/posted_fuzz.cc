@@ -1,5 +1,5 @@
 // Fuzzes the body of POST /v1/readings. Accepted rows must have one value for each field.
-#include "common/web/api/write/posted_columns.h"
+#include "common/api/write/posted_columns.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {

@@ -1,6 +1,6 @@
 // Fuzzes the body of /write. The input is first taken for gzip data. Then it must give the same
 // readings as a whole, in pieces, and compressed.
-#include "common/web/api/write/posted_body.h"
+#include "common/api/write/posted_body.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/gzip.h"
 #include "tests/support/listing_appender.h"

@@ -1,7 +1,7 @@
 // Single cases of presence and lag. The scenario lag_and_peers combines such faults at random.
 #include <gmock/gmock.h>
 
-#include "common/web/api/status/node_state.h"
+#include "common/api/status/node_state.h"
 #include "tests/simulation/run.h"
 #include "tests/simulation/seeds.h"
 

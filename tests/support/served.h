@@ -2,7 +2,7 @@
 
 #include <optional>
 
-#include "common/web/api/http_api.h"
+#include "common/api/http_api.h"
 
 namespace dunlin::test {
 

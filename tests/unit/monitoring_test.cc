@@ -45,7 +45,7 @@ Names matches(const std::string& text, const std::string& pattern) {
 }
 
 Names in_code() {
-  const std::string code = content("common/web/api", ".cc") + content("common/inputs", ".cc") +
+  const std::string code = content("common/api", ".cc") + content("common/inputs", ".cc") +
                            content("agent", ".cc") + content("gateway", ".cc");
   return matches(code, R"re((?:\.gauge\(|\.counter\(|families\{\s*\{)\s*"([a-z_]+)")re");
 }

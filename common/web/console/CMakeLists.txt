@@ -1,4 +1,4 @@
-# Bundles the console, and turns its files into lists of bytes that common/web/api/console.cc includes.
+# Bundles the console, and turns its files into lists of bytes that common/api/console.cc includes.
 find_program(DUNLIN_ESBUILD esbuild REQUIRED NO_CMAKE_FIND_ROOT_PATH)
 find_path(DUNLIN_DYGRAPHS src/dygraph.js PATHS /usr/share/javascript/dygraphs REQUIRED)
 

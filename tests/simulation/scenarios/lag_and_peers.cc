@@ -1,7 +1,7 @@
 // Compares what each gateway says about lag and peers with the truth, under random faults. The
 // truth comes from the faults that the scenario has caused, the agents' writes and the gateways'
 // disks.
-#include "common/web/api/status/node_state.h"
+#include "common/api/status/node_state.h"
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

@@ -3,9 +3,9 @@
 
 #include <fstream>
 
+#include "common/api/status/replaced_nodes.h"
 #include "common/base/wall_clock.h"
 #include "common/inputs/silent_series.h"
-#include "common/web/api/status/replaced_nodes.h"
 #include "tests/support/lone_gateway.h"
 #include "tests/system/integration/desk.h"
 #include "tests/system/integration/receivers.h"

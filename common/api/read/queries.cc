@@ -1,0 +1,234 @@
+#include "common/api/read/queries.h"
+
+#include "common/api/auth/limited_clients.h"
+#include "common/api/read/series_endpoint.h"
+#include "common/api/write/correction_endpoints.h"
+#include "common/base/json.h"
+#include "common/query/export/export.h"
+#include "common/query/inspect.h"
+#include "common/query/sql/samples_table.h"
+#include "common/tables/service/sql_json.h"
+#include "common/tables/service/table_endpoints.h"
+
+namespace dunlin::api {
+
+namespace {
+
+constexpr std::size_t kWritesMax = 2;
+constexpr std::size_t kCurrentReadsMax = 2;
+
+bool wants_originals(const http::Request& request) {
+  return request.parameter("original").value_or("false") != "false";
+}
+
+// Returns a request that selects the same devices by their present ids: without the parameters
+// `label`, and with the successor of a replaced board, which a saved panel may still name.
+Result<http::Request> with_present_nodes(http::Request request, query::Reader& reader) {
+  const std::vector<std::string> labels = parameter_values(request, "label");
+  std::vector<std::string> nodes = parameter_values(request, "node");
+  if (labels.empty() && nodes.empty()) return request;
+  series::DeviceLabels chosen;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+    for (std::string& node : nodes) {
+      const Result<NodeId> id = NodeId::from_string(node);
+      if (id.ok() && !context.catalog->logs_of(*id).empty())
+        node = context.catalog->logs_of(*id).front().node;
+    }
+    if (!labels.empty()) chosen = context.labels->only({labels.begin(), labels.end()});
+    return Result<void>();
+  }));
+  if (!labels.empty()) {
+    const std::vector<std::string> named = std::exchange(nodes, {});
+    for (const auto& [node, own] : chosen.by_node) {
+      if (named.empty() || std::ranges::count(named, node) > 0) nodes.push_back(node);
+    }
+    // No parameter would select all devices, and no device has this id.
+    if (nodes.empty()) nodes.push_back(NodeId().to_string());
+  }
+  request.query.erase("node");
+  for (const std::string& node : nodes) request.query.emplace("node", node);
+  return request;
+}
+
+// A client that prints rows while they arrive needs their types before them.
+query::RowWriter::Types place_of_types(const http::Request& request) {
+  using enum query::RowWriter::Types;
+  return request.header("dunlin-types") == "first" ? first : last;
+}
+
+}  // namespace
+
+node::AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
+  return node::begin_assessment(
+      missing_ ? missing_->get() : std::make_shared<const node::MissingReadings>(), reader, always);
+}
+
+http::Response Queries::completeness(const http::Request& request) {
+  const Result<series::ReadSet> question = tables::read_set_of(request);
+  if (!question.ok()) return http::problem(question.error());
+  return pool_.submit(QueryPool::Kind::chart,
+                      [this, asked = *question, id = request.parameter("snapshot")](
+                          query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+                        auto missing = std::make_shared<const node::MissingReadings>();
+                        if (missing_) missing = id ? missing_->snapshot(*id) : missing_->get();
+                        const Result<node::Completeness> found =
+                            node::assess_question(*missing, reader, asked);
+                        if (!found.ok()) return out.fail(http::problem(found.error()));
+                        out.begin({});
+                        out.end(found->to_json() + "\n");
+                      });
+}
+
+http::Response Queries::completeness_snapshot(const http::Request&) {
+  return {.body = R"({"snapshot":")" + (missing_ ? missing_->take_snapshot() : "") + "\"}\n"};
+}
+
+http::Response Queries::answer(Ask ask, QueryPool::Kind kind) {
+  return pool_.submit(kind, [ask = std::move(ask)](query::Reader& reader, http::Deferred& out,
+                                                   const std::stop_token&) {
+    const Result<query::Table> table = ask(reader);
+    if (!table.ok()) return out.fail(http::problem(table.error()));
+    out.begin({});
+    out.end(query::format_json(*table) + "\n");
+  });
+}
+
+http::Response Queries::stream(const http::Request& request, QueryPool::Kind kind, Send send) {
+  const Result<query::RowWriter::Format> format = format_of(request);
+  if (!format.ok()) return http::problem(format.error());
+  const bool always = request.parameter("completeness") == "always";
+  return pool_.submit(kind, [this, always, originals = wants_originals(request), chosen = *format,
+                             lenient = header_suffices(request), types = place_of_types(request),
+                             send = std::move(send)](query::Reader& reader, http::Deferred& out,
+                                                     const std::stop_token& stop) {
+    ResultStream result(chosen, out, stop);
+    if (const auto shown = reader.show_originals(originals); !shown.ok())
+      return result.finish(shown);
+    result.rows().show_types(types);
+    result.set_completeness(begin_assessment(reader, always), lenient);
+    result.finish(send(reader, result));
+  });
+}
+
+http::Response Queries::no_tables() {
+  return http::problem(404, tables::kNoTables, "Not Found",
+                       "this node keeps no tables; add [tables] to its configuration");
+}
+
+http::Response Queries::write(const std::function<http::Response()>& handler) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (writes_ == kWritesMax + agreed_writes_max_)
+      return http::problem(
+          {Errc::backpressure, "other writes are under way; try again", http::kBusy});
+    writes_ += 1;
+  }
+  http::Response response = handler();
+  const std::lock_guard lock(mutex_);
+  writes_ -= 1;
+  return response;
+}
+
+Result<void> Queries::refresh(SharedTables& tables) {
+  // A refresh that waits for etcd counts as a write, so that both together leave threads for other
+  // requests. It never takes the places of ordinary writes.
+  const std::size_t places = agreed_writes_max_ >= kCurrentReadsMax ? 1 : 0;
+  {
+    const std::lock_guard lock(mutex_);
+    if (refreshes_ == kCurrentReadsMax || writes_ == kWritesMax + agreed_writes_max_)
+      return {Errc::backpressure, "other current reads or writes are under way; try again"};
+    refreshes_ += 1;
+    writes_ += places;
+  }
+  const Result<SharedTables::Written> refreshed = tables.write("CONSENSUS REFRESH");
+  const std::lock_guard lock(mutex_);
+  refreshes_ -= 1;
+  writes_ -= places;
+  return refreshed.ok() ? Result<void>() : refreshed.error();
+}
+
+http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables,
+                            node::NodeView* node) {
+  const Result<tables::SqlRequest> sql = tables::read_sql_request(request);
+  if (!sql.ok()) return http::problem(sql.error());
+  if (sql->writes) {
+    if (request.parameter("format").value_or("json") != "json")
+      return http::problem({Errc::invalid_argument, "the answer to a write is always JSON"});
+    // Ask for the name first: a session that has expired by then is also refused below.
+    const Rights rights = guard.rights_of(request);
+    const std::string user = rights.user;
+    if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
+    if (tables == nullptr) return no_tables();
+    http::Response response =
+        write([&] { return tables::answer_write(*tables, user, *sql, rights.admin); });
+    if (response.status != 400 || !query::may_correct(sql->sql)) return response;
+    return correct_by_sql(*this, {*tables, user, node}, *sql, std::move(response));
+  }
+  if (sql->current && labels_of(request).empty()) {
+    if (tables == nullptr) return no_tables();
+    const Result<void> refreshed = refresh(*tables);
+    if (!refreshed.ok()) return http::problem(refreshed.error());
+  }
+  const std::optional<std::string> limit = request.parameter("limit");
+  if (!limit) {
+    return stream(request, QueryPool::Kind::other,
+                  [read = *sql](query::Reader& reader, ResultStream& out) {
+                    return reader.stream_rows(read.sql, read.values, out.rows());
+                  });
+  }
+  const auto rows_max = static_cast<std::size_t>(std::strtoull(limit->c_str(), nullptr, 10));
+  // CSV cannot say that rows are missing.
+  if (rows_max == 0 || limit->find_first_not_of("0123456789") != limit->npos ||
+      request.parameter("format").value_or("json") != "json")
+    return http::problem({Errc::invalid_argument, "limit is a number of rows, and needs JSON"});
+  const bool always = request.parameter("completeness") == "always";
+  return pool_.submit(QueryPool::Kind::other,
+                      [this, always, originals = wants_originals(request), read = *sql, rows_max,
+                       types = place_of_types(request)](query::Reader& reader, http::Deferred& out,
+                                                        const std::stop_token& stop) {
+                        ResultStream result(query::RowWriter::Format::json, out, stop);
+                        if (const auto shown = reader.show_originals(originals); !shown.ok())
+                          return result.finish(shown);
+                        result.set_completeness(begin_assessment(reader, always));
+                        const Result<query::Table> table =
+                            reader.query(read.sql, read.values, {.rows_max = rows_max});
+                        if (!table.ok()) return result.finish(table.error());
+                        result.rows().show_types(types);
+                        result.rows().describe(reader.column_types());
+                        result.rows().begin(table->columns);
+                        result.finish(result.rows().add_all(*table), table->truncated);
+                      });
+}
+
+http::Response Queries::export_page(const http::Request& request) {
+  return pool_.submit(
+      QueryPool::Kind::other,
+      [body = request.body](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+        Result<std::string> page = query::export_page(
+            reader, parse_json(body), reader.catalog().has_history() ? 4 << 20 : 512 << 10);
+        if (!page.ok()) return out.fail(http::problem(page.error()));
+        out.begin({.content_type = "text/plain; charset=utf-8"});
+        out.end(*std::move(page));
+      });
+}
+
+http::Response Queries::fields(const http::Request& request) {
+  const std::string node = request.parameter("node").value_or("");
+  return answer([node](query::Reader& reader) { return query::inspect_streams(reader, node); },
+                QueryPool::Kind::chart);
+}
+
+http::Response Queries::metadata(const http::Request&) {
+  return answer(query::inspect_metadata, QueryPool::Kind::chart);
+}
+
+http::Response Queries::series(const http::Request& request) {
+  return stream(request, QueryPool::Kind::chart,
+                [asked = http::Request{.query = request.query}](query::Reader& reader,
+                                                                ResultStream& out) -> Result<void> {
+                  DUNLIN_ASSIGN(const http::Request selecting, with_present_nodes(asked, reader));
+                  return send_series(selecting, reader, out);
+                });
+}
+
+}  // namespace dunlin::api
