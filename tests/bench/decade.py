@@ -9,8 +9,7 @@ from pathlib import Path
 from urllib.parse import quote
 from urllib.request import urlopen
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from rig import Node, Rig  # noqa: E402
+from tests.support.rig import Node, Rig
 
 PAUSE = int(sys.argv[2]) if len(sys.argv) > 2 else 1800
 END = int(time.time()) // 3600 * 3600

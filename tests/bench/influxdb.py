@@ -31,8 +31,7 @@ import time
 import timeit
 import urllib.parse
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from rig import Client, Node, Rig, expect  # noqa: E402
+from tests.support.rig import Client, Node, Rig, expect
 
 missed = []
 

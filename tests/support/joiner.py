@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from rig import TIMEOUT_SECONDS, Failure, same
+from tests.support.rig import TIMEOUT_SECONDS, Failure, same
 
 PEM = serialization.Encoding.PEM
 

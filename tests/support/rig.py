@@ -19,7 +19,7 @@ BIN = Path(os.environ.get("DUNLIN_BIN", ROOT / "build/check/bin")).resolve()
 TIMEOUT_SECONDS = int(os.environ.get("DUNLIN_TIMEOUT", 120))
 
 
-class Failure(Exception):
+class Failure(AssertionError):
     """The programs do not do what the test expects, or not yet."""
 
 
@@ -41,22 +41,22 @@ def same(what, found, wanted):
 
 
 class Rig(contextlib.ExitStack):
-    """Owns a folder and its processes. After a failure, it prints the end of their logs.
+    """Owns a folder and its processes. A `folder` that the caller names must exist, and stays."""
 
-    A `folder` that the caller names must exist, and stays.
-    """
+    living = []  # conftest.py shows their logs when a test fails
 
     def __init__(self, programs=BIN, folder=None):
         super().__init__()
         self.programs = Path(programs).resolve()
         self.folder = Path(folder or self.enter_context(tempfile.TemporaryDirectory(prefix="dunlin-")))
         self.running = {}
-        self.push(self._print_logs)
+        Rig.living.append(self)
+        self.callback(Rig.living.remove, self)
+        self.push(lambda failed, *_: print(self.ends_of_logs()) if failed else None)
 
-    def _print_logs(self, kind, *_):
-        for log in sorted(self.folder.glob("*.log")) if kind else []:
-            for line in log.read_text(errors="replace").splitlines()[-8:]:
-                print(f"  {log.stem}: {line:.300}")
+    def ends_of_logs(self):
+        return "\n".join(f"{log.stem}: {line:.300}" for log in sorted(self.folder.glob("*.log"))
+                         for line in log.read_text(errors="replace").splitlines()[-8:])
 
     def free_port(self):
         """Reserves a port. Only a server that names it and sets SO_REUSEADDR can take it."""
@@ -126,13 +126,13 @@ class Rig(contextlib.ExitStack):
                 raise RuntimeError(f"{name} has ended with the code {process.returncode}")
 
     def eventually(self, check, *arguments):
-        """Repeats a check until it raises no Failure, and returns its result."""
+        """Repeats a check until none of its assertions fails, and returns its result."""
         began = time.monotonic()
         while True:
             self.supervise()
             try:
                 return check(*arguments)
-            except Failure:
+            except AssertionError:
                 waited = time.monotonic() - began
                 if waited > TIMEOUT_SECONDS:
                     raise

@@ -12,9 +12,8 @@ import time
 from pathlib import Path
 from urllib.parse import urlencode
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from machine import Machine  # noqa: E402
-from rig import Client, Node, Rig, Server, expect, same  # noqa: E402
+from tests.support.machine import Machine
+from tests.support.rig import Client, Node, Rig, Server, expect, same
 
 HOUR = 3600
 world = -7 * 24 * HOUR  # the true time minus the real one

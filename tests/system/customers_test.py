@@ -19,8 +19,7 @@ from urllib.parse import urlencode
 
 import yaml
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from rig import ROOT, Client, Node, Rig, Server, expect, same  # noqa: E402
+from tests.support.rig import ROOT, Client, Node, Rig, Server, expect, same
 
 API = yaml.safe_load((ROOT / "docs/reference/openapi.yaml").read_text())
 PASSWORD = "correct horse"

@@ -17,8 +17,7 @@ from urllib.parse import urlencode
 import jsonschema
 import yaml
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from rig import ROOT, Node, Rig  # noqa: E402
+from tests.support.rig import ROOT, Node, Rig
 
 API = yaml.safe_load((ROOT / "docs/reference/openapi.yaml").read_text())
 OPERATIONS = {(method.upper(), path): operation for path, item in API["paths"].items()

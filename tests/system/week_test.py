@@ -20,10 +20,9 @@ import time
 from pathlib import Path
 from urllib.parse import urlencode
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[1] / each) for each in ("support", "system/micro")]
-from device import DECIMAL, Device  # noqa: E402
-from machine import Machine  # noqa: E402
-from rig import Client, Node, Rig, Server, expect, same  # noqa: E402
+from tests.system.micro.device import DECIMAL, Device
+from tests.support.machine import Machine
+from tests.support.rig import Client, Node, Rig, Server, expect, same
 
 HOUR, DAY = 3600, 86400
 MONDAY = (int(time.time()) // DAY - 7) * DAY

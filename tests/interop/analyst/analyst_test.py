@@ -17,8 +17,7 @@ from zoneinfo import ZoneInfo
 
 import pandas
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from rig import ROOT, Refused, Rig, Server  # noqa: E402
+from tests.support.rig import ROOT, Refused, Rig, Server
 
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 # Kathmandu is 5:45 ahead, Lord Howe moves by half an hour, and Santiago skips midnight.

@@ -3,8 +3,7 @@ import sys
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "support"))
-from rig import ROOT, Rig, Server, same  # noqa: E402, F401
+from tests.support.rig import ROOT, Rig, Server, same, F401
 
 INSTALLED = ROOT / "build/clients"
 PYTHON = INSTALLED / "python/bin/python"

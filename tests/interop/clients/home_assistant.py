@@ -3,8 +3,8 @@ import re
 import subprocess
 from urllib.parse import urlencode
 
-from common import INSTALLED, URL, is_quiet, start_server, test
-from rig import TIMEOUT_SECONDS, Client, Node, expect, same
+from tests.interop.clients.common import INSTALLED, URL, is_quiet, start_server, test
+from tests.support.rig import TIMEOUT_SECONDS, Client, Node, expect, same
 
 HASS = INSTALLED / "home-assistant/bin/hass"
 

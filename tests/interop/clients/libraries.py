@@ -3,8 +3,8 @@ import os
 import re
 import subprocess
 
-from common import HERE, INSTALLED, PYTHON, URL, is_quiet, start_server, test
-from rig import TIMEOUT_SECONDS, expect, same
+from tests.interop.clients.common import HERE, INSTALLED, PYTHON, URL, is_quiet, start_server, test
+from tests.support.rig import TIMEOUT_SECONDS, expect, same
 
 
 def run(command, **environment):

@@ -1,6 +1,6 @@
 """A gateway reads the meters of python/meter.py."""
-from common import HERE, PYTHON, is_quiet, test
-from rig import Node, expect, same
+from tests.interop.clients.common import HERE, PYTHON, is_quiet, test
+from tests.support.rig import Node, expect, same
 
 # The field, table, address and type of each register, and its value.
 REGISTERS = [("degrees:int64", "holding", 1, "s16", -5), ("watts:int64", "holding", 4, "s32", -70000),

@@ -20,8 +20,7 @@ import influxdb
 import pandas
 import requests
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from rig import BIN, ROOT, Node, Rig  # noqa: E402
+from tests.support.rig import BIN, ROOT, Node, Rig
 
 HERE = pathlib.Path(__file__).resolve().parent
 NODE_FOLDER = ROOT / "build/influxdb"

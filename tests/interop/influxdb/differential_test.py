@@ -17,8 +17,7 @@ import time
 import unittest
 import urllib.parse
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from rig import Node, Rig  # noqa: E402
+from tests.support.rig import Node, Rig
 
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 QUERIES = int(os.environ.get("DUNLIN_QUERIES", 12_000))

@@ -11,8 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import TIMEOUT_SECONDS, Client, Node, Rig, expect, same  # noqa: E402
+from tests.support.rig import TIMEOUT_SECONDS, Client, Node, Rig, expect, same
 
 JUNE = 1_780_272_000  # 2026-06-01T00:00:00Z
 V3 = "/api/v3/write_lp?db=home"

@@ -11,7 +11,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from rig import BIN, Client, Node, Server, expect, same
+from tests.support.rig import BIN, Client, Node, Server, expect, same
 
 TESTS, SLOW = {}, set()
 # Commands that change nothing, and what they must show in inquiries_show_the_cause().
@@ -243,7 +243,7 @@ def stranded_readings_are_carried_over(rig):
 
 @slow
 def cloned_boards_get_their_own_credentials(rig):
-    from device import INTEGER, Device
+    from tests.system.micro.device import INTEGER, Device
     server = Server(rig).start()
     board = Device(server, "board", {"air": [("n", INTEGER)]})
     board.append("air", 0)

@@ -12,12 +12,11 @@ import time
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "support"))
 if len(sys.argv) > 1:
     os.environ["DUNLIN_BIN"] = sys.argv[1]
 os.environ["DUNLIN_BOARD_SERIAL"] = "fixture"  # or an agent on another machine would be a copy
 
-from rig import BIN, Client, Node, Rig, expect, same
+from tests.support.rig import BIN, Client, Node, Rig, expect, same
 
 PASSWORD = "not a secret"
 # The readings of `air` on the device pond, by where the fixture has them.

@@ -21,8 +21,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import Rig, Server, expect, same
+from tests.support.rig import Rig, Server, expect, same
 
 if "INSIDE" not in os.environ:
     plain = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}

@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, utils
 
-from rig import TIMEOUT_SECONDS
+from tests.support.rig import TIMEOUT_SECONDS
 
 PROTOCOL, SEGMENT_FORMAT = 5, 2
 P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551

@@ -9,7 +9,7 @@ import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from rig import BIN, Client, Node, Refused, Rig, expect, same
+from tests.support.rig import BIN, Client, Node, Refused, Rig, expect, same
 
 MEMORY_BYTES = 256 * 10**6
 DISK_BYTES = 32 << 20

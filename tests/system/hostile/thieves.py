@@ -12,10 +12,10 @@ import random
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
-from forger import CONTROL_TRACK, SAMPLES_TRACK, Connection, Forger, definition_id
-from honest import DAILY_BYTES, DISK_BYTES, PASSWORD, PROXY, influxql
-from joiner import Joiner
-from rig import Client, Refused, expect, same
+from tests.system.hostile.forger import CONTROL_TRACK, SAMPLES_TRACK, Connection, Forger, definition_id
+from tests.system.hostile.honest import DAILY_BYTES, DISK_BYTES, PASSWORD, PROXY, influxql
+from tests.support.joiner import Joiner
+from tests.support.rig import Client, Refused, expect, same
 
 THIEVES = {}
 WRITE = "/write?db=home"

@@ -11,9 +11,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 
-from rig import BIN, ROOT, Client, Node, Rig, Server, expect, same
+from tests.support.rig import BIN, ROOT, Client, Node, Rig, Server, expect, same
 
 PASSWORD = "correct horse"
 READ, APPEND = ("/v1/status",), ("/write?db=home", "air t=1")

@@ -4,8 +4,7 @@ import shutil
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import Node, Rig, Server, expect, same
+from tests.support.rig import Node, Rig, Server, expect, same
 
 
 def board(folder):

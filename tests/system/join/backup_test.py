@@ -8,8 +8,7 @@ import sys
 import tarfile
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import BIN, ROOT, Client, Member, Node, Rig, Server, expect, same
+from tests.support.rig import BIN, ROOT, Client, Member, Node, Rig, Server, expect, same
 
 ADA = {"name": "ada", "password": "a long password of hers"}
 GATEWAY_USER = 7380

@@ -11,9 +11,8 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from joiner import PEM, Joiner
-from rig import TIMEOUT_SECONDS, Rig, Server, expect, same
+from tests.support.joiner import PEM, Joiner
+from tests.support.rig import TIMEOUT_SECONDS, Rig, Server, expect, same
 
 BROKER_NAME = "broker.dunlin.invalid"
 

@@ -10,8 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import BIN, TIMEOUT_SECONDS, Client, Node, Rig, Server, expect, same
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Node, Rig, Server, expect, same
 
 HIDDEN = "plant.invalid"  # only the proxy resolves this name
 PASSWORD = "open-sesame"

@@ -5,8 +5,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import Node, Rig, Server, expect, same
+from tests.support.rig import Node, Rig, Server, expect, same
 
 DAY = 86400
 START = (int(time.time()) // DAY - 6) * DAY

@@ -11,9 +11,8 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from joiner import PEM, Joiner
-from rig import Failure, Node, Rig, Server, expect, same
+from tests.support.joiner import PEM, Joiner
+from tests.support.rig import Failure, Node, Rig, Server, expect, same
 
 
 def start_device(folder, token, *options):

@@ -6,8 +6,7 @@ import sqlite3
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import Node, Rig, Server, expect, same
+from tests.support.rig import Node, Rig, Server, expect, same
 
 
 def join(folder, token, *options):

@@ -7,9 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from joiner import Joiner
-from rig import Failure, Node, Rig, Server, expect, same
+from tests.support.joiner import Joiner
+from tests.support.rig import Failure, Node, Rig, Server, expect, same
 
 
 def start_node(role, name, token):

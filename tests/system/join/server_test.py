@@ -8,8 +8,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from rig import BIN, TIMEOUT_SECONDS, Client, Rig, Server, expect, same
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Rig, Server, expect, same
 
 SERVER = "https://192.0.2.1:7443"
 OWNER = {"name": "ada", "password": "correct horse"}

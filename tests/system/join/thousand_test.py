@@ -12,9 +12,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-from joiner import Joiner
-from rig import Rig, Server, expect, same
+from tests.support.joiner import Joiner
+from tests.support.rig import Rig, Server, expect, same
 
 DEVICES = 1000
 resource.setrlimit(resource.RLIMIT_NOFILE, 2 * [resource.getrlimit(resource.RLIMIT_NOFILE)[1]])

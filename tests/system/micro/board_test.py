@@ -21,8 +21,7 @@ import threading
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "support"))
-from rig import BIN, ROOT, TIMEOUT_SECONDS, Rig, Server, expect, same  # noqa: E402
+from tests.support.rig import BIN, ROOT, TIMEOUT_SECONDS, Rig, Server, expect, same
 
 PROFILE, EXAMPLE = ROOT / "firmware-profiles/qemu-cortex-m", ROOT / "examples/micro"
 HOST_RELEASE = platform.freedesktop_os_release()["VERSION_CODENAME"]

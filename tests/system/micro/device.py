@@ -14,8 +14,7 @@ from pathlib import Path
 
 from paho.mqtt import client as mqtt
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "support"))
-from rig import BIN, TIMEOUT_SECONDS, Failure, Server, expect  # noqa: E402, F401
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Failure, Server, expect, F401
 
 REAL, INTEGER, DECIMAL, BOOL, TEXT, TAG = range(6)
 SECTOR_BYTES, RECEIVE_BYTES = 4096, 512

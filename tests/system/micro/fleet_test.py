@@ -11,9 +11,9 @@ import time
 import types
 import urllib.parse
 
-from device import BOOL, DECIMAL, INTEGER, REAL, TAG, TEXT, Device, Server
+from tests.system.micro.device import BOOL, DECIMAL, INTEGER, REAL, TAG, TEXT, Device, Server
 
-from rig import Failure, Rig, expect, same
+from tests.support.rig import Failure, Rig, expect, same
 
 AIR = {"air": [("room", TAG), ("t", DECIMAL, 2), ("n", INTEGER), ("noise", INTEGER)]}
 TWO_WEEKS = 14 * 1440  # minutes

@@ -8,9 +8,9 @@ import math
 import random
 import time
 
-from device import DECIMAL, INTEGER, Device, Server, link_bytes
+from tests.system.micro.device import DECIMAL, INTEGER, Device, Server, link_bytes
 
-from rig import Rig, expect, same
+from tests.support.rig import Rig, expect, same
 
 FIELDS = [("temperature", DECIMAL, 2), ("humidity", DECIMAL, 1), ("light", INTEGER),
           ("battery", DECIMAL, 3)]

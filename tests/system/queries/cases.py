@@ -5,7 +5,7 @@ import re
 from collections import namedtuple
 from decimal import Decimal
 
-from times import duration, parse_time
+from tests.system.queries.times import duration, parse_time
 
 # `fields` maps names to values as the line protocol writes them.
 Reading = namedtuple("Reading", "time stream tags fields")

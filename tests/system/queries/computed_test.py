@@ -16,8 +16,7 @@ import zoneinfo
 from pathlib import Path
 from urllib.parse import urlencode
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "support"))
-from rig import Failure, Node, Refused, Rig, expect, same  # noqa: E402
+from tests.support.rig import Failure, Node, Refused, Rig, expect, same
 
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 SECOND = 1_000_000

@@ -12,10 +12,9 @@ import time
 import urllib.parse
 from pathlib import Path
 
-from cases import value_of
+from tests.system.queries.cases import value_of
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
-import rig  # noqa: E402
+from tests.support import rig
 
 DEADLINE_SECONDS = 90
 CLOSING = threading.Event()  # ends the waits of all threads

@@ -6,8 +6,8 @@ import random
 import sys
 
 sys.dont_write_bytecode = True
-import model
-from times import DAY, HOUR, MINUTE, SECOND, buckets, duration, iso, parse_time
+from tests.system.queries import model
+from tests.system.queries.times import DAY, HOUR, MINUTE, SECOND, buckets, duration, iso, parse_time
 
 ROOMS = ("hall", "shed", "")
 QUESTIONS = ([(name, "level") for name in (*model.OF_VALUES, "time_mean", "integral", "duration")]

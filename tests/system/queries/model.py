@@ -5,7 +5,7 @@ A series is a list of (time, value), by time and then in the order of writing.
 import math
 import statistics
 
-from times import HOUR, SECOND
+from tests.system.queries.times import HOUR, SECOND
 
 
 def as_number(value):

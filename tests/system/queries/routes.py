@@ -6,9 +6,9 @@ import shlex
 from collections import namedtuple
 from functools import partial
 
-from cases import InfluxQl, Query, Rule, Sql, label
-from fleet import Refused, dunlin, records, url
-from times import bucket_at, buckets, iso
+from tests.system.queries.cases import InfluxQl, Query, Rule, Sql, label
+from tests.system.queries.fleet import Refused, dunlin, records, url
+from tests.system.queries.times import bucket_at, buckets, iso
 
 ROUTES = ("sql-rows", "sql-samples", "sql-table", "sql-series", "sql-latest", "sql-value_at",
           "sql-literal", "influxql", "influxql-where", "influxql-beside", "influxql-literal",

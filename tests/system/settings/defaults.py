@@ -12,8 +12,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from effects import await_rows, await_text, start_broker, test
-from rig import TIMEOUT_SECONDS, Client, Node, expect, same
+from tests.system.settings.effects import await_rows, await_text, start_broker, test
+from tests.support.rig import TIMEOUT_SECONDS, Client, Node, expect, same
 
 
 def is_quiet(node):

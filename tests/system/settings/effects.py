@@ -10,7 +10,7 @@ import subprocess
 import termios
 import threading
 
-from rig import BIN, TIMEOUT_SECONDS, Client, Node, expect, same
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Node, expect, same
 
 TESTS = {}
 SAMPLES_TRACK = 1

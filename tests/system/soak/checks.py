@@ -8,8 +8,8 @@ import time
 
 import influxdb
 
-from model import STREAMS, TAGGED
-from support import TIMEOUT_SECONDS, Unavailable, eventually, expect, say
+from tests.system.soak.model import STREAMS, TAGGED
+from tests.system.soak.support import TIMEOUT_SECONDS, Unavailable, eventually, expect, say
 
 HOUR_US = 3600 * 10**6
 # Notices that rightly outlast their cause.

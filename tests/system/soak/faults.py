@@ -11,7 +11,7 @@ import shutil
 import signal
 import time
 
-from support import Failure, eventually, run, say
+from tests.system.soak.support import Failure, eventually, run, say
 
 
 class Faults:

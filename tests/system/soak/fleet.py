@@ -7,8 +7,8 @@ import signal
 import threading
 import time
 
-from servers import Broker, ClickHouse, Link, PostgreSQL, Webhook
-from support import ROOT, WITH_CHILDREN, eventually, request, rig, run, stop
+from tests.system.soak.servers import Broker, ClickHouse, Link, PostgreSQL, Webhook
+from tests.system.soak.support import ROOT, WITH_CHILDREN, eventually, request, rig, run, stop
 
 
 class Node:

@@ -14,14 +14,14 @@ import sys
 import time
 import traceback
 
-from checks import Checks
-from faults import Faults
-from fleet import Fleet
-from model import STREAMS, Model
-from people import People
-from resources import Resources
-from support import ROOT, eventually, expect, rig, say
-from workload import Workload
+from tests.system.soak.checks import Checks
+from tests.system.soak.faults import Faults
+from tests.system.soak.fleet import Fleet
+from tests.system.soak.model import STREAMS, Model
+from tests.system.soak.people import People
+from tests.system.soak.resources import Resources
+from tests.system.soak.support import ROOT, eventually, expect, rig, say
+from tests.system.soak.workload import Workload
 
 
 def parse_options():

@@ -5,9 +5,9 @@ import itertools
 import pathlib
 import random
 
-from model import RULES, Correction
-from support import eventually, say
-from workload import MISSPELLED_ROOM, ROOMS
+from tests.system.soak.model import RULES, Correction
+from tests.system.soak.support import eventually, say
+from tests.system.soak.workload import MISSPELLED_ROOM, ROOMS
 
 
 class People:

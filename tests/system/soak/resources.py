@@ -3,7 +3,7 @@
 import os
 import pathlib
 
-from support import eventually, expect, say
+from tests.system.soak.support import eventually, expect, say
 
 # How much each figure may grow after the first round. That round may add three times as much,
 # because caches and pools of threads fill on demand.

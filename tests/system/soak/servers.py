@@ -11,7 +11,7 @@ import shutil
 import signal
 import socket
 
-from support import WITH_CHILDREN, eventually, in_background, request, rig, run, stop
+from tests.system.soak.support import WITH_CHILDREN, eventually, in_background, request, rig, run, stop
 
 
 class Broker:

@@ -11,8 +11,7 @@ import threading
 import time
 
 os.environ.setdefault("DUNLIN_TIMEOUT", "400")
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "support"))
-from rig import ROOT, TIMEOUT_SECONDS, Failure, Rig, expect  # noqa: E402, F401
+from tests.support.rig import ROOT, TIMEOUT_SECONDS, Failure, Rig, expect, F401
 
 rig = Rig(folder="/dev/shm/soak")  # `run` has mounted a private /dev/shm
 WITH_CHILDREN = {"start_new_session": True}  # lets a signal reach the children of a process

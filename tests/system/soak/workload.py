@@ -8,8 +8,8 @@ import time
 
 import influxdb
 
-from model import TAGGED, Reading
-from support import Failure, Unavailable, eventually, in_background, request
+from tests.system.soak.model import TAGGED, Reading
+from tests.system.soak.support import Failure, Unavailable, eventually, in_background, request
 
 ROOMS = ("hall", "attic", "cellar")
 MISSPELLED_ROOM = "kitchn"
