@@ -382,7 +382,7 @@ def test_a_query_alerts_once_and_a_failure_resolves_nothing(fleet):
     text = fleet.await_messages("low", ["firing"])[0]["text"]
     expect(all(part in text for part in ("low", "fuse", "amount = 2", "Stock is low")), text)
     fleet.await_rule("low", "firing")
-    # A gateway of 0.3.0 would send a rule of the scope "fleet" to devices, and withdraw what is "firing".
+    # Gateways of 0.4.0 store and expect the mark "query:" in the scope and in the state.
     fleet.rig.eventually(lambda: same("stored", gate.sql(
         "SELECT scope, state FROM fleet_rules JOIN fleet_alerts ON rule = name"), [["query:fleet", "query:firing"]]))
     gate.dunlin("rule", "ack", "low", "--tag", "item=fuse")
