@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 
-from tests.system.settings import defaults  # noqa: F401, it adds to TESTS
-from tests.system.settings.effects import TESTS, errors_of, test
+from tests.system.settings import defaults_test  # noqa: F401, it adds to TESTS
+from tests.system.settings.effects_test import TESTS, errors_of, test
 from tests.support.rig import ROOT, Rig, same
 
 # Each of these keys makes a program ignore others, as `listen` does with `socket`.

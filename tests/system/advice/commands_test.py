@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 
-from tests.system.advice.remedies import INQUIRIES, SLOW, TESTS, test
+from tests.system.advice.remedies_test import INQUIRIES, SLOW, TESTS, test
 from tests.support.rig import ROOT, Rig, same
 
 TOKEN = re.compile(r"""//.*|R"(\w*)\([\s\S]*?\)\1"|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\])'|Errc::|;""")

@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.system.settings.effects import await_rows, await_text, start_broker, test
+from tests.system.settings.effects_test import await_rows, await_text, start_broker, test
 from tests.support.rig import TIMEOUT_SECONDS, Client, Node, expect, same
 
 
