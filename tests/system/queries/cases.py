@@ -187,7 +187,7 @@ class Case:
                 kind = {'"': "text", "t": "boolean", "f": "boolean"}.get(word[0], "number")
                 self.kinds.setdefault(field, set()).add(kind)
         if not self.steps or not is_question(self.steps[-1]):
-            raise SystemExit(f"{self.place}: a case must end with a question")
+            raise ValueError(f"{self.place}: a case must end with a question")
 
 
 def is_question(step):
@@ -218,7 +218,7 @@ def parse(name, text):
             else:
                 cases[-1].steps[-1].add(rest.strip())
         except (ValueError, LookupError, AttributeError) as error:
-            raise SystemExit(f"{name}:{number}: cannot read this line: {error!r}")
+            raise ValueError(f"{name}:{number}: cannot read this line: {error!r}") from None
     for case in cases:
         case.finish()
     return cases

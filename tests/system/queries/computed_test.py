@@ -1,8 +1,8 @@
-#!/usr/bin/python3
 """Tests :from and :to, views as streams, formulas, and rules that are queries.
 
-DUNLIN_SEED chooses other random readings. Arguments name the tests to run.
+DUNLIN_SEED chooses other random readings.
 """
+# check: short packages=tzdata
 import bisect
 import datetime
 import json
@@ -10,13 +10,13 @@ import math
 import os
 import random
 import statistics
-import sys
 import time
 import zoneinfo
-from pathlib import Path
 from urllib.parse import urlencode
 
-from tests.support.rig import Failure, Node, Refused, Rig, expect, same
+import pytest
+
+from tests.support.rig import Failure, Node, Refused, expect, same
 
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 SECOND = 1_000_000
@@ -156,6 +156,11 @@ class Fleet:
             same(f"messages of {rule}", [each["state"] for each in found], states)
             return found
         return self.rig.eventually(check)
+
+
+@pytest.fixture(scope="module")
+def fleet(module_rig):
+    return Fleet(module_rig)
 
 
 def test_a_view_is_charted_and_exported(fleet):
@@ -527,13 +532,3 @@ def test_an_alert_begins_for_an_offline_device_and_waits_for_a_backlog(fleet):
     pond.config.write_text(online)
     pond.start()
     fleet.await_rule("held", "ok")
-
-
-if __name__ == "__main__":
-    with Rig() as started:
-        shared = Fleet(started)
-        for title, test in list(globals().items()):
-            if title.startswith("test_") and any(word in title for word in sys.argv[1:] or [""]):
-                began = time.monotonic()
-                test(shared)
-                print(f"ok {title[5:].replace('_', ' ')} ({time.monotonic() - began:.1f} s)", flush=True)

@@ -6,15 +6,12 @@ import json
 import shutil
 import sqlite3
 import subprocess
-import sys
 import threading
 import time
 import urllib.parse
-from pathlib import Path
-
-from tests.system.queries.cases import value_of
 
 from tests.support import rig
+from tests.system.queries.cases import value_of
 
 DEADLINE_SECONDS = 90
 CLOSING = threading.Event()  # ends the waits of all threads

@@ -1,11 +1,12 @@
-#!/usr/bin/env python3
-"""Prints a random test, with the answers of model.py. Usage: generate.py SEED"""
+"""Prints a random test, with the answers of model.py.
+
+usage: python3 -m tests.system.queries.generate SEED
+"""
 import json
 import math
 import random
 import sys
 
-sys.dont_write_bytecode = True
 from tests.system.queries import model
 from tests.system.queries.times import DAY, HOUR, MINUTE, SECOND, buckets, duration, iso, parse_time
 

@@ -1,26 +1,15 @@
-#!/usr/bin/env python3
-"""Asks the questions of *.test by every route, on an agent and a gateway, in every state of their
-storage (README.md). DUNLIN_BIN names the folder of the programs."""
-import argparse
+"""Takes three fleets through the states of their storage, and compares their answers (README.md)."""
 import contextlib
 import copy
 import itertools
 import json
 import math
-import os
 import re
-import shutil
-import signal
-import sys
-import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-from tests.system.queries.cases import Between, Correct, Load, Query, Rule, is_question, parse
-from tests.system.queries.fleet import Fleet, Refused
-from tests.system.queries.generate import generate
+from tests.system.queries.cases import Between, Correct, Load, Query, Rule, is_question
+from tests.system.queries.fleet import CLOSING, Fleet, Refused
 from tests.system.queries.routes import ROUTES, Request, requests
 from tests.system.queries.times import bucket_at, time_text
 
@@ -162,8 +151,14 @@ def first_half(steps):
 
 
 class Run:
-    def __init__(self, cases, options):
-        self.cases, self.options = cases, options
+    """Plays cases side by side, and notes the wrong answers.
+
+    With `everywhere`, each route asks on each node in each state. Otherwise the routes take turns.
+    With `prefixes`, only the routes that begin with one of them ask, and they do so everywhere.
+    """
+
+    def __init__(self, cases, folder, everywhere, prefixes):
+        self.cases, self.folder, self.everywhere, self.prefixes = cases, folder, everywhere, prefixes
         self.asked, self.failures = [], {}
         steps = [step for case in cases for step in case.steps]
         self.numbers = {step: int(step.place.split(":")[-1]) for step in steps}
@@ -174,15 +169,15 @@ class Run:
 
     def is_due(self, step, route, place):
         """Lets the routes of a question take turns among the nodes and states."""
-        if not route.startswith(tuple(self.options.route or [""])):
+        if not route.startswith(tuple(self.prefixes or [""])):
             return False
         if place[1] in EXPIRED and isinstance(step, Rule):
             return False
         is_export, number = route.startswith("export"), self.numbers[step] + ROUTES.index(route)
-        if self.options.route or isinstance(step, Rule) or (self.options.all and not is_export):
+        if self.prefixes or isinstance(step, Rule) or (self.everywhere and not is_export):
             return True
         # Each export starts a process. Raw ones are so few that a third of them may be none.
-        if is_export and "raw" not in route and number % 3 and not self.options.all:
+        if is_export and "raw" not in route and number % 3 and not self.everywhere:
             return False
         places = [each for each in PLACES
                   if (step in self.final or each[1] in ("fresh", "mixed", "expired-first"))
@@ -311,74 +306,31 @@ class Run:
         self.play(fleet, "expired-first",
                   [steps for steps in remaining if not all(map(is_question, steps))])
 
-    def report(self):
+    def through_all_states(self):
+        """Runs the three fleets side by side. Their data and logs stay in the folder."""
+        jobs = {"main": self.through_states, "mixed": self.half_packed, "expired": self.expired_first}
+        CLOSING.clear()
+        with ThreadPoolExecutor() as pool, contextlib.ExitStack() as fleets:
+            started = [pool.submit(job, fleets.enter_context(contextlib.closing(Fleet(self.folder / name))))
+                       for name, job in jobs.items()]
+            for job in started:
+                job.result()
+
+    def complaints(self, source=None):
+        """Yields the lines that describe the wrong answers to one file or seed, or to all."""
         for place in sorted(self.failures, key=lambda p: (p.split(":")[0], int(p.split(":")[-1]))):
+            if source not in (None, place.split(":")[0]):
+                continue
             for (wanted, got), routes in self.failures[place].items():
-                print(f"FAILED: {place}\n  wanted: {wanted}\n  got:    {got}")
+                yield f"{place}\n  wanted: {wanted}\n  got:    {got}"
                 for route, (question, places) in routes.items():
                     where = ", ".join(sorted(places)) if len(places) < len(PLACES) else "all"
-                    print(f"  {route} ({where}): {question}")
-        print(f"\n{'route':18} questions  failed  seconds")
+                    yield f"  {route} ({where}): {question}"
+
+    def statistics(self):
+        """Yields the lines of a table with the work of each route."""
+        yield f"{'route':18} questions  failed  seconds"
         for route in ROUTES:
             asked = [each for each in self.asked if each[0] == route]
-            print(f"{route:18} {len(asked):9} {sum(each[1] for each in asked):7} "
-                  f"{sum(each[2] for each in asked):8.1f}")
-
-
-def read_options():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("files", nargs="*", type=Path, help="run only these files")
-    parser.add_argument("--seed", type=int, action="append", default=[], help="run only this seed")
-    parser.add_argument("--seeds", type=int, default=3, help="how many seeds a whole run has")
-    parser.add_argument("--route", action="append", help="ask only the routes with this prefix")
-    parser.add_argument("--all", action="store_true",
-                        help="ask each route on each node in each state, also in a whole run")
-    parser.add_argument("--keep", action="store_true", help="keep the data and the logs")
-    return parser.parse_args()
-
-
-def main():
-    options = read_options()
-    whole = not options.files and not options.seed
-    options.all |= not whole
-    files = sorted(Path(__file__).parent.glob("*.test")) if whole else options.files
-    cases = [case for file in files for case in parse(os.path.relpath(file), file.read_text())]
-    for seed in range(1, options.seeds + 1) if whole else options.seed:
-        cases += parse(f"seed {seed}", generate(seed))
-    owners = {"marker": "the runner", "padding": "the runner"}
-    for case in cases:
-        for stream in case.streams:
-            if owners.setdefault(stream, case.place) != case.place:
-                sys.exit(f"{case.place}: {owners[stream]} has the stream {stream}, too")
-
-    run, began = Run(cases, options), time.monotonic()
-    folder = Path(tempfile.mkdtemp(prefix="dunlin-queries-"))
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        with ThreadPoolExecutor() as pool, contextlib.ExitStack() as fleets:
-            jobs = [pool.submit(job, fleets.enter_context(contextlib.closing(Fleet(folder / name))))
-                    for name, job in (("main", run.through_states), ("mixed", run.half_packed),
-                                      ("expired", run.expired_first))]
-            for job in jobs:
-                job.result()
-    except Exception:
-        options.keep = True
-        raise
-    finally:
-        run.report()
-        if options.keep:
-            print(f"The data and the logs are in {folder}.")
-        else:
-            shutil.rmtree(folder)
-    used = {each[0] for each in run.asked}
-    idle = [route for route in ROUTES if route not in used]
-    if not used or (idle and whole and not options.route):
-        sys.exit(f"FAILED: these routes asked nothing: {' '.join(idle)}")
-    if any(place.startswith("seed ") for place in run.failures):
-        print("`tests/system/queries/generate.py N` prints a seed, and `run --seed N` runs it.")
-    print(f"{len(cases)} cases, {len(run.asked)} questions, {len(run.failures)} steps failed "
-          f"({time.monotonic() - began:.0f} s)")
-    return bool(run.failures)
-
-
-sys.exit(main())
+            yield (f"{route:18} {len(asked):9} {sum(each[1] for each in asked):7} "
+                   f"{sum(each[2] for each in asked):8.1f}")
