@@ -1,5 +1,5 @@
-// The kinds of sensors, and the keys of their inputs. tests/system/settings/reference generates the data
-// from the drivers, the reference and common/inputs/forms.toml, which explains most members.
+// The kinds of sensors, and the keys of their inputs. tests/system/settings/reference.py generates
+// the data from the drivers, the reference and common/inputs/forms.toml, which explains most members.
 import forms from "./input_forms.json";
 
 export type Setting = string | number | boolean | Setting[] | Definition;

@@ -1,4 +1,5 @@
 """Runs inputs and sinks with default settings, a default mosquitto, and ordinary sizes."""
+# check: medium packages=ruby,nats-server,prometheus
 import csv
 import gzip
 import json
@@ -12,8 +13,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.system.settings.effects_test import await_rows, await_text, start_broker, test
 from tests.support.rig import TIMEOUT_SECONDS, Client, Node, expect, same
+from tests.system.settings.helpers import await_rows, await_text, start_broker
 
 
 def is_quiet(node):
@@ -47,8 +48,7 @@ def start_programs(rig, **commands):
     return Node(rig, "gateway", "pond", "".join(inputs)).start(PYTHONUNBUFFERED="")
 
 
-@test
-def a_program_needs_no_flush(rig):
+def test_a_program_needs_no_flush(rig):
     source = '#include <stdio.h>\n#include <unistd.h>\nint main() { puts("7"); pause(); }'
     subprocess.run("cc -x c - -o sensor".split(), input=source, text=True, cwd=rig.folder, check=True)
     python = "import time; print(7); time.sleep(999)"
@@ -65,14 +65,12 @@ def a_program_needs_no_flush(rig):
     is_quiet(node)
 
 
-@test
-def the_status_says_why_a_script_crashes(rig):
+def test_the_status_says_why_a_script_crashes(rig):
     node = start_programs(rig, a=["/usr/bin/python3", "-c", "import adafruit_dht"])
     rig.eventually(lambda: expect("No module named" in str(node.ask("/v1/status")), node.ask("/v1/status")))
 
 
-@test
-def a_stop_keeps_the_whole_lines_of_a_program_and_a_crash_ends_it(rig):
+def test_a_stop_keeps_the_whole_lines_of_a_program_and_a_crash_ends_it(rig):
     script = "trap 'printf \"2\\n3\"; exit' TERM; echo $$ >pid; echo 1; sleep 999 & wait"
     node = start_programs(rig, a=["sh", "-c", script])
     await_rows(node, "SELECT value FROM a", [[1]])
@@ -84,8 +82,7 @@ def a_stop_keeps_the_whole_lines_of_a_program_and_a_crash_ends_it(rig):
     rig.eventually(lambda: expect(not program.exists(), "the program still runs"))
 
 
-@test
-def each_input_of_messages_takes_a_burst(rig):
+def test_each_input_of_messages_takes_a_burst(rig):
     url, udp, http = start_broker(rig), rig.free_port(), rig.free_port()
     master, slave = (rig.enter_context(open(fd, "wb")) for fd in os.openpty())
     lines = messages(5000)
@@ -120,8 +117,7 @@ def each_input_of_messages_takes_a_burst(rig):
     is_quiet(node)
 
 
-@test
-def two_hundred_zigbee_models_fit_into_one_stream(rig):
+def test_two_hundred_zigbee_models_fit_into_one_stream(rig):
     url = start_broker(rig)
     keys = f"broker.url = '{url}'\n[[input]]\ntype = 'mqtt'\nurl = '{url}'\npreset = 'zigbee2mqtt'"
     gate, pond = Node(rig, "gateway", "gate", keys), Node(rig, "agent", "pond", keys)
@@ -160,8 +156,7 @@ def hangs_up_on_mqtt_5(rig, port):
     return server.server_address[1]
 
 
-@test
-def an_mqtt_input_falls_back_to_3_1_1(rig):
+def test_an_mqtt_input_falls_back_to_3_1_1(rig):
     port = rig.free_port()
     (rig.folder / "nats.conf").write_text(
         f"server_name: a\nlisten: '127.0.0.1:{rig.free_port()}'\njetstream {{store_dir: nats}}\n"
@@ -187,8 +182,7 @@ def write_home(node, n, second):
         f"air,room=r{room} a={n},b={n},c={n},d={n} {second}\n" for room in range(500)))
 
 
-@test
-def home_assistant_gets_2000_entities(rig):
+def test_home_assistant_gets_2000_entities(rig):
     url = start_broker(rig)
     rig.start("heard", "mosquitto_sub", "-L", f"{url}/#", "-v")
     await_text(rig, "broker.log", "Sending SUBACK")
@@ -210,8 +204,7 @@ def home_assistant_gets_2000_entities(rig):
         node.kill()
 
 
-@test
-def prometheus_and_files_get_2000_series(rig):
+def test_prometheus_and_files_get_2000_series(rig):
     port = rig.free_port()
     rig.start("prometheus", "prometheus", "--config.file=/dev/null", "--storage.tsdb.path=tsdb",
               f"--web.listen-address=127.0.0.1:{port}", "--web.enable-remote-write-receiver")

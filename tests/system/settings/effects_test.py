@@ -1,4 +1,5 @@
 """Shows the effect of the settings that no test of a feature covers."""
+# check: medium targets=test-gpio-chip packages=openssl
 import base64
 import contextlib
 import json
@@ -11,46 +12,16 @@ import termios
 import threading
 
 from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Node, expect, same
+from tests.system.settings.helpers import await_rows, await_text, errors_of, start_broker
 
-TESTS = {}
 SAMPLES_TRACK = 1
-
-
-def test(function):
-    TESTS[function.__name__] = function
-    return function
-
-
-def errors_of(rig, role, settings):
-    (rig.folder / "checked.toml").write_text(settings)
-    done = rig.run(f"dunlin-{role}", "check", "--config", "checked.toml")
-    return done.stdout + done.stderr
-
-
-def start_broker(rig):
-    """Starts a mosquitto that logs each packet, and returns its URL."""
-    port = rig.free_port()
-    (rig.folder / "broker.conf").write_text(
-        f"listener {port} 127.0.0.1\nallow_anonymous true\nlog_type all\n")
-    rig.start_broker("broker.conf", port)
-    return f"mqtt://127.0.0.1:{port}"
-
-
-def await_text(rig, file, *texts):
-    for text in texts:
-        rig.eventually(lambda: expect(text in (rig.folder / file).read_text(), f"no {text!r}"))
-
-
-def await_rows(node, query, rows):
-    node.rig.eventually(lambda: same(f"{query} on {node.name}", node.sql(query), rows))
 
 
 def samples_log(node):
     return next(log for log in node.knows(node)["logs"] if log["track"] == SAMPLES_TRACK)
 
 
-@test
-def keys_without_effect_are_refused(rig):
+def test_keys_without_effect_are_refused(rig):
     rig.dunlin("fleet", "init", "any")
     pem = "'fleet/broker/fleet.crt'"
     hook = "[[channel]]\nname = 'a'\ntype = 'webhook'\nurl = 'http://localhost'\n"
@@ -81,8 +52,7 @@ def keys_without_effect_are_refused(rig):
         expect("has no effect" in errors_of(rig, role, valid + needless), valid + needless)
 
 
-@test
-def a_channel_needs_the_right_to_manage(rig):
+def test_a_channel_needs_the_right_to_manage(rig):
     rig.dunlin("fleet", "init", "any")
     for name, rights in [("plain", []), ("managing", ["--manage"])]:
         rig.dunlin("device", "add", name, "--gateway", *rights)
@@ -92,8 +62,7 @@ def a_channel_needs_the_right_to_manage(rig):
         expect(not errors if rights else "may manage" in errors, f"{name}: {errors}")
 
 
-@test
-def the_broker_sees_the_options_of_each_connection(rig):
+def test_the_broker_sees_the_options_of_each_connection(rig):
     url = start_broker(rig)
     Node(rig, "agent", "pond", f"""
         node.fleet = "valley"
@@ -128,8 +97,7 @@ def tls_server(rig):
     return server.server_address[1], said
 
 
-@test
-def each_client_signs_in(rig):
+def test_each_client_signs_in(rig):
     subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
                    " -subj /CN=a -addext subjectAltName=IP:127.0.0.1 -out own.crt"
                    " -keyout own.key".split(), cwd=rig.folder, check=True, capture_output=True)
@@ -166,8 +134,7 @@ def each_client_signs_in(rig):
         "unheard", [each for each in wanted if each not in b"".join(said)], []))
 
 
-@test
-def only_plain_allows_unencrypted_servers(rig):
+def test_only_plain_allows_unencrypted_servers(rig):
     sink = "[[sink]]\nname = 'a'\ntype = 'prometheus'\n"
     for section in ["[consensus]", "[[channel]]\nname = 'a'\ntype = 'webhook'", sink,
                     sink + "url = 'https://a.test'\n[sink.query]"]:
@@ -176,8 +143,7 @@ def only_plain_allows_unencrypted_servers(rig):
         same(section, errors_of(rig, "gateway", text + "plain = true"), "")
 
 
-@test
-def home_assistant_gets_its_topics(rig):
+def test_home_assistant_gets_its_topics(rig):
     Node(rig, "gateway", "gate", f"""
         [[sink]]
         name = "home"
@@ -190,8 +156,7 @@ def home_assistant_gets_its_topics(rig):
     await_text(rig, "broker.log", "(p2, ", "'found/", "'values/")
 
 
-@test
-def only_the_stream_of_an_urgent_track_leaves_at_once(rig):
+def test_only_the_stream_of_an_urgent_track_leaves_at_once(rig):
     broker = f'broker.url = "{start_broker(rig)}"\n'
     gate = Node(rig, "gateway", "gate", broker).start()
     pond = Node(rig, "agent", "pond", broker + """
@@ -205,8 +170,7 @@ def only_the_stream_of_an_urgent_track_leaves_at_once(rig):
     same("entries of the default track", samples_log(pond)["head"], 1)
 
 
-@test
-def a_mirror_follows_one_track(rig):
+def test_a_mirror_follows_one_track(rig):
     broker = f'broker.url = "{start_broker(rig)}"\n'
     gate = Node(rig, "gateway", "gate", broker).start()
     pond = Node(rig, "agent", "pond", broker + """
@@ -219,8 +183,7 @@ def a_mirror_follows_one_track(rig):
     await_rows(mirror.start(), "SELECT stream FROM samples", [["door"]])
 
 
-@test
-def a_full_track_follows_its_own_policy(rig):
+def test_a_full_track_follows_its_own_policy(rig):
     pond = Node(rig, "agent", "pond", f"""
         broker.url = "mqtt://127.0.0.1:{rig.free_port()}"
         track = [{{name = "samples", max_bytes = "4KiB", overflow = "refuse_new"}}]""").start()
@@ -228,8 +191,7 @@ def a_full_track_follows_its_own_policy(rig):
         "/v1/readings", f'air note="{os.urandom(1500).hex()}"'), 507))
 
 
-@test
-def a_later_track_replaces_single_keys(rig):
+def test_a_later_track_replaces_single_keys(rig):
     pond = Node(rig, "agent", "pond", f"""
         broker.url = "mqtt://127.0.0.1:{rig.free_port()}"
         track = [{{name = "samples", flush_interval = "1d"}},
@@ -238,8 +200,7 @@ def a_later_track_replaces_single_keys(rig):
     rig.eventually(lambda: same("entries", samples_log(pond)["head"], 3))
 
 
-@test
-def a_pattern_chooses_the_retention_on_a_gateway(rig):
+def test_a_pattern_chooses_the_retention_on_a_gateway(rig):
     gate = Node(rig, "gateway", "gate", """
         track = [{name = "samples", max_age = "1s"}, {name = "forever"}]
         stream = [{name = "energy*", track = "forever"}]""")
@@ -252,8 +213,7 @@ def a_pattern_chooses_the_retention_on_a_gateway(rig):
     rig.eventually(expired)
 
 
-@test
-def only_the_acks_of_the_archive_count(rig):
+def test_only_the_acks_of_the_archive_count(rig):
     broker = f'broker.url = "{start_broker(rig)}"\n'
     gate = Node(rig, "gateway", "gate", broker).start()
     archives = {"other": f"gateways = ['{'a' * 32}']", "two": "acks = 2",
@@ -267,8 +227,7 @@ def only_the_acks_of_the_archive_count(rig):
         samples_log(agent)["unacked_entries"] for agent in agents], [1, 1, 0]))
 
 
-@test
-def the_table_quota_bounds_a_device(rig):
+def test_the_table_quota_bounds_a_device(rig):
     rig.dunlin("fleet", "init", "any", "--port", rig.free_port())
     for quota, fits in [("64KiB", False), ("1MiB", True)]:
         rig.dunlin("device", "add", quota)
@@ -293,8 +252,7 @@ def await_over_quota(gate, text):
     gate.rig.eventually(lambda: expect(text in str(gate.problems("over_quota")), f"no {text!r}"))
 
 
-@test
-def a_token_is_warned_and_then_refused(rig):
+def test_a_token_is_warned_and_then_refused(rig):
     gate = Node(rig, "gateway", "gate", "quota.bytes_per_day = '10kB'").start()
     garden, house = token_of(gate, "garden"), token_of(gate, "house")
     gate.write("".join(random_note() for _ in range(50)))  # the administrator has no quota
@@ -313,8 +271,7 @@ def a_token_is_warned_and_then_refused(rig):
     rig.eventually(lambda: same("problems", gate.problems("over_quota"), []))
 
 
-@test
-def a_device_over_its_quota_keeps_its_readings(rig):
+def test_a_device_over_its_quota_keeps_its_readings(rig):
     broker = f"broker.url = '{start_broker(rig)}'\n"
     gate = Node(rig, "gateway", "gate", broker).start(DUNLIN_QUOTA__BYTES_PER_DAY="2kB")
     pond, spare = Node(rig, "agent", "pond", broker), Node(rig, "gateway", "spare", broker)
@@ -335,8 +292,7 @@ def a_device_over_its_quota_keeps_its_readings(rig):
     expect(gate.ask("/v1/status")["storage"]["quota_bytes_per_day"] >= 50e6, "a low default")
 
 
-@test
-def repeated_texts_take_little_quota(rig):
+def test_repeated_texts_take_little_quota(rig):
     gate = Node(rig, "gateway", "gate", "quota = {bytes_per_day = '10kB', series = 90}\n"
                 "storage.max_bytes = '1GiB'").start()  # so compaction needs no idle processor
     house = token_of(gate, "house")
@@ -348,8 +304,7 @@ def repeated_texts_take_little_quota(rig):
     await_rows(gate, "SELECT count(*) FROM W", [[3000]])
 
 
-@test
-def http_admits_the_configured_clients(rig):
+def test_http_admits_the_configured_clients(rig):
     for name, keys, statuses in [
             ("usual", "", [401, 401, 401, 401]),
             ("local", "http.allow_loopback = true", [421, 401, 204, 403]),
@@ -364,8 +319,7 @@ def http_admits_the_configured_clients(rig):
                     client.status_of("/v1/sql", {"sql": "DELETE FROM kv"})], statuses)
 
 
-@test
-def trusted_proxies_name_their_clients(rig):
+def test_trusted_proxies_name_their_clients(rig):
     gate = Node(rig, "gateway", "gate",
                 "http.allow_loopback = true\nhttp.trusted_proxies = ['127.0.0.2']").start()
     gate.dunlin("token", "add", "cellar", "--write", "--from", "192.0.2.1")
@@ -378,8 +332,7 @@ def trusted_proxies_name_their_clients(rig):
     expect("192.0.2.2" in str(gate.problems("writes_refused")), "the status lacks the client")
 
 
-@test
-def metrics_show_the_named_readings(rig):
+def test_metrics_show_the_named_readings(rig):
     gate = Node(rig, "gateway", "gate", "http.readings = ['air.shown']").start()
     gate.write("air shown=1,hidden=2")
 
@@ -390,16 +343,14 @@ def metrics_show_the_named_readings(rig):
     rig.eventually(shown)
 
 
-@test
-def the_log_has_its_level_and_format(rig):
+def test_the_log_has_its_level_and_format(rig):
     for level in ("info", "error"):
         Node(rig, "gateway", level, f"log = {{level = '{level}', format = 'json'}}").start()
     await_text(rig, "info.log", '"level":"info"')
     expect('"info"' not in (rig.folder / "error.log").read_text(), "the level has no effect")
 
 
-@test
-def only_the_newest_backups_stay(rig):
+def test_only_the_newest_backups_stay(rig):
     def await_backups(old):
         def check():
             found = sorted((rig.folder / "saved").glob("dunlin-*[0-9]"))
@@ -415,8 +366,7 @@ def only_the_newest_backups_stay(rig):
         old = [newest.rename(str(newest)[:-len(date)] + date)]
 
 
-@test
-def prometheus_gets_at_most_series_max(rig):
+def test_prometheus_gets_at_most_series_max(rig):
     url, _ = rig.receiver()
     gate = Node(rig, "gateway", "gate",
                 f"sink = [{{name = 'a', type = 'prometheus', url = '{url}', series_max = 1}}]")
@@ -424,23 +374,20 @@ def prometheus_gets_at_most_series_max(rig):
     await_text(rig, "gate.log", "series_max")
 
 
-@test
-def clickhouse_is_asked_about_its_database(rig):
+def test_clickhouse_is_asked_about_its_database(rig):
     url, bodies = rig.receiver(b"1700000000\t100\n")  # its time and uptime
     Node(rig, "gateway", "gate",
          f"sink = [{{name = 'a', type = 'clickhouse', url = '{url}', database = 'ours'}}]").start()
     rig.eventually(lambda: expect(b"ours" in b"".join(bodies), bodies))
 
 
-@test
-def etcd_is_asked_below_the_prefix(rig):
+def test_etcd_is_asked_below_the_prefix(rig):
     url, bodies = rig.receiver()
     Node(rig, "gateway", "gate", f"consensus = {{url = '{url}', prefix = 'ours/'}}").start()
     rig.eventually(lambda: expect(base64.b64encode(b"ours/head") in b"".join(bodies), bodies))
 
 
-@test
-def postgresql_with_a_ca_file_needs_tls_on_this_machine(rig):
+def test_postgresql_with_a_ca_file_needs_tls_on_this_machine(rig):
     server = rig.enter_context(socket.create_server(("127.0.0.1", 0)))
     server.settimeout(TIMEOUT_SECONDS)
     url = f"postgresql://a@127.0.0.1:{server.getsockname()[1]}/b?gssencmode=disable"
@@ -458,16 +405,14 @@ def start_inputs(rig, *inputs):
                 f"input = [{', '.join('{%s}' % each for each in inputs)}]").start()
 
 
-@test
-def an_input_drops_rows_and_reads_decimal_commas(rig):
+def test_an_input_drops_rows_and_reads_decimal_commas(rig):
     (rig.folder / "air").write_text("t;unit\n9;junk\n1.250;a\n")
     gate = start_inputs(
         rig, "type = 'csv', file = 'air', decimal = ',', drop_where = 'unit = junk'")
     await_rows(gate, "SELECT t FROM csv", [[1250]])
 
 
-@test
-def line_protocol_has_its_precision_and_decimals(rig):
+def test_line_protocol_has_its_precision_and_decimals(rig):
     (rig.folder / "air").write_text("air t=1.5 1700000000\n")
     gate = start_inputs(rig, "type = 'file', file = 'air', format = 'line_protocol', "
                              "precision = 'ms', decimals = 3")
@@ -475,8 +420,7 @@ def line_protocol_has_its_precision_and_decimals(rig):
     expect("decimal(3)" in gate.dunlin("stream", "list"), gate.dunlin("stream", "list"))
 
 
-@test
-def numbers_are_cleaned(rig):
+def test_numbers_are_cleaned(rig):
     steps = "missing = 5, scale = 10, offset = 1, min = 15, max = 80, deadband = 15"
     for name in ("every", "one"):
         (rig.folder / name).write_text("t\n1\n2\n3\n5\n9\n7\n")
@@ -486,8 +430,7 @@ def numbers_are_cleaned(rig):
         await_rows(gate, f"SELECT t FROM {name} WHERE t NOT NULL ORDER BY t", [[21], [71]])
 
 
-@test
-def thermal_can_leave_out_hwmon(rig):
+def test_thermal_can_leave_out_hwmon(rig):
     for folder, files in [("thermal/thermal_zone0", {"type": "cpu", "temp": "40000"}),
                           ("hwmon/hwmon0", {"name": "disk", "temp1_input": "30000"})]:
         (rig.folder / "class" / folder).mkdir(parents=True)
@@ -499,8 +442,7 @@ def thermal_can_leave_out_hwmon(rig):
                [["both", 30], ["zones", 40]])
 
 
-@test
-def a_serial_port_gets_its_speed_and_mode(rig):
+def test_a_serial_port_gets_its_speed_and_mode(rig):
     ours, theirs = (rig.enter_context(open(end, "rb")) for end in os.openpty())
     start_inputs(rig, f"type = 'serial', port = '{os.ttyname(theirs.fileno())}', baud = 1200, "
                       "mode = '8N2'")
@@ -511,8 +453,7 @@ def a_serial_port_gets_its_speed_and_mode(rig):
     rig.eventually(is_set)
 
 
-@test
-def the_kernel_gets_the_options_of_a_gpio_line(rig):
+def test_the_kernel_gets_the_options_of_a_gpio_line(rig):
     (rig.folder / "chip").touch()
     gate = Node(rig, "gateway", "gate", """
         track = [{name = "samples", flush_interval = "10ms"}]
@@ -530,8 +471,7 @@ def the_kernel_gets_the_options_of_a_gpio_line(rig):
     await_rows(gate, "SELECT max(rain), max(rain_rate) FROM gpio", [[0, 0]])
 
 
-@test
-def weather_stations_send_their_forms(rig):
+def test_weather_stations_send_their_forms(rig):
     def send(request, sender="127.0.0.1"):
         with socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS, (sender, 0)) as link:
             link.sendall(request.encode())
@@ -573,8 +513,7 @@ def weather_stations_send_their_forms(rig):
         expect("hunter2" not in (rig.folder / f"{role}.log").read_text(), "the log has a secret")
 
 
-@test
-def a_setting_from_the_desk_changes_the_running_device(rig):
+def test_a_setting_from_the_desk_changes_the_running_device(rig):
     broker = f'broker.url = "{start_broker(rig)}"\n'
     gate = Node(rig, "gateway", "gate", broker).start()
     pond = Node(rig, "agent", "pond", broker + 'track = [{name = "samples"}, {name = "samples"}]')

@@ -1,4 +1,4 @@
-"""Makes the data of the dialog "Add a sensor", for tests/system/settings/reference.
+"""Makes the data of the dialog "Add a sensor", for reference.py.
 
 The code gives each key's type and default, the reference its meaning, and forms.toml the rest.
 common/web/console/input_kinds.ts describes the result.
@@ -109,7 +109,7 @@ def describe(input_keys, errors):
         return json.dumps(value, ensure_ascii=False)
 
     return "\n".join([
-        '{"generated": "by tests/system/settings/reference --update",',
+        '{"generated": "by python3 -m tests.system.settings.reference",',
         f'"field_types": {dump(written["field_types"])},',
         '"keys": {', ",\n".join(f"{dump(path)}: {dump(key)}" for path, key in keys.items()), "},",
         '"kinds": [', ",\n".join(map(dump, kinds)), "]}", ""])

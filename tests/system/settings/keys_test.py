@@ -1,18 +1,11 @@
-#!/usr/bin/python3 -B
-"""Checks that each setting names a test in tests.txt, and runs effects.py and defaults.py.
-
-usage: tests/system/settings/run [TEST...]
-"""
+"""Asks the programs for their settings, and checks that tests.txt names a test for each of them."""
+# check: medium
+import functools
 import re
-import sys
-import traceback
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-
-from tests.system.settings import defaults_test  # noqa: F401, it adds to TESTS
-from tests.system.settings.effects_test import TESTS, errors_of, test
-from tests.support.rig import ROOT, Rig, same
+from tests.support.rig import ROOT, same
+from tests.system.settings.helpers import errors_of
 
 # Each of these keys makes a program ignore others, as `listen` does with `socket`.
 ALTERNATIVES = ["url_file", "url", "listen"]
@@ -22,6 +15,12 @@ ESSENTIALS = ['type = "socket"\nsocket = "a"\n', 'type = "modbus"\nregister = [{
 
 def sources(*folders):
     return (file.read_text() for each in folders for file in (ROOT / each).rglob("*.cc"))
+
+
+@functools.cache
+def possible_keys():
+    return {word for text in sources("agent", "common", "gateway") if "config::Table" in text
+            for word in re.findall(r'[({,]\s*"([a-z][a-z0-9_]*)"[,)}]', text)}
 
 
 def keys_of(rig, role, section="", heading=""):
@@ -39,7 +38,7 @@ def keys_of(rig, role, section="", heading=""):
     def choices(error):
         return "".join(re.findall(r"\(one of (.*?)\)", error)).replace(",", "").split()
 
-    words = WORDS
+    words = possible_keys()
     if anything := offer(["NAME"]):  # the user chooses the keys of this section
         words = ["NAME"]
         if "a table" not in anything["NAME"]:
@@ -66,34 +65,16 @@ def keys_of(rig, role, section="", heading=""):
                 yield path
 
 
-WORDS = {word for text in sources("agent", "common", "gateway") if "config::Table" in text
-         for word in re.findall(r'[({,]\s*"([a-z][a-z0-9_]*)"[,)}]', text)}
-
-
-@test
-def each_setting_names_a_test(rig):
+def test_each_setting_names_a_test(rig):
     lines = Path(__file__).with_name("tests.txt").read_text().splitlines()
     rows = [line.split() for line in lines if line and not line.startswith("#")]
     listed = {key for _, *keys in rows for key in keys}
     accepted = {key for role in ("agent", "gateway") for key in keys_of(rig, role)}
     same("settings that tests/system/settings/tests.txt lacks", sorted(accepted - listed), [])
     same("listed settings that no program reads", sorted(listed - accepted), [])
-    tests = {*TESTS, *(".".join(name) for text in sources("tests")
-                       for name in re.findall(r"\bTEST\w*\((\w+),\s*(\w+)\)", text))}
+    tests = {".".join(name) for text in sources("tests")
+             for name in re.findall(r"\bTEST\w*\((\w+),\s*(\w+)\)", text)}
+    for file in Path(__file__).parent.glob("*_test.py"):
+        tests.update(re.findall(r"^def test_(\w+)", file.read_text(), re.M))
     same("listed tests that do not exist",
          [name for name, *_ in rows if name not in tests and not (ROOT / name).is_file()], [])
-
-
-def passes(name):
-    try:
-        with Rig() as rig:
-            TESTS[name](rig)
-    except Exception:
-        print(f"FAILED: {name}\n{traceback.format_exc()}")
-        return False
-    print(f"ok: {name}")
-    return True
-
-
-with ThreadPoolExecutor(4) as pool:
-    sys.exit(not all(list(pool.map(passes, sys.argv[1:] or reversed(TESTS)))))

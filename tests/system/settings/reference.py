@@ -1,15 +1,15 @@
-#!/usr/bin/python3 -B
-"""Compares docs/reference/configuration.md and the console's forms with the code that reads the keys.
+"""Updates docs/reference/configuration.md and the console's forms from the code that reads the keys.
 
-usage: tests/system/settings/reference [--update]
+usage: python3 -m tests.system.settings.reference
 
 A comment <!-- SECTION...: SOURCE... --> precedes each table of keys. For a new key, add the row
-"| `key` | meaning |" and run --update, which fills in the type, the default and the range.
+"| `key` | meaning |" and run this program, which fills in the type, the default and the range.
 A default in plain words is written by hand. It stays only where the code has no constant one.
 
---update also writes the forms of "Add a sensor" (forms.py). The script needs no build.
+The program also writes the forms of "Add a sensor" (forms.py). It needs no build.
+reference_test.py fails if it would change something.
 """
-import difflib
+import functools
 import math
 import re
 import sys
@@ -19,7 +19,6 @@ from tests.system.settings import forms
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = ROOT / "docs/reference/configuration.md"
-SOURCES = [file for each in ("agent", "common", "gateway") for file in (ROOT / each).rglob("*.*")]
 HEADER = "| key | type and range | default | meaning |\n|---|---|---|---|\n"
 # The functions of config::Table, and the types that they read.
 TYPES = {"path": "path", "choice": "text", "text": "text", "required_text": "text",
@@ -38,15 +37,18 @@ WRAPPERS = {r"\bstream_key\(table,": '.text("stream",',
 UNITS = {"duration": {"h": 3600 * 10**6, "min": 60 * 10**6, "s": 10**6, "ms": 1000, "us": 1},
          "size": {"MiB": 1 << 20, "KiB": 1 << 10, "B": 1}}
 CHRONO = {"hours": "h", "minutes": "min", "seconds": "s", "milliseconds": "ms"}
-errors, read, described, listed = [], set(), set(), set()
-input_keys = []  # of forms.Key
+
+
+@functools.cache
+def all_sources():
+    return [file for each in ("agent", "common", "gateway") for file in (ROOT / each).rglob("*.*")]
 
 
 def source(name):
     """Returns the file whose path ends with `name` as one line, with its wrappers expanded."""
-    files = [file for file in SOURCES if str(file).endswith("/" + name)]
+    files = [file for file in all_sources() if str(file).endswith("/" + name)]
     if len(files) != 1:
-        sys.exit(f"{PAGE.name} names {name}, which matches {len(files)} files")
+        raise ValueError(f"{PAGE.name} names {name}, which matches {len(files)} files")
     code = " ".join(re.sub(r"(?m)(^|\s)//.*", "", files[0].read_text()).split()).replace("( ", "(")
     for pattern, call in WRAPPERS.items():
         code = re.sub(pattern, call, code)
@@ -112,12 +114,12 @@ def calls_in(code, key=r"\w+"):
             yield variable, function, arguments(code[call.end():call.end() + 300])
 
 
-def row(section, code, key, words, meaning):
+def row(section, code, key, words, meaning, errors):
     """Returns the function that reads a key, and the key's cells for type and default."""
     calls = list(calls_in(code, key))
     calls = [call for call in calls if call[0] == section] or calls
     if not calls or not meaning:
-        sys.exit(f"{section}.{key} has no meaning, or the sources of its table do not read it")
+        raise ValueError(f"{section}.{key} has no meaning, or the sources of its table do not read it")
     variable, function, (_, *rest) = calls[0]
     default = constant(rest[0], code, function) if rest else ""
     # The fallback need not apply if the code asks whether the key is present.
@@ -135,42 +137,49 @@ def row(section, code, key, words, meaning):
     return function, type_of(key, function, rest[1:], code), default
 
 
-def table(match):
-    sections, files = match[1].split(), {name: source(name) for name in match[2].split()}
-    read.update((name, given[0].strip('"')) for name, code in files.items()
-                for _, function, given in calls_in(code) if function != "table"
-                and given[0] != '"stream"')  # one row serves all inputs
-    text = f"<!-- {match[1]}: {match[2]} -->\n\n{HEADER}"
-    heading = re.findall(r"(?m)^#+ (.*)", match.string[:match.start()])[-1]
-    for line in re.findall(r"(?m)^\| `.*", match[3]):
-        key, *middle, meaning = (cell.strip() for cell in line.strip("|").split("|"))
-        key, words = key.strip("`"), "".join(middle[-1:])
-        described.update((name, key) for name in files)
-        listed.update(f"{section}.{key}".lstrip(".") for section in sections)
-        function, kind, default = row(sections[0], " ".join(files.values()), key,
-                                      "" if "`" in words else words, meaning)
-        text += f"| `{key}` | {kind} | {default} | {meaning} |\n"
-        input_keys.extend(forms.Key(heading, section, key, function, kind, default, meaning)
-                          for section in sections if section.split(".")[0] == "input")
-    return text
+def generate():
+    """Returns the text that each generated file should have, and the errors that need a person."""
+    errors, read, described, listed = [], set(), set(), set()
+    input_keys = []  # of forms.Key
+
+    def table(match):
+        """Returns the new text of a table, and notes its keys."""
+        sections, files = match[1].split(), {name: source(name) for name in match[2].split()}
+        read.update((name, given[0].strip('"')) for name, code in files.items()
+                    for _, function, given in calls_in(code) if function != "table"
+                    and given[0] != '"stream"')  # one row serves all inputs
+        text = f"<!-- {match[1]}: {match[2]} -->\n\n{HEADER}"
+        heading = re.findall(r"(?m)^#+ (.*)", match.string[:match.start()])[-1]
+        for line in re.findall(r"(?m)^\| `.*", match[3]):
+            key, *middle, meaning = (cell.strip() for cell in line.strip("|").split("|"))
+            key, words = key.strip("`"), "".join(middle[-1:])
+            described.update((name, key) for name in files)
+            listed.update(f"{section}.{key}".lstrip(".") for section in sections)
+            function, kind, default = row(sections[0], " ".join(files.values()), key,
+                                          "" if "`" in words else words, meaning, errors)
+            text += f"| `{key}` | {kind} | {default} | {meaning} |\n"
+            input_keys.extend(forms.Key(heading, section, key, function, kind, default, meaning)
+                              for section in sections if section.split(".")[0] == "input")
+        return text
+
+    new = re.sub(r"<!-- ([\w. ]+): (.*) -->\n+((?:\|.*\n)+)", table, PAGE.read_text())
+    # keys_test.py checks that this file has exactly the keys that the programs accept.
+    accepted = {key for line in Path(__file__).with_name("tests.txt").read_text().splitlines()
+                if not line.startswith("#") for key in line.split()[1:]}
+    errors += [f"{key} has no row" for key in sorted(accepted - listed)]
+    errors += [f"no program accepts {key}" for key in sorted(listed - accepted)]
+    errors += [f"{name} reads {key}, which its tables lack" for name, key in sorted(read - described)]
+    errors = [f"{PAGE.name}: {error}" for error in errors]
+    return {PAGE: new, forms.OUTPUT: forms.describe(input_keys, errors)}, errors
 
 
-old = PAGE.read_text()
-new = re.sub(r"<!-- ([\w. ]+): (.*) -->\n+((?:\|.*\n)+)", table, old)
-# tests/system/settings/run checks that this file has exactly the keys that the programs accept.
-accepted = {key for line in Path(__file__).with_name("tests.txt").read_text().splitlines()
-            if not line.startswith("#") for key in line.split()[1:]}
-errors += [f"{key} has no row" for key in sorted(accepted - listed)]
-errors += [f"no program accepts {key}" for key in sorted(listed - accepted)]
-errors += [f"{name} reads {key}, which its tables lack" for name, key in sorted(read - described)]
-errors = [f"{PAGE.name}: {error}" for error in errors]
-for file, text in {PAGE: new, forms.OUTPUT: forms.describe(input_keys, errors)}.items():
-    if text == file.read_text():
-        continue
-    if sys.argv[1:] == ["--update"]:
-        file.write_text(text)
-    else:
-        sys.stdout.writelines(
-            difflib.unified_diff(file.read_text().splitlines(True), text.splitlines(True), n=0))
-        errors.append(f"{file.name} is stale; run tests/system/settings/reference --update")
-sys.exit("\n".join(errors) or 0)
+def main():
+    texts, errors = generate()
+    for file, text in texts.items():
+        if text != file.read_text():
+            file.write_text(text)
+    return "\n".join(errors) or 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
