@@ -1,19 +1,11 @@
-#!/usr/bin/python3 -Bu
-"""Checks that each command in the status's advice names a test in tests.txt, and runs remedies.py.
-
-usage: tests/system/advice/run [--short | TEST...]
-"""
+"""Checks that tests.txt names a test for each command that the status advises."""
+# check: medium
 import re
-import sys
-import time
-import traceback
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-
-from tests.system.advice.remedies_test import INQUIRIES, SLOW, TESTS, test
-from tests.support.rig import ROOT, Rig, same
+from tests.support.rig import ROOT, same
+from tests.system.advice.remedies_test import INQUIRIES
 
 TOKEN = re.compile(r"""//.*|R"(\w*)\([\s\S]*?\)\1"|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\])'|Errc::|;""")
 
@@ -33,8 +25,7 @@ def advised_commands():
                 yield f"{file.relative_to(ROOT)} {command}", command
 
 
-@test
-def each_advised_command_names_a_test(rig):
+def test_each_advised_command_names_a_test():
     lines = Path(__file__).with_name("tests.txt").read_text().splitlines()
     rows = [line.split(": ") for line in lines if line and not line.startswith("#")]
     listed = Counter(place for place, _ in rows)
@@ -42,26 +33,7 @@ def each_advised_command_names_a_test(rig):
     same("advice that tests/system/advice/tests.txt lacks", sorted(advised - listed), [])
     same("listed advice that no source has", sorted(listed - advised), [])
     tests = {"-"}
-    for file in (ROOT / "tests").glob("*/*"):
+    for file in (ROOT / "tests").rglob("*_test.*"):
         if file.suffix in (".cc", ".py"):
-            tests.update(re.findall(r"^(?:def |TEST\w*\(\w+,\s*)(\w+)", file.read_text(), re.M))
+            tests.update(re.findall(r"^(?:def (?:test_)?|TEST\w*\(\w+,\s*)(\w+)", file.read_text(), re.M))
     same("listed tests that do not exist", [name for _, name in rows if name not in tests], [])
-
-
-def passes(name):
-    began = time.monotonic()
-    try:
-        with Rig() as rig:
-            TESTS[name](rig)
-    except Exception:
-        print(f"FAILED: {name}\n{traceback.format_exc()}")
-        return False
-    print(f"ok: {name} ({time.monotonic() - began:.0f} s)")
-    return True
-
-
-names = sys.argv[1:] or [*reversed(TESTS)]
-if names == ["--short"]:
-    names = [name for name in TESTS if name not in SLOW]
-with ThreadPoolExecutor(4) as pool:
-    sys.exit(not all(list(pool.map(passes, names))))

@@ -1,4 +1,6 @@
 """Causes problems in real fleets, does what the status advises, and checks that they end."""
+# check: medium packages=faketime,python3-pytest-xdist -- -m "not long" -n 4
+# check: long targets=test-micro packages=faketime,python3-paho-mqtt,python3-pytest-xdist -- -m long -n 4
 import copy
 import json
 import os
@@ -11,23 +13,14 @@ import subprocess
 import time
 from pathlib import Path
 
-from tests.support.rig import BIN, Client, Node, Server, expect, same
+import pytest
 
-TESTS, SLOW = {}, set()
-# Commands that change nothing, and what they must show in inquiries_show_the_cause().
+from tests.support.rig import BIN, Client, Node, expect, same
+
+# Commands that change nothing, and what they must show in test_inquiries_show_the_cause().
 INQUIRIES = {"doctor": "certificate", "fleet gaps": "missing", "retention list": "soil",
              "rule list": "warm", "setting diff": "refused", "sink check": "pond",
              "sink list": "archive", "stream list": "air", "table schema": "notes"}
-
-
-def test(function):
-    TESTS[function.__name__] = function
-    return function
-
-
-def slow(function):
-    SLOW.add(function.__name__)
-    return test(function)
 
 
 def problem(node, code, about=""):
@@ -92,11 +85,10 @@ def reconfigured(server, settings):
     return server.start()
 
 
-def open_broker(rig):
-    port = rig.free_port()
-    (rig.folder / "open.conf").write_text(f"listener {port} 127.0.0.1\nallow_anonymous true\n")
-    rig.start_broker("open.conf", port)
-    return f'broker.url = "mqtt://127.0.0.1:{port}"\n'
+@pytest.fixture
+def link(broker):
+    """The setting that connects a node to an open broker."""
+    return f'broker.url = "{broker}"\n'
 
 
 def noise(count):
@@ -134,9 +126,7 @@ def without_renewals(device):
     return device
 
 
-@test
-def an_expired_device_is_readmitted(rig):
-    server = Server(rig).start()
+def test_an_expired_device_is_readmitted(server):
     device = expired(server).start()
     problem(server, "device_refused")
     at_authority(server, *advised(server, "certificate_expired", "device readmit"))
@@ -144,27 +134,22 @@ def an_expired_device_is_readmitted(rig):
     ends(server, "certificate_expired", "certificate_expiring", "device_refused")
 
 
-@slow
-def an_expired_bundle_is_renewed(rig):
-    server = Server(rig).start()
+@pytest.mark.long
+def test_an_expired_bundle_is_renewed(server):
     device = expired(server)
     at_authority(server, *advised(server, "certificate_expired", "device renew", BUNDLE="late.bundle"))
     delivers(device.start(), server)
     ends(server, "certificate_expired", "certificate_expiring")
 
 
-@test
-def a_running_node_is_renewed_by_hand(rig):
-    server = Server(rig).start()
+def test_a_running_node_is_renewed_by_hand(rig, server):
     device = delivers(without_renewals(bundled(server, "pond", "--days", 5)), server)
     rig.dunlin(*advised(server, "certificate_expiring", "node renew"), "--data-dir", device.data)
     ends(server, "certificate_expiring")
     ends(device, "certificate_expiring", "renewal_failed")
 
 
-@test
-def a_class_gets_certified(rig):
-    server = Server(rig).start()
+def test_a_class_gets_certified(rig, server):
     pond = joined(server, "pond", 'manage.class = "buoy"')
     server.dunlin("setting", "set", "--class", "buoy", "log.level=warn")
     at_authority(server, *advised(server, "class_not_certified", "device renew",
@@ -175,9 +160,7 @@ def a_class_gets_certified(rig):
     rig.eventually(lambda: expect("applied" in server.dunlin("setting", "diff", "pond"), "not applied"))
 
 
-@test
-def a_namesake_gets_another_name(rig):
-    server = Server(rig).start()
+def test_a_namesake_gets_another_name(rig, server):
     gate = bundled(server, "gate", "--gateway", "--manage", "--cell", "default,south",
                    role="gateway").start()
     delivers(joined(server, "pond"), gate)
@@ -188,9 +171,7 @@ def a_namesake_gets_another_name(rig):
     shows(gate, "SELECT DISTINCT device FROM air ORDER BY 1", [["lake"], ["pond"]])
 
 
-@test
-def a_configured_name_is_given(rig):
-    server = Server(rig).start()
+def test_a_configured_name_is_given(server):
     pond = joined(server, "pond")
     pond.kill()
     pond.start(DUNLIN_BOARD_SERIAL="first", DUNLIN_NODE__NAME="lake")
@@ -202,9 +183,7 @@ def a_configured_name_is_given(rig):
     ends(pond, "bad_configuration")
 
 
-@test
-def a_copy_gets_approved(rig):
-    server = Server(rig).start()
+def test_a_copy_gets_approved(rig, server):
     pond = joined(server, "pond")
     pond.kill()
     problem(pond.start(DUNLIN_BOARD_SERIAL="second"), "device_copied")
@@ -215,11 +194,9 @@ def a_copy_gets_approved(rig):
     ends(pond, "device_copied")
 
 
-@test
-def a_copy_replaces_its_original(rig):
-    broker = open_broker(rig)
-    gate = Node(rig, "gateway", "gate", broker).start()
-    pond = delivers(Node(rig, "agent", "pond", broker).start(DUNLIN_BOARD_SERIAL="first"), gate)
+def test_a_copy_replaces_its_original(rig, link):
+    gate = Node(rig, "gateway", "gate", link).start()
+    pond = delivers(Node(rig, "agent", "pond", link).start(DUNLIN_BOARD_SERIAL="first"), gate)
     pond.kill()
     delivers(pond.start(DUNLIN_BOARD_SERIAL="second"), gate)
     gate.dunlin(*advised(gate, "device_copied", "device replace", ORIGINAL="pond"))
@@ -227,9 +204,7 @@ def a_copy_replaces_its_original(rig):
     ends(gate, "device_copied", "offline")
 
 
-@test
-def stranded_readings_are_carried_over(rig):
-    server = Server(rig).start()
+def test_stranded_readings_are_carried_over(rig, server):
     pond = joined(server, "pond")
     pond.kill()
     pond.start(DUNLIN_BOARD_SERIAL="desk").write("soil n=7i")
@@ -241,10 +216,9 @@ def stranded_readings_are_carried_over(rig):
     shows(server, "SELECT n FROM soil", [[7]])
 
 
-@slow
-def cloned_boards_get_their_own_credentials(rig):
-    from tests.system.micro.device import INTEGER, Device
-    server = Server(rig).start()
+@pytest.mark.long
+def test_cloned_boards_get_their_own_credentials(rig, server):
+    from tests.system.micro.device import INTEGER, Device  # loads a library that only this test needs
     board = Device(server, "board", {"air": [("n", INTEGER)]})
     board.append("air", 0)
     board.deliver()
@@ -273,9 +247,8 @@ def cloned_boards_get_their_own_credentials(rig):
     ends(server, "cloned")
 
 
-@slow
-def a_new_gateway_gets_all_revocations(rig):
-    server = Server(rig).start()
+@pytest.mark.long
+def test_a_new_gateway_gets_all_revocations(rig, server):
     names = [f"gone-{n}" for n in range(300)]  # more than the broker's retained message holds
     (rig.folder / "list").write_text("\n".join(names))
     at_authority(server, "device", "add", "--list", "list")
@@ -293,14 +266,12 @@ def a_new_gateway_gets_all_revocations(rig):
     ends(gate, "revocation_incomplete")
 
 
-@test
-def a_restored_server_catches_up(rig):
+def test_a_restored_server_catches_up(rig, server):
     def change():
         server.dunlin("setting", "set", "pond", "log.level=warn")
         server.dunlin("label", "add", "pond", "south")
         server.dunlin("rule", "add", "cold", "air.n < 0")
 
-    server = Server(rig).start()
     joined(server, "pond")
     server.dunlin("setting", "set", "--label", "south", "log.format=json")
     rig.dunlin("server", "backup", "saved", "--dir", server.dir)
@@ -324,14 +295,13 @@ def a_restored_server_catches_up(rig):
                                              server.problems("device_refused")], ["notice"]))
 
 
-@slow
-def a_pulled_cable_is_plugged_in(rig):
+@pytest.mark.long
+def test_a_pulled_cable_is_plugged_in(rig, server):
     def verdicts():
         with server.open("/metrics") as page:
             counted = re.findall(r'^dunlin_(?:peers|agents)\{.*state="(\w+)"\} 1', page.read().decode(), re.M)
         return server.ask("/v1/status")["reporting"], Node.knows(server, pond)["state"], sorted(counted)
 
-    server = Server(rig).start()
     pond = joined(server, "pond", 'input = [{type = "host", interval = "1s"}]')
     shows(server, "SELECT count(*) > 10 FROM host", [[1]])
     rig.running["pond"].send_signal(signal.SIGSTOP)
@@ -342,13 +312,12 @@ def a_pulled_cable_is_plugged_in(rig):
     same("verdicts", verdicts(), (1, "up", ["reporting", "up"]))
 
 
-@slow
-def a_configuration_is_repaired_while_the_device_is_away(rig):
+@pytest.mark.long
+def test_a_configuration_is_repaired_while_the_device_is_away(rig, server):
     def reload(text):
         pond.config.write_text(text)
         rig.running["pond"].send_signal(signal.SIGHUP)
 
-    server = Server(rig).start()
     pond = joined(server, "pond", 'input = [{type = "host", interval = "2s"}]')
     good = pond.config.read_text()
     reload(good.replace("interval", "intervall"))
@@ -366,9 +335,7 @@ def a_configuration_is_repaired_while_the_device_is_away(rig):
     ends(server, "reported")
 
 
-@test
-def a_budget_is_raised(rig):
-    server = Server(rig).start()
+def test_a_budget_is_raised(server):
     pump = joined(server, "pump", f"""
         link = {{budget = "500kB/month", billing_day = {min(time.gmtime().tm_mday, 28)}}}
         track = [{{name = "alarms", urgent = true}}]
@@ -382,8 +349,8 @@ def a_budget_is_raised(rig):
 
 # ---- readings ----
 
-@slow
-def bad_data_is_a_problem_while_it_goes_on(rig):
+@pytest.mark.long
+def test_bad_data_is_a_problem_while_it_goes_on(rig):
     script = rig.folder / "sensors"
     script.write_text("""echo '{"t": 20}'; echo '{"t": '""")
     gate = Node(rig, "gateway", "gate", f"""[[input]]
@@ -399,8 +366,7 @@ def bad_data_is_a_problem_while_it_goes_on(rig):
     rig.eventually(is_a, "notice")
 
 
-@test
-def a_refused_writer_gets_a_token(rig):
+def test_a_refused_writer_gets_a_token(rig):
     gate = Node(rig, "gateway", "gate", "http.allow_loopback = false").start()
     same("a write", Client(gate.port).status_of("/write?db=home", "air n=1"), 401)
     token = gate.dunlin(*advised(gate, "writes_refused", "token add", NAME="logger"))
@@ -409,9 +375,9 @@ def a_refused_writer_gets_a_token(rig):
     ends(gate, "writes_refused")
 
 
-@slow
-def a_flood_of_streams_is_deleted(rig):
-    gate = Node(rig, "gateway", "gate").start()
+@pytest.mark.long
+def test_a_flood_of_streams_is_deleted(start_node):
+    gate = start_node("gateway", "gate")
     gate.write("air n=1")
     token = gate.dunlin("token", "add", "junk", "--write")
     Client(gate.port).status_of(f"/write?db=home&u=junk&p={token}", wide_streams("junk", 170))
@@ -422,9 +388,8 @@ def a_flood_of_streams_is_deleted(rig):
     ends(gate, "share_exceeded")
 
 
-@slow
-def a_device_with_too_many_streams_is_revoked(rig):
-    server = Server(rig).start()
+@pytest.mark.long
+def test_a_device_with_too_many_streams_is_revoked(server):
     pond = joined(server, "pond")
     for prefix in "abcd":  # each new database has a quota of its own
         pond.kill()
@@ -437,17 +402,15 @@ def a_device_with_too_many_streams_is_revoked(rig):
     ends(server, "over_quota")
 
 
-@test
-def broken_corrections_are_undone(rig):
+def test_broken_corrections_are_undone(rig, link):
     def undo():
         name = problem(gate, "correction_broken")["cause"].split('"')[1]
         gate.dunlin(*advised(gate, "correction_broken", "correction undo"), name)
         ends(gate, "correction_broken")
         shows(gate, "SELECT count(*) FROM notes", [[2]])
 
-    broker = open_broker(rig)
-    gate = Node(rig, "gateway", "gate", broker).start()
-    pond = Node(rig, "agent", "pond", broker)
+    gate = Node(rig, "gateway", "gate", link).start()
+    pond = Node(rig, "agent", "pond", link)
     pond.start(DUNLIN_BROKER__URL="mqtt://127.0.0.1:1").write('notes text="{"')
     pond.kill()
     gate.write('notes text="{}"')
@@ -459,9 +422,8 @@ def broken_corrections_are_undone(rig):
     undo()
 
 
-@test
-def the_rule_of_a_renamed_stream_is_confirmed(rig):
-    gate = Node(rig, "gateway", "gate").start()
+def test_the_rule_of_a_renamed_stream_is_confirmed(start_node):
+    gate = start_node("gateway", "gate")
     gate.write("energy v=1\nvolts v=2")
     rule = "volt*", "--raw", "90d", "--yes"
     gate.dunlin("retention", "set", *rule)
@@ -470,8 +432,8 @@ def the_rule_of_a_renamed_stream_is_confirmed(rig):
     ends(gate, "retention_renamed")
 
 
-@slow
-def retention_keeps_a_gateway_below_its_bound(rig):
+@pytest.mark.long
+def test_retention_keeps_a_gateway_below_its_bound(rig):
     gate = Node(rig, "gateway", "gate", 'storage.max_bytes = "4MiB"').start()
     gate.write(noise(380_000))
     gate.dunlin(*advised(gate, "max_bytes_near", "retention set"), "noise", "--raw", "1s", "--yes")
@@ -479,14 +441,13 @@ def retention_keeps_a_gateway_below_its_bound(rig):
     ends(gate, "max_bytes_near", "max_bytes_near")
 
 
-@slow
-def a_sink_gets_readings_that_are_back(rig):
-    broker = open_broker(rig)
+@pytest.mark.long
+def test_a_sink_gets_readings_that_are_back(rig, link):
     sink = 'sink = [{name = "archive", type = "files", compression = "none", folder = "out"}]\n'
     (rig.folder / "out").write_text("no folder")
-    gate = Node(rig, "gateway", "gate", broker + sink + 'storage.max_bytes = "4MiB"').start()
-    peer = Node(rig, "gateway", "peer", broker).start()
-    Node(rig, "agent", "pond", broker).start().write(noise(150_000))
+    gate = Node(rig, "gateway", "gate", link + sink + 'storage.max_bytes = "4MiB"').start()
+    peer = Node(rig, "gateway", "peer", link).start()
+    Node(rig, "agent", "pond", link).start().write(noise(150_000))
     for each in gate, peer:
         shows(each, "SELECT count(*) FROM noise", [[150_000]])
     shows(gate, "SELECT total(readings) < 75000 FROM segments", [[1]])
@@ -509,16 +470,14 @@ def a_sink_gets_readings_that_are_back(rig):
         for line in file.read_text().splitlines() if "pond" in line}), 150_000))
 
 
-@test
-def inquiries_show_the_cause(rig):
+def test_inquiries_show_the_cause(rig, link):
     def prints(words, text):
         done = rig.run("dunlin", *words, "--config", gate.config)
         expect(text in done.stdout, done)
 
-    broker = open_broker(rig)
-    gate = Node(rig, "gateway", "gate", broker + 'sink = [{name = "archive", type = "files"}]').start()
+    gate = Node(rig, "gateway", "gate", link + 'sink = [{name = "archive", type = "files"}]').start()
     broken = 'input = [{type = "exec", command = ["/no/sensor"], stream = "wind"}]'
-    delivers(Node(rig, "agent", "pond", broker + broken).start(), gate)
+    delivers(Node(rig, "agent", "pond", link + broken).start(), gate)
     rig.eventually(prints, advised(gate, "input_failing", "command run"), "/no/sensor")
     gate.sql("CREATE TABLE notes(id INTEGER PRIMARY KEY)")
     gate.dunlin("retention", "set", "soil", "--raw", "90d", "--yes")

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from paho.mqtt import client as mqtt
 
-from tests.support.rig import BIN, TIMEOUT_SECONDS, Failure, Server, expect, F401
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Failure, Server, expect
 
 REAL, INTEGER, DECIMAL, BOOL, TEXT, TAG = range(6)
 SECTOR_BYTES, RECEIVE_BYTES = 4096, 512
