@@ -2,7 +2,7 @@
 
 To add a credential, write a class with @thief. Its constructor obtains the credential, `attacks`
 lists what the thief tries, and recover() follows SECURITY.md. The fleet works during each attack,
-and `run` compares it with the model afterwards. So an attack need not check its own result.
+and the test compares it with the model afterwards. So an attack need not check its own result.
 """
 import base64
 import contextlib
