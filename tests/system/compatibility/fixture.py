@@ -1,4 +1,4 @@
-"""The fleet of the fixtures, and the readings that it was given. `make` and `data` share them.
+"""The fleet of the fixtures, and the readings that it was given. make.py and the tests share them.
 
 Released fixtures hold these readings. So add new ones for a later release, and change none.
 """
@@ -7,17 +7,13 @@ import hashlib
 import os
 import re
 import sqlite3
-import sys
 import time
 from pathlib import Path
-
-HERE = Path(__file__).resolve().parent
-if len(sys.argv) > 1:
-    os.environ["DUNLIN_BIN"] = sys.argv[1]
-os.environ["DUNLIN_BOARD_SERIAL"] = "fixture"  # or an agent on another machine would be a copy
+from unittest import mock
 
 from tests.support.rig import BIN, Client, Node, Rig, expect, same
 
+HERE = Path(__file__).resolve().parent
 PASSWORD = "not a secret"
 # The readings of `air` on the device pond, by where the fixture has them.
 IN_CHUNKS, IN_HEAD, IN_BACKLOG = range(1500), range(1500, 1600), range(1600, 1700)
@@ -48,6 +44,7 @@ def noise(numbers):
             for n in numbers]
 
 
+JOINED_READINGS = air(range(50))
 METER = [{"time": minute(n), "n": 1000 + 3 * n + n % 2} for n in range(360)]
 FLOW = [{"time": minute(0) + n * 10**6, "n": pow(7, n, 10**12 + 39)} for n in range(3000)]
 WIDE = {f"r{k}": {f"f{n}": n for n in range(100 * k, 100 * k + 100)} for k in range(4)}
@@ -85,11 +82,28 @@ def count_stored(node, rows):
         return db.execute(f"SELECT count(*) FROM {rows}").fetchone()[0]
 
 
+def join_and_write(server, name):
+    """Adds a device to a server, and waits until the server has the device's JOINED_READINGS."""
+    rig = server.rig
+    rig.dunlin("join", server.token, "--name", name, "--dir", name, "--no-start")
+    rig.start_node("agent", name, f"{name}/agent.toml")
+    agent = Client(f"{rig.folder}/{name}/agent/dunlin.sock")
+    rig.eventually(agent.ask, "/v1/status")
+    write(agent, "air", JOINED_READINGS)
+    answers(server, f"SELECT count(*) FROM air WHERE device = '{name}'", [[len(JOINED_READINGS)]])
+
+
+def same_board():
+    """Gives programs one serial number on all machines. Otherwise saved data would look copied."""
+    return mock.patch.dict(os.environ, DUNLIN_BOARD_SERIAL="fixture")
+
+
 class Fleet(Rig):
     """The gateway `gate`, the device `pond`, and the device `pump` on a paid link."""
 
     def __init__(self):
         super().__init__()
+        self.enter_context(same_board())
         self.port = self.free_port()
         self.gate = self.node("gateway", "gate", """[[sink]]
             name = "archive"

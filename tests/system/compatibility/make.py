@@ -1,20 +1,23 @@
-#!/usr/bin/env -S python3 -B
-"""usage: make [PROGRAMS]
+"""Saves the data of a release beside this file, for released_data_test.py and released_backup_test.py.
 
-Lets the programs in that folder fill a fleet, and saves its folders as VERSION.tar.xz beside this
-script. Run it once for each release. Never replace the fixture of a published release.
+usage: DUNLIN_BIN=build/release/bin python3 -m tests.system.compatibility.make
+
+The programs fill a fleet, whose folders become VERSION.tar.xz. The backup of a `dunlin server` becomes
+server-VERSION.txz. Run this once for each release. Never replace the files of a published release.
 
 All keys, tokens and passwords in a fixture are throwaways that this script has made. They protect
 nothing. The certificates last 20 years, which is the most that Dunlin allows.
 """
 import re
 import socket
+import subprocess
 import tarfile
 from pathlib import Path
 
-from tests.system.compatibility.fixture import (DASHBOARD, FLOW, HERE, IN_BACKLOG, IN_CHUNKS, IN_HEAD, METER, MIGRATIONS,
-                     NOISE, PASSWORD, WIDE, Fleet, air, answers, count_stored, expect, line,
-                     minute, noise, same, write)
+from tests.support.rig import Rig, Server, expect, same
+from tests.system.compatibility.fixture import (
+    DASHBOARD, FLOW, HERE, IN_BACKLOG, IN_CHUNKS, IN_HEAD, METER, MIGRATIONS, NOISE, PASSWORD, WIDE, Fleet,
+    air, answers, count_stored, join_and_write, line, minute, noise, same_board, write)
 
 
 def set_up():
@@ -151,7 +154,7 @@ def save():
 
     fleet.configure_broker(Path("/usr/bin"))
     (fleet.folder / "README").write_text(
-        "tests/system/compatibility/make has made this test fixture. All its secrets are throwaways.\n")
+        "tests/system/compatibility/make.py has made this test fixture. All its secrets are throwaways.\n")
     version = re.search(r"\d+\.\d+\.\d+", fleet.dunlin("--version"))[0]
     path = HERE / f"{version}.tar.xz"
     with tarfile.open(path, "w:xz", preset=9) as archive:
@@ -161,8 +164,25 @@ def save():
     print(f"{path}: {path.stat().st_size // 1000} kB")
 
 
-with Fleet() as fleet:
-    gate, pond, pump = fleet.gate, fleet.pond, fleet.pump
-    for step in (set_up, revoke_a_device, administer, fill_tables, fill_history, fill_head,
-                 end_with_backlog, save):
-        step()
+def save_a_backup(rig):
+    server = Server(rig).start("--host", "localhost")
+    for name in "pond", "shed":
+        join_and_write(server, name)
+    server.dunlin("label", "add", "pond", "garden")
+    server.dunlin("device", "rename", "pond", "lake")
+    server.ask("/v1/users", {"name": "ada", "role": "administrator", "password": PASSWORD})
+    (rig.folder / "garden.token").write_text(server.dunlin("token", "add", "garden", "--read", "--label", "garden"))
+    rig.dunlin("server", "backup", "backup", "--dir", server.dir)
+    version = re.search(r"\d+\.\d+\.\d+", rig.dunlin("--version"))[0]
+    subprocess.run(["tar", "-cJf", HERE / f"server-{version}.txz", "--numeric-owner", "--owner=0", "--group=0",
+                    "backup", "garden.token"], cwd=rig.folder, check=True)
+
+
+if __name__ == "__main__":
+    with Fleet() as fleet:
+        gate, pond, pump = fleet.gate, fleet.pond, fleet.pump
+        for step in (set_up, revoke_a_device, administer, fill_tables, fill_history, fill_head,
+                     end_with_backlog, save):
+            step()
+    with same_board(), Rig() as made:
+        save_a_backup(made)

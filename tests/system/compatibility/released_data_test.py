@@ -1,20 +1,21 @@
-#!/usr/bin/env -S python3 -B
-"""usage: data [PROGRAMS [FIXTURE...]]
+"""Opens a copy of each release's data (see make.py), and works on with it.
 
-Opens a copy of each release's data (see `make`) with the programs in that folder, and works on
-with it. All expectations follow from the inputs. If this test fails, fix the programs.
+All expectations follow from the inputs. If this test fails, fix the programs.
 """
+# check: medium packages=xz-utils,openssl
 import os
 import re
 import shutil
 import subprocess
 import sys
-import time
-from pathlib import Path
 
-from tests.system.compatibility.fixture import (DASHBOARD, FLOW, HERE, IN_BACKLOG, IN_HEAD, METER, NOISE, PASSWORD, WIDE,
-                     Client, Fleet, air, answers, expect, minute, noise, same, write)
+import pytest
 
+from tests.support.rig import ROOT, Client, expect, same
+from tests.system.compatibility.fixture import (
+    DASHBOARD, FLOW, HERE, IN_BACKLOG, IN_HEAD, METER, NOISE, PASSWORD, WIDE, Fleet, air, answers, minute, noise, write)
+
+RELEASES = sorted(path.name.removesuffix(".tar.xz") for path in HERE.glob("*.tar.xz"))
 ADDED = range(IN_BACKLOG.stop, IN_BACKLOG.stop + 100)
 
 
@@ -28,7 +29,7 @@ def has_data_of_pond(node, readings, fuses, first_in_cellar):
     answers(node, "SELECT n FROM air('latest') ORDER BY n", [[readings - n] for n in (3, 2, 1)])
     has_readings(node, "cellar", "pond", [{**each, "t": each["t"] + 100 * (each["room"] == "r1")}
                                           for each in air(range(first_in_cellar, 25))])
-    lost = sum(log["lost_readings"] for log in gate.knows(pond)["logs"])
+    lost = sum(log["lost_readings"] for log in node.rig.gate.knows(node.rig.pond)["logs"])
     expect(lost > 0, "the gateway knows of no loss")
     has_readings(node, "noise", "pond", noise(NOISE[lost:]))
     answers(node, "SELECT * FROM stock", [["fuse", fuses]])
@@ -51,7 +52,8 @@ def has_history(node, point):
             [DASHBOARD])
 
 
-def gate_is_as_saved():
+def gate_is_as_saved(fleet):
+    gate = fleet.gate
     has_data_of_pond(gate, IN_HEAD.stop, fuses=9, first_in_cellar=5)
     has_history(gate, point=[1, 2, 3])
     expired = gate.ask("/v1/sql", {"sql": "SELECT n FROM meter"})
@@ -79,17 +81,19 @@ def has_new_data(node):
         has_readings(node, "tide", "island", air(range(50)))
 
 
-def nodes_read_their_data_without_a_broker():
+def nodes_read_their_data_without_a_broker(fleet):
+    gate, pond, pump = fleet.gate, fleet.pond, fleet.pump
     gate.start(DUNLIN_TEST_PACK_FILE="pack")
     has_data_of_pond(pond.start(), IN_BACKLOG.stop, fuses=7, first_in_cellar=5)
     has_readings(pump.start(), "flow", "pump", FLOW)
-    gate_is_as_saved()
+    gate_is_as_saved(fleet)
     fleet.add_level(2)  # the input goes on where it was, and a managed setting scales its values
     answers(pond, "SELECT n FROM level ORDER BY time", [[10], [20]])
     expect(re.search("revoked.*shed", fleet.dunlin("fleet", "show")), "the authority forgot shed")
 
 
-def nodes_write_on():
+def nodes_write_on(fleet):
+    gate, pond, pump = fleet.gate, fleet.pond, fleet.pump
     write(pond, "air", air(ADDED))
     fleet.client("write").ask("/write?db=home&precision=us", f"point a=4 {minute(0)}")
     gate.sql("UPDATE stock SET amount = amount + 100")
@@ -102,7 +106,8 @@ def nodes_write_on():
         fleet.stop_cleanly(node)
 
 
-def nodes_replicate_also_to_a_new_gateway():
+def nodes_replicate_also_to_a_new_gateway(fleet):
+    gate, pond = fleet.gate, fleet.pond
     fleet.connect()
     gate.start(DUNLIN_TEST_PACK_FILE="pack")
     spare = fleet.node("gateway", "spare").start()
@@ -116,7 +121,8 @@ def nodes_replicate_also_to_a_new_gateway():
     spare.kill()
 
 
-def nodes_keep_everything_after_compaction_and_a_crash():
+def nodes_keep_everything_after_compaction_and_a_crash(fleet):
+    gate, pond = fleet.gate, fleet.pond
     fleet.compact()
     fleet.kill("broker")
     for node in (gate, pond):
@@ -125,22 +131,23 @@ def nodes_keep_everything_after_compaction_and_a_crash():
     fleet.has_filed(ADDED.stop)
 
 
-def the_snapshot_can_be_restored():
+def the_snapshot_can_be_restored(fleet):
+    gate = fleet.gate
     gate.kill()
     shutil.rmtree(gate.data)
     gate.dunlin("snapshot", "restore", "snapshot")
     gate.start()
-    gate_is_as_saved()
+    gate_is_as_saved(fleet)
     fleet.eventually(fleet.has_filed, IN_HEAD.stop)  # a sink without its progress would skip them
 
 
-def a_renewal_gives_the_gateway_a_certificate_for_browsers():
+def a_renewal_gives_the_gateway_a_certificate_for_browsers(fleet):
     fleet.dunlin("device", "renew", "gate.bundle", "--host", "localhost")
     subprocess.run("openssl verify -x509_strict -purpose sslserver -verify_hostname gateway.dunlin.invalid"
                    " -attime 1 -CAfile pond/fleet.crt gate.bundle".split(), cwd=fleet.folder, check=True)
 
 
-def no_node_has_complained():
+def no_node_has_complained(fleet):
     """A node replaces some files that it cannot read, and then gives the right answers."""
     same("files set aside", [name for _, _, names in os.walk(fleet.folder) for name in names
                              if "damaged" in name], [])
@@ -149,8 +156,9 @@ def no_node_has_complained():
                                   log.read_text()), [])
 
 
-def newer_tables_stay_intact():
+def newer_tables_stay_intact(fleet):
     """After a crash, only the write-ahead log may show that a newer release has used the file."""
+    gate = fleet.gate
     gate.kill()
     crash = "import os, sqlite3; db = sqlite3.connect('tables.db');" \
             " db.execute('PRAGMA user_version = 9999'); os._exit(0)"
@@ -161,19 +169,26 @@ def newer_tables_stay_intact():
     expect((gate.data / "tables.db-wal").read_bytes() == before, "tables.db has changed")
 
 
-fixtures = [Path(each) for each in sys.argv[2:]] or sorted(HERE.glob("*.tar.xz"))
-for version in re.findall(r"^## ([\d.]+)$", (HERE / "../../../CHANGELOG.md").read_text(), re.M):
-    expect((HERE / f"{version}.tar.xz").exists(), f"the release {version} has no fixture")
-for path in fixtures:
-    with Fleet() as fleet:
-        gate, pond, pump = fleet.gate, fleet.pond, fleet.pump
-        subprocess.run(["tar", "-xf", path, "-C", fleet.folder], check=True)
-        for step in (nodes_read_their_data_without_a_broker, nodes_write_on,
-                     nodes_replicate_also_to_a_new_gateway,
-                     nodes_keep_everything_after_compaction_and_a_crash,
-                     the_snapshot_can_be_restored, newer_tables_stay_intact,
-                     a_renewal_gives_the_gateway_a_certificate_for_browsers):
-            began = time.monotonic()
-            step()
-            no_node_has_complained()
-            print(f"ok: {path.name}: {step.__name__} ({time.monotonic() - began:.1f} s)")
+@pytest.fixture
+def fleet(release):
+    with Fleet() as made:
+        subprocess.run(["tar", "-xf", HERE / f"{release}.tar.xz", "-C", made.folder], check=True)
+        yield made
+
+
+def test_each_release_of_the_changelog_has_left_its_data():
+    released = re.findall(r"^## ([\d.]+)$", (ROOT / "CHANGELOG.md").read_text(), re.M)
+    assert released
+    assert set(released) <= set(RELEASES)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_data_of_a_release_stays_usable(fleet):
+    for step in (nodes_read_their_data_without_a_broker, nodes_write_on,
+                 nodes_replicate_also_to_a_new_gateway,
+                 nodes_keep_everything_after_compaction_and_a_crash,
+                 the_snapshot_can_be_restored, newer_tables_stay_intact,
+                 a_renewal_gives_the_gateway_a_certificate_for_browsers):
+        print(step.__name__)
+        step(fleet)
+        no_node_has_complained(fleet)
