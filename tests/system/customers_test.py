@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -Bu
 """One fleet serves a baker and a butcher, and neither may learn anything of the other.
 
 Each name of a customer has the word "bake" or "butch", and each value has certain digits. The test
@@ -6,20 +5,19 @@ sends every operation of docs/reference/openapi.yaml, and many questions, as a l
 with a limited token. It searches all answers, errors and events for the other's words and digits.
 It also checks that the baker's answers are the same before and after the butcher arrives.
 """
+# check: medium packages=python3-yaml
 import concurrent.futures
 import json
 import re
 import shutil
-import sys
 import threading
 import time
 from http.client import HTTPConnection
-from pathlib import Path
 from urllib.parse import urlencode
 
 import yaml
 
-from tests.support.rig import ROOT, Client, Node, Rig, Server, expect, same
+from tests.support.rig import ROOT, Client, Node, Server, expect, same
 
 API = yaml.safe_load((ROOT / "docs/reference/openapi.yaml").read_text())
 PASSWORD = "correct horse"
@@ -71,9 +69,33 @@ LIVE = ["/v1/status", "/v1/status?node=NODE", "/v1/devices", "/v1/devices?node=N
         "/v1/alerts?state=ended", "/v1/alerts?rule=NAME_rule", "/v1/session"]
 
 
-def send(headers, method, path, body=None):
+class SharedServer(Server):
+    """Serves the customers on `port`, and compacts on request."""
+
+    def __init__(self, rig):
+        super().__init__(rig)
+        self.port = rig.free_port()
+
+    def start(self):
+        return self.start_with(
+            "--host", "127.0.0.1", "--broker-port", self.broker_port, "--https-port", self.https_port,
+            DUNLIN_HTTP__LISTEN=f"127.0.0.1:{self.port}", DUNLIN_TEST_PACK_FILE=str(self.data / "pack"))
+
+    def restart(self, settings):
+        self.stop()
+        (self.dir / "gateway.d").mkdir(exist_ok=True)
+        (self.dir / "gateway.d/test.toml").write_text(settings)
+        self.start()
+
+    def compact(self):
+        (self.data / "pack").touch()
+        self.rig.eventually(lambda: expect(not (self.data / "pack").exists(), "not compacted"))
+        same("chunks", self.sql("SELECT count(*) > 0 FROM history_index"), [[1]])
+
+
+def send(server, headers, method, path, body=None):
     """Returns the status, and the headers and body as one text. Leaves out the body of a stream."""
-    connection = HTTPConnection("127.0.0.1", port)
+    connection = HTTPConnection("127.0.0.1", server.port)
     connection.request(method, path, body, headers)
     with connection.getresponse() as response:
         endless = response.headers.get_content_type() in ("text/event-stream", "application/x-ndjson")
@@ -92,21 +114,22 @@ def questions(name, node):
 
 
 class Customer:
-    def __init__(self, name, word, digits):
-        self.name, self.word, self.digits = name, word, digits
+    def __init__(self, server, name, word, digits):
+        self.server, self.name, self.word, self.digits = server, name, word, digits
+        rig = server.rig
         rig.dunlin("join", server.token, "--data-dir", name, "--name", f"{name}-pi")
         self.device = Node(rig, "agent", name)
         self.device.config.write_text(f'node.data_dir = "{self.device.data}"\n')
         self.id = self.device.start().id
         rig.eventually(server.knows, self.device)
         server.dunlin("user", "add", name, "--label", name, "--password-file", "password", "--yes")
-        session = Client(port).ask("/v1/sign-in", {"name": name, "password": PASSWORD})["token"]
+        session = Client(server.port).ask("/v1/sign-in", {"name": name, "password": PASSWORD})["token"]
         token = server.dunlin("token", "add", name, "--read", "--label", name)
         self.credentials = [{"Authorization": f"Bearer {each}"} for each in (session, token)]
-        self.viewer = Client(port, self.credentials[0])
+        self.viewer = Client(server.port, self.credentials[0])
 
     def move_in(self):
-        name = self.name
+        name, server, rig = self.name, self.server, self.server.rig
         rig.eventually(server.dunlin, "label", "add", f"{name}-pi", name, f"{name}-vip")
         self.device.write("\n".join(
             f"freezer,room={name}-room,{name}_tag=a t={self.digits},{name}_field={n} {BEGIN + n * DAY // 4}"
@@ -130,6 +153,7 @@ class Customer:
 
     def follow_events(self):
         """Returns a list that gets the lines of the event stream."""
+        rig = self.server.rig
         lines, stream = [], rig.enter_context(self.viewer.open("/v1/stream"))
 
         def read():
@@ -139,13 +163,13 @@ class Customer:
             except (OSError, AttributeError, ValueError):
                 pass  # the gateway or the test has closed the stream
         threading.Thread(target=read, daemon=True).start()
-        rig.callback(server.stop)  # so that the stream ends
+        rig.callback(self.server.stop)  # so that the stream ends
         rig.eventually(lambda: expect(lines, "no event"))
         return lines
 
     def answers(self, requests):
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
-            return dict(zip(requests, pool.map(lambda each: send(self.credentials[1], *each), requests)))
+            return dict(zip(requests, pool.map(lambda each: send(self.server, self.credentials[1], *each), requests)))
 
     def expect_hidden_in(self, what, text, asked=""):
         """An error may quote the request."""
@@ -172,22 +196,23 @@ def operations():
 
 
 def nothing_shows(other, customer):
+    server = customer.server
     for headers in customer.credentials:
         for request, is_open in operations():
             if request[:2] == ("DELETE", "/v1/session?"):
                 continue
-            status, text = send(headers, *request)
+            status, text = send(server, headers, *request)
             # What a stranger may use is no secret.
-            if is_open or send({}, *request)[0] == 401 and "sign-in" not in request[1]:
+            if is_open or send(server, {}, *request)[0] == 401 and "sign-in" not in request[1]:
                 expect((status != 403) == is_open, f"{request}: {status} {text}")
             if "/console." not in request[1]:
                 other.expect_hidden_in(request, text)
         live = [("GET", each.replace("NAME", other.name).replace("NODE", other.id)) for each in LIVE]
         for request in questions(other.name, other.id) + questions(customer.name, customer.id) + live:
-            other.expect_hidden_in(request, send(headers, *request)[1], str(request).replace("+", " "))
+            other.expect_hidden_in(request, send(server, headers, *request)[1], str(request).replace("+", " "))
 
 
-def the_baker_has_all_of_the_bakery():
+def the_baker_has_all_of_the_bakery(rig, server, baker):
     for statement in "SELECT time, t, baker_field FROM freezer", "SELECT time, t FROM freezer('1d')":
         wanted = sorted(server.sql(f"{statement} WHERE device = 'baker-pi'"), key=str)
         expect(wanted, "no rows")
@@ -202,7 +227,7 @@ def the_baker_has_all_of_the_bakery():
         [["baker_rule", "t", ">", baker.digits - 1]]))
 
 
-def labels_select_devices():
+def labels_select_devices(server, baker, butcher):
     def influx(statement):
         result, = server.ask("/query?" + urlencode({"db": "home", "q": statement}))["results"]
         return [(each.get("tags"), [row[1] for row in each["values"]]) for each in result.get("series", [])]
@@ -227,7 +252,7 @@ def labels_select_devices():
         same(query, {each["device"] for each in server.records(f"/v1/series?stream=freezer&{query}")}, wanted)
 
 
-def corrections_hold_for_customers():
+def corrections_hold_for_customers(rig, server, baker):
     baker.device.write("freezer,room=baker-room t=86421 %d\nfreezer,room=baker-room,baker_tag=b t=97531" % (BEGIN + 7))
     rig.eventually(lambda: expect("97531" in str(baker.viewer.ask("/v1/alerts")), "no alert shows the reading"))
     server.sql("UPDATE freezer SET t = 1 WHERE device = 'baker-pi' AND time = %d" % (BEGIN + 7))
@@ -243,39 +268,21 @@ def corrections_hold_for_customers():
 
     def check():
         for request in originals + questions("baker", baker.id) + live:
-            status, text = send(baker.credentials[1], *request)
+            status, text = send(server, baker.credentials[1], *request)
             expect(not re.search(r"\b(86421|97531)\b", text), f"{request} shows a corrected reading: {text:.500}")
             expect(status == 403 or request not in originals, f"{request}: {status}")
     rig.eventually(check)  # the rules take a moment
 
 
-def compact():
-    (server.data / "pack").touch()
-    rig.eventually(lambda: expect(not (server.data / "pack").exists(), "not compacted"))
-    same("chunks", server.sql("SELECT count(*) > 0 FROM history_index"), [[1]])
-
-
-def start_server():
-    server.start_with("--host", "127.0.0.1", "--broker-port", server.broker_port, "--https-port", server.https_port,
-                      DUNLIN_HTTP__LISTEN=f"127.0.0.1:{port}", DUNLIN_TEST_PACK_FILE=str(server.data / "pack"))
-
-
-def restart_server(settings):
-    server.stop()
-    (server.dir / "gateway.d").mkdir(exist_ok=True)
-    (server.dir / "gateway.d/test.toml").write_text(settings)
-    start_server()
-
-
-def warnings_name_only_own_losses():
-    restart_server('[[track]]\nname = "samples"\nmax_bytes = 1\n')
-    compact()
+def warnings_name_only_own_losses(server, baker, butcher):
+    server.restart('[[track]]\nname = "samples"\nmax_bytes = 1\n')
+    server.compact()
     for client, word in (server, "butcher_stream"), (baker.viewer, "baker_stream"):
         expect(word in str(client.ask("/v1/sql", {"sql": "SELECT count(*) FROM samples"})), f"no warning of {word}")
     nothing_shows(butcher, baker)
 
 
-def a_spare_reveals_no_history():
+def a_spare_reveals_no_history(rig, server, baker, butcher):
     def replace(old, new, *more):
         return rig.run("dunlin", "device", "replace", old, new, "--config", server.config, *more)
 
@@ -285,7 +292,7 @@ def a_spare_reveals_no_history():
     done = replace("butcher-pi", "baker-pi")
     expect(done.returncode and "label baker would see all readings of the old board" in done.stderr, done)
     # The butcher gives a board back. Its readings stay on the gateway, also without the label.
-    board = Customer("butcher2", "butch", 27182)
+    board = Customer(server, "butcher2", "butch", 27182)
     board.device.write("butcher_scale kg=77")
     rig.eventually(lambda: same("readings", server.sql("SELECT count(*) FROM butcher_scale"), [[1]]))
     done = replace("baker-pi", "butcher2-pi")
@@ -309,7 +316,7 @@ def a_spare_reveals_no_history():
     server.dunlin("device", "replace", board.device.id, "--undo")
 
 
-def access_follows_changes():
+def access_follows_changes(rig, server, baker):
     count = "SELECT count(DISTINCT device) FROM latest('*')"
     server.dunlin("label", "remove", "baker-pi", "baker")
     same("without a device", (baker.viewer.sql(count), baker.viewer.ask("/v1/status")["nodes"]), ([[0]], []))
@@ -324,42 +331,41 @@ def access_follows_changes():
     same("the old session", baker.viewer.status_of("/v1/status"), 401)
 
 
-def loopback_does_not_widen_a_token():
-    restart_server("http.allow_loopback = true\n")
-    grafana, devices = Client(port, baker.credentials[1]), "SELECT count(DISTINCT device) FROM freezer('latest')"
-    same("devices", [each.sql(devices) for each in (Client(port), grafana)], [[[2]], [[1]]])
+def loopback_does_not_widen_a_token(server, baker):
+    server.restart("http.allow_loopback = true\n")
+    grafana, devices = Client(server.port, baker.credentials[1]), "SELECT count(DISTINCT device) FROM freezer('latest')"
+    same("devices", [each.sql(devices) for each in (Client(server.port), grafana)], [[[2]], [[1]]])
     server.dunlin("token", "revoke", "baker")
     same("the revoked token", grafana.status_of("/v1/sql", {"sql": devices}), 401)
 
 
-with Rig() as rig:
+def test_a_customer_learns_nothing_of_another(rig):
     (rig.folder / "password").touch(0o600)
     (rig.folder / "password").write_text(PASSWORD)
-    server, port = Server(rig), rig.free_port()
-    start_server()
-    baker = Customer("baker", "bake", 31415)
+    server = SharedServer(rig).start()
+    baker = Customer(server, "baker", "bake", 31415)
     baker.move_in()
     # The id is that of no device yet, which must make no difference either.
     asked = questions("baker", baker.id) + questions("butcher", "ab" * 16)
     alone, events = baker.answers(asked), baker.follow_events()
 
     print("the butcher arrives")
-    butcher = Customer("butcher", "butch", 27182)
+    butcher = Customer(server, "butcher", "butch", 27182)
     butcher.move_in()
-    labels_select_devices()
-    for stage, change in (("live", lambda: None), ("offline", butcher.device.stop), ("compacted", compact)):
+    labels_select_devices(server, baker, butcher)
+    for stage, change in (("live", lambda: None), ("offline", butcher.device.stop), ("compacted", server.compact)):
         print(stage)
         change()
         for request, answer in baker.answers(asked).items():
             same(f"the baker's answer to {request}", answer, alone[request])
-        the_baker_has_all_of_the_bakery()
+        the_baker_has_all_of_the_bakery(rig, server, baker)
         nothing_shows(butcher, baker)
         nothing_shows(baker, butcher)
     baker.device.write("baker_stream v=1")
     rig.eventually(lambda: expect(f'data: {{"{baker.id}":' in "".join(events), "no event about readings"))
     butcher.expect_hidden_in("the stream of events", "".join(events))
-    corrections_hold_for_customers()
-    warnings_name_only_own_losses()
-    a_spare_reveals_no_history()
-    access_follows_changes()
-    loopback_does_not_widen_a_token()
+    corrections_hold_for_customers(rig, server, baker)
+    warnings_name_only_own_losses(server, baker, butcher)
+    a_spare_reveals_no_history(rig, server, baker, butcher)
+    access_follows_changes(rig, server, baker)
+    loopback_does_not_widen_a_token(server, baker)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3 -Bu
 """Lives through an ordinary week in a home and a fleet, with default settings.
 
 Nothing in this week needs a person. So each evening every status must be empty, and every answer
@@ -7,6 +6,7 @@ must be right, complete and without a warning. The test lists all false alarms b
 The readings carry the times of the past week, and time passes as it does. So a problem must end
 with its cause, and cannot just grow old.
 """
+# check: medium targets=test-micro,test-kernel packages=python3-paho-mqtt,procps,faketime
 import collections
 import csv
 import json
@@ -15,14 +15,12 @@ import random
 import signal
 import socket
 import subprocess
-import sys
 import time
-from pathlib import Path
 from urllib.parse import urlencode
 
 from tests.system.micro.device import DECIMAL, Device
 from tests.support.machine import Machine
-from tests.support.rig import Client, Node, Rig, Server, expect, same
+from tests.support.rig import Client, Node, Server, expect, same
 
 HOUR, DAY = 3600, 86400
 MONDAY = (int(time.time()) // DAY - 7) * DAY
@@ -59,7 +57,7 @@ class Site:
     """A gateway, and the readings that its stream `air` must have."""
 
     def __init__(self, gateway):
-        self.gateway, self.nodes = gateway, {gateway.name: gateway}
+        self.rig, self.gateway, self.nodes = gateway.rig, gateway, {gateway.name: gateway}
         self.times = collections.defaultdict(list)  # by the room that the sensor sends
         self.renamed = {}
         self.has_expired = False
@@ -79,7 +77,7 @@ class Site:
 
     def import_last_month(self):
         rows = self.measure("attic", range(MONDAY - 30 * DAY, MONDAY, HOUR))
-        (rig.folder / "air.csv").write_text("time,room,temperature\n" + "".join(
+        (self.rig.folder / "air.csv").write_text("time,room,temperature\n" + "".join(
             f"{time.strftime('%F %T', time.gmtime(at))},{room},{value}\n" for at, room, value in rows))
         self.gateway.dunlin("reading", "import", "air.csv", "--tag", "room", "--yes")
 
@@ -98,9 +96,9 @@ class Site:
             freed = self.gateway.ask("/v1/retention", {"streams": "plug", "raw": "1s", "dry_run": True})["rows"][0][-1]
             expect(freed > 0, "the plug is not compacted yet")
             return freed, size()
-        freed, before = rig.eventually(preview)
+        freed, before = self.rig.eventually(preview)
         self.gateway.dunlin("retention", "set", "plug", "--raw", "1s", "--yes")
-        rig.eventually(lambda: same("raw readings", self.gateway.sql("SELECT count(*) FROM plug"), [[0]]))
+        self.rig.eventually(lambda: same("raw readings", self.gateway.sql("SELECT count(*) FROM plug"), [[0]]))
         expect(0.8 < (before - size()) / freed < 1.25, f"{before} bytes became {size()}, not {freed} fewer")
         self.has_expired = True
 
@@ -148,7 +146,7 @@ class Site:
         same(f"InfluxQL's {result}", [each["values"][0][1] for each in result.get("series", [])], [days.total()])
         yield f"InfluxQL's {query}", result.get("messages")
 
-        export = rig.run("dunlin", "reading", "export", "air", "--config", self.gateway.config)
+        export = self.rig.run("dunlin", "reading", "export", "air", "--config", self.gateway.config)
         same("the export", sorted((row["room"], float(row["temperature"]))
                                   for row in csv.DictReader(export.stdout.splitlines())),
              sorted((room, value) for room, _, value in rows))
@@ -171,9 +169,9 @@ def note_of_sql(node, query, wanted):
 class Home(Site):
     """A lone gateway. A sensor reaches it through the home's own broker, and two scripts by HTTP."""
 
-    def __init__(self):
+    def __init__(self, rig):
         self.broker_port = rig.free_port()
-        self.restart_broker()
+        rig.start_open_broker(self.broker_port)
         super().__init__(Node(rig, "gateway", "home", f"""
             backup.folder = "{rig.folder}/nightly"
             [[input]]
@@ -189,8 +187,8 @@ class Home(Site):
             for name in ("script", "logger"))
 
     def restart_broker(self):
-        rig.stop("broker")
-        rig.start_open_broker(self.broker_port)
+        self.rig.stop("broker")
+        self.rig.start_open_broker(self.broker_port)
 
     def publish(self, topic, messages):
         subprocess.run(["mosquitto_pub", "-p", str(self.broker_port), "-q", "1", "-t", topic, "-l"],
@@ -201,7 +199,7 @@ class Home(Site):
         same("the bell", self.gateway.sql("SELECT max(ring) FROM bell"), [[day]])
 
     def live(self, day):
-        rig.eventually(self.hears_the_bell, day)
+        self.rig.eventually(self.hears_the_bell, day)
         self.publish("air/kitchn", [{"time": at, "temperature": value}
                                     for at, _, value in self.measure("kitchn", hours_of(day))])
         self.write_with_units(self.logger, "hall", day)
@@ -211,7 +209,7 @@ class Home(Site):
 class Fleet(Site):
     """A server with two agents and a microcontroller."""
 
-    def __init__(self):
+    def __init__(self, rig):
         super().__init__(Server(rig).start())
         (rig.folder / "pond/agent.d").mkdir(parents=True)
         (rig.folder / "pond/agent.d/inputs.toml").write_text(INPUTS.format(folder=rig.folder))
@@ -223,8 +221,8 @@ class Fleet(Site):
         self.board_readings = 0
 
     def start(self, name, **environment):
-        rig.start_node("agent", name, f"{name}/agent.toml", **environment)
-        rig.eventually(self.nodes[name].ask, "/v1/status")
+        self.rig.start_node("agent", name, f"{name}/agent.toml", **environment)
+        self.rig.eventually(self.nodes[name].ask, "/v1/status")
 
     def restart_broker(self):
         """Ends the broker, which the server then starts again."""
@@ -233,7 +231,7 @@ class Fleet(Site):
                                   capture_output=True).stdout.split()
         old, = brokers()
         os.kill(int(old), signal.SIGTERM)
-        rig.eventually(lambda: expect(set(brokers()) - {old}, "no new broker"))
+        self.rig.eventually(lambda: expect(set(brokers()) - {old}, "no new broker"))
 
     def live(self, day):
         self.write_with_units(self.nodes["pond"], "shore", day)
@@ -251,19 +249,19 @@ class Fleet(Site):
         yield note_of_sql(self.gateway, "SELECT count(moisture) FROM soil", [[self.board_readings]])
 
 
-def all_is_set_up():
+def all_is_set_up(rig, home, fleet):
     for site in home, fleet:
         rig.eventually(site.gateway.sql, "SELECT 1 FROM polled")
         site.gateway.dunlin("rule", "add", "full", "polled.level > 10")
         site.write_a_plug()
 
 
-def the_brokers_restart():
+def the_brokers_restart(rig, home, fleet):
     home.restart_broker()
     fleet.restart_broker()
 
 
-def old_readings_are_imported_and_a_room_is_renamed():
+def old_readings_are_imported_and_a_room_is_renamed(rig, home, fleet):
     home.import_last_month()
     home.rename("kitchn", "kitchen")
     fleet.import_last_month()
@@ -272,7 +270,7 @@ def old_readings_are_imported_and_a_room_is_renamed():
     fleet.let_the_plug_expire()
 
 
-def an_agent_loses_power_and_the_van_is_away():
+def an_agent_loses_power_and_the_van_is_away(rig, home, fleet):
     # The pond has no NTP, and its clock comes back six hours behind.
     rig.kill("pond")
     fleet.start("pond", **Machine(rig, "pond", -6 * HOUR).environment)
@@ -291,14 +289,14 @@ def an_agent_loses_power_and_the_van_is_away():
     fleet.start("van")
 
 
-def the_gateways_restart():
+def the_gateways_restart(rig, home, fleet):
     home.gateway.stop()
     home.gateway.start()
     fleet.gateway.stop()
     fleet.gateway.start()
 
 
-def strangers_knock_and_a_script_sends_a_bad_line():
+def strangers_knock_and_a_script_sends_a_bad_line(rig, home, fleet):
     server, authority = fleet.gateway, fleet.gateway.dir / "authority/authority.crt"
     for url in f"http://127.0.0.1:{home.gateway.port}", f"https://127.0.0.1:{server.https_port}":
         for path, *options in (["/write?db=home", "-d", "air temperature=99"], ["/wp-login.php"],
@@ -324,16 +322,16 @@ def strangers_knock_and_a_script_sends_a_bad_line():
                                             for watts in (40, "", 41)], [204, 400, 204])
 
 
-def backups_are_made():
+def backups_are_made(rig, home, fleet):
     rig.eventually(lambda: expect(list(rig.folder.glob("nightly/*/gateway/log.db")), "no nightly backup"))
     home.gateway.dunlin("server", "backup", "home-backup")
     rig.dunlin("server", "backup", "fleet-backup", "--dir", fleet.gateway.dir)
 
 
-def alarms():
+def alarms(sites):
     """Returns the present problems and warnings by their place. Raises Failure for a wrong answer."""
     found = {}
-    for site in home, fleet:
+    for site in sites:
         for question, note in site.notes():
             if note:
                 found[f"in the {type(site).__name__.lower()}, the answer to {question}"] = note
@@ -344,13 +342,13 @@ def alarms():
     return found
 
 
-def evening():
+def evening(rig, sites, false_alarms):
     """Waits for the day's readings and for quiet. Adds the alarms that stay to `false_alarms`."""
-    rig.eventually(alarms)
+    rig.eventually(alarms, sites)
     deadline = time.monotonic() + PATIENCE_SECONDS
 
     def lasting():
-        found = alarms()
+        found = alarms(sites)
         expect(found.keys() <= false_alarms.keys() or time.monotonic() > deadline, found)
         return found
     for place, text in rig.eventually(lasting).items():
@@ -359,23 +357,21 @@ def evening():
         false_alarms[place] = text
 
 
-false_alarms = {}
-with Rig() as rig:
+def test_an_ordinary_week_raises_no_alarm(rig):
     (rig.folder / "sys/class/thermal").mkdir(parents=True)
-    home, fleet = Home(), Fleet()
+    home, fleet, false_alarms = Home(rig), Fleet(rig), {}
     for today, morning in enumerate((
             all_is_set_up, the_brokers_restart, old_readings_are_imported_and_a_room_is_renamed,
             an_agent_loses_power_and_the_van_is_away, the_gateways_restart,
             strangers_knock_and_a_script_sends_a_bad_line, backups_are_made)):
         print(f"day {today + 1}: {morning.__name__.replace('_', ' ')}")
-        morning()
+        morning(rig, home, fleet)
         home.live(today)
         fleet.live(today)
-        evening()
+        evening(rig, (home, fleet), false_alarms)
     expect("unknown key" not in rig.run("dunlin", "doctor", "--config", home.gateway.config).stdout, "the doctor errs")
     # What needs nobody is still on record.
     events = str(home.gateway.ask("/v1/timeline"))
     expect("writes_refused" in events and "lines_refused" in events, f"the events lack a refusal: {events}")
     expect("readings_refused" not in events, f"the broker's restart counts as a loss: {events}")
-if false_alarms:
-    sys.exit("\n".join(f"FAILED: {place}" for place in false_alarms))
+    assert not false_alarms, "\n".join(false_alarms)
