@@ -1,16 +1,16 @@
-#!/usr/bin/env python3
 """Lists the places in this checkout that name a command which `dunlin` does not have.
 
 It takes the commands from docs/reference/commands.md, so it needs no build.
 """
+# check: short
 import os
 import re
-import sys
 from pathlib import Path
 
-os.chdir(Path(__file__).resolve().parents[2])
+from tests.support.rig import ROOT
+
 COMMANDS = {tuple(name.split()) for name in re.findall(
-    r"^#+ dunlin (.*)", Path("docs/reference/commands.md").read_text(), re.M)}
+    r"^#+ dunlin (.*)", (ROOT / "docs/reference/commands.md").read_text(), re.M)}
 NOUNS = {command[:-1] for command in COMMANDS} - {("server",)}  # `server` needs no verb
 FOLDERS = "agent cli common docker docs examples firmware-profiles gateway packaging tests".split()
 # These files name former or mistyped commands on purpose.
@@ -30,6 +30,7 @@ LIST_START = re.compile(r"""([ .>(]|(run|program)\("|/ "|\}/)$""")
 
 
 def files():
+    """Yields paths that are relative to the working directory."""
     yield from (path for path in Path().iterdir() if path.is_file())
     for top in FOLDERS:
         for folder, folders, names in os.walk(top):
@@ -54,5 +55,8 @@ def mistakes(path):
                 yield f"{path}:{line}: there is no command \"{' '.join(words)}\""
 
 
-sys.exit("\n".join(mistake for path in sorted(files()) if path.is_file() and str(path) not in EXEMPT
-                   for mistake in mistakes(path)) or 0)
+def test_documents_messages_and_scripts_name_only_commands_that_exist(monkeypatch):
+    monkeypatch.chdir(ROOT)
+    found = [mistake for path in sorted(files()) if path.is_file() and str(path) not in EXEMPT
+             for mistake in mistakes(path)]
+    assert not found, "\n".join(found)

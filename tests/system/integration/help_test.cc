@@ -53,11 +53,6 @@ TEST(Help, TheReferenceIsCurrent) {
       << "run: dunlin __reference problems > docs/reference/problems.md";
 }
 
-TEST(Help, DocumentsMessagesAndScriptsNameOnlyCommandsThatExist) {
-  const test::TempDir home;
-  EXPECT_EQ(run_shell(home, "'" DUNLIN_SOURCE_DIR "/tests/lint/command_names_test.py'"), "");
-}
-
 TEST(Help, OptionsOfOneNameMayTakeDifferentValues) {
   const test::TempDir home;
   EXPECT_THAT(run_shell(home, "dunlin reading export --help"), HasSubstr("--from TIME"));
