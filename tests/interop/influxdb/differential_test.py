@@ -1,23 +1,20 @@
-#!/usr/bin/python3 -B
 """Sends the same random points and queries to InfluxDB 1.6 and to a gateway, and compares answers.
 
-DUNLIN_BIN names the folder with the programs, DUNLIN_SEED chooses the points and queries, and
-DUNLIN_QUERIES says how many queries run. docs/reference/influxql.md lists the deliberate
-differences. The comments here say how the test allows for them, and for InfluxDB's own faults.
+DUNLIN_SEED chooses the points and queries, and DUNLIN_QUERIES says how many queries run.
+docs/reference/influxql.md lists the deliberate differences. The comments here say how the test
+allows for them, and for InfluxDB's own faults.
 """
+# check: medium packages=influxdb,tzdata
 import datetime
 import http.client
 import json
 import math
 import os
-import pathlib
 import random
-import sys
 import time
-import unittest
 import urllib.parse
 
-from tests.support.rig import Node, Rig
+from tests.support.rig import Node, expect
 
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 QUERIES = int(os.environ.get("DUNLIN_QUERIES", 12_000))
@@ -26,18 +23,11 @@ START = 1_711_756_800 * SECOND  # 2024-03-30T00:00:00Z, the day before Europe ch
 SPAN = 3 * 86_400 * SECOND
 
 
-def eventually(condition, what):
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline, f"gave up waiting until {what}"
-        time.sleep(0.1)
-
-
 class Server:
-    def __init__(self, test, port):
+    def __init__(self, rig, port):
         self.port = port
         self.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)
-        test.addCleanup(self.connection.close)
+        rig.callback(self.connection.close)
         self.used = self.seconds = 0
 
     def post(self, path, body, headers=()):
@@ -494,9 +484,10 @@ def comparable(answer, query, is_theirs):
     return [series for series in answer if series["values"]][query.series] if is_theirs else answer
 
 
-class Differential(unittest.TestCase):
-    def setUp(self):
-        rig = self.enterContext(Rig())
+class Comparison:
+    """A gateway and InfluxDB with the same points, and the queries that they answer differently."""
+
+    def __init__(self, rig):
         gateway = Node(rig, "gateway", "gateway", "http.anonymous_writes = true").start()
         folder, port = rig.folder / "influxd", rig.free_port()
         (rig.folder / "influxd.toml").write_text(f"""
@@ -516,7 +507,7 @@ class Differential(unittest.TestCase):
             """)
         rig.start("influxd", "influxd", "-config", "influxd.toml")
         rig.await_port(port)
-        self.ours, self.theirs = Server(self, gateway.port), Server(self, port)
+        self.ours, self.theirs = Server(rig, gateway.port), Server(rig, port)
         for database in "one", "two":
             # With several shards, what * means would depend on the time range.
             self.theirs.query({"q": f"CREATE DATABASE {database} WITH SHARD DURATION 5200w"})
@@ -566,7 +557,7 @@ class Differential(unittest.TestCase):
                              ({"q": "SHOW TAG KEYS", "db": ""}, ""),
                              ({"q": " "}, "")]:
             form = {"db": "one", **form}
-            self.assertEqual(self.ours.text(form, accept), self.theirs.text(form, accept), form)
+            assert self.ours.text(form, accept) == self.theirs.text(form, accept), form
 
     def compare_rare_statements(self):
         for server in self.ours, self.theirs:
@@ -618,42 +609,40 @@ class Differential(unittest.TestCase):
                 ("two", "DROP MEASUREMENT air"),
                 ("two", "DROP MEASUREMENT none")]:
             form = {"db": database, "q": statement}
-            self.assertEqual(self.ours.query(form), self.theirs.query(form), statement)
+            assert self.ours.query(form) == self.theirs.query(form), statement
             for form in [{"db": name, "q": text} for name in ("one", "two") for text in lists]:
-                self.assertEqual(self.ours.query(form), self.theirs.query(form), (statement, form))
+                assert self.ours.query(form) == self.theirs.query(form), (statement, form)
         self.write(0.2)
         self.compare(QUERIES // 20)
         for server in self.ours, self.theirs:
             server.query({"db": "one", "q": f"DELETE WHERE room = 'bed room' AND time >= {START}"})
-            self.assertEqual(server.query({"q": "DROP DATABASE two"}), [])
+            assert server.query({"q": "DROP DATABASE two"}) == []
         # InfluxDB forgets a series that has lost all its points, but still shows its tag values.
         for form in {"q": "SHOW DATABASES"}, {"db": "one", "q": "SHOW SERIES"}:
-            self.assertEqual(self.ours.query(form), self.theirs.query(form))
-
-    def test_answers_are_those_of_influxdb(self):
-        packed = lambda: self.ours.count("SELECT ifnull(sum(readings), 0) FROM history_ranges")
-        self.write(0.9)
-        self.compare(QUERIES // 6)  # The gateway packs the points meanwhile.
-        eventually(lambda: packed() >= 0.9 * sum(m.count for m in self.measurements), "all is packed")
-        eventually(lambda: self.ours.count("SELECT count(*) FROM history_derived"), "points are resolved")
-        self.compare(QUERIES // 3)
-        self.write(0.1)  # These few points stay in the head, and some replace packed ones.
-        self.compare(QUERIES - QUERIES // 6 - QUERIES // 3)
-        self.compare_formats()
-        self.compare_rare_statements()
-        self.compare_deletions()
-        self.differences.sort(key=lambda each: len(each[0]["q"]))
-        for form, ours, theirs in self.differences[:int(os.environ.get("DUNLIN_SHOWN", 10))]:
-            ours, theirs = json.dumps(ours), json.dumps(theirs)
-            at = max(len(os.path.commonprefix([ours, theirs])) - 80, 0)
-            print(f"{form}\n  Dunlin:   {ours[at:at + 200]}\n  InfluxDB: {theirs[at:at + 200]}")
-        print(f"DUNLIN_SEED={SEED}: {QUERIES} queries, {self.with_rows} with rows, "
-              f"{len(self.differences)} with different answers; Dunlin took {self.ours.seconds:.0f} s, "
-              f"and InfluxDB {self.theirs.seconds:.0f} s")
-        self.assertEqual(len(self.differences), 0)
-        self.assertGreater(self.with_rows, QUERIES // 2)
-        self.assertIn("no Flux", self.ours.post("/api/v2/query", "from(bucket: 1)")[1])
+            assert self.ours.query(form) == self.theirs.query(form)
 
 
-if __name__ == "__main__":
-    unittest.main()
+def test_answers_are_those_of_influxdb(rig):
+    both = Comparison(rig)
+    packed = lambda: both.ours.count("SELECT ifnull(sum(readings), 0) FROM history_ranges")
+    both.write(0.9)
+    both.compare(QUERIES // 6)  # The gateway packs the points meanwhile.
+    rig.eventually(lambda: expect(packed() >= 0.9 * sum(m.count for m in both.measurements), "points are not packed"))
+    rig.eventually(lambda: expect(both.ours.count("SELECT count(*) FROM history_derived"), "points are not resolved"))
+    both.compare(QUERIES // 3)
+    both.write(0.1)  # These few points stay in the head, and some replace packed ones.
+    both.compare(QUERIES - QUERIES // 6 - QUERIES // 3)
+    both.compare_formats()
+    both.compare_rare_statements()
+    both.compare_deletions()
+    both.differences.sort(key=lambda each: len(each[0]["q"]))
+    for form, ours, theirs in both.differences[:int(os.environ.get("DUNLIN_SHOWN", 10))]:
+        ours, theirs = json.dumps(ours), json.dumps(theirs)
+        at = max(len(os.path.commonprefix([ours, theirs])) - 80, 0)
+        print(f"{form}\n  Dunlin:   {ours[at:at + 200]}\n  InfluxDB: {theirs[at:at + 200]}")
+    print(f"DUNLIN_SEED={SEED}: {QUERIES} queries, {both.with_rows} with rows, "
+          f"{len(both.differences)} with different answers; Dunlin took {both.ours.seconds:.0f} s, "
+          f"and InfluxDB {both.theirs.seconds:.0f} s")
+    assert len(both.differences) == 0
+    assert both.with_rows > QUERIES // 2
+    assert "no Flux" in both.ours.post("/api/v2/query", "from(bucket: 1)")[1]

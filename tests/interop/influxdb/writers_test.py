@@ -1,5 +1,5 @@
-#!/usr/bin/python3 -Bu
-"""A writer loses nothing, or the status says why. The arguments select tests."""
+"""A writer that speaks InfluxDB's protocols loses nothing, or the status says why."""
+# check: medium
 import contextlib
 import gzip
 import http.client
@@ -7,11 +7,9 @@ import json
 import signal
 import socket
 import ssl
-import sys
 import time
-from pathlib import Path
 
-from tests.support.rig import TIMEOUT_SECONDS, Client, Node, Rig, expect, same
+from tests.support.rig import TIMEOUT_SECONDS, Client, Node, expect, same
 
 JUNE = 1_780_272_000  # 2026-06-01T00:00:00Z
 V3 = "/api/v3/write_lp?db=home"
@@ -37,8 +35,8 @@ def refusals(node):
     return [f"{each['cause']} {each['advice']}" for each in node.problems("writes_refused")]
 
 
-def a_gateway_that_stands_still_loses_no_point(rig):
-    gate = Node(rig, "gateway", "gate").start()
+def test_a_gateway_that_stands_still_loses_no_point(rig, start_node):
+    gate = start_node("gateway", "gate")
     headers, writers, points = telegraf_of(gate), 150, 20
     paths = ["/write?db=home", "/api/v2/write?bucket=home", V3]
     connections = [http.client.HTTPConnection("127.0.0.1", gate.port, TIMEOUT_SECONDS) for _ in range(writers)]
@@ -74,7 +72,7 @@ def a_gateway_that_stands_still_loses_no_point(rig):
     same("refused writers", refusals(gate), [])
 
 
-def version_3_takes_line_protocol(rig):
+def test_version_3_takes_line_protocol(rig):
     for role in "gateway", "agent":
         node = Node(rig, role, role, "broker.url = 'mqtt://127.0.0.1:1'" if role == "agent" else "").start()
         headers = telegraf_of(node)
@@ -103,7 +101,7 @@ def version_3_takes_line_protocol(rig):
         same("too much to hold", write("&accept_partial=false", "#" * (11 << 20))[0], 413)
 
 
-def the_status_names_each_refused_writer(rig):
+def test_the_status_names_each_refused_writer(rig):
     https = rig.free_port()
     gate = Node(rig, "gateway", "gate", f"https.listen = '127.0.0.1:{https}'").start()
     headers = telegraf_of(gate)
@@ -139,7 +137,7 @@ def the_status_names_each_refused_writer(rig):
         gate.start()
 
 
-def strangers_are_no_writers(rig):
+def test_strangers_are_no_writers(rig):
     https = rig.free_port()
     gate = Node(rig, "gateway", "gate", f"https.listen = '127.0.0.1:{https}'").start()
     telegraf_of(gate)
@@ -162,8 +160,8 @@ def strangers_are_no_writers(rig):
     same("after the click", refusals(gate), [])
 
 
-def a_wrong_time_zone_shows(rig):
-    gate = Node(rig, "gateway", "gate").start()
+def test_a_wrong_time_zone_shows(start_node):
+    gate = start_node("gateway", "gate")
     hour = round(time.time()) + 3600
     post(gate.port, "/write?db=home&precision=s", "".join(f"price eur=1 {hour + n * 3600}\n" for n in range(5)))
     same("after a forecast", gate.problems("times_uncertain"), [])
@@ -171,20 +169,11 @@ def a_wrong_time_zone_shows(rig):
     expect("Berlin" in gate.problems("times_uncertain")[0]["cause"], "the status lacks the writer")
 
 
-def a_writer_may_retry_while_its_secret_cannot_be_checked(rig):
-    gate = Node(rig, "gateway", "gate").start()
+def test_a_writer_may_retry_while_its_secret_cannot_be_checked(start_node):
+    gate = start_node("gateway", "gate")
     headers = telegraf_of(gate)
     gate.stop()
     (gate.data / "tokens.json").write_text("{")
     gate.start()
     same("a damaged file of tokens", post(gate.port, "/write?db=home", "a v=1", headers).status, 503)
     same("a reader", Client(gate.port, headers).status_of("/v1/status"), 401)
-
-
-for test in (a_gateway_that_stands_still_loses_no_point, version_3_takes_line_protocol,
-             the_status_names_each_refused_writer, strangers_are_no_writers, a_wrong_time_zone_shows,
-             a_writer_may_retry_while_its_secret_cannot_be_checked):
-    if test.__name__ in (sys.argv[1:] or [test.__name__]):
-        print(test.__name__)
-        with Rig() as made:
-            test(made)
