@@ -180,9 +180,6 @@ int run_command(int argc, char** argv) {
       ->check(CLI::IsMember({"writes", "reads", "cell", "backlog", "newcomer", "growth"}));
   run_tables_command->add_option("--sync-delay", tables.sync_delay_us,
                                  "imitate a slower disk: microseconds to add to each fdatasync");
-  run_tables_command->add_option(
-      "--rivals", tables.cut_seconds,
-      "instead, compare with etcd and PouchDB across a cut of this many seconds");
   run_tables_command->add_option("--updates", tables.updates, "growth: number of changed rows")
       ->check(CLI::Range(10'000, 100'000'000));
 

@@ -486,12 +486,6 @@ Result<void> measure_growth(std::uint64_t updates, Figures& out) {
 }  // namespace
 
 Result<Figures> run_tables(const TablesOptions& options) {
-  if (options.cut_seconds > 0) {
-    const char* const script = DUNLIN_SOURCE_DIR "/tests/bench/rivals/run";
-    ::execl(script, script, test::built_program(".").c_str(),
-            std::to_string(options.cut_seconds).c_str(), nullptr);
-    return {Errc::io, std::string("cannot run ") + script};
-  }
   Figures out;
   sync_delay_us = options.sync_delay_us;
   const auto wanted = [&](const char* part) {

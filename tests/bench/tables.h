@@ -14,9 +14,6 @@ struct TablesOptions {
   // The number of updates that the "growth" benchmark makes.
   std::uint64_t updates = 1'000'000;
   std::uint32_t sync_delay_us = 0;  // added to each fdatasync of Dunlin and of SQLite
-  // If above 0, the benchmark instead compares Dunlin with etcd and PouchDB across a network outage
-  // of this many seconds (tests/bench/rivals/run).
-  std::uint32_t cut_seconds = 0;
 };
 
 // Measures the replicated tables. Ratios compare with a plain SQLite file in the same run.

@@ -6,8 +6,6 @@ import net from 'node:net';
 import readline from 'node:readline';
 
 export const HOST = '127.0.0.1';
-// The rivals try to reconnect this often. Their default back-off grows to several minutes.
-export const RETRY_MS = 1000;
 
 let nextPort = randomInt(20_000, 30_000);
 
@@ -27,11 +25,10 @@ export async function freePort() {
 }
 
 // Starts a TCP proxy to the port `target`. cut() drops its connections and refuses new ones until
-// restore(). `connectedAt` is the time of the first connection since then.
+// restore().
 export async function startLink(target) {
   const sockets = new Set();
   const server = net.createServer({ noDelay: true }, (near) => {
-    link.connectedAt ??= performance.now();
     const far = net.connect({ host: HOST, port: target, noDelay: true });
     for (const [from, to] of [[near, far], [far, near]]) {
       sockets.add(from);
@@ -43,7 +40,6 @@ export async function startLink(target) {
     cut() {
       server.close();
       sockets.forEach((socket) => socket.destroy());
-      link.connectedAt = undefined;
     },
     restore: () => once(server.listen(link.port, HOST), 'listening'),
   };
