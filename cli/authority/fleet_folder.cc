@@ -357,9 +357,7 @@ Result<void> Fleet::refresh(UtcMicros now) {
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
   const UtcMicros until =
       std::min({authority_.validity().until, broker.validity().until, me.validity().until});
-  if (until > now + kYears * 365 * kUtcDay / 2 && !authority_.is_outdated() &&
-      !broker.is_outdated())
-    return {};
+  if (until > now + kYears * 365 * kUtcDay / 2) return {};
   // Members take only a successor that expires later, and our clock may be behind.
   security::Validity validity = long_validity(now);
   validity.until = std::max(validity.until, authority_.validity().until + kUtcDay);
@@ -447,8 +445,7 @@ Result<Certificate> Fleet::issue(ByteView public_key, const Member& member, UtcM
   UtcMicros until = now + days * kUtcDay;
   // Nodes believe the certificate that expires last, so a changed one must outlast the former one.
   if (const Result<Certificate> former = this->member(node_id_of(public_key));
-      former.ok() &&
-      (former->member() != member || former->hosts() != hosts || former->is_outdated()))
+      former.ok() && (former->member() != member || former->hosts() != hosts))
     until = std::max(until, former->validity().until + kUtcDay);
   return unlocked_->issue(public_key, member, {from, until}, hosts);
 }
@@ -535,7 +532,6 @@ Result<Certificate> Fleet::readmit(const Certificate& former, UtcMicros now, int
 
 Result<std::string> Fleet::answer(const Certificate& certificate) {
   DUNLIN_TRY(unlock());
-  // Devices of 0.3.0 ignore the list. They cannot use a proxy's port, because they send no ALPN.
   security::Addresses addresses = addresses_;
   if (const auto local = LocalServer::read(folder_); local.ok() && local->public_port != 0)
     addresses.broker = "mqtts://" + local->hosts.at(0) + ":" + std::to_string(local->broker_port);

@@ -100,8 +100,8 @@ class Fleet {
   // authority's certificate by kYears with the same key. Members still trust the new certificate,
   // and get it with their next renewal. After a crash, call it again.
   Result<void> rotate(UtcMicros now);
-  // Renews the certificates of authority, broker and operator once one of them is outdated, or has
-  // less than half of kYears left. All keys stay. Does nothing otherwise.
+  // Renews the certificates of authority, broker and operator once one of them has less than half
+  // of kYears left. All keys stay. Does nothing otherwise.
   Result<void> refresh(UtcMicros now);
   // Makes `entry` the first server of the list, and certifies its hosts for the local broker and
   // for its gateway, which must be a member. A running broker reloads its certificate.

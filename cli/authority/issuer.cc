@@ -206,7 +206,7 @@ Result<Certificate> certify(Fleet& fleet, const Application& asked, UtcMicros no
   if (left >= 0) {
     // An earlier attempt may have crashed before it wrote the broker's access list.
     if (!asked.renews) DUNLIN_TRY(fleet.write_rights(/*reloads_anyway=*/false));
-    if (!asked.renews || (left > days * kUtcDay / 3 && !former->is_outdated())) return former;
+    if (!asked.renews || left > days * kUtcDay / 3) return former;
     return fleet.renew(asked.node, now, days);
   }
   const Member& member = *former->member();

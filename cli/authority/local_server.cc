@@ -52,7 +52,6 @@ std::vector<std::string> certified_hosts(const security::Server& server) {
 Result<LocalServer> LocalServer::read(const std::string& folder) try {
   DUNLIN_ASSIGN(const std::string text, read_small_file(folder + "/server"));
   LocalServer server;
-  if (text.empty()) return server;
   const nlohmann::json file = parse_json(text);
   DUNLIN_ASSIGN(server.gateway, NodeId::from_string(file.at("gateway").get<std::string>()));
   file.at("chosen").get_to(server.chosen);

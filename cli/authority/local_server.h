@@ -9,7 +9,7 @@
 namespace dunlin::cli {
 
 // What `dunlin server` has chosen for this machine. The file `server` in the authority's folder
-// has it as JSON. Version 0.3.0 left that file empty, which reads as no hosts and no ports.
+// has it as JSON.
 struct LocalServer {
   static constexpr std::size_t kHostsMax = security::Server::kHostsMax - 1;
   using Texts = std::vector<std::string>;

@@ -97,8 +97,7 @@ class ServerUpdates {
  public:
   ServerUpdates(std::string folder, Fleet::Passphrase passphrase)
       : folder_(std::move(folder)), passphrase_(std::move(passphrase)) {
-    Result<LocalServer> local = LocalServer::read(folder_);
-    if (local.ok() && local->hosts.empty()) local = describe_upgraded_server();
+    const Result<LocalServer> local = LocalServer::read(folder_);
     if (local.ok()) addresses_.emplace(folder_, *local);
   }
 
@@ -123,25 +122,6 @@ class ServerUpdates {
   }
 
  private:
-  // An upgrade from 0.3.0 restarts the services without `dunlin server`. That version gave the
-  // broker and its gateway the same hosts.
-  Result<LocalServer> describe_upgraded_server() const {
-    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_));
-    DUNLIN_ASSIGN(const std::vector<std::string> hosts, fleet.broker_hosts());
-    DUNLIN_ASSIGN(auto gateways, fleet.unrevoked(fleet.members().gateways_and_mirrors()));
-    std::erase_if(gateways, [&](const auto& each) { return each.hosts() != hosts; });
-    const auto broker = HostPort::parse_url(fleet.addresses().broker, "mqtts://");
-    const auto https = HostPort::parse_url(fleet.addresses().gateway, "https://");
-    if (gateways.size() != 1 || !broker || !https)
-      return {Errc::not_found, "only `dunlin server` can tell which gateway is this server's"};
-    LocalServer local{.gateway = gateways[0].node(),
-                      .broker_port = broker->port.value_or(8883),
-                      .https_port = https->port.value_or(443)};
-    local.choose(hosts);
-    DUNLIN_TRY(local.write(folder_));
-    return local;
-  }
-
   Result<void> update(const security::Server& entry) const {
     DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder_, passphrase_));
     const std::vector<security::Server>& servers = fleet.addresses().servers.servers;

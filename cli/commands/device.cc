@@ -432,7 +432,7 @@ Result<security::Certificate> lasting(Fleet& fleet, const DeviceOptions& args,
   if (member.manages && member.role != "gateway")
     return {Errc::invalid_argument, "--manage is for gateways, but " + member.name + " is none"};
   const std::vector<std::string>& hosts = args.hosts.empty() ? latest.hosts() : args.hosts;
-  const bool same = member == *latest.member() && hosts == latest.hosts() && !latest.is_outdated();
+  const bool same = member == *latest.member() && hosts == latest.hosts();
   if (same && now < latest.validity().until - third) return latest;
   if (same && now < latest.validity().until) return fleet.renew(latest.node(), now, days);
   return fleet.admit(latest.public_key(), member, now, days, hosts);

@@ -492,7 +492,7 @@ Result<int> run_renew(const RenewOptions& args) {
       return ask_as_copy(data_dir, *copy, ProxySettings::current());
     }
     const auto there = security::load_membership(data_dir);
-    due = args.now || !there.ok() || !*there || (*there)->certificate.is_outdated() ||
+    due = args.now || !there.ok() || !*there ||
           daemon::is_renewal_due((*there)->certificate.validity().until, utc_now());
     if (!due) return **there;
     return renew(data_dir, args.gateway, utc_now(), ProxySettings::current());

@@ -66,7 +66,6 @@ install_archive() {
 
 # Does for the archive what the packages do for themselves. Keeps files that exist.
 set_up_archive() {
-  ln -sf ../current/bin/dunlin "$bin"  # an archive of 0.3.0 lacks the link, also after an update
   for folder in /usr/local/bin /usr/bin /bin; do
     case :$PATH: in *:$folder:*) has dunlin || ln -sf "$bin/dunlin" "$bin/dunlin-agent" $folder/ 2>/dev/null || true ;; esac
   done

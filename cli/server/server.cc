@@ -233,7 +233,7 @@ class FleetServer {
     const Result<Texts> hosts = fleet.broker_hosts();
     if (!hosts.ok() && options_.hosts.empty() && local_.chosen.empty()) return hosts.error();
     former_ = addresses.servers;
-    if (former_.servers.empty())  // the fleet is older than the list
+    if (former_.servers.empty())  // no server has run for this fleet yet
       former_.servers = {{{},
                           port_in(addresses.broker),
                           port_in(addresses.gateway),
@@ -444,7 +444,6 @@ class FleetServer {
     // A server that was switched off for years must still start, so this lasts like the broker's.
     constexpr int kDays = Fleet::kYears * 365;
     if (!certificate.ok() || *certificate->member() != member || certificate->hosts() != hosts ||
-        certificate->is_outdated() ||
         certificate->validity().until < utc_now() + kDays / 2 * kUtcDay)
       certificate = fleet.admit(key.public_key(), member, utc_now(), kDays, hosts);
     if (!certificate.ok() && certificate.error().code == Errc::exists)

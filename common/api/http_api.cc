@@ -134,7 +134,6 @@ class Serving final : public HttpApi {
     context_.on_status([this](feature::Status& status) {
       std::ranges::copy(guard_.problems(), std::back_inserter(status.problems));
       std::ranges::copy(passwords_.problems(), std::back_inserter(status.problems));
-      add_devices_that_cannot_renew(status.problems);
     });
     context_.admits_loopback = [this] { return guard_.admits_loopback(); };
     offer_copy("users", guard_.accounts());
@@ -281,28 +280,6 @@ class Serving final : public HttpApi {
     if (https_url_.empty()) return;
     session["https_url"] = https_url_;
     session["https_fingerprints"] = tls_->fingerprints();
-  }
-
-  // Nodes of 0.3.0 ask for the server's host name, but trust only the fleet's certificate.
-  void add_devices_that_cannot_renew(std::vector<Problem>& problems) {
-    if (!started_ || config_.own_certificate.empty() || config_.issuer.empty()) return;
-    std::vector<std::string> hosts = https_names(config_);
-    if (hosts.front() != "localhost") std::erase(hosts, "localhost");
-    std::erase_if(hosts, [&](const auto& host) { return !tls_->shows_own_certificate(host); });
-    if (hosts.empty()) return;
-    const node::NodeReport report = in_service(context_.node().report(), context_.log_path());
-    for (const replication::NodeStatus& each : report.nodes) {
-      if (each.revoked || each.speaks == nullptr || is_micro(each) ||
-          std::ranges::count(each.speaks->capabilities, "dunlin/0.3.0") == 0)
-        continue;
-      problems.push_back(
-          make_problem("version_mismatch",
-                       "Version 0.3.0 cannot renew its certificate at " + hosts.front() +
-                           ", because that name has your own certificate.",
-                       {.node = each.node,
-                        .advice = "Update Dunlin on this device before " +
-                                  utc_text(each.certified_until).substr(0, 10) + "."}));
-    }
   }
 
   Result<http::TlsFiles> tls_files() const {

@@ -64,7 +64,6 @@ bool Renewal::load_certificate() {
   const security::Certificate& certificate = (*stored)->certificate;
   if (certificate.validity().until <= until_) return false;
   until_ = certificate.validity().until;
-  outdated_ = certificate.is_outdated();
   return true;
 }
 
@@ -99,8 +98,7 @@ Duration Renewal::work() {
   if (broker.connected) refusals_ = refusals;
   // If the authority is content with a certificate that seems expired, our clock is ahead.
   const bool confirmed = urgent_pause_.count() > 0 && logged_.empty();
-  const bool urgent =
-      waits_ || outdated_ || (until_ < utc_now() && !confirmed) || refusals > refusals_;
+  const bool urgent = waits_ || (until_ < utc_now() && !confirmed) || refusals > refusals_;
   if (!urgent && !is_renewal_due(until_, utc_now())) return kRenewalIdle;
   if (!waits_ && reload_if_renewed()) return kRenewalIdle;  // a person has renewed it
   const Duration left = (urgent ? urgent_at_ : routine_at_) - steady_now();

@@ -19,8 +19,8 @@ std::string sibling_program(const std::string& name);
 
 // Keeps a node's certificate valid. It runs `dunlin node renew` as a child, so that the node needs
 // no memory for an HTTPS client. It asks once a day while a renewal is due, and about once a minute
-// while the certificate is expired, outdated or refused, or while a copy waits for approval. Use it
-// from one thread.
+// while the certificate is expired or refused, or while a copy waits for approval. Use it from one
+// thread.
 class Renewal {
  public:
   // `node` must outlive this object. Does nothing unless the node knows a gateway for renewals.
@@ -42,7 +42,6 @@ class Renewal {
   node::NodeView& node_;
   bool waits_;           // the node is a copy without a certificate of its own
   UtcMicros until_ = 0;  // when the certificate expires; 0: we cannot renew it
-  bool outdated_ = false;
   std::optional<ChildProgram> child_;
   Instant routine_at_, urgent_at_;  // the earliest times of the next request
   Duration urgent_pause_{};

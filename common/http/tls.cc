@@ -183,11 +183,6 @@ Result<void> TlsContext::read() {
   return {};
 }
 
-bool TlsContext::shows_own_certificate(const std::string& host) {
-  const std::lock_guard lock(mutex_);
-  return own_ && !is_ip_address(host) && has_name(*own_, host.c_str());
-}
-
 int TlsContext::choose_certificate(SSL* session, int*, void* context) {
   TlsContext& self = *static_cast<TlsContext*>(context);
   const char* const host = SSL_get_servername(session, TLSEXT_NAMETYPE_host_name);

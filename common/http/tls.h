@@ -41,8 +41,6 @@ class TlsContext {
   TlsSession session(int fd);
   // Returns key_fingerprint() of each certificate that the server presents.
   std::vector<std::string> fingerprints();
-  // Returns whether clients that ask for this host name get `own_certificate`.
-  bool shows_own_certificate(const std::string& host);
 
  private:
   using Times = std::array<std::filesystem::file_time_type, 5>;

@@ -347,7 +347,6 @@ Result<Certificate> Certificate::from_der(ByteView der) {
   const AlternativeNames names(static_cast<GENERAL_NAMES*>(extension(NID_subject_alt_name)));
   ERR_clear_error();  // a malformed extension counts as absent
   out.is_authority_ = constraints && constraints->ca != 0;
-  bool has_reserved_name = false;
   for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
     int kind = 0;
     const void* const value = GENERAL_NAME_get0_value(sk_GENERAL_NAME_value(names.get(), i), &kind);
@@ -356,10 +355,8 @@ Result<Certificate> Certificate::from_der(ByteView der) {
     const std::string text(bytes.begin(), bytes.end());
     if (kind == GEN_IPADD) {
       if (bytes.size() == 4) out.hosts_.push_back(text_of_address(bytes));
-    } else if (kind == GEN_DNS && text.ends_with(kReservedDomain)) {
-      has_reserved_name = true;
     } else if (kind == GEN_DNS) {
-      out.hosts_.push_back(text);
+      if (!text.ends_with(kReservedDomain)) out.hosts_.push_back(text);
     } else if (!out.member_) {
       out.member_ = member_of(text);
     } else if (text == kManages) {
@@ -368,10 +365,6 @@ Result<Certificate> Certificate::from_der(ByteView der) {
       out.member_->device_class = unescaped(text.substr(kClassUri.size())).value_or("");
     }
   }
-  const bool serves_https = out.member_ && out.member_->role == "gateway" && !out.hosts_.empty();
-  const bool has_parameters = X509_get0_tbs_sigalg(parsed)->parameter != nullptr;
-  out.is_outdated_ = (has_parameters && (out.is_authority_ || !out.hosts_.empty())) ||
-                     (serves_https && !has_reserved_name);
   return out;
 }
 

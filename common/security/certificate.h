@@ -68,10 +68,6 @@ class Certificate {
   const std::string& common_name() const { return common_name_; }
   const Validity& validity() const { return validity_; }
   bool is_authority() const { return is_authority_; }
-  // Returns whether some TLS clients refuse this certificate of a server or an authority, so that
-  // the authority must reissue it. Dunlin 0.3.0 gave the signature algorithm a NULL parameter,
-  // against RFC 5758, and gave gateways no reserved name.
-  bool is_outdated() const { return is_outdated_; }
 
  private:
   Bytes der_;
@@ -80,7 +76,7 @@ class Certificate {
   std::vector<std::string> hosts_;
   std::string common_name_;
   Validity validity_;
-  bool is_authority_ = false, is_outdated_ = false;
+  bool is_authority_ = false;
 };
 
 // Checks that the authority signed a member's certificate, that the node id matches the key, and
