@@ -341,20 +341,19 @@ Result<fs::path> newest_backup_in(const fs::path& folder) {
 Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
   Installation to = Installation::of(paths);
   if (!paths.systemd) to.gateway = paths.gateway;
-  const bool only_data = is_present(folder / kLogFile);
-  const fs::path data = only_data ? folder : folder / "gateway";
+  const fs::path data = folder / "gateway";
   const bool has_authority = is_present(folder / "authority/authority.crt");
   if (!is_present(data / kLogFile) ||
       (!has_authority && is_present(folder / "gateway.d/00-server.toml")))
     return {Errc::not_found, folder.string() + " is no complete backup: " + last_os_error()};
-  if (!only_data) DUNLIN_TRY(need_empty(to.authority));
+  DUNLIN_TRY(need_empty(to.authority));
   DUNLIN_TRY(need_empty(to.gateway));
   std::error_code ignored;
   fs::create_directories(paths.config, ignored);
   const Result<void> copied = [&]() -> Result<void> {
     DUNLIN_TRY(restore_data(data, to.gateway));
-    if (!only_data) DUNLIN_TRY(copy_settings(folder, paths.config));
-    if (!only_data && paths.systemd) restore_group(paths.config);
+    DUNLIN_TRY(copy_settings(folder, paths.config));
+    if (paths.systemd) restore_group(paths.config);
     DUNLIN_TRY(adjust_data_dir(paths, to));
     if (!has_authority) return keep_name(paths, to, data);
     DUNLIN_TRY(copy_authority(folder / "authority", to.authority));
@@ -380,13 +379,11 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
       "Restored the backup. Start it with `%s`.\n"
       "Members, users, passwords and access tokens are those of the backup.\n"
       "Repeat every later revocation, removal and change of a password, unless a further "
-      "server\nhas them.\n%s%s",
-      start.c_str(),
-      only_data ? "This snapshot has no configuration and no authority.\n"
-                : "All join tokens and sessions have ended.\n"
-                  "The configuration is the backup's, with its channels, sinks, `max_age` and "
-                  "`max_bytes`.\n",
-      storage::restore_warning(data).c_str());
+      "server\nhas them.\n"
+      "All join tokens and sessions have ended.\n"
+      "The configuration is the backup's, with its channels, sinks, `max_age` and "
+      "`max_bytes`.\n%s",
+      start.c_str(), storage::restore_warning(data).c_str());
   return {};
 }
 
@@ -459,7 +456,7 @@ Result<fs::path> safe_folder(const fs::path& folder, uid_t user) {
   struct stat info {};
   if (::lstat(folder.c_str(), &info) != 0) return os_error(folder);
   if (user == kNoUser) return folder;
-  // For 0.3.0, the gateway had to write here. It may go on deleting its own snapshots.
+  // In a shared folder, the sticky bit keeps other writers from replacing the backups.
   if (S_ISDIR(info.st_mode) && (info.st_uid == user || (info.st_mode & 022) != 0)) {
     const bool taken = info.st_uid == user && ::lchown(folder.c_str(), 0, info.st_gid) == 0;
     ::chmod(folder.c_str(), (info.st_mode & 0777) | S_ISVTX | (taken ? 070 : 0));
@@ -530,10 +527,8 @@ void answer_request(const Installation& from, int client) {
   pollfd readable{client, POLLIN, 0};
   if (::poll(&readable, 1, 60'000) != 1 || ::read(client, &request, 1) != 1) return;
   nlohmann::json out{{"saved", 0}};
-  if (const Result<void> done = fulfil(from, request, out); !done.ok()) {
+  if (const Result<void> done = fulfil(from, request, out); !done.ok())
     out["error"] = done.error().context;
-    out["full"] = done.error().code == Errc::storage_full;
-  }
   const std::string text = out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   (void)::send(client, text.data(), text.size(), MSG_NOSIGNAL);
 }

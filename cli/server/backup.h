@@ -27,8 +27,7 @@ Result<void> check_room_for_backup(const std::string& config, const std::string&
 // Copies data, users, configuration and authority into a new or empty folder. The programs may be
 // running. The folder "-" stands for a tar archive on standard output.
 Result<void> back_up(const Installation& from, const std::string& folder);
-// Does the reverse, and starts nothing. Also takes the snapshot of a gateway. Returns `exists`
-// rather than replace an authority or data.
+// Does the reverse, and starts nothing. Returns `exists` rather than replace an authority or data.
 Result<void> restore_backup(const ServerPaths& paths, const std::string& folder);
 
 // Restores only a data directory, from the snapshot of an agent or from a backup's `gateway`.

@@ -8,7 +8,7 @@
 
 // How a gateway asks `dunlin __backup` for a backup. That program may run as root, so the request
 // is a single byte on a stream socket. The answer is a JSON object with the texts `folder` and
-// `error`, the flag `full`, and `saved`, the time of the newest backup in seconds or 0.
+// `error`, and `saved`, the time of the newest backup in seconds or 0.
 namespace dunlin::daemon {
 
 enum class BackupRequest : char {
@@ -24,12 +24,12 @@ inline constexpr char kBackupSocketVariable[] = "DUNLIN_BACKUP_SOCKET";
 inline constexpr std::uint64_t kRecordingBytes = 160 << 20;
 
 // Returns a local date such as "2027-01-31", where a day begins at 03:00.
-inline std::string backup_date(std::int64_t days_ago = 0) {
+inline std::string backup_date() {
   const std::time_t now = std::time(nullptr);
   std::tm local{};
   ::localtime_r(&now, &local);
   const UtcMicros shift = (UtcMicros{local.tm_gmtoff} - 3 * 3600) * 1'000'000;
-  return utc_second_text(utc_now() + shift - days_ago * kUtcDay).substr(0, 10);
+  return utc_second_text(utc_now() + shift).substr(0, 10);
 }
 
 }  // namespace dunlin::daemon

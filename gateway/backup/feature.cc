@@ -9,7 +9,6 @@
 
 #include "common/base/background_thread.h"
 #include "common/base/child_program.h"
-#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/json.h"
 #include "common/base/problem_table.h"
@@ -48,10 +47,9 @@ Result<json> exchange(const FileDescriptor& socket, BackupRequest request,
 class BackupSchedule {
  public:
   // An empty `folder` turns the nightly backups off.
-  BackupSchedule(Context& context, fs::path folder, std::int64_t keep)
+  BackupSchedule(Context& context, fs::path folder)
       : context_(context),
         folder_(std::move(folder)),
-        keep_(keep),
         thread_(background_thread(std::bind_front(&BackupSchedule::run, this))) {}
 
   // With `start`, first begins a backup unless one is running.
@@ -97,26 +95,6 @@ class BackupSchedule {
     ::kill(child, SIGKILL);
     ::waitpid(child, nullptr, 0);
     return answer;
-  }
-
-  // Deletes the nightly snapshots of 0.3.0 as backups take their place, or need their room.
-  void expire_snapshots(bool replaced, bool full) const {
-    const std::string prefix = "dunlin-" + context_.database().node_id().substr(0, 8) + "-";
-    std::set<fs::path> all;
-    std::error_code error, ignored;
-    for (fs::directory_iterator each(folder_, error), end; each != end; each.increment(error)) {
-      if (each->path().filename().string().starts_with(prefix) &&
-          fs::exists(each->path() / kLogFile, ignored))
-        all.insert(each->path());
-    }
-    for (const fs::path& each : all) {
-      if ((replaced && each <= folder_ / (prefix + daemon::backup_date(keep_))) ||
-          (full && each != *all.rbegin()))
-        fs::remove_all(each, ignored);
-    }
-    // A job that copies the former folder must go on getting backups.
-    if (replaced && folder_.parent_path() == data_dir_ && ::rmdir(folder_.c_str()) == 0)
-      fs::create_symlink(place_, folder_, ignored);
   }
 
   // Returns whether the request has succeeded.
@@ -172,7 +150,6 @@ class BackupSchedule {
         } else if (request != BackupRequest::prune) {
           done = date;
         }
-        if (answer.ok()) expire_snapshots(done == date, answer->value("full", false));
         most_free = fs::space(data_dir_, ignored).available;
       }
       std::unique_lock lock(mutex_);
@@ -183,7 +160,6 @@ class BackupSchedule {
 
   Context& context_;
   const fs::path folder_;
-  const std::int64_t keep_;
   const fs::path data_dir_ = fs::path(context_.log_path()).parent_path();
   const fs::path socket_ = environment_variable(daemon::kBackupSocketVariable);
   std::mutex mutex_;  // guards the next five members; only `thread_` writes the last four
@@ -200,11 +176,10 @@ class BackupSchedule {
 Feature backup_feature(config::Table& root) {
   config::Table table = root.table("backup");
   const std::string folder = table.path("folder");
-  const std::int64_t keep = table.integer("keep", 7, 1, 10'000);
+  (void)table.integer("keep", 7, 1, 10'000);  // `dunlin __backup` applies it
   if (folder.empty() && table.has("keep")) table.add_error("keep", "needs a folder");
-  return {.start = [folder, keep](Context& context) -> Result<void> {
-    BackupSchedule& schedule =
-        context.keep(std::make_unique<BackupSchedule>(context, folder, keep));
+  return {.start = [folder](Context& context) -> Result<void> {
+    BackupSchedule& schedule = context.keep(std::make_unique<BackupSchedule>(context, folder));
     context.route("GET", "/v1/backup", Permission::read,
                   [&schedule](const http::Request&) { return schedule.describe(false); });
     context.route("POST", "/v1/backup", Permission::admin,
