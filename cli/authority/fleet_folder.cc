@@ -101,20 +101,6 @@ bool append_whole(const std::string& path, std::string_view text) {
   return false;
 }
 
-Result<void> check_fleet_format(const std::string& folder) {
-  storage::FileFormat or_newer = storage::kLogFormat;
-  or_newer.newest = INT64_MAX;
-  if (storage::check_file_format(log_path(folder), or_newer).ok())
-    return storage::check_file_format(log_path(folder), storage::kLogFormat);
-  return {Errc::unsupported,
-          folder +
-              " was written by an older version of Dunlin, which this program neither reads"
-              " nor changes. Run `dunlin fleet init` in another folder. To carry the readings"
-              " over, run `dunlin reading export` with the old program and `dunlin reading import` "
-              "with this one"
-              " (docs/guides/operate.md)"};
-}
-
 Result<void> check_cells(const Member& member) {
   for (const std::string& each : security::cells_of(member.cell)) {
     // Readers and mirrors may have the backbone, which grants read access to all cells.
@@ -148,7 +134,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
       "mqtts://" + plan.broker_hosts.front() + ":" + std::to_string(plan.broker_port),
       plan.gateway};
   DUNLIN_TRY(BrokerUrl::parse(addresses.broker));
-  DUNLIN_TRY(check_fleet_format(folder));
+  DUNLIN_TRY(storage::check_file_format(log_path(folder), storage::kLogFormat));
   const Error exists{Errc::exists, folder + " already has a fleet"};
   if (fs::exists(key_path(folder))) return exists;
   std::error_code failed;
@@ -190,7 +176,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
 }
 
 Result<Fleet> Fleet::open(const std::string& folder, Passphrase passphrase) {
-  DUNLIN_TRY(check_fleet_format(folder));
+  DUNLIN_TRY(storage::check_file_format(log_path(folder), storage::kLogFormat));
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(folder));
   DUNLIN_ASSIGN(const std::string text, read_file(certificate_path(folder)));
   DUNLIN_ASSIGN(Certificate authority, Certificate::from_pem(text));

@@ -72,7 +72,7 @@ inline constexpr ProblemKind kRows[] = {
      "Check the firmware's `clock_ms` and `woke`, also across deep sleep, and any time that it "
      "sets."},
     {"version_mismatch", warning,
-     "Run the same version of Dunlin on both devices. The guide \"Operate\" describes upgrades."},
+     "Run the same version of Dunlin on both devices. The guide \"Install\" describes upgrades."},
     {"input_failing", warning,
      "Press Test on the tab Sensors of the device in the console. It shows what the source sends, "
      "or the error."},

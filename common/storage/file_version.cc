@@ -13,12 +13,8 @@ Error other_version(const std::string& path, std::int64_t version, const FileFor
   const std::string found = " version of Dunlin (format " + std::to_string(version) + ")";
   if (version > format.newest)
     return {Errc::unsupported, path + " was written by a newer" + found + "; use that version"};
-  return {Errc::unsupported,
-          path + " was written by an older" + found +
-              ", which this program neither reads nor changes. To carry the readings over, run"
-              " `dunlin reading export` with the old program, start this one in an empty data "
-              "directory,"
-              " and run `dunlin reading import` (docs/guides/operate.md)"};
+  return {Errc::unsupported, path + " was written by an older" + found +
+                                 ", which this program cannot read; start in an empty folder"};
 }
 
 std::int64_t header_number(std::string_view header, std::size_t offset) {
@@ -35,7 +31,7 @@ Result<std::int64_t> read_version(Connection& db, const std::string& path,
   DUNLIN_ASSIGN(const std::int64_t application, db.query_integer("PRAGMA application_id"));
   const bool is_ours = application == format.application_id;
   if (version == 0 && application == 0) return version;
-  if (is_ours && version >= format.oldest && version <= format.newest) return version;
+  if (is_ours && format.reads(version)) return version;
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
   if (is_ours) return other_version(path, version, format);
   return Error{Errc::invalid_argument, path + " is a database of another program"};
@@ -65,10 +61,10 @@ Result<void> check_file_format(const std::string& path, const FileFormat& format
   const std::int64_t version = header_number(header, kVersionAt);
   if (!read || !header.starts_with("SQLite format 3") ||
       header_number(header, kApplicationAt) != format.application_id || version == 0 ||
-      (version >= format.oldest && version <= format.newest))
+      format.reads(version))
     return {};
-  // Damage can look like a newer version. Opening the log then repairs it.
-  if (version > format.newest && as_bytes(header)[kTrailerSizeAt] == kPageTrailerBytes) {
+  // Damage can look like another version. Opening the log then repairs it.
+  if (version > format.oldest && as_bytes(header)[kTrailerSizeAt] == kPageTrailerBytes) {
     Result<PageFile> pages = PageFile::open(path, PageFile::Mode::without_wal);
     if (!pages.ok() || pages->read(1).state != PageFile::Page::State::sound) return {};
   }

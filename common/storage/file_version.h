@@ -7,12 +7,15 @@
 // Refuses database files whose version this program cannot read, and leaves them as they are.
 namespace dunlin::storage {
 
-// A kind of SQLite file, and the values of its user_version that this program reads.
+// A kind of SQLite file, and the one or two values of its user_version that this program reads.
 struct FileFormat {
   std::int64_t application_id = 0;
   std::int64_t oldest = 0, newest = 0;
+
+  bool reads(std::int64_t version) const { return version == oldest || version == newest; }
 };
 
+// A log has the newest version if it has the tables of a gateway's history, and else the oldest.
 inline constexpr FileFormat kLogFormat{0x444e4c4e, 14, 16};     // "DNLN" in ASCII
 inline constexpr FileFormat kSegmentsFormat{0x444e4c58, 2, 2};  // "DNLX" in ASCII
 inline constexpr FileFormat kTablesFormat{0, 9, 9};

@@ -82,11 +82,12 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
 Result<void> migrate(Connection& db, const LogStore::Options& options) {
   DUNLIN_ASSIGN(const std::int64_t version, read_version(db, options.path, kLogFormat));
   const auto steps = schema_steps(options.history);
-  const auto done = static_cast<std::size_t>(version == 0 ? 0 : version - kLogFormat.oldest + 1);
+  const std::size_t done = version == 0 ? 0 : schema_steps(version == kLogFormat.newest).size();
   if (done >= steps.size()) return {};
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db));
   for (const char* step : steps.subspan(done)) DUNLIN_TRY(db.execute(step));
-  DUNLIN_TRY(write_version(db, kLogFormat, kLogFormat.oldest + std::ssize(steps) - 1));
+  DUNLIN_TRY(
+      write_version(db, kLogFormat, options.history ? kLogFormat.newest : kLogFormat.oldest));
   return transaction.commit();
 }
 

@@ -126,9 +126,7 @@ CREATE TRIGGER delete_gap_copy AFTER DELETE ON history_gaps BEGIN
   DELETE FROM history_copies WHERE kind = 'gap' AND log = 0 AND number = OLD.id;
 END;
 )sql",
-    "-- Rollups may have texts, which version 15 takes for damage.",
 };
-static_assert(std::ssize(kSteps) == kLogFormat.newest - kLogFormat.oldest + 1);
 
 }  // namespace
 

@@ -8,7 +8,7 @@
 namespace dunlin::storage {
 
 // Returns the SQL scripts that make a log.db, with or without the tables of history. The first
-// script gives the version kLogFormat.oldest, and each further one the next version.
+// script gives the version kLogFormat.oldest, and the second one kLogFormat.newest.
 std::span<const char* const> schema_steps(bool history);
 
 // Checks that a file is a Dunlin database with a current schema version. Safe while another

@@ -153,7 +153,6 @@ Result<void> Compactor::follow_catalog(Job& job) {
     stamp += 2 * stream.corrections.size() + (stream.joins ? 1 : 0);
   for (const Catalog::Log& log : catalog_->logs())
     stamp += log.stamp + (log.corrected ? xxh64(as_bytes(log.name)) : 0);
-  if (!followed_stamp_) DUNLIN_TRY(upgrade_rollups(job));
   if (stamp != followed_stamp_) {
     DUNLIN_TRY(find_outdated(job));
     // Only chunks can be purged.

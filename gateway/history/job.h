@@ -146,9 +146,6 @@ Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChun
 Result<void> merge_rollups(Job& job, const SeriesInfo& series, std::span<const ChunkInfo> chunks);
 // Stores what the corrections make of a chunk of rollups.
 Result<void> resolve_rollups(Job& job, const SeriesInfo& series, const series::Chunk& chunk);
-// Version 0.3.0 applied conditions and updates to rollups, and cached the results. Writes these
-// results into the records. Call it before any step that drops caches.
-Result<void> upgrade_rollups(Job& job);
 // Returns a record without the rollups that end by `time`, and the times of those. The record must
 // end later.
 Result<std::pair<ChunkRecord, TimeSpan>> trim_rollups(ChunkRecord record, UtcMicros time);

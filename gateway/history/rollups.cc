@@ -395,72 +395,7 @@ Result<void> merge_tier(Job& job, const SeriesInfo& series, std::span<const Chun
   return merge_tier(job, series, {largest + 1, run.end()});
 }
 
-// ---- data of 0.3.0 ----
-
-// This version leaves a chunk unresolved if it cannot follow a correction. So if such a chunk is
-// resolved, 0.3.0 has applied the correction exactly.
-Result<void> upgrade_record(Job& job, const SeriesInfo& series, const series::Chunk& chunk) {
-  DUNLIN_ASSIGN(std::optional<Rollups> stored, read_rollups(job, series, chunk.info));
-  if (!stored) return {};
-  DUNLIN_ASSIGN(const auto steps, open_steps(job, chunk, *stored));
-  if (steps.empty()) return {};
-  RollupBody body{stored->followed, {{stored->tags, series::encode_hours(stored->hours)}}};
-  DUNLIN_ASSIGN(const auto found, job.resolver().corrector().rollups(chunk, body));
-  if (found.ignored.empty()) return {};
-  if (chunk.info.has_hours) {
-    DUNLIN_ASSIGN(const Bytes cached, job.history.derived(chunk.info, History::Derived::hours));
-    DUNLIN_ASSIGN(body, RollupBody::decode(cached));
-    if (body.series.empty()) body.series.push_back({stored->tags, {}});
-  }
-  for (const Catalog::Step* const step : steps) {
-    stored->followed[step->correction->id] =
-        chunk.info.has_hours ? step->correction->times() : TimeSpan();
-  }
-  std::vector<ChunkRecord> records;
-  for (const series::TaggedHours& each : body.series) {
-    stored->tags = each.tags;
-    DUNLIN_ASSIGN(stored->hours, series::decode_hours(each.hours));
-    append_records(*stored, records);
-  }
-  job.remove(chunk.info);
-  for (ChunkRecord& each : records) job.add(std::move(each));
-  return {};
-}
-
-Result<void> upgrade_series(Job& job, std::int64_t id) {
-  DUNLIN_ASSIGN(const std::optional<SeriesInfo> series, job.history.series(id));
-  if (!series) return {};
-  DUNLIN_ASSIGN(const auto stored, job.open(*series));
-  DUNLIN_ASSIGN(const std::vector<ChunkInfo> chunks, job.history.chunks(*series));
-  for (const ChunkInfo& info : chunks) {
-    if (!stored || info.has_readings()) continue;
-    const auto chunk = job.resolver().chunk(*stored, info);
-    if (chunk && chunk->resolved) DUNLIN_TRY(upgrade_record(job, *series, *chunk));
-  }
-  return {};
-}
-
 }  // namespace
-
-Result<void> upgrade_rollups(Job& job) {
-  if (job.catalog.corrections().empty()) return {};
-  std::set<std::int64_t> ids;
-  const auto note = [&ids](const ChunkInfo& info) {
-    if (info.stamp != 0) ids.insert(info.series);
-    return Result<void>();
-  };
-  DUNLIN_TRY(job.history.for_each<ChunkInfo>(
-      note, "SELECT record FROM history_index WHERE state = ?1", ChunkInfo::State::rollup));
-  for (const std::int64_t id : ids) {
-    // Answers warn of a damaged cache, and fail for a correction that cannot be read.
-    const Result<void> done = upgrade_series(job, id);
-    if (!done.ok() && done.error().code != Errc::corrupt &&
-        done.error().code != Errc::invalid_argument)
-      return done;
-    DUNLIN_TRY(job.commit_if_large());
-  }
-  return job.commit();
-}
 
 Result<std::vector<ChunkRecord>> roll_up(Job& job, const std::deque<ResolvedChunk>& chunks) {
   std::map<Period, PeriodRoller> periods;

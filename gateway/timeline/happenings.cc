@@ -165,9 +165,7 @@ void HappeningRecorder::note_problems(const Problems& problems) {
       }
       if (!has_ended(key)) continue;
       const std::string code = key.substr(kind.size() + id.size());
-      if (kind == kProblemKey &&
-          !state.text.empty())  // 0.3.0 kept its notices here, without a text
-        store_.add({0, "problem", "ended", "", id, "", code, state.text});
+      if (kind == kProblemKey) store_.add({0, "problem", "ended", "", id, "", code, state.text});
       store_.erase(key);
       notice_due_.erase(key);
     }

@@ -207,11 +207,6 @@ Result<Schema::Found> Schema::read_tables(Client& server, const std::string& onl
     const std::string &table = row.cells[0], &column = row.cells[1];
     found[table].insert(column);
     if (!table.starts_with("stream_") || !table.ends_with(kLocal)) continue;
-    // Earlier versions numbered rows in another way, so a reading that is sent again would double.
-    if (column == "row" && row.cells[2] != kRowType)
-      return {Errc::config,
-              "the table " + table +
-                  " is from an earlier version of Dunlin; give the sink a new database"};
     std::set<std::string>& fields = streams_[table.substr(0, table.size() - kLocal.size())];
     // Only columns with our types and without a default are fields. The user has added any others.
     const char* const type =

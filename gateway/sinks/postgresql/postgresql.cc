@@ -142,14 +142,6 @@ Result<Output::Heartbeat> Postgres::heartbeat(bool behind) {
                   db_->run("SELECT 1 WHERE to_regclass(" + pg_literal(table("dunlin_corrections")) +
                            ") IS NOT NULL"));
     if (found.empty()) DUNLIN_TRY(create_bookkeeping());
-    DUNLIN_ASSIGN(const auto narrow,
-                  db_->run("SELECT oid::regclass FROM pg_class JOIN pg_attribute ON attrelid = oid"
-                           " WHERE relkind = 'p' AND relname ^@ 'stream_' AND attname = 'row' AND"
-                           " atttypid = 'integer'::regtype AND relnamespace = to_regnamespace(" +
-                           pg_literal(pg_name(schema_)) + ") LIMIT 1"));
-    if (!narrow.empty())
-      return {Errc::config, "a table is from an earlier version of Dunlin; run ALTER TABLE " +
-                                query::printable(narrow[0].at(0)) + " ALTER \"row\" TYPE bigint"};
   }
   const std::string feeders = table("dunlin_feeders"), self = pg_literal(user_.writer);
   DUNLIN_ASSIGN(const auto others,

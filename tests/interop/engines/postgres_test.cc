@@ -342,15 +342,6 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   EXPECT_THAT(warnings_in(gateway_->get_json(series)), HasSubstr("the sink store did not answer"));
 }
 
-TEST_F(PostgresSink, RefusesATableWithNarrowRowNumbers) {
-  DUNLIN_ASSERT_OK(fleet_->start());
-  count(*agent_, 0, 1);
-  ASSERT_EQ(await_numbers(server_, 1), "");
-  server_.sql("ALTER TABLE dunlin.stream_air ALTER \"row\" TYPE integer");
-  restart_gateway([](auto&) {});
-  EXPECT_TRUE(eventually([&] { return gateway_->log().find("TYPE bigint") != std::string::npos; }));
-}
-
 TEST_F(PostgresSink, ReportsEntriesLostToTheDiskBoundAndDeliversTheRest) {
   gateway_->configure([](auto& options) { options.track_keys = "max_bytes = \"256KiB\"\n"; });
   server_.kill(0);

@@ -36,7 +36,7 @@ class FileVersions : public testing::TestWithParam<bool> {
     const std::string before = listing();
     EXPECT_THAT(run_shell(folder_, command),
                 testing::ContainsRegex(GetParam() ? "newer.*use that version.*exit [12]"
-                                                  : "older.*export.*import.*exit [12]"))
+                                                  : "older.*cannot read.*empty folder.*exit [12]"))
         << command;
     EXPECT_EQ(listing(), before) << command;
   }

@@ -66,6 +66,14 @@ TEST_F(OpenTest, AFileOfANewerSchemaStaysAsItIs) {
   EXPECT_TRUE(bytes_of(path_) == before);
 }
 
+TEST_F(OpenTest, AVersionBetweenThoseOfAgentAndGatewayIsRefused) {
+  tamper("PRAGMA user_version = " + std::to_string(kLogFormat.oldest + 1));
+  close();
+  const std::string before = bytes_of(path_);
+  EXPECT_EQ(refusal(), Errc::unsupported);
+  EXPECT_TRUE(bytes_of(path_) == before);
+}
+
 TEST_F(OpenTest, AFileOfAnOlderSchemaIsNotEvenSalvaged) {
   tamper("PRAGMA user_version = " + std::to_string(kLogFormat.oldest - 1));
   close();

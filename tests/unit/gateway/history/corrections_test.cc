@@ -561,7 +561,7 @@ TEST_F(RolledUpPoints, WarnIfAnotherGatewayAcceptsACondition) {
   undo(1);
   expire();
   ASSERT_TRUE(record("delete", R"(["air"])", elsewhere.details()).ok());
-  // Each round starts a compactor, which must not take the record for one of 0.3.0.
+  // Each round starts a compactor, which must leave the record as it is.
   for (int round = 0; round < 2; ++round)
     EXPECT_THAT(warnings(), ElementsAre(HasSubstr("correction 3. [uncorrected]")));
 }

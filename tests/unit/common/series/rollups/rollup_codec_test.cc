@@ -72,7 +72,7 @@ void expect_same_rollups(const std::vector<Rollup>& got, const std::vector<Rollu
 
 TEST(RollupCodec, HasItsGoldenBytes) {
   std::vector<Rollup> rollups = gateway::roll_up_values(counter_values());
-  rollups[0].first = rollups[0].last = {};  // version 0.3.0 only counted words
+  rollups[0].first = rollups[0].last = {};  // as for a text that is only counted
   Bytes totals, order;
   append_field(totals, 0, std::vector{rollups[3]}, Detail::totals);
   append_field(order, 0, gateway::roll_up_values(counter_values(), Detail::order), Detail::order);
