@@ -34,7 +34,7 @@ Result<void> print_retention_preview(const nlohmann::json& preview, const std::s
   for (const nlohmann::json& row : preview.at("rows")) {
     readings += row.at(5).get<std::int64_t>();
     bytes += row.at(6).get<std::int64_t>();
-    freed += row.back().get<std::int64_t>();  // a gateway of 0.3.0 ends with `old_bytes`
+    freed += row.back().get<std::int64_t>();
   }
   if (!preview.at("rows").empty()) DUNLIN_TRY(daemon::print_result(rows_in(preview), format));
   if (bytes > 0 || readings > 0) {

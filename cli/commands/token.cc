@@ -23,7 +23,6 @@ Result<int> add_access_token(const NodeArguments& args, const TokenRights& right
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   nlohmann::json body{
       {"name", args.key}, {"read", rights.read}, {"write", rights.write}, {"from", rights.from}};
-  // An older gateway refuses this member, and so never makes a token without the limit.
   if (!rights.labels.empty()) body["labels"] = rights.labels;
   const bool has_password = rights.ask_password || !rights.password_file.empty();
   if (has_password) {

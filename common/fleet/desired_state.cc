@@ -23,7 +23,7 @@ void write_update(CborWriter& w, const std::optional<Update>& update) {
 }
 
 void write_state(CborWriter& w, const DesiredState& state) {
-  w.array(state.overrides.empty() ? 5U : 6U);
+  w.array(5);
   write_settings(w, state.settings);
   w.integer(state.settings_time);
   w.array(state.rules.size());
@@ -36,7 +36,6 @@ void write_state(CborWriter& w, const DesiredState& state) {
   w.array(state.commands.size());
   for (const Command& command : state.commands) write_command(w, command);
   write_update(w, state.update);
-  if (!state.overrides.empty()) w.bytes(state.overrides);
 }
 
 Result<void> read_texts(CborReader& r, std::initializer_list<std::string*> texts) {
@@ -85,11 +84,7 @@ Result<DesiredState> read_state(CborReader& r) {
   } else {
     DUNLIN_ASSIGN(state.update, read_update(r));
   }
-  if (items > 5) {
-    DUNLIN_ASSIGN(const ByteView overrides, r.bytes());
-    state.overrides.assign(overrides.begin(), overrides.end());
-  }
-  for (std::uint64_t later = 6; later < items; ++later) DUNLIN_TRY(r.skip());
+  for (std::uint64_t later = 5; later < items; ++later) DUNLIN_TRY(r.skip());
   return state;
 }
 

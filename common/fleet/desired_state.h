@@ -61,7 +61,6 @@ struct DesiredState {
   std::vector<Rule> rules = {};
   std::vector<Command> commands = {};
   std::optional<Update> update = {};
-  Bytes overrides = {};  // only gateways of 0.3.0 send them; they count for the digest
   bool operator==(const DesiredState&) const = default;
 };
 

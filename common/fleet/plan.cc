@@ -105,8 +105,6 @@ auto deciding_settings(const Plan& plan, const Device& device) {
   for_settings_of(plan, device, [&](const std::string& scope, const Plan::Setting& setting) {
     if (!setting.value) return;
     const std::optional<std::string> input = config::defined_input(setting.key);
-    // An outdated agent would refuse all settings because of one of these.
-    if (device.outdated && (input || input_of_password(setting.key))) return;
     if (input) {  // a definition replaces what wider scopes say about its input
       std::erase_if(deciding, [&](const auto& each) {
         return each.second.first != scope && is_key_of_input(each.first, *input);

@@ -65,7 +65,6 @@ struct Device {
 
   Labels labels = {};
   std::string inputs = {};  // the inputs_capability() of its Hello; empty if unknown
-  bool outdated = false;    // it is managed, but lacks kQuestionsCapability
   bool has_budget = false;  // it pays for its link by the byte
 
   // Returns the report of the device's present configuration, or null.

@@ -22,10 +22,10 @@ std::string hash_of_settings(const std::string& settings) {
 
 }  // namespace
 
-bool DeliveredInputs::open(const std::string& data_dir) {
+void DeliveredInputs::open(const std::string& data_dir) {
   const std::string path = data_dir + "/inputs_delivered";
   const std::lock_guard lock(mutex_);
-  if (data_dir.empty() || std::exchange(path_, path) == path) return true;
+  if (data_dir.empty() || std::exchange(path_, path) == path) return;
   const Result<std::string> stored = read_small_file(path);
   entries_.clear();
   std::istringstream lines(stored.ok() ? *stored : "");
@@ -35,8 +35,7 @@ bool DeliveredInputs::open(const std::string& data_dir) {
     std::getline(cells, entry.hash, '\t');
     for (std::string stream; std::getline(cells, stream, '\t');) entry.streams.insert(stream);
   }
-  changed_ = !stored.ok();
-  return stored.ok();
+  changed_ = false;
 }
 
 std::optional<DeliveredInputs::Streams> DeliveredInputs::find(const std::string& settings) {

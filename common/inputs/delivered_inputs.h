@@ -15,9 +15,8 @@ class DeliveredInputs {
  public:
   using Streams = std::set<std::string>;
 
-  // Reads the file of this data directory, unless it has done so already. Returns false if it has
-  // just found no file.
-  bool open(const std::string& data_dir);
+  // Reads the file of this data directory, unless it has done so already.
+  void open(const std::string& data_dir);
   // Returns the streams of the input with these settings, or nothing if it has never delivered.
   std::optional<Streams> find(const std::string& settings);
   void note(const std::string& settings, const Streams& streams);

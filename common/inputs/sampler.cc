@@ -843,7 +843,7 @@ const Sampler::OnPosted& Sampler::on_readings() const {
 void Sampler::apply(std::vector<ConfiguredInput>& wanted, const std::string& data_dir,
                     bool revive) {
   const std::lock_guard lock(books_->applying);
-  recall(wanted, data_dir);
+  books_->delivered.open(data_dir);
   std::multiset<std::string> missing;
   for (const ConfiguredInput& each : wanted) missing.insert(settings_of(each, data_dir));
   const auto unwanted = [&](Runner& runner) {
@@ -856,26 +856,8 @@ void Sampler::apply(std::vector<ConfiguredInput>& wanted, const std::string& dat
   }
 }
 
-void Sampler::recall(const std::vector<ConfiguredInput>& wanted, const std::string& data_dir) {
-  if (books_->delivered.open(data_dir)) return;
-  // Version 0.3.0 kept no such file. If it has stored readings, a quiet input may have given them.
-  bool has_readings = false;
-  (void)gate_.try_use([&](Database&, node::Node& node) -> Result<void> {
-    const node::NodeReport report = node.report();
-    for (const replication::NodeStatus& each : report.nodes) {
-      for (const auto& [stream, silence] : each.inputs.silent)
-        has_readings = has_readings || (each.node == report.self && !stream.starts_with('@'));
-    }
-    return {};
-  });
-  for (const ConfiguredInput& each : wanted) {
-    if (has_readings) books_->delivered.note(each.contents, {});
-  }
-  books_->delivered.save();
-}
-
 void Sampler::start(ConfiguredInput& input, const std::string& data_dir) {
-  recall({}, data_dir);
+  books_->delivered.open(data_dir);
   launch({input.type, input.id, std::move(input.input), input.contents, input.sleep_max,
           input.interval, input.stream},
          settings_of(input, data_dir));

@@ -78,8 +78,6 @@ class Sampler {
   class Runner;
 
   void launch(ConfiguredInput input, const std::string& settings);
-  // Loads the inputs that have delivered into this data directory.
-  void recall(const std::vector<ConfiguredInput>& wanted, const std::string& data_dir);
   void stop_where(const std::function<bool(Runner&)>& chosen, std::chrono::milliseconds timeout);
 
   DatabaseGate& gate_;

@@ -55,8 +55,6 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
     if (fleet::inputs_announced(capability)) device.inputs = capability;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
-  device.outdated = device.managed && std::ranges::count(status.speaks->capabilities,
-                                                         fleet::kQuestionsCapability) == 0;
   if (is_micro(status)) device.version = fleet::kMicroVersion;
   device.class_uncertified = status.certified_class == "";
   if (status.certified_class && !device.class_uncertified)

@@ -71,9 +71,7 @@ Result<std::vector<Problem>> untimed_problems(const Context& context) {
           "Some readings have no time, because the device did not learn it or its record is "
           "missing here. Queries by time leave them out.",
           {.node = scan.log().log.node,
-           .advice =
-               "SQL finds or deletes them with `time IS NULL`. Check the gateway's clock. Firmware "
-               "with the library of 0.3.0 estimates no times after a power cut, so update it."}));
+           .advice = "SQL finds or deletes them with `time IS NULL`. Check the gateway's clock."}));
     }
   };
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));

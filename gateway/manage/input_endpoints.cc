@@ -158,7 +158,6 @@ fleet::Device brief(const fleet::Device& device) {
           .managed = device.managed,
           .up = device.up,
           .sleeps = device.sleeps,
-          .outdated = device.outdated,
           .has_budget = device.has_budget};
 }
 

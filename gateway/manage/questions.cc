@@ -52,7 +52,6 @@ Result<void> Questions::check(const fleet::Device& device) const {
   if (!device.managed)
     return {Errc::unsupported,
             "the device runs no dunlin-agent, or its configuration disables [manage]"};
-  if (device.outdated) return {Errc::unsupported, "the device's version is too old; update it"};
   if (!manages_) return {Errc::unsupported, "this gateway has no right to manage devices"};
   return {};
 }

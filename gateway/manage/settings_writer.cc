@@ -137,7 +137,7 @@ auto SettingsWriter::targets_of(const std::vector<std::string>& scopes) const
       // Of an agent that has not connected since the gateway's start, only its own scope is known.
       if (!device.managed && (device.up || is_micro(device) || !scope->starts_with(kDevice)))
         continue;
-      Group group{known_device(view, device), device.outdated};
+      Group group{known_device(view, device)};
       for (const auto& [key, deciding] : view.plan.scopes_of_settings(device)) {
         const std::optional<std::string> input = config::defined_input(key);
         if (scope->starts_with(kDevice) && deciding.starts_with(kDevice)) {
@@ -174,8 +174,6 @@ Result<Changes> SettingsWriter::changes_for(const Group& group, Changes changes,
   });
   for (auto& [key, value] : changes) {
     const std::optional<std::string> input = fleet::input_of_password(key);
-    if (group.outdated && value && (input || config::defined_input(key)))
-      return Error{Errc::invalid_argument, "its version is too old for this; update it"};
     if (!input || !value) continue;
     inputs::KnownDevice after = group.known;
     after.settings = inputs::with_changes(after.settings, changes);
@@ -309,21 +307,12 @@ auto SettingsWriter::check_labels(const std::vector<fleet::Label>& changed, Cons
   const auto by_node = fleet::labels_by_node(changed, {});
   using Names = std::vector<std::string>;
   std::map<fleet::Settings, std::map<inputs::KnownDevice, Names>> by_new_settings;
-  std::set<NodeId> too_old;
   const auto group = [&](const FleetView& view) {
     for (const auto& [id, device] : view.devices) {
       const auto own = by_node.find(id.to_string());
       if (own == by_node.end() || is_micro(device) || (device.up && !device.managed)) continue;
       fleet::Device labelled = device;
       for (const auto& [name, label] : own->second) labelled.labels[name] = label;
-      for (const auto& [name, label] : own->second) {
-        const fleet::Settings inputs = view.plan.inputs_of("label:" + name);
-        const auto defines = [](const auto& each) {
-          return config::defined_input(each.first).has_value();
-        };
-        if (device.outdated && label.attached && std::ranges::any_of(inputs, defines))
-          too_old.insert(id);
-      }
       by_new_settings[view.plan.desired_for(labelled, utc_now()).settings]
                      [known_device(view, device)]
                          .push_back(device.name);
@@ -353,9 +342,6 @@ auto SettingsWriter::check_labels(const std::vector<fleet::Label>& changed, Cons
   if (refusing > 0)
     warnings.push_back(count_of(refusing, "device") + " will take no new settings, because " +
                        reason);
-  if (!too_old.empty())
-    warnings.push_back(count_of(too_old.size(), "device") +
-                       " will run the label's inputs only after an update");
   if (without_password > 0)
     warnings.push_back("save the label's input with its password again, to encrypt that for " +
                        count_of(without_password, "further device"));

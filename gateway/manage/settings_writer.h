@@ -39,7 +39,6 @@ class SettingsWriter {
   // Devices with equal configurations are checked once.
   struct Group {
     inputs::KnownDevice known;
-    bool outdated = false;
     std::set<std::string> overridden = {};  // the inputs that a narrower scope defines
     auto operator<=>(const Group&) const = default;
   };

@@ -91,19 +91,14 @@ TEST_F(DesiredStateTest, MatchesTheGoldenBytes) {
     NodeId id;
     Bytes key;
   } nobody;
-  const DesiredMessage corrected{
-      {{7}}, 1, 0, {.overrides = {0x85, 0x63, 'a', 'i', 'r', 0, 0x60, 5, 9}}};
   const auto stored = test::expect_golden(
       "desired_state.txt",
       "Desired states (docs/internals/management.md), with a signature of zeros.",
       {{"empty", "nothing is wanted", sign_message({{{7}}, 1}, nobody, {}).value()},
        {"full", "a setting, a rule, a command and an update",
-        sign_message(full_message(), nobody, {}).value()},
-       {"overrides", "air has corrections from time 5 to 9",
-        sign_message(corrected, nobody, {}).value()}});
+        sign_message(full_message(), nobody, {}).value()}});
   recipient_.authority.reset();
   EXPECT_EQ(open_message(stored.at("full"), recipient_).value(), full_message());
-  EXPECT_EQ(open_message(stored.at("overrides"), recipient_).value(), corrected);
 }
 
 TEST_F(DesiredStateTest, SkipsTheItemsOfLaterReleases) {

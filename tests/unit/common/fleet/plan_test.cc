@@ -48,8 +48,6 @@ TEST(PlanTest, ADefinitionReplacesWhatWiderScopesSayAboutItsInput) {
   EXPECT_EQ(settings(), "input.a={}\ninput.a.password=p\ninput.a.stream=s\ninput.ab.type=host\n");
   plan.settings.insert({"device:pump", {"input.a", "false", 2}});
   EXPECT_EQ(settings(), "input.a=false\ninput.ab.type=host\n");
-  pump.outdated = true;
-  EXPECT_THAT(settings(), testing::Not(testing::ContainsRegex("input.a=|password")));
 }
 
 TEST(PlanTest, TheNameAndTheIdsOfADeviceAreOneScope) {

@@ -106,16 +106,6 @@ TEST_F(InputHealth, WaitsForTheFirstReadingAndThenMayBeQuiet) {
   EXPECT_THAT(problems(), IsEmpty());
 }
 
-TEST_F(InputHealth, AnUpgradeTrustsTheInputsOfADatabaseWithReadings) {
-  restart("door");
-  deliver(1);
-  sampler_.reset();
-  ASSERT_TRUE(std::filesystem::remove(folder_.file("data/inputs_delivered")));
-  ASSERT_TRUE(test::eventually([&] { return reports_silence(); }));
-  restart("door");
-  EXPECT_EQ(state().state, "ok");
-}
-
 TEST_F(InputHealth, AnInverterMaySleepForANightButNoLonger) {
   restart("inverter", 16h);
   deliver(1500);
