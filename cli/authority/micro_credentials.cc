@@ -182,8 +182,7 @@ std::string MicroCredentials::Broker::address() const {
   return BrokerUrl{host, port}.address();
 }
 
-// Further brokers follow the checksum, where the firmware of 0.3.0 ignores them. So a renewed file
-// works on a device without a new firmware.
+// Further brokers follow the checksum, so the first part has the same form for any number of them.
 Bytes write_credentials(const MicroCredentials& credentials) {
   const auto more = std::span(credentials.brokers).subspan(1);
   Bytes file;

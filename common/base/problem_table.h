@@ -22,7 +22,7 @@ inline constexpr char kRenewMicro[] =
     "Run `dunlin device renew NAME.credentials`, and write the new file to the device.";
 
 // After a change, run `dunlin __reference problems > docs/reference/problems.md`. Each command in
-// the advice needs a line in tests/advice/tests.txt.
+// the advice needs a line in tests/system/advice/tests.txt.
 inline constexpr ProblemKind kRows[] = {
     {"store_not_writable", critical,
      "Make room, lower `min_free_bytes` in [storage], or replace the disk. A gateway makes room "

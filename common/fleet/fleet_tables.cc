@@ -68,8 +68,7 @@ std::string text_in(const SqlValue& cell) {
   return text != nullptr ? *text : "";
 }
 
-// The scope of a query and the states of its alerts are stored with this prefix. A gateway of 0.3.0
-// then neither sends the rule to devices, nor withdraws the alerts that it does not understand.
+// The scope of a query and the states of its alerts are stored with this prefix.
 constexpr std::string_view kQueryMark = "query:";
 
 std::string marked_for(const std::string& condition, const std::string& text) {

@@ -91,7 +91,7 @@ struct PlanWriter {
   Result<std::string> undo_replacement(const NodeId& board) const;
 };
 
-// Returns a stored scope or state without the prefix that hides a query from gateways of 0.3.0.
+// Returns a stored scope or state without the prefix that marks a query.
 std::string without_query_mark(const std::string& text);
 
 }  // namespace dunlin::fleet

@@ -34,8 +34,8 @@ constexpr std::string_view kAllowedFunctions =
     // Dunlin's own
     " days hours minutes now present_definition present_name present_node"
     " present_stream time_of time_text value_at ";
-// A DEFAULT may not call these functions. Writes and ALTER TABLE need the first ones. Nodes of
-// 0.3.0 lack the last ones, and would refuse a table that the others accept.
+// A DEFAULT may not call these functions. Writes and ALTER TABLE need the first ones. Allowing the
+// last ones would make nodes of 0.4.0 refuse a table that the others accept.
 constexpr std::string_view kInternalFunctions =
     " sqlite_rename_column sqlite_rename_quotefix sqlite_rename_table sqlite_rename_test"
     " dunlin_cell dunlin_expect dunlin_id dunlin_null_id dunlin_touch"

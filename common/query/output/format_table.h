@@ -57,8 +57,8 @@ class RowWriter final : public RowSink {
   // Without `write`, finish() returns the whole text.
   explicit RowWriter(Format format, Write write = {}) : format_(format), write_(std::move(write)) {}
 
-  // Makes JSON have the members `types`, `units` and `zones`, if describe() runs. They come last,
-  // because `dunlin` 0.3.0 needs the rows right after the columns.
+  // Makes JSON have the members `types`, `units` and `zones`, if describe() runs. They come before
+  // or after the rows.
   enum class Types { none, first, last };
   void show_types(Types place) { types_place_ = place; }
 

@@ -113,7 +113,7 @@ class TimeRewrite {
       replace(other, "now()");
       return {};
     }
-    // Corrections store the result, and older nodes know only time_of().
+    // Corrections store the result, so a literal time keeps the documented time_of().
     const std::string open =
         other.text() && !number_in_text(*other.text()) ? "time_of(" : "as_time(";
     if (!other.in_query) {

@@ -692,7 +692,7 @@ Result<Reach> Corrector::reach_in_summary(const Step& step, const Catalog::Log& 
     return cell(step.totals[0][0]).count > 0 ? Reach::some : Reach::none;
   DUNLIN_ASSIGN(const Reach reached, reach_in_period(correction, log, tags, head, covered));
   if (reached != Reach::some) return reached;
-  // No preview sees a backlog, and that of 0.3.0 accepted conditions. Such a summary stays valid
+  // A summary may arrive after the preview has accepted a condition. Such a summary stays valid
   // if its extremes rule the condition out.
   DUNLIN_ASSIGN(const CorrectionSql::Compiled* const sql, compiled(correction));
   for (const CorrectionSql::Ranges& ranges : sql->ranges) {

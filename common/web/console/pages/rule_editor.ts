@@ -43,7 +43,7 @@ async function storedRules() {
   const rows = records<Rule & { name: string }>(await sql(
     `SELECT name, ifnull(condition, '') AS condition, ifnull(scope, '') AS scope,
       ifnull(notify, '') AS notify, ifnull(switch, '') AS switch FROM fleet_rules`));
-  // The table marks the scope of a query, so that older gateways leave that rule alone.
+  // The table marks the scope of a query with a prefix.
   return new Map(rows.map(({ name, ...rule }) =>
     [name, { ...rule, scope: rule.scope.replace(/^query:/, "") }]));
 }
