@@ -40,3 +40,6 @@ endforeach()
 dunlin_program(dunlin-gateway SOURCES main.cc DEPS ${started} dunlin::inputs dunlin_metered_heap)
 install(TARGETS dunlin-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT gateway)
 add_subdirectory(packaging)
+
+# The rest of a server. Only the program `dunlin` links it, so no gateway has the authority's code.
+add_subdirectory(server)

@@ -5,10 +5,10 @@
 #include <filesystem>
 
 #include "agent/updater/boot_files.h"
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "common/inputs/attach.h"
 #include "common/inputs/chips.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::image {
 
@@ -29,14 +29,14 @@ std::string uefi_loader(const std::string& architecture) {
 // `tree` names the variable of U-Boot with the address of the device tree for the kernel.
 Result<void> write_u_boot(const BootSlot& slot, Stage& stage, const std::string& tree) {
   const bool is_64_bit = slot.profile.architecture == "arm64";
-  DUNLIN_ASSIGN(std::string script, read_file(slot.profiles + "/base/boot.cmd"));
+  DUNLIN_ASSIGN(std::string script, host::read_file(slot.profiles + "/base/boot.cmd"));
   replace(script, "@BOOT@", is_64_bit ? "booti" : "bootz");
   replace(script, "@TREE@", tree);
   const std::string source = stage.folder() + ".cmd";
-  DUNLIN_TRY(write_file(source, script));
-  DUNLIN_TRY(run({{"mkimage", "-T", "script", "-C", "none", "-A", is_64_bit ? "arm64" : "arm", "-n",
-                   "dunlin", "-d", source, stage.path("boot.scr")},
-                  {"SOURCE_DATE_EPOCH=" + std::to_string(stage.newest())}}));
+  DUNLIN_TRY(host::write_file(source, script));
+  DUNLIN_TRY(host::run({{"mkimage", "-T", "script", "-C", "none", "-A", is_64_bit ? "arm64" : "arm",
+                         "-n", "dunlin", "-d", source, stage.path("boot.scr")},
+                        {"SOURCE_DATE_EPOCH=" + std::to_string(stage.newest())}}));
   return {};
 }
 
@@ -46,7 +46,8 @@ Result<void> write_uefi(const BootSlot& slot, Stage& stage) {
   for (char& each : upper) each = static_cast<char>(std::toupper(each));
   DUNLIN_TRY(stage.add_file("usr/lib/systemd/boot/efi/systemd-boot" + name + ".efi",
                             "EFI/BOOT/BOOT" + upper + ".EFI"));
-  return write_file(stage.path("loader/loader.conf"), "default dunlin-*\ntimeout 0\neditor no\n");
+  return host::write_file(stage.path("loader/loader.conf"),
+                          "default dunlin-*\ntimeout 0\neditor no\n");
 }
 
 // Puts U-Boot's settings into a device tree of a Raspberry Pi. The file uboot.env cannot hold them,
@@ -62,9 +63,9 @@ Result<void> add_u_boot_settings(const std::string& tree) {
       "setenv distro_bootpart 1; for devtype in mmc usb; do for devnum in 0 1 2; do "
       "if load ${devtype} ${devnum}:1 ${scriptaddr} boot.scr; then source ${scriptaddr}; fi; "
       "done; done; reset";
-  DUNLIN_TRY(run({{"fdtput", "-p", "-t", "s", tree, "/config", "bootcmd", command}}));
+  DUNLIN_TRY(host::run({{"fdtput", "-p", "-t", "s", tree, "/config", "bootcmd", command}}));
   // With a delay of -2, U-Boot does not look for a key that stops the boot.
-  DUNLIN_TRY(run({{"fdtput", "-t", "i", "--", tree, "/config", "bootdelay", "-2"}}));
+  DUNLIN_TRY(host::run({{"fdtput", "-t", "i", "--", tree, "/config", "bootdelay", "-2"}}));
   return {};
 }
 
@@ -91,10 +92,12 @@ Result<void> add_sensor_nodes(const std::string& tree, const std::string& overla
     text += "dunlin-pin" + pin + " { compatible = \"w1-gpio\"; gpios = <GPIO " + pin + " 6>;" +
             disabled("pin" + pin) + "};";
   }
-  DUNLIN_ASSIGN(const std::string gpio, run({{"fdtget", tree, "/soc/gpio@7e200000", "phandle"}}));
+  DUNLIN_ASSIGN(const std::string gpio,
+                host::run({{"fdtget", tree, "/soc/gpio@7e200000", "phandle"}}));
   replace(text, "GPIO", gpio);
-  DUNLIN_TRY(run({{"dtc", "-q", "-I", "dts", "-O", "dtb", "-o", overlay, "-"}, {}, text + "};"}));
-  DUNLIN_TRY(run({{"fdtoverlay", "-i", tree, "-o", tree, overlay}}));
+  DUNLIN_TRY(
+      host::run({{"dtc", "-q", "-I", "dts", "-O", "dtb", "-o", overlay, "-"}, {}, text + "};"}));
+  DUNLIN_TRY(host::run({{"fdtoverlay", "-i", tree, "-o", tree, overlay}}));
   return {};
 }
 
@@ -105,7 +108,7 @@ Result<void> write_raspberrypi(const BootSlot& slot, Stage& stage) {
   for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
     DUNLIN_TRY(stage.add_file(std::string("usr/lib/raspi-firmware/") + each, each));
   DUNLIN_TRY(stage.add_file("usr/lib/u-boot/rpi_arm64/u-boot.bin", "u-boot.bin"));
-  DUNLIN_TRY(copy_file(slot.profiles + "/base/config.txt", stage.path("config.txt")));
+  DUNLIN_TRY(host::copy_file(slot.profiles + "/base/config.txt", stage.path("config.txt")));
   const std::string trees = "usr/lib/linux-image-" + slot.release + "/broadcom/";
   DUNLIN_ASSIGN(const std::string folder, stage.packages().find(trees));
   for (const auto& each : fs::directory_iterator(folder)) {
@@ -137,7 +140,7 @@ Result<void> BootSlot::write(Stage& stage) const {
   texts.merge(files.of_slot());
   texts[std::string("a/") + updater::kArgumentsFile] = arguments + "\n";
   texts[updater::kRecordFile] = std::string(updater::kRecordBytes, '\n');
-  for (const auto& [name, text] : texts) DUNLIN_TRY(write_file(stage.path(name), text));
+  for (const auto& [name, text] : texts) DUNLIN_TRY(host::write_file(stage.path(name), text));
   if (loader == Loader::uefi) return write_uefi(*this, stage);
   if (recipe.boot == "raspberrypi") return write_raspberrypi(*this, stage);
   return write_u_boot(*this, stage, "fdtcontroladdr");
@@ -146,13 +149,14 @@ Result<void> BootSlot::write(Stage& stage) const {
 Result<void> make_fat(const std::string& file, const std::string& folder, const Fat& fat) {
   const std::vector<std::string> env = {"SOURCE_DATE_EPOCH=" + std::to_string(fat.time), "TZ=UTC",
                                         "MTOOLS_SKIP_CHECK=1"};
-  DUNLIN_TRY(write_file(file, ""));
+  DUNLIN_TRY(host::write_file(file, ""));
   fs::resize_file(file, fat.size);
   std::string serial = fat.serial;
   replace(serial, "-", "");
-  DUNLIN_TRY(run({{"mformat", "-i", file, "-F", "-c", "1", "-T", std::to_string(fat.size / 512),
-                   "-h", "64", "-s", "32", "-v", "DUNLIN", "-N", serial, "::"},
-                  env}));
+  DUNLIN_TRY(
+      host::run({{"mformat", "-i", file, "-F", "-c", "1", "-T", std::to_string(fat.size / 512),
+                  "-h", "64", "-s", "32", "-v", "DUNLIN", "-N", serial, "::"},
+                 env}));
   // Copy files one by one, sorted by name. A tool that copies a whole folder uses the order of the
   // file system, which varies.
   std::vector<fs::path> paths;
@@ -161,9 +165,9 @@ Result<void> make_fat(const std::string& file, const std::string& folder, const 
   for (const fs::path& each : paths) {
     const std::string to = "::" + each.lexically_relative(folder).string();
     if (fs::is_directory(each))
-      DUNLIN_TRY(run({{"mmd", "-i", file, to}, env}));
+      DUNLIN_TRY(host::run({{"mmd", "-i", file, to}, env}));
     else
-      DUNLIN_TRY(run({{"mcopy", "-i", file, "-m", each.string(), to}, env}));
+      DUNLIN_TRY(host::run({{"mcopy", "-i", file, "-m", each.string(), to}, env}));
   }
   return {};
 }

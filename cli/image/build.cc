@@ -13,9 +13,7 @@
 #include "agent/updater/boot_files.h"
 #include "cli/card/card_file.h"
 #include "cli/image/boot_slot.h"
-#include "cli/image/command.h"
 #include "cli/image/disk.h"
-#include "cli/image/files.h"
 #include "cli/image/packages.h"
 #include "cli/image/stage.h"
 #include "common/base/config/tree.h"
@@ -23,6 +21,8 @@
 #include "common/base/version.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::image {
 
@@ -46,7 +46,7 @@ std::set<fs::path> files_below(const std::string& folder) {
 Result<void> add_dependencies(const std::string& tree, const Profile& profile, Recipe& recipe) {
   const std::string advice = "; run ./package image " + profile.name;
   for (const char* each : kOwnPackages) {
-    const Result<std::string> control = read_file(tree + "/" + each + "/DEBIAN/control");
+    const Result<std::string> control = host::read_file(tree + "/" + each + "/DEBIAN/control");
     if (!control.ok()) return {Errc::not_found, tree + " has no package " + each + advice};
     if (control->find("Architecture: " + profile.architecture + "\n") == std::string::npos)
       return {Errc::config, tree + " is not built for " + profile.architecture + advice};
@@ -72,9 +72,10 @@ Result<std::string> release_in(const Packages& packages) {
 }
 
 // Copies a file into a partition of a disk. Skips zeros, so that the disk stays sparse.
-Result<void> copy_into(const std::string& disk, const Extent& partition, const std::string& file) {
-  DUNLIN_TRY(run({{"dd", "if=" + file, "of=" + disk, "bs=1M", "conv=sparse,notrunc",
-                   "oflag=seek_bytes", "seek=" + std::to_string(partition.offset)}}));
+Result<void> copy_into(const std::string& disk, const host::Extent& partition,
+                       const std::string& file) {
+  DUNLIN_TRY(host::run({{"dd", "if=" + file, "of=" + disk, "bs=1M", "conv=sparse,notrunc",
+                         "oflag=seek_bytes", "seek=" + std::to_string(partition.offset)}}));
   return {};
 }
 
@@ -82,7 +83,7 @@ Result<void> copy_into(const std::string& disk, const Extent& partition, const s
 class Build {
  public:
   Build(const BuildOptions& options, Profile profile, Recipe recipe, Packages packages,
-        WorkFolder work)
+        host::WorkFolder work)
       : options_(options),
         profile_(std::move(profile)),
         recipe_(std::move(recipe)),
@@ -106,7 +107,7 @@ class Build {
     DUNLIN_TRY(write_manifest_file());
     DUNLIN_TRY(add_settings());
     DUNLIN_TRY(make_image());
-    DUNLIN_ASSIGN(const std::uint64_t size, size_of(options_.out));
+    DUNLIN_ASSIGN(const std::uint64_t size, host::size_of(options_.out));
     return BuiltImage{std::move(manifest_), size};
   }
 
@@ -129,11 +130,11 @@ class Build {
     if (!fs::exists(folder + "/modules.devname")) {
       std::error_code exists;
       fs::create_symlink("usr/lib", packages_.root() + "/lib", exists);
-      DUNLIN_TRY(run({{"depmod", "-b", packages_.root(), release_}}));
+      DUNLIN_TRY(host::run({{"depmod", "-b", packages_.root(), release_}}));
     }
-    DUNLIN_ASSIGN(const std::string dependencies, read_file(folder + "/modules.dep"));
-    DUNLIN_ASSIGN(const std::string soft, read_file(folder + "/modules.softdep"));
-    DUNLIN_ASSIGN(const std::string builtin, read_file(folder + "/modules.builtin"));
+    DUNLIN_ASSIGN(const std::string dependencies, host::read_file(folder + "/modules.dep"));
+    DUNLIN_ASSIGN(const std::string soft, host::read_file(folder + "/modules.softdep"));
+    DUNLIN_ASSIGN(const std::string builtin, host::read_file(folder + "/modules.builtin"));
     modules_.emplace(dependencies, soft, builtin);
     return {};
   }
@@ -147,10 +148,10 @@ class Build {
       files.merge(files_below(folder));
     }
     for (const fs::path& file : files) {
-      const Result<std::string> magic = read_file(file, {0, 4});
+      const Result<std::string> magic = host::read_file(file, {0, 4});
       if (!magic.ok() || *magic != "\177ELF") continue;
       DUNLIN_TRY(root_.add_libraries(file));
-      DUNLIN_ASSIGN(const std::string hash, hash_of(file));
+      DUNLIN_ASSIGN(const std::string hash, host::hash_of(file));
       seed_ += hash + " ";
     }
     return {};
@@ -161,13 +162,13 @@ class Build {
     const std::string folder = root_.path("usr/share/ca-certificates");
     std::string all;
     for (const fs::path& file : files_below(folder)) {
-      DUNLIN_ASSIGN(const std::string certificate, read_file(file));
+      DUNLIN_ASSIGN(const std::string certificate, host::read_file(file));
       all += certificate + "\n";
     }
     fs::remove_all(folder);
-    DUNLIN_TRY(make_folder(root_.path("usr/lib/ssl")));
+    DUNLIN_TRY(host::make_folder(root_.path("usr/lib/ssl")));
     fs::create_symlink("/etc/ssl/certs/ca-certificates.crt", root_.path("usr/lib/ssl/cert.pem"));
-    return write_file(root_.path("etc/ssl/certs/ca-certificates.crt"), all);
+    return host::write_file(root_.path("etc/ssl/certs/ca-certificates.crt"), all);
   }
 
   Result<void> stage_root() {
@@ -183,8 +184,8 @@ class Build {
     DUNLIN_TRY(root_.add_applets(recipe_.applets));
     DUNLIN_TRY(root_.add_tree(base("root")));
     DUNLIN_TRY(add_authorities());
-    DUNLIN_TRY(write_file(root_.path("etc/dunlin/agent.toml"), agent_settings(profile_)));
-    DUNLIN_TRY(write_file(root_.path(updater::kTargetFile), manifest_.target() + "\n"));
+    DUNLIN_TRY(host::write_file(root_.path("etc/dunlin/agent.toml"), agent_settings(profile_)));
+    DUNLIN_TRY(host::write_file(root_.path(updater::kTargetFile), manifest_.target() + "\n"));
     fs::create_symlink("/run/resolv.conf", root_.path("etc/resolv.conf"));
     fs::create_symlink("/run/openntpd", root_.path("var/lib/openntpd"));
     return {};
@@ -199,11 +200,11 @@ class Build {
     for (const std::string& each : files) {
       const std::string to = "lib/modules/" + fs::path(each).filename().string();
       DUNLIN_ASSIGN(const std::string file, packages_.find("lib/modules/" + release_ + "/" + each));
-      DUNLIN_TRY(copy_file(file, initrd_.path(to)));
+      DUNLIN_TRY(host::copy_file(file, initrd_.path(to)));
       order += "/" + to + "\n";
     }
-    DUNLIN_TRY(write_file(initrd_.path("modules"), order));
-    return copy_file(base("initrd/init"), initrd_.path("init"), 0755);
+    DUNLIN_TRY(host::write_file(initrd_.path("modules"), order));
+    return host::copy_file(base("initrd/init"), initrd_.path("init"), 0755);
   }
 
   // Prepares the files of the boot partition. By default, all files get the timestamp of the newest
@@ -215,7 +216,7 @@ class Build {
     DUNLIN_TRY(initrd_.set_times(manifest_.time));
     DUNLIN_ASSIGN(const std::string initrd,
                   write_cpio(initrd_.folder(), static_cast<std::uint32_t>(manifest_.time)));
-    DUNLIN_TRY(write_file(boot_.path("a/initrd"), initrd));
+    DUNLIN_TRY(host::write_file(boot_.path("a/initrd"), initrd));
     seed_ += profile_.name + " " + release_ + " " + std::to_string(manifest_.time) + " " + owner_;
     const BootSlot slot{profile_, recipe_, options_.profiles, release_, serial()};
     return slot.write(boot_);
@@ -235,7 +236,7 @@ class Build {
     for (const auto& [name, version] : taken) {
       const std::string file = copyright_of(name);
       DUNLIN_TRY(root_.add_file(file, file));
-      DUNLIN_ASSIGN(const std::string text, read_file(root_.path(file)));
+      DUNLIN_ASSIGN(const std::string text, host::read_file(root_.path(file)));
       manifest_.contents.push_back({name, version, licences(text)});
     }
     return add_built_in();
@@ -248,10 +249,10 @@ class Build {
   Result<void> add_built_in() {
     manifest_.contents.push_back({"dunlin", kVersion, {"Apache-2.0"}});
     const std::string folder = root_.path("usr/share/doc/dunlin/licences/");
-    DUNLIN_ASSIGN(const std::string sources, read_file(folder + "SOURCES"));
+    DUNLIN_ASSIGN(const std::string sources, host::read_file(folder + "SOURCES"));
     std::istringstream words(sources);
     for (std::string name, source, version; words >> name >> source >> version;) {
-      DUNLIN_ASSIGN(const std::string text, read_file(folder + name));
+      DUNLIN_ASSIGN(const std::string text, host::read_file(folder + name));
       manifest_.contents.push_back({name, version, licences(text)});
     }
     std::sort(manifest_.contents.begin(), manifest_.contents.end(),
@@ -263,9 +264,10 @@ class Build {
     DUNLIN_TRY(add_licences());
     DUNLIN_TRY(root_.set_times(manifest_.time));
     // Without compression a small change of a program gives a small patch (docs/decisions/0009).
-    DUNLIN_TRY(run({{"mksquashfs", root_.folder(), work_.file("root.squashfs"), "-all-root",
-                     "-noappend", "-no-xattrs", "-noI", "-noD", "-noF", "-quiet", "-no-progress"},
-                    environment()}));
+    DUNLIN_TRY(
+        host::run({{"mksquashfs", root_.folder(), work_.file("root.squashfs"), "-all-root",
+                    "-noappend", "-no-xattrs", "-noI", "-noD", "-noF", "-quiet", "-no-progress"},
+                   environment()}));
     return {};
   }
   std::vector<std::string> environment() const {
@@ -275,8 +277,8 @@ class Build {
 
   Result<void> add_part(const std::string& name, const std::string& file) {
     Manifest::Part part{name, 0, {}};
-    DUNLIN_ASSIGN(part.size, size_of(file));
-    DUNLIN_ASSIGN(part.sha256, hash_of(file));
+    DUNLIN_ASSIGN(part.size, host::size_of(file));
+    DUNLIN_ASSIGN(part.sha256, host::hash_of(file));
     manifest_.parts.push_back(part);
     return {};
   }
@@ -289,13 +291,15 @@ class Build {
     DUNLIN_TRY(add_part("kernel", boot_.path("a/kernel")));
     DUNLIN_TRY(add_part("initrd", boot_.path("a/initrd")));
     DUNLIN_TRY(add_part("root", work_.file("root.squashfs")));
-    return write_file(boot_.path(std::string("a/") + Manifest::kFile), write_manifest(manifest_));
+    return host::write_file(boot_.path(std::string("a/") + Manifest::kFile),
+                            write_manifest(manifest_));
   }
 
   Result<void> add_settings() {
-    if (!bundle_.empty()) DUNLIN_TRY(write_file(boot_.path(kBundleFile), bundle_));
-    DUNLIN_TRY(copy_file(options_.settings.empty() ? base(card::kCardFile) : options_.settings,
-                         boot_.path(card::kCardFile)));
+    if (!bundle_.empty()) DUNLIN_TRY(host::write_file(boot_.path(kBundleFile), bundle_));
+    DUNLIN_TRY(
+        host::copy_file(options_.settings.empty() ? base(card::kCardFile) : options_.settings,
+                        boot_.path(card::kCardFile)));
     return boot_.set_times(manifest_.time);
   }
 
@@ -320,7 +324,7 @@ class Build {
     const Layout layout = layout_of({sizes.boot, sizes.root, sizes.data});
     const std::string parts[] = {work_.file("boot.fat"), work_.file("root.squashfs"),
                                  work_.file("data.ext4")};
-    DUNLIN_ASSIGN(const std::uint64_t root_size, size_of(parts[1]));
+    DUNLIN_ASSIGN(const std::uint64_t root_size, host::size_of(parts[1]));
     if (root_size > sizes.root)
       return {Errc::too_large, "the root file system has " + std::to_string(root_size) +
                                    " bytes, but its partition has " + std::to_string(sizes.root)};
@@ -335,13 +339,13 @@ class Build {
   }
 
   Result<void> make_data(const std::string& file, std::uint64_t size) {
-    DUNLIN_TRY(write_file(file, ""));
+    DUNLIN_TRY(host::write_file(file, ""));
     fs::resize_file(file, size);
     const std::string uuid = uuid_of(seed_ + " data");
     // The file system keeps its ratio of inodes when it grows, and has to write all of them once.
-    DUNLIN_TRY(run({{"mke2fs", "-q", "-F", "-t", "ext4", "-L", "data", "-m", "0", "-i", "65536",
-                     "-U", uuid, "-E", "hash_seed=" + uuid, file},
-                    environment()}));
+    DUNLIN_TRY(host::run({{"mke2fs", "-q", "-F", "-t", "ext4", "-L", "data", "-m", "0", "-i",
+                           "65536", "-U", uuid, "-E", "hash_seed=" + uuid, file},
+                          environment()}));
     return {};
   }
 
@@ -349,7 +353,7 @@ class Build {
   const Profile profile_;
   const Recipe recipe_;
   const Packages packages_;
-  const WorkFolder work_;
+  const host::WorkFolder work_;
   Stage root_, initrd_, boot_;
   std::optional<Modules> modules_;
   std::string release_;
@@ -364,7 +368,7 @@ class Build {
 // Checks the head of a dunlin.txt, and the syntax of the rest. Only the device can check more.
 Result<void> check_settings(const std::string& file) {
   if (file.empty()) return {};
-  DUNLIN_ASSIGN(const std::string bytes, read_file(file));
+  DUNLIN_ASSIGN(const std::string bytes, host::read_file(file));
   const card::CardFile settings = card::parse_card(bytes);
   if (!settings.mistakes.empty()) return {Errc::config, file + " as " + settings.mistakes.front()};
   std::string toml;
@@ -387,7 +391,7 @@ Result<BuiltImage> build(BuildOptions options) {
   DUNLIN_TRY(add_dependencies(options.programs, profile, recipe));
   DUNLIN_ASSIGN(Packages packages, Packages::unpack({profile.architecture, recipe.components,
                                                      recipe.packages, options.cache}));
-  DUNLIN_ASSIGN(WorkFolder work, WorkFolder::make());
+  DUNLIN_ASSIGN(host::WorkFolder work, host::WorkFolder::make());
   return Build(options, std::move(profile), std::move(recipe), std::move(packages), std::move(work))
       .run_all();
 }

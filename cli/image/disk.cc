@@ -5,12 +5,12 @@
 
 #include <nlohmann/json.hpp>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "common/base/files.h"
 #include "common/base/json.h"
 #include "common/base/sha256.h"
 #include "dunlin/bytes.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::image {
 
@@ -26,7 +26,7 @@ std::uint64_t aligned(std::uint64_t size) {
 std::string script(const Layout& layout, const std::string& seed) {
   std::string text = "label: dos\nlabel-id: 0x" + uuid_of(seed + " disk").substr(0, 8) + "\n";
   for (int i = 0; i < Layout::kCount; ++i) {
-    const Extent& each = layout.partitions[i];
+    const host::Extent& each = layout.partitions[i];
     text += "start=" + std::to_string(each.offset / kSector) +
             ", size=" + std::to_string(each.size / kSector);
     // Desktops mount a plain FAT32 partition, but hide an EFI system partition.
@@ -65,16 +65,16 @@ Layout layout_of(const Sizes& sizes) {
 }
 
 Result<void> make_disk(const std::string& file, const Layout& layout, const std::string& seed) {
-  DUNLIN_TRY(write_file(file, ""));
+  DUNLIN_TRY(host::write_file(file, ""));
   if (::truncate(file.c_str(), static_cast<off_t>(layout.size)) != 0) return os_error(file);
-  DUNLIN_TRY(run({.argv = {"sfdisk", "--quiet", file}, .stdin_text = script(layout, seed)}));
+  DUNLIN_TRY(host::run({.argv = {"sfdisk", "--quiet", file}, .stdin_text = script(layout, seed)}));
   return {};
 }
 
 Result<Layout> read_layout(const std::string& file) {
-  DUNLIN_ASSIGN(const std::string text, run({{"sfdisk", "--json", file}}));
+  DUNLIN_ASSIGN(const std::string text, host::run({{"sfdisk", "--json", file}}));
   Layout layout;
-  DUNLIN_ASSIGN(layout.size, size_of(file));
+  DUNLIN_ASSIGN(layout.size, host::size_of(file));
   try {
     const nlohmann::json partitions = parse_json(text)["partitiontable"]["partitions"];
     if (partitions.size() != Layout::kCount)
@@ -100,13 +100,13 @@ Result<void> compress(const std::string& disk, const std::string& out) {
   DUNLIN_TRY(check_name(out));
   DUNLIN_TRY(keep_private(disk));
   if (out.ends_with(".img")) {
-    DUNLIN_TRY(run({{"cp", "--sparse=always", "--remove-destination", disk, out}}));
+    DUNLIN_TRY(host::run({{"cp", "--sparse=always", "--remove-destination", disk, out}}));
   } else if (out.ends_with(".zst")) {
-    DUNLIN_TRY(run({{"zstd", "-q", "-f", "-12", "-T0", disk, "-o", out}}));
+    DUNLIN_TRY(host::run({{"zstd", "-q", "-f", "-12", "-T0", disk, "-o", out}}));
   } else {
     // Use one thread, so that the bytes do not depend on the machine.
-    DUNLIN_TRY(run({{"xz", "-q", "-f", "-k", "-6", "-T1", disk}}));
-    DUNLIN_TRY(run({{"mv", "-f", disk + ".xz", out}}));
+    DUNLIN_TRY(host::run({{"xz", "-q", "-f", "-k", "-6", "-T1", disk}}));
+    DUNLIN_TRY(host::run({{"mv", "-f", disk + ".xz", out}}));
   }
   return keep_private(out);
 }
@@ -114,12 +114,12 @@ Result<void> compress(const std::string& disk, const std::string& out) {
 Result<void> decompress(const std::string& image, const std::string& disk) {
   DUNLIN_TRY(check_name(image));
   if (image.ends_with(".img")) {
-    DUNLIN_TRY(run({{"cp", "--sparse=always", image, disk}}));
+    DUNLIN_TRY(host::run({{"cp", "--sparse=always", image, disk}}));
   } else if (image.ends_with(".zst")) {
-    DUNLIN_TRY(run({{"zstd", "-q", "-f", "-d", "--sparse", image, "-o", disk}}));
+    DUNLIN_TRY(host::run({{"zstd", "-q", "-f", "-d", "--sparse", image, "-o", disk}}));
   } else {
-    DUNLIN_TRY(run({{"cp", image, disk + ".xz"}}));
-    DUNLIN_TRY(run({{"xz", "-q", "-f", "-d", disk + ".xz"}}));
+    DUNLIN_TRY(host::run({{"cp", image, disk + ".xz"}}));
+    DUNLIN_TRY(host::run({{"xz", "-q", "-f", "-d", disk + ".xz"}}));
   }
   return keep_private(disk);
 }

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "cli/image/files.h"
 #include "dunlin/result.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::image {
 
@@ -16,7 +16,7 @@ struct Layout {
   static constexpr int kCount = 4;
   enum Partition { boot, root_a, root_b, data };
 
-  Extent partitions[kCount];
+  host::Extent partitions[kCount];
   std::uint64_t size = 0;  // size of the disk
 };
 

@@ -2,11 +2,11 @@
 
 #include <filesystem>
 
-#include "cli/image/command.h"
 #include "cli/image/disk.h"
-#include "cli/image/files.h"
 #include "cli/image/inspect.h"
 #include "cli/image/profile.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::image {
 
@@ -23,8 +23,8 @@ constexpr const char* kEnvironmentSize = "0x40000";
 Result<void> write_flash(const std::string& file, const std::vector<std::string>& variables) {
   std::string text;
   for (const std::string& each : variables) text += each + "\n";
-  DUNLIN_TRY(
-      run({.argv = {"mkenvimage", "-s", kEnvironmentSize, "-o", file, "-"}, .stdin_text = text}));
+  DUNLIN_TRY(host::run(
+      {.argv = {"mkenvimage", "-s", kEnvironmentSize, "-o", file, "-"}, .stdin_text = text}));
   std::error_code failed;
   fs::resize_file(file, kFlashSize, failed);
   if (failed) return {Errc::io, file + ": " + failed.message()};
@@ -37,40 +37,40 @@ std::string qemu_of(const std::string& architecture) {
                                                                 : "arm");
 }
 
-Result<Command> machine(const RunOptions& options) {
+Result<host::Command> machine(const RunOptions& options) {
   DUNLIN_ASSIGN(const std::string name, profile_of(options.disk));
   DUNLIN_ASSIGN(const Profile profile, load_profile(options.profiles, name));
   DUNLIN_ASSIGN(const Recipe recipe, load_recipe(options.profiles, name));
   if (!profile.qemu)
     return Error{Errc::unsupported,
                  "QEMU cannot run " + name + ": its profile has no section [qemu]"};
-  Command command{{qemu_of(profile.architecture),
-                   "-machine",
-                   profile.qemu->machine,
-                   "-cpu",
-                   profile.qemu->cpu,
-                   "-m",
-                   std::to_string(profile.ram >> 20),
-                   "-bios",
-                   recipe.firmware,
-                   "-display",
-                   "none",
-                   "-monitor",
-                   "none",
-                   "-serial",
-                   "stdio",
-                   "-drive",
-                   "if=none,id=disk,format=raw,file=" + options.disk,
-                   "-device",
-                   "virtio-blk-pci,drive=disk",
-                   "-netdev",
-                   "user,id=net",
-                   "-device",
-                   "virtio-net-pci,netdev=net",
-                   "-device",
-                   "virtio-rng-pci",
-                   "-device",
-                   "i6300esb"}};
+  host::Command command{{qemu_of(profile.architecture),
+                         "-machine",
+                         profile.qemu->machine,
+                         "-cpu",
+                         profile.qemu->cpu,
+                         "-m",
+                         std::to_string(profile.ram >> 20),
+                         "-bios",
+                         recipe.firmware,
+                         "-display",
+                         "none",
+                         "-monitor",
+                         "none",
+                         "-serial",
+                         "stdio",
+                         "-drive",
+                         "if=none,id=disk,format=raw,file=" + options.disk,
+                         "-device",
+                         "virtio-blk-pci,drive=disk",
+                         "-netdev",
+                         "user,id=net",
+                         "-device",
+                         "virtio-net-pci,netdev=net",
+                         "-device",
+                         "virtio-rng-pci",
+                         "-device",
+                         "i6300esb"}};
   if (!recipe.variables.empty()) {
     const std::string flash = options.disk + ".flash";
     DUNLIN_TRY(write_flash(flash, recipe.variables));
@@ -98,9 +98,9 @@ Result<bool> provide_disk(const std::string& image, const std::string& disk) {
 }
 
 Error become_machine(const RunOptions& options) {
-  const Result<Command> command = machine(options);
+  const Result<host::Command> command = machine(options);
   if (!command.ok()) return command.error();
-  return become(*command);
+  return host::become(*command);
 }
 
 }  // namespace dunlin::image

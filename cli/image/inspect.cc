@@ -6,9 +6,9 @@
 #include "cli/card/card.h"
 #include "cli/card/card_file.h"
 #include "cli/image/build.h"
-#include "cli/image/command.h"
 #include "cli/image/disk.h"
 #include "common/security/bundle.h"
+#include "gateway/server/host/command.h"
 
 namespace dunlin::image {
 
@@ -19,23 +19,24 @@ namespace fs = std::filesystem;
 // Copies the content of the boot partition into a folder.
 Result<void> unpack_boot(const std::string& disk, const Layout& layout, const std::string& folder) {
   const std::string at = disk + "@@" + std::to_string(layout.partitions[Layout::boot].offset);
-  DUNLIN_TRY(make_folder(folder));
-  DUNLIN_TRY(run({{"mcopy", "-i", at, "-s", "-n", "-Q", "::*", folder}, {"MTOOLS_SKIP_CHECK=1"}}));
+  DUNLIN_TRY(host::make_folder(folder));
+  DUNLIN_TRY(
+      host::run({{"mcopy", "-i", at, "-s", "-n", "-Q", "::*", folder}, {"MTOOLS_SKIP_CHECK=1"}}));
   return {};
 }
 
-Result<Inspected::Slot> inspect_slot(const std::string& disk, const Extent& root,
+Result<Inspected::Slot> inspect_slot(const std::string& disk, const host::Extent& root,
                                      const std::string& folder) {
   Inspected::Slot slot{fs::path(folder).filename().string(), {}, {}};
-  DUNLIN_ASSIGN(const std::string text, read_file(folder + "/" + Manifest::kFile));
+  DUNLIN_ASSIGN(const std::string text, host::read_file(folder + "/" + Manifest::kFile));
   DUNLIN_ASSIGN(slot.manifest, read_manifest(text));
   for (const Manifest::Part& part : slot.manifest.parts) {
     if (part.name.find('/') != std::string::npos)
       return {Errc::malformed, "the manifest has a part with the invalid name " + part.name};
     const bool is_root = part.name == "root";
     const Result<std::string> hash =
-        is_root ? hash_of(disk, {root.offset, std::min(part.size, root.size)})
-                : hash_of(folder + "/" + part.name);
+        is_root ? host::hash_of(disk, {root.offset, std::min(part.size, root.size)})
+                : host::hash_of(folder + "/" + part.name);
     if (!hash.ok() || *hash != part.sha256) slot.differs.push_back(part.name);
   }
   return slot;
@@ -49,15 +50,15 @@ Result<void> add_folder(const std::filesystem::path& folder, bool with_modes, Re
     if (!fs::canonical(each.path()).string().starts_with(fs::canonical(folder).string() + "/"))
       return {Errc::malformed, each.path().filename().string() + " links out of the release"};
     ReleaseFiles::File& file = out.files[each.path().lexically_relative(folder)];
-    DUNLIN_ASSIGN(file.content, read_file(each.path()));
+    DUNLIN_ASSIGN(file.content, host::read_file(each.path()));
     file.executable =
         with_modes && (each.status().permissions() & fs::perms::owner_exec) != fs::perms::none;
   }
   return {};
 }
 
-Result<ReleaseFiles> read_archive(const std::string& path, const WorkFolder& work) {
-  DUNLIN_TRY(run({{"tar", "-xf", std::filesystem::absolute(path), "-C", work.file("")}}));
+Result<ReleaseFiles> read_archive(const std::string& path, const host::WorkFolder& work) {
+  DUNLIN_TRY(host::run({{"tar", "-xf", std::filesystem::absolute(path), "-C", work.file("")}}));
   ReleaseFiles out;
   DUNLIN_TRY(add_folder(work.file("dunlin/a"), true, out));
   for (const char* name : {"target", "version", "bin/dunlin-agent", "bin/dunlin-updater"}) {
@@ -73,7 +74,7 @@ Result<ReleaseFiles> read_archive(const std::string& path, const WorkFolder& wor
   return out;
 }
 
-Result<ReleaseFiles> read_image(const std::string& path, const WorkFolder& work) {
+Result<ReleaseFiles> read_image(const std::string& path, const host::WorkFolder& work) {
   const std::string disk = work.file("disk.img");
   DUNLIN_TRY(decompress(path, disk));
   DUNLIN_ASSIGN(const Inspected inspected, inspect_disk(disk, work.file("boot")));
@@ -95,8 +96,9 @@ Result<ReleaseFiles> read_image(const std::string& path, const WorkFolder& work)
     out.files.erase(name.substr(name.find('/') + 1));
   for (const Manifest::Part& part : slot.manifest.parts) {
     if (part.name != "root") continue;
-    DUNLIN_ASSIGN(out.files["root"].content,
-                  read_file(disk, {inspected.layout.partitions[Layout::root_a].offset, part.size}));
+    DUNLIN_ASSIGN(
+        out.files["root"].content,
+        host::read_file(disk, {inspected.layout.partitions[Layout::root_a].offset, part.size}));
   }
   return out;
 }
@@ -118,14 +120,14 @@ Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot)
   }
   if (inspected.slots.empty()) return damage;
   if (fs::exists(boot + "/" + kBundleFile)) {
-    DUNLIN_ASSIGN(const std::string text, read_file(boot + "/" + kBundleFile));
+    DUNLIN_ASSIGN(const std::string text, host::read_file(boot + "/" + kBundleFile));
     DUNLIN_ASSIGN(const security::Bundle bundle, security::read_bundle(text));
     const security::Certificate& certificate = bundle.membership.certificate;
     const auto& member = certificate.member();
     inspected.owner = {member->name, member->cell, member->fleet, certificate.node().to_string()};
   }
-  const Result<std::string> settings = read_file(boot + "/" + card::kCardFile);
-  const Result<std::string> secrets = read_file(boot + "/" + card::kSecretsFile);
+  const Result<std::string> settings = host::read_file(boot + "/" + card::kCardFile);
+  const Result<std::string> secrets = host::read_file(boot + "/" + card::kSecretsFile);
   const std::string token = card::parse_card(settings.ok() ? *settings : "").token.value;
   inspected.token = (!token.empty() && token != card::kSaved) ||
                     (secrets.ok() && secrets->find("\ntoken ") != std::string::npos);
@@ -133,20 +135,20 @@ Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot)
 }
 
 Result<Inspected> inspect(const std::string& image) {
-  DUNLIN_ASSIGN(const WorkFolder work, WorkFolder::make());
+  DUNLIN_ASSIGN(const host::WorkFolder work, host::WorkFolder::make());
   DUNLIN_TRY(decompress(image, work.file("disk.img")));
   return inspect_disk(work.file("disk.img"), work.file("boot"));
 }
 
 Result<std::string> profile_of(const std::string& disk) {
-  DUNLIN_ASSIGN(const WorkFolder work, WorkFolder::make());
+  DUNLIN_ASSIGN(const host::WorkFolder work, host::WorkFolder::make());
   DUNLIN_ASSIGN(const Inspected inspected, inspect_disk(disk, work.file("boot")));
   return inspected.slots[0].manifest.profile;
 }
 
 Result<ReleaseFiles> read_release_files(const std::string& path) {
-  DUNLIN_TRY(size_of(path));
-  DUNLIN_ASSIGN(const WorkFolder work, WorkFolder::make());
+  DUNLIN_TRY(host::size_of(path));
+  DUNLIN_ASSIGN(const host::WorkFolder work, host::WorkFolder::make());
   if (path.ends_with(".tar") || path.ends_with(".tar.gz") || path.ends_with(".tar.xz"))
     return read_archive(path, work);
   if (check_name(path).ok()) return read_image(path, work);

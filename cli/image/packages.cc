@@ -8,10 +8,10 @@
 #include <set>
 #include <sstream>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "common/base/sha256.h"
 #include "dunlin/bytes.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::image {
 
@@ -53,7 +53,7 @@ Result<void> list_contents(const std::string& root, const std::string& contents)
     if (entry.path().extension() == ".deb") archives.push_back(entry.path());
   for (const fs::path& archive : archives) {
     const Package package = package_of(archive.filename().string());
-    DUNLIN_ASSIGN(const std::string listed, run({{"dpkg-deb", "-c", archive.string()}}));
+    DUNLIN_ASSIGN(const std::string listed, host::run({{"dpkg-deb", "-c", archive.string()}}));
     std::istringstream lines(listed);
     for (std::string line; std::getline(lines, line);) {
       const std::size_t start = line.find(" ./");
@@ -65,7 +65,7 @@ Result<void> list_contents(const std::string& root, const std::string& contents)
     }
     fs::remove(archive);
   }
-  return write_file(contents, text);
+  return host::write_file(contents, text);
 }
 
 Result<void> fetch(const Packages::Wanted& wanted, const std::string& root, bool security_updates) {
@@ -90,14 +90,14 @@ Result<void> fetch(const Packages::Wanted& wanted, const std::string& root, bool
   // APT takes a backport only for a name that asks for it.
   for (const char* each : {"", "-updates", "-backports"}) add_source("debian", each);
   if (security_updates) add_source("debian-security", "-security");
-  DUNLIN_TRY(run({argv}));
+  DUNLIN_TRY(host::run({argv}));
   return {};
 }
 
 // Fetches the packages into a temporary folder and renames the complete folder, because another
 // process may fetch the same packages at the same time.
 Result<void> provide(const Packages::Wanted& wanted, const std::string& root) {
-  DUNLIN_TRY(make_folder(wanted.cache));
+  DUNLIN_TRY(host::make_folder(wanted.cache));
   std::error_code failed;
   const std::string fresh = root + "." + std::to_string(::getpid());
   Result<void> fetched = fetch(wanted, fresh, true);
@@ -137,7 +137,7 @@ Result<Packages> Packages::unpack(const Wanted& wanted) {
   Packages packages;
   packages.triplet_ = triplet_of(wanted.architecture);
   packages.root_ = root;
-  DUNLIN_ASSIGN(const std::string sources, read_file(root + "/etc/apt/sources.list"));
+  DUNLIN_ASSIGN(const std::string sources, host::read_file(root + "/etc/apt/sources.list"));
   packages.has_security_updates_ = sources.find("security") != std::string::npos;
   std::ifstream in(root + kContents);
   for (std::string path, name, version;

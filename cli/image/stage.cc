@@ -13,8 +13,8 @@
 #include <map>
 #include <sstream>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::image {
 
@@ -63,11 +63,11 @@ void append(std::string& archive, Entry entry, const std::string& name,
 }  // namespace
 
 Result<void> Stage::make_folders(const std::vector<std::string>& mount_points) {
-  for (const char* each : {"usr/bin", "usr/lib"}) DUNLIN_TRY(make_folder(path(each)));
+  for (const char* each : {"usr/bin", "usr/lib"}) DUNLIN_TRY(host::make_folder(path(each)));
   fs::create_symlink("bin", path("usr/sbin"));
   for (const char* each : {"bin", "sbin"}) fs::create_symlink("usr/bin", path(each));
   for (const char* each : {"lib", "lib64"}) fs::create_symlink("usr/lib", path(each));
-  for (const std::string& each : mount_points) DUNLIN_TRY(make_folder(path(each)));
+  for (const std::string& each : mount_points) DUNLIN_TRY(host::make_folder(path(each)));
   return {};
 }
 
@@ -79,7 +79,7 @@ Result<void> Stage::take(const std::string& file, const std::string& to, unsigne
   struct stat status {};
   if (::stat(file.c_str(), &status) == 0)
     newest_ = std::max<std::int64_t>(newest_, status.st_mtime);
-  return copy_file(file, path(to), mode);
+  return host::copy_file(file, path(to), mode);
 }
 
 Result<void> Stage::add_program(const std::string& program) {
@@ -89,7 +89,7 @@ Result<void> Stage::add_program(const std::string& program) {
 }
 
 Result<void> Stage::add_libraries(const std::string& file) {
-  DUNLIN_ASSIGN(const std::string described, run({{"readelf", "-W", "-l", "-d", file}}));
+  DUNLIN_ASSIGN(const std::string described, host::run({{"readelf", "-W", "-l", "-d", file}}));
   std::vector<std::string> names = bracketed(described, "(NEEDED)");
   for (const std::string& interpreter : bracketed(described, "program interpreter"))
     names.push_back(fs::path(interpreter.substr(interpreter.find('/'))).filename().string());
@@ -140,7 +140,7 @@ Result<void> Stage::add_modules(const std::string& release, const std::vector<st
     all.push_back(each);
   for (const std::string& each : all)
     DUNLIN_TRY(add_file(folder + "/" + each, "usr/" + folder + "/" + each));
-  DUNLIN_TRY(run({{"depmod", "-b", folder_, release}}));
+  DUNLIN_TRY(host::run({{"depmod", "-b", folder_, release}}));
   return {};
 }
 
@@ -156,7 +156,8 @@ Result<void> Stage::add_tree(const std::string& host_folder, const std::string& 
   for (const auto& each : fs::recursive_directory_iterator(host_folder)) {
     if (each.is_directory()) continue;
     const std::string to = path(below / each.path().lexically_relative(host_folder));
-    DUNLIN_TRY(copy_file(each.path().string(), to, runs_alone(each.path().string()) ? 0755 : 0644));
+    DUNLIN_TRY(
+        host::copy_file(each.path().string(), to, runs_alone(each.path().string()) ? 0755 : 0644));
   }
   return {};
 }
@@ -185,7 +186,7 @@ Result<std::string> write_cpio(const std::string& folder, std::uint32_t time) {
     if (each.is_symlink()) {
       content = fs::read_symlink(each.path()).string();
     } else if (each.is_regular_file()) {
-      DUNLIN_ASSIGN(content, read_file(each.path().string()));
+      DUNLIN_ASSIGN(content, host::read_file(each.path().string()));
     }
     append(archive, entry, name, content);
   }

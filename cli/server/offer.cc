@@ -5,11 +5,11 @@
 #include <cstdio>
 #include <map>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "cli/server/server.h"
 #include "common/base/files.h"
 #include "common/security/private_file.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::cli {
 
@@ -71,8 +71,8 @@ Result<DeviceFiles> choose_files(const std::vector<std::string>& paths) {
   for (const auto& [key, file] : chosen) {
     const std::string name = file.filename(), path = fs::absolute(file);
     const auto listed = key.ends_with(".deb")
-                            ? image::run({{"dpkg-deb", "--contents", path}})
-                            : image::run({{"tar", "-tzf", path, "dunlin/a/target"}});
+                            ? host::run({{"dpkg-deb", "--contents", path}})
+                            : host::run({{"tar", "-tzf", path, "dunlin/a/target"}});
     if (!listed.ok())
       return {Errc::malformed, "cannot unpack " + path + ": " + listed.error().context};
     if (!key.ends_with(".deb")) continue;
@@ -97,10 +97,10 @@ Result<void> offer_files(const ServerPaths& paths, const std::vector<std::string
   DUNLIN_ASSIGN(DeviceFiles files, choose_files(given));
   const fs::path folder = offer::folder_beside(paths.authority);
   ::umask(022);
-  DUNLIN_TRY(image::make_folder(folder));
+  DUNLIN_TRY(host::make_folder(folder));
   DUNLIN_ASSIGN(const auto former, device_files_at(folder));
   for (auto& [key, file] : files) {
-    DUNLIN_ASSIGN(const std::string content, image::read_file(file));
+    DUNLIN_ASSIGN(const std::string content, host::read_file(file));
     file = folder / file.filename();
     DUNLIN_TRY(publish_file(file, content));
   }
@@ -112,7 +112,7 @@ Result<void> offer_files(const ServerPaths& paths, const std::vector<std::string
 
   std::string checksums, names;
   for (const auto& [key, file] : files) {
-    DUNLIN_ASSIGN(const std::string hash, image::hash_of(file));
+    DUNLIN_ASSIGN(const std::string hash, host::hash_of(file));
     const std::string line = "  " + file.filename().string() + "\n";
     checksums += hash + line;
     names += line;

@@ -18,7 +18,6 @@
 #include "cli/authority/owned_folder.h"
 #include "cli/broker/broker.h"
 #include "cli/client/client.h"
-#include "cli/image/command.h"
 #include "cli/server/supervisor.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -34,6 +33,7 @@
 #include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
+#include "gateway/server/host/command.h"
 
 namespace dunlin::cli {
 
@@ -114,7 +114,7 @@ class FleetServer {
       : paths_(paths), options_(std::move(options)) {}
 
   Result<void> run() {
-    DUNLIN_ASSIGN(mosquitto_, image::find_program("mosquitto"));
+    DUNLIN_ASSIGN(mosquitto_, host::find_program("mosquitto"));
     for (const std::string& file : {(programs_ / "dunlin-gateway").string(), broker_plugin()}) {
       if (!is_there(file))
         return {Errc::not_found, file + " is missing; install the package dunlin-gateway"};
@@ -569,19 +569,19 @@ class FleetServer {
 
   Result<void> start_units() {
     const auto failure = [](const std::string& unit) {
-      const auto said = image::run({{"journalctl", "-q", "-n", "8", "-o", "cat", "-u", unit}});
+      const auto said = host::run({{"journalctl", "-q", "-n", "8", "-o", "cat", "-u", unit}});
       return Error{Errc::io, unit + " does not run:\n" + (said.ok() ? *said : "")};
     };
     const Texts units{"dunlin-broker", "dunlin-authority", "dunlin-gateway"};
-    DUNLIN_TRY(image::run({{"systemctl", "enable", units[0], units[1], units[2]}}));
+    DUNLIN_TRY(host::run({{"systemctl", "enable", units[0], units[1], units[2]}}));
     for (const std::string& unit : units) {
-      if (!image::run({{"systemctl", "restart", unit}}).ok()) return failure(unit);
+      if (!host::run({{"systemctl", "restart", unit}}).ok()) return failure(unit);
     }
     while (true) {
       DUNLIN_ASSIGN(const bool ready, is_ready());
       if (ready) return invite();
       for (const std::string& unit : units) {
-        if (!image::run({{"systemctl", "is-active", unit}}).ok()) return failure(unit);
+        if (!host::run({{"systemctl", "is-active", unit}}).ok()) return failure(unit);
       }
       ::poll(nullptr, 0, 200);
     }
@@ -662,7 +662,7 @@ Result<ServerPaths> ServerPaths::of(const std::string& dir) {
 }
 
 std::optional<AppArmorDenial> latest_apparmor_denial() {
-  const auto said = image::run(
+  const auto said = host::run(
       {{"journalctl", "-q", "-r", "-o", "cat", "--since", "-1h", "_TRANSPORT=kernel",
         "_TRANSPORT=audit", "--grep",
         R"(apparmor="DENIED".* profile="[^"]*mosquitto" name="[^"]*(authority/broker|dunlin))"}});

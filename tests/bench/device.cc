@@ -4,9 +4,9 @@
 #include <sstream>
 #include <utility>
 
-#include "cli/image/command.h"
 #include "cli/image/disk.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::bench {
 
@@ -21,11 +21,11 @@ constexpr double kKilobyte = 1024;  // bytes per kB in /proc
 
 // Replaces the first match of a regular expression in a file. Returns an error without a match.
 Result<void> change(const std::string& file, const std::string& what, const std::string& by) {
-  DUNLIN_ASSIGN(const std::string text, image::read_file(file));
+  DUNLIN_ASSIGN(const std::string text, host::read_file(file));
   const std::regex found(what);
   if (!std::regex_search(text, found)) return {Errc::not_found, file + " has no " + what};
   const bool runs = (fs::status(file).permissions() & fs::perms::owner_exec) != fs::perms::none;
-  return image::write_file(
+  return host::write_file(
       file, std::regex_replace(text, found, by, std::regex_constants::format_first_only),
       runs ? 0755 : 0644);
 }
@@ -126,14 +126,14 @@ Result<void> Device::put_data(const std::string& folder) {
   const std::string file = folder_.file("data.ext4");
   DUNLIN_TRY(image::decompress(folder_.file("device.img"), machine_.disk()));
   DUNLIN_ASSIGN(const image::Layout layout, image::read_layout(machine_.disk()));
-  const image::Extent data = layout.partitions[image::Layout::data];
-  DUNLIN_TRY(image::write_file(file, ""));
+  const host::Extent data = layout.partitions[image::Layout::data];
+  DUNLIN_TRY(host::write_file(file, ""));
   fs::resize_file(file, data.size);
-  DUNLIN_TRY(image::run(
+  DUNLIN_TRY(host::run(
       {{"mke2fs", "-q", "-F", "-t", "ext4", "-L", "data", "-m", "0", "-d", folder, file}}));
   // Copy the zeros, too, because they must overwrite older data on the disk.
-  DUNLIN_TRY(image::run({{"dd", "if=" + file, "of=" + machine_.disk(), "bs=1M", "conv=notrunc",
-                          "seek=" + std::to_string(data.offset / image::Layout::kAlign)}}));
+  DUNLIN_TRY(host::run({{"dd", "if=" + file, "of=" + machine_.disk(), "bs=1M", "conv=notrunc",
+                         "seek=" + std::to_string(data.offset / image::Layout::kAlign)}}));
   return {};
 }
 

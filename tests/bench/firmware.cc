@@ -7,7 +7,7 @@
 #include <optional>
 #include <utility>
 
-#include "cli/image/files.h"
+#include "gateway/server/host/files.h"
 #include "tests/bench/device.h"
 #include "tests/bench/figures.h"
 #include "tests/support/eventually.h"
@@ -117,7 +117,7 @@ class Bench {
       add(part.name + "_bytes", static_cast<double>(part.size), "B");
     for (const std::string name : {"dunlin-agent", "dunlin", "dunlin-supervisor"}) {
       DUNLIN_ASSIGN(const std::uint64_t size,
-                    image::size_of(Device::programs_of(options_.profile) + "/" + name));
+                    host::size_of(Device::programs_of(options_.profile) + "/" + name));
       print({.figure = "program_bytes",
              .value = static_cast<double>(size),
              .unit = "B",

@@ -6,11 +6,11 @@
 
 #include "agent/updater/image_slots.h"
 #include "agent/updater/installer.h"
-#include "cli/image/files.h"
 #include "common/base/random.h"
 #include "common/fleet/update/patch.h"
 #include "common/fleet/update/transfer.h"
 #include "common/security/bundle.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 #include "tests/support/vectors/golden.h"
 
@@ -149,9 +149,9 @@ class ImageUpdate : public ::testing::Test {
     EXPECT_TRUE(boot("a").choose("a").ok());
   }
   void put(const std::string& name, std::string_view text) {
-    ASSERT_TRUE(image::write_file(folder_.file(name), text).ok());
+    ASSERT_TRUE(host::write_file(folder_.file(name), text).ok());
   }
-  std::string text(const std::string& name) { return image::read_file(folder_.file(name)).value(); }
+  std::string text(const std::string& name) { return host::read_file(folder_.file(name)).value(); }
   updater::Slots& boot(const std::string& slot) {
     put("run/dunlin/slot", slot);
     slots_.emplace(updater::ImageSlots::open(folder_.file("")).value());

@@ -2,7 +2,7 @@
 // its boot partition.
 #include <nlohmann/json.hpp>
 
-#include "cli/image/command.h"
+#include "gateway/server/host/command.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -18,8 +18,8 @@ class BundleOnItsBootSlot : public Firmware {
     node_ = device()["node"];
   }
   void put(const std::string& name) const {
-    DUNLIN_ASSERT_OK(image::run(
-        {{"mcopy", "-o", "-i", machine_->boot_slot(), bundle(name), "::device.bundle"}}));
+    DUNLIN_ASSERT_OK(
+        host::run({{"mcopy", "-o", "-i", machine_->boot_slot(), bundle(name), "::device.bundle"}}));
   }
   // Runs the device until it has sent some readings. Returns the console output of this run.
   std::string run_once() {
@@ -48,7 +48,7 @@ TEST_F(BundleOnItsBootSlot, IsIgnoredWhenItBelongsToAnotherDevice) {
       << explain();
   EXPECT_EQ(device()["node"], node_);
   const std::string kept = folder_.file("kept");
-  DUNLIN_ASSERT_OK(image::run({{"mcopy", "-i", machine_->boot_slot(), "::device.bundle", kept}}));
+  DUNLIN_ASSERT_OK(host::run({{"mcopy", "-i", machine_->boot_slot(), "::device.bundle", kept}}));
   EXPECT_EQ(text_of(kept), text_of(bundle("other")));
 }
 

@@ -2,10 +2,10 @@
 #include <algorithm>
 #include <fstream>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "cli/image/inspect.h"
 #include "cli/image/profile.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -22,14 +22,14 @@ class EveryClass : public Firmware, public ::testing::WithParamInterface<std::st
     inspected_ = image::inspect(image()).value();
     fs::create_directories(boot());
     const std::uint64_t at = inspected_.layout.partitions[image::Layout::boot].offset;
-    DUNLIN_ASSERT_OK(image::run(
+    DUNLIN_ASSERT_OK(host::run(
         {{"mcopy", "-i", image() + "@@" + std::to_string(at), "-s", "-n", "-Q", "::*", boot()}}));
   }
 
   std::string boot() const { return folder_.file("boot"); }
   // Returns the content of a file on the boot partition. Fails the test if it is missing or empty.
   std::string text(const std::string& name) const {
-    const auto text = image::read_file(boot() + "/" + name);
+    const auto text = host::read_file(boot() + "/" + name);
     EXPECT_TRUE(text.ok() && !text->empty()) << name;
     return text.ok() ? *text : "";
   }
@@ -84,7 +84,7 @@ TEST_P(EveryClass, ImageContainsTheBootFiles) {
     if (GetParam() == "raspberrypi5-arm64") boards = {"bcm2712-rpi-5-b", "bcm2712-d-rpi-5-b"};
     for (const std::string& each : boards) {
       const std::string tree = boot() + "/" + each + ".dtb";
-      EXPECT_EQ(image::run({{"fdtget", "-t", "i", tree, "/config", "bootdelay"}}).value(), "-2\n")
+      EXPECT_EQ(host::run({{"fdtget", "-t", "i", tree, "/config", "bootdelay"}}).value(), "-2\n")
           << each;
     }
   }
@@ -96,7 +96,7 @@ TEST_P(EveryClass, ImageContainsTheBootFiles) {
 TEST_P(EveryClass, ImageAllowsNoLogin) {
   const std::uint64_t at = inspected_.layout.partitions[image::Layout::root_a].offset;
   const std::string root = folder_.file("root");
-  DUNLIN_ASSERT_OK(image::run(
+  DUNLIN_ASSERT_OK(host::run(
       {{"unsquashfs", "-quiet", "-no-progress", "-o", std::to_string(at), "-d", root, image()}}));
   std::ifstream users(root + "/etc/passwd");
   int count = 0;

@@ -90,7 +90,7 @@ TEST_F(Faults, ADataPartitionThatCanBeRepairedKeepsItsReadings) {
 TEST_F(Faults, DeviceUsesTheWholeCard) {
   DUNLIN_ASSERT_OK(image::decompress(image(), machine_->disk()));
   std::filesystem::resize_file(machine_->disk(), std::uint64_t{2} << 30);
-  const auto table = [&] { return image::read_file(machine_->disk(), {0, 512}).value(); };
+  const auto table = [&] { return host::read_file(machine_->disk(), {0, 512}).value(); };
   const std::string flashed = table();
   // The power fails when the partition has grown, but not yet its file system.
   DUNLIN_ASSERT_OK(machine_->start());

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "cli/image/command.h"
 #include "cli/image/profile.h"
+#include "gateway/server/host/command.h"
 
 namespace dunlin::test {
 
@@ -70,7 +70,7 @@ void Firmware::start_server(const std::string& name) {
 std::string Firmware::at_authority(std::vector<std::string> words) const {
   words.insert(words.begin(), {"env", built_program("dunlin")});
   words.insert(words.end(), {"--dir", server_dir_ + "/authority"});
-  return image::run({words}).value();
+  return host::run({words}).value();
 }
 
 void Firmware::begin(const std::string& profile) {

@@ -5,8 +5,8 @@
 #include <map>
 
 #include "cli/image/disk.h"
-#include "cli/image/files.h"
 #include "cli/image/inspect.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -32,14 +32,14 @@ class ImageFile : public Firmware {
 };
 
 TEST_F(ImageFile, TheSameInputsGiveTheSameBytes) {
-  const std::string first = image::hash_of(image()).value();
+  const std::string first = host::hash_of(image()).value();
   std::filesystem::remove(image());
   // FAT stores times in steps of two seconds, so wait for longer than that.
   const auto began = std::chrono::system_clock::now();
   ASSERT_TRUE(eventually(
       [&] { return std::chrono::system_clock::now() > began + std::chrono::seconds(3); }));
   ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
-  EXPECT_EQ(image::hash_of(image()).value(), first);
+  EXPECT_EQ(host::hash_of(image()).value(), first);
 }
 
 // The initrd finds its disk by the serial number of the boot partition, so the images of two
@@ -69,7 +69,7 @@ TEST_F(ImageFile, InspectShowsTheContent) {
   EXPECT_THAT(contents["libmbedtls-dev"].licences, testing::Contains("Apache-2.0"));
 
   // Flip a bit of the root file system.
-  const image::Extent root = inspected.layout.partitions[image::Layout::root_a];
+  const host::Extent root = inspected.layout.partitions[image::Layout::root_a];
   std::fstream file(image(), std::ios::binary | std::ios::in | std::ios::out);
   const auto at = static_cast<std::streamoff>(root.offset + 5000);
   file.seekg(at);

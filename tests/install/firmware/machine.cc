@@ -6,10 +6,10 @@
 #include <fstream>
 #include <sstream>
 
-#include "cli/image/command.h"
 #include "cli/image/disk.h"
-#include "cli/image/files.h"
 #include "common/query/query.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 
 namespace dunlin::test {
 
@@ -46,7 +46,7 @@ std::string Machine::console() const {
   return text_of(log_);
 }
 
-Result<image::Extent> Machine::data_partition() const {
+Result<host::Extent> Machine::data_partition() const {
   DUNLIN_ASSIGN(const image::Layout layout, image::read_layout(disk_));
   return layout.partitions[image::Layout::data];
 }
@@ -60,12 +60,12 @@ Result<std::int64_t> Machine::on_disk(const TempDir& folder, const std::string& 
   const std::string data = folder.file("data.ext4"), files = folder.file("data");
   fs::remove_all(files);
   fs::create_directories(files);
-  DUNLIN_ASSIGN(const image::Extent part, data_partition());
+  DUNLIN_ASSIGN(const host::Extent part, data_partition());
   std::string content(part.size, '\0');
   std::ifstream in(disk_, std::ios::binary);
   in.seekg(static_cast<std::streamoff>(part.offset));
   in.read(content.data(), static_cast<std::streamsize>(part.size));
-  DUNLIN_TRY(image::write_file(data, content));
+  DUNLIN_TRY(host::write_file(data, content));
   // Repair the copied file system before reading it, as the device would at its next boot.
   (void)run_program({.program = "e2fsck", .args = {"-f", "-y", data}});
   (void)run_program({.program = "debugfs", .args = {"-R", "rdump /agent " + files, data}});
@@ -81,7 +81,7 @@ Result<std::int64_t> Machine::readings_on_disk(const TempDir& folder) const {
 }
 
 Result<std::string> Machine::data_file_system() const {
-  DUNLIN_ASSIGN(const image::Extent part, data_partition());
+  DUNLIN_ASSIGN(const host::Extent part, data_partition());
   const std::string data = disk_ + "?offset=" + std::to_string(part.offset);
   (void)run_program({.program = "e2fsck", .args = {"-f", "-y", data}});
   return data;
@@ -89,7 +89,7 @@ Result<std::string> Machine::data_file_system() const {
 
 Result<std::uint64_t> Machine::free_data() const {
   DUNLIN_ASSIGN(const std::string data, data_file_system());
-  DUNLIN_ASSIGN(const std::string about, image::run({{"dumpe2fs", "-h", data}}));
+  DUNLIN_ASSIGN(const std::string about, host::run({{"dumpe2fs", "-h", data}}));
   const auto number = [&](const std::string& name) {
     return std::stoull(about.substr(about.find(name) + name.size()));
   };
@@ -100,20 +100,20 @@ Result<void> Machine::leave_free(const TempDir& folder, std::uint64_t left) {
   if (!fs::exists(disk_)) fs::copy_file(image_, disk_);
   DUNLIN_ASSIGN(const std::string data, data_file_system());
   const auto change = [&](const std::string& command) {
-    return image::run({{"debugfs", "-w", "-R", command, data}});
+    return host::run({{"debugfs", "-w", "-R", command, data}});
   };
   DUNLIN_TRY(change("rm /filler"));
   DUNLIN_ASSIGN(const std::uint64_t room, free_data());
   if (room <= left) return {};
   // Do not write zeros, because they would become a hole in the file and take no space.
   const std::string filler = folder.file("filler");
-  DUNLIN_TRY(image::write_file(filler, std::string(room - left, 'x')));
+  DUNLIN_TRY(host::write_file(filler, std::string(room - left, 'x')));
   DUNLIN_TRY(change("write " + filler + " /filler"));
   return {};
 }
 
 Result<void> Machine::overwrite_data(std::uint64_t size) {
-  DUNLIN_ASSIGN(const image::Extent part, data_partition());
+  DUNLIN_ASSIGN(const host::Extent part, data_partition());
   std::fstream disk(disk_, std::ios::binary | std::ios::in | std::ios::out);
   disk.seekp(static_cast<std::streamoff>(part.offset));
   disk << std::string(static_cast<std::size_t>(std::min(size, part.size)), 'x');

@@ -49,7 +49,7 @@ class Machine {
   void new_disk() { std::filesystem::remove(disk_); }
 
  private:
-  Result<image::Extent> data_partition() const;
+  Result<host::Extent> data_partition() const;
   // Repairs the data partition's file system and returns its path in the notation of e2fsprogs.
   Result<std::string> data_file_system() const;
   Result<void> overwrite_data(std::uint64_t size);

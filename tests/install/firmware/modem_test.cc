@@ -1,6 +1,6 @@
 // An image uses USB modems that act as network cards, and switches those that start as a disk.
-#include "cli/image/command.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -18,7 +18,7 @@ class Modem : public Firmware {
     const std::string recipes = copy + "/base/root/usr/share/usb_modeswitch";
     std::filesystem::create_directories(recipes);
     folder_.write("46f4:0001", "StandardEject=1\n");
-    DUNLIN_ASSERT_OK(image::run(
+    DUNLIN_ASSERT_OK(host::run(
         {{"tar", "-czf", recipes + "/configPack.tar.gz", "-C", folder_.file(""), "46f4:0001"}}));
   }
 };

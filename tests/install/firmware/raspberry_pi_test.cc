@@ -9,9 +9,9 @@
 #include <thread>
 
 #include "agent/updater/boot_files.h"
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "cli/image/inspect.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -28,8 +28,8 @@ class RaspberryPi : public Firmware {
     // its place. The console moves from the screen to the serial port of the Bluetooth chip.
     const std::string own = profiles_ + "/" + profile_ + "/";
     DUNLIN_ASSERT_OK(
-        image::run({{"sed", "-i", R"(s/"bcm2835_wdt"/"softdog", &/; s/"tty1"/"ttyAMA0"/;)" + edit,
-                     own + "image.toml", own + "profile.toml"}}));
+        host::run({{"sed", "-i", R"(s/"bcm2835_wdt"/"softdog", &/; s/"tty1"/"ttyAMA0"/;)" + edit,
+                    own + "image.toml", own + "profile.toml"}}));
     ASSERT_TRUE(build_image(options));
     DUNLIN_ASSERT_OK(image::decompress(image(), machine_->disk()));
   }
@@ -49,35 +49,34 @@ class RaspberryPi : public Firmware {
       return machine_->console().find("Connected to the gateway.") != std::string::npos;
     }));
     EXPECT_TRUE(comes_true([&] {
-      const auto rows =
-          image::run({{"env", built_program("dunlin"), "sql", "--data-dir",
-                       server_dir_ + "/gateway", "SELECT DISTINCT device FROM host"}});
+      const auto rows = host::run({{"env", built_program("dunlin"), "sql", "--data-dir",
+                                    server_dir_ + "/gateway", "SELECT DISTINCT device FROM host"}});
       return rows.ok() && rows->find("pond") != std::string::npos;
     }));
   }
 
   Result<std::string> boot_file(const std::string& name) const {
-    return image::run({{"mtype", "-i", machine_->boot_slot(), "::" + name}});
+    return host::run({{"mtype", "-i", machine_->boot_slot(), "::" + name}});
   }
 
   // Changes the card as two updates would. Slot b is kept, and slot a waits for its trial with a
   // broken root.
   Result<void> install_broken_update() {
     const std::string boot = machine_->boot_slot();
-    DUNLIN_TRY(image::run({{"mcopy", "-i", boot, "-s", "::a", folder_.file("b")}}));
-    DUNLIN_TRY(image::run({{"mcopy", "-i", boot, "-s", folder_.file("b"), "::"}}));
+    DUNLIN_TRY(host::run({{"mcopy", "-i", boot, "-s", "::a", folder_.file("b")}}));
+    DUNLIN_TRY(host::run({{"mcopy", "-i", boot, "-s", folder_.file("b"), "::"}}));
     auto texts = updater::BootFiles{updater::Loader::u_boot, "a", {}, {}}.tried();
     DUNLIN_ASSIGN(const std::string arguments, boot_file("a/arguments.env"));
     texts["b/arguments.env"] = arguments.substr(0, arguments.rfind('=')) + "=b\n";
     texts[updater::kRecordFile] = "rollout=1\nslot=a\nstate=installed\n";
     for (const auto& [name, text] : texts)
       DUNLIN_TRY(
-          image::run({{"mcopy", "-i", boot, "-o", folder_.write("text", text), "::" + name}}));
+          host::run({{"mcopy", "-i", boot, "-o", folder_.write("text", text), "::" + name}}));
 
     DUNLIN_ASSIGN(const image::Layout layout, image::read_layout(image()));
-    const image::Extent a = layout.partitions[image::Layout::root_a];
-    const image::Extent b = layout.partitions[image::Layout::root_b];
-    DUNLIN_ASSIGN(const std::string root, image::read_file(image(), a));
+    const host::Extent a = layout.partitions[image::Layout::root_a];
+    const host::Extent b = layout.partitions[image::Layout::root_b];
+    DUNLIN_ASSIGN(const std::string root, host::read_file(image(), a));
     std::fstream disk(machine_->disk(), std::ios::binary | std::ios::in | std::ios::out);
     disk.seekp(static_cast<std::streamoff>(b.offset)) << root;
     disk.seekp(static_cast<std::streamoff>(a.offset)) << "broken";
@@ -87,11 +86,11 @@ class RaspberryPi : public Firmware {
 
   Result<void> switch_on() {
     const std::string loader = folder_.file("u-boot.bin"), tree = folder_.file("board.dtb");
-    DUNLIN_TRY(image::run({{"mcopy", "-i", machine_->boot_slot(), "::u-boot.bin", loader}}));
-    DUNLIN_TRY(image::run({{"mcopy", "-i", machine_->boot_slot(), "::bcm2837-rpi-3-b.dtb", tree}}));
-    DUNLIN_TRY(image::run({{"fdtput", "-r", tree, "/soc/serial@7e201000/bluetooth"}}));
+    DUNLIN_TRY(host::run({{"mcopy", "-i", machine_->boot_slot(), "::u-boot.bin", loader}}));
+    DUNLIN_TRY(host::run({{"mcopy", "-i", machine_->boot_slot(), "::bcm2837-rpi-3-b.dtb", tree}}));
+    DUNLIN_TRY(host::run({{"fdtput", "-r", tree, "/soc/serial@7e201000/bluetooth"}}));
     // QEMU announces a USB device only once. Linux accepts the status "ok", but U-Boot skips it.
-    DUNLIN_TRY(image::run({{"fdtput", "-t", "s", tree, "/soc/usb@7e980000", "status", "ok"}}));
+    DUNLIN_TRY(host::run({{"fdtput", "-t", "s", tree, "/soc/usb@7e980000", "status", "ok"}}));
     std::filesystem::resize_file(machine_->disk(), 1ULL << 31);  // QEMU needs a power of two
     // QEMU reads a card sector by sector, which is much faster with io_uring.
     const bool has_io_uring = ::syscall(SYS_io_uring_setup, 0, nullptr) < 0 && errno == EFAULT;
@@ -167,7 +166,7 @@ TEST_F(RaspberryPi, TriesASlotOnceAndReturnsToTheKeptOne) {
 TEST_F(RaspberryPi, ReleasesDoNotMixWithImagesWithoutUBoot) {
   ASSERT_NO_FATAL_FAILURE(flash_with_bundle());
   EXPECT_EQ(image::read_release_files(image()).value().target, "image/raspberrypi-arm64/u-boot");
-  DUNLIN_ASSERT_OK(image::run({{"mdel", "-i", machine_->boot_slot(), "::u-boot.bin"}}));
+  DUNLIN_ASSERT_OK(host::run({{"mdel", "-i", machine_->boot_slot(), "::u-boot.bin"}}));
   std::filesystem::rename(machine_->disk(), image());
   const auto refused = image::read_release_files(image());
   ASSERT_FALSE(refused.ok());

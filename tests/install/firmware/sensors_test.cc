@@ -1,11 +1,11 @@
 // QEMU has no I2C, SPI or 1-Wire sensors, so these tests inspect the files of the images.
 #include <gmock/gmock.h>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "cli/image/inspect.h"
 #include "common/inputs/chips.h"
 #include "common/inputs/sysfs.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -33,7 +33,7 @@ class NamedSensors : public Firmware, public ::testing::WithParamInterface<std::
   static void expect_enabled(const std::string& tree) {
     SCOPED_TRACE(tree);
     const auto get = [&](const std::string& node, const std::string& property) {
-      const std::string text = image::run({{"fdtget", "-d", "none", tree, node, property}}).value();
+      const std::string text = host::run({{"fdtget", "-d", "none", tree, node, property}}).value();
       return text.substr(0, text.size() - 1);
     };
     const std::string spi = "/soc/spi@7e204000", gpio = "/soc/gpio@7e200000";
@@ -56,7 +56,7 @@ TEST_P(NamedSensors, ImageHasDriversAndDeviceTrees) {
   const std::string root =
       folder_.write("root", image::read_release_files(image()).value().files.at("root").content);
   const std::string aliases =
-      image::run({{"unsquashfs", "-cat", root, "usr/lib/modules/*/modules.alias"}}).value();
+      host::run({{"unsquashfs", "-cat", root, "usr/lib/modules/*/modules.alias"}}).value();
   std::vector<std::string> wanted = {"w1-family-0x28", "spi:bme280", "spi:bmp280"};
   for (const std::string& type : inputs::chip_types()) wanted.push_back("i2c:" + type);
   const bool is_pi = GetParam() == "raspberrypi-arm64";

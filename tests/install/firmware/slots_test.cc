@@ -3,8 +3,8 @@
 
 #include <fstream>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -28,7 +28,7 @@ class Slots : public Firmware {
       std::string text = text_of(folder_.file(slot) + "/arguments.env");
       text.erase(text.find("quiet loglevel=4 "), 17);
       text[text.find("dunlin.slot=") + 12] = *slot;
-      DUNLIN_ASSERT_OK(image::write_file(folder_.file(slot) + "/arguments.env", text));
+      DUNLIN_ASSERT_OK(host::write_file(folder_.file(slot) + "/arguments.env", text));
       DUNLIN_ASSERT_OK(mtool({"mcopy", "-s", "-o"}, {folder_.file(slot), "::"}));
     }
     set_root_b(read_root_a());
@@ -37,13 +37,13 @@ class Slots : public Firmware {
 
   // Runs an mtools command on the boot partition.
   Result<std::string> mtool(std::vector<std::string> command, std::vector<std::string> files) {
-    const image::Extent boot = layout_.partitions[image::Layout::boot];
+    const host::Extent boot = layout_.partitions[image::Layout::boot];
     command.insert(command.end(), {"-i", machine_->disk() + "@@" + std::to_string(boot.offset)});
     command.insert(command.end(), files.begin(), files.end());
-    return image::run({command});
+    return host::run({command});
   }
   std::string read_root_a() const {
-    const image::Extent root = layout_.partitions[image::Layout::root_a];
+    const host::Extent root = layout_.partitions[image::Layout::root_a];
     std::string content(root.size, '\0');
     std::ifstream in(machine_->disk(), std::ios::binary);
     in.seekg(static_cast<std::streamoff>(root.offset));
@@ -51,7 +51,7 @@ class Slots : public Firmware {
     return content;
   }
   void set_root_b(const std::string& content) {
-    const image::Extent root = layout_.partitions[image::Layout::root_b];
+    const host::Extent root = layout_.partitions[image::Layout::root_b];
     std::fstream disk(machine_->disk(), std::ios::binary | std::ios::in | std::ios::out);
     disk.seekp(static_cast<std::streamoff>(root.offset));
     disk << content;

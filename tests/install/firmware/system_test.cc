@@ -5,7 +5,7 @@
 #include <fstream>
 #include <thread>
 
-#include "cli/image/command.h"
+#include "gateway/server/host/command.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -67,7 +67,7 @@ class System : public Firmware {
 TEST_F(System, HasModulesZonesAuthoritiesAndAStaticAddress) {
   ASSERT_NO_FATAL_FAILURE(begin("x86_64-pc"));
   const std::string mqtt = std::to_string(free_port()), http = std::to_string(free_port());
-  DUNLIN_ASSERT_OK(image::run({{"sh", "-ec", kAddAuthority, folder_.path(), profiles_, mqtt}}));
+  DUNLIN_ASSERT_OK(host::run({{"sh", "-ec", kAddAuthority, folder_.path(), profiles_, mqtt}}));
   profiles_ = folder_.file("profiles");
   const auto other = ChildProcess::start({.program = "mosquitto",
                                           .args = {"-c", folder_.file("other.conf")},
@@ -88,7 +88,7 @@ TEST_F(System, HasModulesZonesAuthoritiesAndAStaticAddress) {
   EXPECT_TRUE(eventually(written, kBoot)) << explain();
   tell_qemu("hostfwd_add net tcp:127.0.0.1:" + http + "-10.0.2.77:7380");
   EXPECT_TRUE(eventually([&] {
-    return image::run({{"curl", "-sf", "http://127.0.0.1:" + http + "/healthz"}}).ok();
+    return host::run({{"curl", "-sf", "http://127.0.0.1:" + http + "/healthz"}}).ok();
   })) << explain();
 }
 
@@ -103,7 +103,7 @@ TEST_F(System, ThePcJoinsAndShowsThatOnItsScreen) {
   EXPECT_TRUE(eventually([&] {
     tell_qemu("screendump " + picture);
     std::this_thread::sleep_for(std::chrono::seconds(1));  // paces the pictures
-    const auto text = image::run({{"ocrad", "--invert", "--scale=2", picture}});
+    const auto text = host::run({{"ocrad", "--invert", "--scale=2", picture}});
     screen = text.ok() ? *text : text.error().context;
     return screen.find("Connected to the") != screen.npos && screen.find("Address") != screen.npos;
   })) << screen;

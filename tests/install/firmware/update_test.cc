@@ -1,9 +1,9 @@
 // Tests updates of images: good ones, broken ones, and power cuts.
 #include <thread>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "common/base/random.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -39,13 +39,13 @@ class Update : public Firmware, public ::testing::WithParamInterface<std::string
   bool build_version(int number, const std::string& change) {
     profiles_ = folder_.file("profiles");
     const Result<std::string> changed =
-        image::run({{"sh", "-ec",
-                     R"(rm -rf "$0"; cp -r "$1" "$0"; cd "$0/base"; probe=root/usr/lib/dunlin/probe
+        host::run({{"sh", "-ec",
+                    R"(rm -rf "$0"; cp -r "$1" "$0"; cd "$0/base"; probe=root/usr/lib/dunlin/probe
 printf '#!/bin/sh\necho %s\n' "$2" >$probe; chmod +x $probe
 sed -i 's|^step() { |&cat /data/agent/update/request; |' root/usr/lib/dunlin/update
 )" + change,
-                     profiles_, std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles",
-                     std::to_string(number)}});
+                    profiles_, std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles",
+                    std::to_string(number)}});
     EXPECT_TRUE(changed.ok()) << changed.error().message();
     std::unique_ptr<Machine> running = std::move(machine_);
     const bool built = build_image({"--bundle", bundle("device")});

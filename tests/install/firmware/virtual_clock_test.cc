@@ -3,7 +3,7 @@
 #include <ctime>
 #include <nlohmann/json.hpp>
 
-#include "cli/image/files.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -45,7 +45,7 @@ class VirtualClock : public Firmware {
     std::string text = text_of(profile);
     const std::string was = "flush_interval = \"5s\"";
     ASSERT_NE(text.find(was), std::string::npos);
-    DUNLIN_ASSERT_OK(image::write_file(
+    DUNLIN_ASSERT_OK(host::write_file(
         profile, text.replace(text.find(was), was.size(), "flush_interval = \"60s\"")));
     settings_ = "[[input]]\ntype = \"model\"\nseed = 1\nperiod = \"10s\"\nreadings = " +
                 std::to_string(kReadings) + "\n";

@@ -1,8 +1,8 @@
 // Boots a device whose only link is Wi-Fi. A person edits dunlin.txt between the boots, and reads
 // status.txt. The kernel simulates two radios (mac80211_hwsim). The second one is an access point,
 // which has the machine's cable in a network namespace of its own.
-#include "cli/image/command.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/install/firmware/firmware.h"
 
 namespace dunlin::test {
@@ -47,7 +47,7 @@ class Wifi : public Firmware {
     begin_alone("x86_64-pc");
     if (HasFatalFailure()) return;
     DUNLIN_ASSERT_OK(
-        image::run({{"sh", "-ec", kAddAccessPoint, folder_.file("profiles"), profiles_}}));
+        host::run({{"sh", "-ec", kAddAccessPoint, folder_.file("profiles"), profiles_}}));
     profiles_ = folder_.file("profiles");
     ASSERT_TRUE(build_image({}));
     std::filesystem::rename(image(), machine_->disk());
@@ -58,12 +58,12 @@ class Wifi : public Firmware {
     return text.find(part) != text.npos;
   }
   Result<std::string> on_card(const std::string& name) const {
-    return image::run(
+    return host::run(
         {{"mtype", "-i", machine_->boot_slot(), "::" + name}, {"MTOOLS_SKIP_CHECK=1"}});
   }
   bool partition_has(const std::string& text) const {
     const image::Layout layout = image::read_layout(machine_->disk()).value();
-    return has(image::read_file(machine_->disk(), layout.partitions[image::Layout::boot]).value(),
+    return has(host::read_file(machine_->disk(), layout.partitions[image::Layout::boot]).value(),
                text);
   }
 
@@ -82,8 +82,8 @@ class Wifi : public Firmware {
   void boot(const std::string& text, const std::string& name = "dunlin.txt") {
     if (machine_->running()) machine_->cut_power();
     if (!text.empty()) {
-      DUNLIN_ASSERT_OK(image::run({{"mcopy", "-o", "-i", machine_->boot_slot(),
-                                    folder_.write("edited", text), "::" + name}}));
+      DUNLIN_ASSERT_OK(host::run({{"mcopy", "-o", "-i", machine_->boot_slot(),
+                                   folder_.write("edited", text), "::" + name}}));
     }
     seen_ = machine_->console().size();
     DUNLIN_ASSERT_OK(machine_->start({"--no-clock"}));
@@ -116,8 +116,8 @@ TEST_F(Wifi, JoinsOnceThePasswordIsRightAndKeepsTheKey) {
   EXPECT_EQ(on_card("status.txt").value(),
             "Joined the fleet coast as pond.\r\nConnected to the gateway.\r\n");
   EXPECT_TRUE(eventually([&] {
-    const auto rows = image::run({{"env", built_program("dunlin"), "sql", "--data-dir",
-                                   server_dir_ + "/gateway", "SELECT v FROM early"}});
+    const auto rows = host::run({{"env", built_program("dunlin"), "sql", "--data-dir",
+                                  server_dir_ + "/gateway", "SELECT v FROM early"}});
     return rows.ok() && has(*rows, "42");
   }));
   EXPECT_TRUE(has(machine_->console(), "country DE"));
@@ -141,8 +141,7 @@ TEST_F(Wifi, StatusNamesEachObstacleToJoining) {
   ASSERT_TRUE(says("The token has expired."));
   EXPECT_TRUE(has(machine_->console().substr(seen_), "status: The device is starting."));
   EXPECT_FALSE(
-      image::run({{"sh", "-c", "tr -d '\\0' <$0 | grep -qaF me:hush-hush", machine_->disk()}})
-          .ok());
+      host::run({{"sh", "-c", "tr -d '\\0' <$0 | grep -qaF me:hush-hush", machine_->disk()}}).ok());
   at_authority({"device", "add", "pond", "--out", bundle("pond")});
   boot("wifi_network = Guests\nname = pond\ntoken = " + at_authority({"fleet", "token"}));
   ASSERT_TRUE(says("The name is taken."));
@@ -155,8 +154,8 @@ TEST_F(Wifi, StatusNamesEachObstacleToJoining) {
   std::string status;
   EXPECT_TRUE(eventually(
       [&] {
-        status = image::run({{"sh", "-c", "$0 status --data-dir $1/gateway 2>&1 || true",
-                              built_program("dunlin"), server_dir_}})
+        status = host::run({{"sh", "-c", "$0 status --data-dir $1/gateway 2>&1 || true",
+                             built_program("dunlin"), server_dir_}})
                      .value();
         return has(status, "dunlin.txt, line 5:");
       },

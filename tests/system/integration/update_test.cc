@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 
@@ -27,7 +27,7 @@ class SideBySide : public ::testing::Test {
     DUNLIN_ASSERT_OK(fleet_->start());
     agent_ = &fleet_->add_agent(
         "shed", {.cells = {"north"}, .more = "[[input]]\ntype = 'host'\ninterval = '100ms'\n"});
-    DUNLIN_ASSERT_OK(image::run({{"tar", "-xf", pack("first"), "-C", folder_.file("")}}));
+    DUNLIN_ASSERT_OK(host::run({{"tar", "-xf", pack("first"), "-C", folder_.file("")}}));
     start();
     ASSERT_TRUE(test::eventually([&] { return readings() > 0; })) << agent_->log();
   }
@@ -48,7 +48,7 @@ class SideBySide : public ::testing::Test {
     while (maps >> loader && loader.find("/ld-linux") == std::string::npos) {
     }
     const Result<std::string> packed =
-        image::run({{"sh", "-ec", R"(
+        host::run({{"sh", "-ec", R"(
 mkdir -p "$0/dunlin/bin" && cd "$0/dunlin" && mkdir -p a/bin a/libexec a/lib/dunlin
 cp "$1/dunlin-agent" bin && ln -s a current && cp "$3" a/libexec/dunlin-agent
 cp "$2/dunlin-agent" "$2/dunlin-updater" "$2"/../lib/dunlin/dunlin-agent.so a/lib/dunlin
@@ -57,9 +57,9 @@ cp "$1/start" a/bin/dunlin-updater && cp "$1/start" a/bin/dunlin-agent
 sed -i "1a $4 #" a/bin/dunlin-agent
 echo archive/test >a/target && "$2/dunlin-agent" version | cut -d' ' -f2 >a/version
 tar -cf "$0.tar" -C "$0" dunlin)",
-                     folder_.file(name), std::string(DUNLIN_SOURCE_DIR) + "/packaging/archive",
-                     std::filesystem::path(test::built_program("dunlin-agent")).parent_path(),
-                     loader, fault}});
+                    folder_.file(name), std::string(DUNLIN_SOURCE_DIR) + "/packaging/archive",
+                    std::filesystem::path(test::built_program("dunlin-agent")).parent_path(),
+                    loader, fault}});
     EXPECT_TRUE(packed.ok()) << packed.error().message();
     return folder_.file(name + ".tar");
   }
@@ -89,7 +89,7 @@ tar -cf "$0.tar" -C "$0" dunlin)",
     const std::string arguments = "/proc/" + std::to_string(process_.pid()) + "/cmdline";
     const std::string program = "/" + slot + "/lib/dunlin/dunlin-agent";
     const bool runs = test::eventually(
-        [&] { return image::read_file(arguments).value().find(program) != std::string::npos; });
+        [&] { return host::read_file(arguments).value().find(program) != std::string::npos; });
     const std::int64_t before = readings();
     if (runs && test::after_replication([&] { return readings() > before + 3; }) &&
         std::filesystem::read_symlink(folder_.file("dunlin/current")) == slot)
@@ -146,8 +146,8 @@ TEST_F(SideBySide, ADownloadBeyondTheBudgetWaitsForConsent) {
   process_.wait(std::chrono::seconds(20));
   ASSERT_TRUE(test::eventually([&] { return agent_->command({"healthcheck"}).code != 0; }));
   start({"DUNLIN_LINK__BUDGET=500kB/month"});
-  DUNLIN_ASSERT_OK(image::run({{"sh", "-ec", "mkdir -p $0; head -c 600000 /dev/urandom >$0/noise",
-                                folder_.file("large/dunlin/a")}}));
+  DUNLIN_ASSERT_OK(host::run({{"sh", "-ec", "mkdir -p $0; head -c 600000 /dev/urandom >$0/noise",
+                               folder_.file("large/dunlin/a")}}));
   desk_ = gateway_;  // spares the wait for a transfer between the gateways
   const std::string rollout = roll_out(pack("large"));
   ASSERT_TRUE(reports(rollout, "over_budget: the download needs about ?????? bytes*"));

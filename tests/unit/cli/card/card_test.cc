@@ -7,9 +7,9 @@
 #include "agent/agent_config.h"
 #include "cli/card/card_file.h"
 #include "cli/card/card_status.h"
-#include "cli/image/command.h"
-#include "cli/image/files.h"
 #include "common/fleet/input_states.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::card {
@@ -88,10 +88,8 @@ class CardAtBoot : public ::testing::Test {
     boot_.write(kCardFile, text);
     start();
   }
-  std::string result(const std::string& name) { return image::read_file(run_.file(name)).value(); }
-  std::string on_card(const std::string& name) {
-    return image::read_file(boot_.file(name)).value();
-  }
+  std::string result(const std::string& name) { return host::read_file(run_.file(name)).value(); }
+  std::string on_card(const std::string& name) { return host::read_file(boot_.file(name)).value(); }
   void expect_filled_in() {
     EXPECT_EQ(result("token"), kToken);
     EXPECT_EQ(result("proxy.env"), "https_proxy=http://me:hush@proxy:3128\n");
@@ -177,7 +175,7 @@ TEST_F(CardAtBoot, FollowsLaterEdits) {
   start_with("wifi_network = A’s");
   EXPECT_THAT(result("wpa.conf"), AllOf(HasSubstr("ssid=412773\n"), HasSubstr("ssid=41e2809973\n"),
                                         HasSubstr("NONE"), Not(HasSubstr("psk"))));
-  start_with(image::read_file(DUNLIN_SOURCE_DIR "/firmware-profiles/base/dunlin.txt").value());
+  start_with(host::read_file(DUNLIN_SOURCE_DIR "/firmware-profiles/base/dunlin.txt").value());
   EXPECT_EQ(result("wpa.conf") + result("mistakes"), "");
 }
 
@@ -227,7 +225,7 @@ TEST(CardWipe, ErasesDeletedFilesAndTheRestOfClusters) {
   for (const char* const format : {"-T 20000 -c 4", "-T 67000 -c 1 -F"}) {
     const test::TempDir folder;
     const auto shell = [&](const std::string& script) {
-      return image::run({{"sh", "-ec", "cd " + folder.file("") + "\n" + script}}).value();
+      return host::run({{"sh", "-ec", "cd " + folder.file("") + "\n" + script}}).value();
     };
     shell(std::string("mformat -C -i fat -h 1 -s 100 ") + format + R"( ::
       seq 3000 >kept; echo LAST >>kept; yes hush | head -c 9000 >gone

@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <sstream>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::image {
@@ -15,7 +15,7 @@ namespace {
 
 // Lists the files in the order of the file system.
 std::vector<std::string> names_in(const std::string& fat, const std::string& folder) {
-  const std::string text = run({{"mdir", "-i", fat, "-b", "::" + folder}}).value();
+  const std::string text = host::run({{"mdir", "-i", fat, "-b", "::" + folder}}).value();
   std::vector<std::string> names;
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);)
@@ -30,7 +30,7 @@ TEST(Fat, FilesLieInTheOrderOfTheirNames) {
   for (int i = 0; i < 20; ++i) names.push_back("file-" + std::to_string(100 + i * 37 % 20));
   for (const char* tree : {"one", "two"}) {
     for (const std::string& each : names)
-      ASSERT_TRUE(write_file(folder.file(tree) + "/a/" + each, each).ok());
+      ASSERT_TRUE(host::write_file(folder.file(tree) + "/a/" + each, each).ok());
     std::filesystem::create_directories(folder.file(tree) + "/empty");
     std::reverse(names.begin(), names.end());
   }
@@ -40,7 +40,8 @@ TEST(Fat, FilesLieInTheOrderOfTheirNames) {
   std::sort(names.begin(), names.end());
   EXPECT_EQ(names_in(folder.file("one.fat"), "/a"), names);
   EXPECT_EQ(names_in(folder.file("two.fat"), "/a"), names);
-  EXPECT_EQ(run({{"mtype", "-i", folder.file("one.fat"), "::a/file-107"}}).value(), "file-107");
+  EXPECT_EQ(host::run({{"mtype", "-i", folder.file("one.fat"), "::a/file-107"}}).value(),
+            "file-107");
 }
 
 }  // namespace

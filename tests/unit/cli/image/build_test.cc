@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "cli/image/build.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::image {
@@ -47,9 +47,9 @@ TEST(ImageBuild, RefusesProgramsThatTheImageCannotRun) {
                              .out = "a.img"};
   EXPECT_THAT(build(options).error().context, HasSubstr("has no package dunlin"));
   const std::string control = tree.file("dunlin/DEBIAN/control");
-  ASSERT_TRUE(write_file(control, "Architecture: arm64\n").ok());
+  ASSERT_TRUE(host::write_file(control, "Architecture: arm64\n").ok());
   EXPECT_THAT(build(options).error().context, HasSubstr("is not built for armhf"));
-  ASSERT_TRUE(write_file(control, "Architecture: armhf\nDepends: libssl3 (>= 3.0)\n").ok());
+  ASSERT_TRUE(host::write_file(control, "Architecture: armhf\nDepends: libssl3 (>= 3.0)\n").ok());
   EXPECT_THAT(build(options).error().context, HasSubstr("runs only on Debian 12"));
 }
 

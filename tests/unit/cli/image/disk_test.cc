@@ -5,8 +5,8 @@
 
 #include <filesystem>
 
-#include "cli/image/command.h"
-#include "cli/image/files.h"
+#include "gateway/server/host/command.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::image {
@@ -31,14 +31,14 @@ TEST(Disk, TheTableReadsBackAndHasAPartitionThatDesktopsMount) {
   const std::string file = folder.file("disk.img"), again = folder.file("again.img");
   ASSERT_TRUE(make_disk(file, layout, "seed").ok());
   ASSERT_TRUE(make_disk(again, layout, "seed").ok());
-  EXPECT_EQ(read_file(file).value(), read_file(again).value());
+  EXPECT_EQ(host::read_file(file).value(), host::read_file(again).value());
   const Layout read = read_layout(file).value();
   EXPECT_EQ(read.size, layout.size);
   for (int i = 0; i < Layout::kCount; ++i) {
     EXPECT_EQ(read.partitions[i].offset, layout.partitions[i].offset);
     EXPECT_EQ(read.partitions[i].size, layout.partitions[i].size);
   }
-  EXPECT_EQ(read_file(file, {450, 1}).value(), "\x0c");  // the type of partition 1 is FAT32
+  EXPECT_EQ(host::read_file(file, {450, 1}).value(), "\x0c");  // the type of partition 1 is FAT32
 }
 
 // Runs the initrd's function grow_data on a file of this size.
@@ -48,7 +48,7 @@ void grow_on_card(const std::string& file, std::uint64_t size) {
 eval "$(sed -n '/^grow_data()/,/^}/p' "$0/firmware-profiles/base/initrd/init")"
 blockdev() { echo $(($(stat -c %s "$2") / 512)); }
 grow_data "$1")sh";
-  EXPECT_TRUE(run({{"sh", "-c", script, DUNLIN_SOURCE_DIR, file}}).ok());
+  EXPECT_TRUE(host::run({{"sh", "-c", script, DUNLIN_SOURCE_DIR, file}}).ok());
 }
 
 TEST(Disk, TheDataPartitionGrowsWithTheCardAndNeverShrinks) {
@@ -56,24 +56,24 @@ TEST(Disk, TheDataPartitionGrowsWithTheCardAndNeverShrinks) {
   const Layout layout = layout_of({4 * kMiB, 4 * kMiB, 4 * kMiB});
   const std::string file = folder.file("card");
   ASSERT_TRUE(make_disk(file, layout, "seed").ok());
-  const std::string before = read_file(file, {0, 512}).value();
+  const std::string before = host::read_file(file, {0, 512}).value();
   const auto end_on = [&](std::uint64_t size) {
     grow_on_card(file, size);
-    const Extent data = read_layout(file).value().partitions[Layout::data];
+    const host::Extent data = read_layout(file).value().partitions[Layout::data];
     return data.offset + data.size;
   };
   EXPECT_EQ(end_on(layout.size), layout.size);
   EXPECT_EQ(end_on(32'000 * kMiB), 30'000 * kMiB);
   EXPECT_EQ(end_on(31'000 * kMiB), 30'000 * kMiB);
   EXPECT_EQ(end_on(3 * kMiB * kMiB), (2 * kMiB - 1) * kMiB);
-  EXPECT_EQ(read_file(file, {0, 506}).value(), before.substr(0, 506));
+  EXPECT_EQ(host::read_file(file, {0, 506}).value(), before.substr(0, 506));
 }
 
 TEST(Disk, TheDataPartitionDoesNotGrowInAForeignTable) {
   const test::TempDir folder;
   const std::string file = folder.write("card", std::string(512, '\0'));
   grow_on_card(file, 100 * kMiB);
-  EXPECT_EQ(read_file(file, {0, 512}).value(), std::string(512, '\0'));
+  EXPECT_EQ(host::read_file(file, {0, 512}).value(), std::string(512, '\0'));
 }
 
 TEST(Disk, RefusesADiskWithoutOurPartitionTable) {
@@ -98,8 +98,8 @@ TEST(Compress, OnlyTheOwnerCanReadAnImageAndItsUnpackedDisk) {
   for (const char* name : {"a.img", "a.img.zst", "a.img.xz"}) {
     const test::TempDir folder;
     const std::string disk = folder.file("disk.img"), image = folder.file(name);
-    ASSERT_TRUE(write_file(disk, "key").ok());
-    ASSERT_TRUE(write_file(image, "an older one, for all to read").ok());
+    ASSERT_TRUE(host::write_file(disk, "key").ok());
+    ASSERT_TRUE(host::write_file(image, "an older one, for all to read").ok());
     ASSERT_TRUE(compress(disk, image).ok()) << name;
     EXPECT_EQ(mode_of(image), 0600U) << name;
 
@@ -107,7 +107,7 @@ TEST(Compress, OnlyTheOwnerCanReadAnImageAndItsUnpackedDisk) {
     const std::string again = folder.file("again.disk");
     ASSERT_TRUE(decompress(image, again).ok()) << name;
     EXPECT_EQ(mode_of(again), 0600U) << name;
-    EXPECT_EQ(read_file(again).value(), "key") << name;
+    EXPECT_EQ(host::read_file(again).value(), "key") << name;
   }
 }
 

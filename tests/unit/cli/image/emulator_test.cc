@@ -5,7 +5,7 @@
 #include <chrono>
 #include <filesystem>
 
-#include "cli/image/files.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/cli/image/stand_in.h"
 
@@ -18,13 +18,13 @@ TEST(MachineDisk, IsMadeOnceAndSaysWhenTheImageIsNewer) {
   const test::TempDir folder;
   const std::string image = folder.write("a.img", "first"), disk = folder.file("a.img.disk");
   EXPECT_FALSE(provide_disk(image, disk).value());
-  EXPECT_EQ(read_file(disk).value(), "first");
+  EXPECT_EQ(host::read_file(disk).value(), "first");
   EXPECT_FALSE(provide_disk(image, disk).value());
 
-  ASSERT_TRUE(write_file(image, "second").ok());
+  ASSERT_TRUE(host::write_file(image, "second").ok());
   fs::last_write_time(image, fs::last_write_time(disk) + std::chrono::seconds(1));
   EXPECT_TRUE(provide_disk(image, disk).value());
-  EXPECT_EQ(read_file(disk).value(), "first");
+  EXPECT_EQ(host::read_file(disk).value(), "first");
 
   fs::remove(image);  // the image is not needed once the disk exists
   EXPECT_FALSE(provide_disk(image, disk).value());

@@ -5,7 +5,7 @@
 
 #include <filesystem>
 
-#include "cli/image/files.h"
+#include "gateway/server/host/files.h"
 #include "tests/support/temp_dir.h"
 #include "tests/unit/cli/image/stand_in.h"
 

@@ -5,7 +5,7 @@
 
 #include "dunlin/result.h"
 
-namespace dunlin::image {
+namespace dunlin::host {
 
 // An external program with its arguments. No shell is involved.
 struct Command {
@@ -25,4 +25,4 @@ Result<std::string> run(const Command& command);
 // Replaces this process by the program. Returns only on failure.
 Error become(const Command& command);
 
-}  // namespace dunlin::image
+}  // namespace dunlin::host

@@ -6,9 +6,9 @@
 
 #include "dunlin/result.h"
 
-namespace dunlin::image {
+namespace dunlin::host {
 
-// Helpers for files of the image build. Every error names the path. Missing parent folders are
+// Helpers for whole files of any size. Every error names the path. Missing parent folders are
 // created.
 Result<std::string> read_file(const std::string& path);
 Result<void> write_file(const std::string& path, std::string_view content, unsigned mode = 0644);
@@ -42,4 +42,4 @@ class WorkFolder {
   std::string path_;
 };
 
-}  // namespace dunlin::image
+}  // namespace dunlin::host

@@ -1,4 +1,4 @@
-#include "cli/image/files.h"
+#include "gateway/server/host/files.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -14,7 +14,7 @@
 #include "common/base/sha256.h"
 #include "dunlin/bytes.h"
 
-namespace dunlin::image {
+namespace dunlin::host {
 
 namespace fs = std::filesystem;
 
@@ -87,4 +87,4 @@ WorkFolder::~WorkFolder() {
   if (!path_.empty()) fs::remove_all(path_, ignored);
 }
 
-}  // namespace dunlin::image
+}  // namespace dunlin::host

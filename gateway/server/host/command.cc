@@ -1,4 +1,4 @@
-#include "cli/image/command.h"
+#include "gateway/server/host/command.h"
 
 #include <sys/wait.h>
 #include <unistd.h>
@@ -15,7 +15,7 @@
 #include "common/base/child_program.h"
 #include "common/base/files.h"
 
-namespace dunlin::image {
+namespace dunlin::host {
 
 namespace {
 
@@ -109,4 +109,4 @@ Error become(const Command& command) {
   return {Errc::io, how->command[0] + ": " + std::strerror(errno)};
 }
 
-}  // namespace dunlin::image
+}  // namespace dunlin::host

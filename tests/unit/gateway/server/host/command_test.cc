@@ -1,8 +1,8 @@
-#include "cli/image/command.h"
+#include "gateway/server/host/command.h"
 
 #include <gtest/gtest.h>
 
-namespace dunlin::image {
+namespace dunlin::host {
 namespace {
 
 TEST(Command, ReturnsTheOutputOfTheProgram) {
@@ -32,4 +32,4 @@ TEST(Command, HandsOnNoOpenFiles) {
 }
 
 }  // namespace
-}  // namespace dunlin::image
+}  // namespace dunlin::host

@@ -1,0 +1,3 @@
+dunlin_library(host
+  SOURCES command.cc files.cc
+  DEPS dunlin::base)
