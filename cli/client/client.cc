@@ -1,10 +1,8 @@
 #include "cli/client/client.h"
 
-#include <grp.h>
 #include <unistd.h>
 
 #include <filesystem>
-#include <thread>
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/client/json_rows.h"
@@ -20,46 +18,14 @@
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/series/warnings/read_set.h"
+#include "gateway/server/host/local_transport.h"
 
 namespace dunlin::cli {
 
 namespace {
 
 using client::RemoteNode;
-constexpr auto kSocketTimeout = std::chrono::seconds(30);
 constexpr auto kLocalQueryMax = std::chrono::minutes(1);
-constexpr auto kReopensWithin = std::chrono::seconds(3);
-
-// Returns whether a node that does not answer may do so soon. A node removes its socket for a
-// moment when it applies a new configuration, and that changes the socket's folder.
-bool may_be_reopening(const std::filesystem::path& socket) {
-  std::error_code failed;
-  const std::filesystem::path linked = std::filesystem::read_symlink(socket, failed);
-  const std::filesystem::path folder = (failed ? socket : linked).parent_path();
-  const auto changed = std::filesystem::last_write_time(folder, failed);
-  return !failed && std::chrono::abs(std::chrono::file_clock::now() - changed) <= kReopensWithin;
-}
-
-Result<client::Transport> local_transport(const Target& target) {
-  const std::string path = target.socket();
-  if (::access(path.c_str(), W_OK) != 0 && errno == EACCES)
-    return {Errc::untrusted,
-            "you may not use " + path + "; run the command with sudo" +
-                (::getgrnam("dunlin") == nullptr
-                     ? ""
-                     : ", or join the group with `sudo adduser $USER dunlin` and log in again")};
-  return client::Transport(
-      [path, once = client::socket_transport(path, target.describe())](
-          const client::Request& request, client::Answer& answer, const auto& on_body) {
-        const auto deadline = std::chrono::steady_clock::now() + kSocketTimeout;
-        for (;; std::this_thread::sleep_for(std::chrono::milliseconds(20))) {
-          Result<void> done = once(request, answer, on_body);
-          if (done.ok() || done.error().reason != client::kNotRunning || !may_be_reopening(path) ||
-              std::chrono::steady_clock::now() > deadline)
-            return done;
-        }
-      });
-}
 
 Result<security::Certificate> authority_in(const std::string& path, bool folder) {
   if (folder) return read_certificate(path + "/authority.crt");
@@ -152,7 +118,8 @@ Result<nlohmann::json> query_node(const NodeClient& node, const std::string& pat
 
 Result<std::shared_ptr<NodeClient>> open_node(const Target& target) {
   DUNLIN_ASSIGN(client::Transport transport,
-                target.url.empty() ? local_transport(target) : network_transport(target));
+                target.url.empty() ? host::local_transport(target.socket(), target.describe())
+                                   : network_transport(target));
   return std::make_shared<NodeClient>(std::move(transport), target.describe());
 }
 

@@ -35,7 +35,7 @@ namespace fs = std::filesystem;
 Result<int> save_snapshot(const NodeArguments& args) {
   // A gateway has only one kind of backup.
   if (is_of_gateway(args.node.data_dir)) {
-    DUNLIN_TRY(back_up(Installation::of(args.node), args.file));
+    DUNLIN_TRY(back_up(Installation::of(args.node.data_dir, args.node.config), args.file));
     return kOk;
   }
   DUNLIN_TRY(check_room_for_backup(args.node.config, args.node.data_dir, args.file, Role::agent));

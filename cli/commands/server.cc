@@ -105,7 +105,7 @@ void add_server_commands(CLI::App& app, Command& chosen) {
                 Needs::gateway));
         if (!gateway.has_files())
           return {Errc::invalid_argument, "run the command with sudo, or add --dir or --config"};
-        DUNLIN_TRY(back_up(Installation::of(gateway), args->folder));
+        DUNLIN_TRY(back_up(Installation::of(gateway.data_dir, gateway.config), args->folder));
         return kOk;
       }
       if (!paths.ok()) return paths.error();

@@ -1,6 +1,6 @@
 dunlin_library(server
   SOURCES backup.cc backup_folder.cc offer.cc server.cc supervisor.cc
-  DEPS dunlin::host dunlin::node_client dunlin::retention)
+  DEPS dunlin::authority dunlin::host dunlin::retention)
 
 # offer.cc includes the script as a string.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS install.sh)

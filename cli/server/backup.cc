@@ -542,14 +542,14 @@ Installation Installation::of(const ServerPaths& paths) {
           paths.systemd ? "/var/lib/dunlin-backups" : paths.config / "backups", paths.authority};
 }
 
-Installation Installation::of(const Target& gateway) {
+Installation Installation::of(const std::string& data_dir, const std::string& config_file) {
   std::error_code none;
-  const fs::path config = fs::absolute(gateway.config, none).lexically_normal();
+  const fs::path config = fs::absolute(config_file, none).lexically_normal();
   const bool of_dir = is_present(config.parent_path() / "authority/authority.crt");
   const Result<ServerPaths> paths = ServerPaths::of(of_dir ? config.parent_path() : "");
   if (paths.ok() && config == paths->config / "gateway.toml") return of(*paths);
-  const fs::path data_dir = fs::absolute(gateway.data_dir, none);
-  return {config, data_dir, data_dir / "backups", {}};
+  const fs::path data = fs::absolute(data_dir, none);
+  return {config, data, data / "backups", {}};
 }
 
 Result<void> check_room_for_backup(const std::string& config, const std::string& data_dir,
@@ -626,8 +626,7 @@ Result<void> restore_backup(const ServerPaths& paths, const std::string& folder)
 Result<void> serve_backups(const std::vector<std::string>& arguments) {
   lower_priority(::getpid(), kBackgroundNiceness);
   if (arguments.size() == 2) {
-    answer_request(Installation::of(Target{.data_dir = arguments[0], .config = arguments[1]}),
-                   STDIN_FILENO);
+    answer_request(Installation::of(arguments[0], arguments[1]), STDIN_FILENO);
     return {};
   }
   DUNLIN_ASSIGN(const ServerPaths paths, ServerPaths::of(arguments.empty() ? "" : arguments[0]));

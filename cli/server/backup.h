@@ -1,7 +1,7 @@
 #pragma once
 
-#include "cli/client/target.h"
 #include "cli/server/server.h"
+#include "dunlin/role.h"
 
 // The backup of a gateway, which may be a server (docs/guides/operate.md). It is a folder with the
 // layout of `dunlin server --dir`. These functions print for the user, and need the main thread.
@@ -10,8 +10,8 @@ namespace dunlin::cli {
 // Where the parts of a backup are on this machine.
 struct Installation {
   static Installation of(const ServerPaths& paths);
-  // Also finds the authority, if this gateway belongs to a server.
-  static Installation of(const Target& gateway);
+  // Also finds the authority, if this gateway belongs to a server. `config_file` may be empty.
+  static Installation of(const std::string& data_dir, const std::string& config_file);
 
   std::filesystem::path config;     // the main file; empty if the gateway has none
   std::filesystem::path gateway;    // the data directory

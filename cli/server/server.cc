@@ -17,7 +17,6 @@
 #include "cli/authority/micro_credentials.h"
 #include "cli/authority/owned_folder.h"
 #include "cli/broker/broker.h"
-#include "cli/client/client.h"
 #include "cli/server/supervisor.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -34,6 +33,7 @@
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
 #include "gateway/server/host/command.h"
+#include "gateway/server/host/local_transport.h"
 
 namespace dunlin::cli {
 
@@ -539,9 +539,11 @@ class FleetServer {
   }
 
   Result<void> invite() const {
-    DUNLIN_ASSIGN(const auto gateway, open_node({.data_dir = paths_.gateway}));
-    DUNLIN_ASSIGN(const nlohmann::json session, gateway->ask("/v1/session"));
-    DUNLIN_ASSIGN(const nlohmann::json servers, gateway->ask("/v1/servers"));
+    const std::string name = "the node in " + paths_.gateway.string();
+    DUNLIN_ASSIGN(const auto socket, host::local_transport(paths_.gateway / kCommandSocket, name));
+    const client::NodeClient gateway(socket, name);
+    DUNLIN_ASSIGN(const nlohmann::json session, gateway.ask("/v1/session"));
+    DUNLIN_ASSIGN(const nlohmann::json servers, gateway.ask("/v1/servers"));
     const std::string code = text_of(session, "setup_code");
     DUNLIN_TRY(from_hex(code));
     DUNLIN_ASSIGN(const std::string joining, how_to_join());

@@ -1,3 +1,3 @@
 dunlin_library(host
-  SOURCES command.cc files.cc
-  DEPS dunlin::base)
+  SOURCES command.cc files.cc local_transport.cc
+  DEPS dunlin::client)
