@@ -6,12 +6,12 @@
 #include <optional>
 #include <sstream>
 
-#include "cli/authority/join_tokens.h"
 #include "common/base/config/tree.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/security/token.h"
+#include "gateway/server/authority/join_tokens.h"
 
 namespace dunlin::card {
 
@@ -156,7 +156,7 @@ void check_static_address(CardFile& card) {
 // Normalises a value that is not empty. Returns its mistake, or "".
 std::string check_value(const std::string& key, std::string& value) {
   if (key == "name") {
-    const Result<void> valid = cli::check_chosen_name(value);
+    const Result<void> valid = server::check_chosen_name(value);
     return valid.ok() ? "" : valid.error().context;
   }
   if (key.starts_with("ip_")) return check_ip_value(key, value);

@@ -4,7 +4,6 @@
 
 #include <filesystem>
 
-#include "cli/authority/fleet_folder.h"
 #include "cli/client/json_rows.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
@@ -18,6 +17,7 @@
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/series/warnings/read_set.h"
+#include "gateway/server/authority/fleet_folder.h"
 #include "gateway/server/host/local_transport.h"
 
 namespace dunlin::cli {
@@ -28,7 +28,7 @@ using client::RemoteNode;
 constexpr auto kLocalQueryMax = std::chrono::minutes(1);
 
 Result<security::Certificate> authority_in(const std::string& path, bool folder) {
-  if (folder) return read_certificate(path + "/authority.crt");
+  if (folder) return server::read_certificate(path + "/authority.crt");
   DUNLIN_ASSIGN(const std::string text, security::read_private_file(path));
   DUNLIN_ASSIGN(const security::Bundle bundle, security::read_bundle(text));
   return bundle.membership.authority;
@@ -38,7 +38,7 @@ Result<security::Certificate> authority_in(const std::string& path, bool folder)
 Result<std::set<NodeId>> revoked_in(const std::string& credentials) {
   std::set<NodeId> revoked;
   if (::access(log_file_in(credentials).c_str(), W_OK) != 0) return revoked;
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(credentials));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(credentials));
   DUNLIN_ASSIGN(const auto revocations, fleet.revocations());
   for (const auto& [node, revoke] : revocations) revoked.insert(node);
   return revoked;

@@ -9,7 +9,7 @@
 namespace dunlin::cli {
 
 // Asks a gateway (GET /v1/nodes) where the logs of these nodes end, and whether it hears the nodes.
-// Returns the report that cli/authority/revocation.h needs.
+// Returns the report that gateway/server/authority/revocation.h needs.
 //
 // Returns `invalid_argument` for plain HTTP to another machine, because the authority will sign the
 // answer and nobody may alter it in transit. Other errors are those of NodeClient.

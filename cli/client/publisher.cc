@@ -1,10 +1,10 @@
 #include "cli/client/publisher.h"
 
-#include "cli/authority/fleet_folder.h"
 #include "common/base/json.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/update/patch.h"
 #include "common/security/private_file.h"
+#include "gateway/server/authority/fleet_folder.h"
 
 namespace dunlin::cli {
 
@@ -46,8 +46,8 @@ Result<Publisher> Publisher::open(const Target& gateway, const std::string& flee
     return {pem.error().code,
             pem.error().context + "; the operator signs updates, so name the fleet's --dir"};
   DUNLIN_ASSIGN(self.key_, security::NodeKey::from_pem(*pem));
-  DUNLIN_ASSIGN(self.certificate_, read_certificate(fleet_folder + "/operator.crt"));
-  DUNLIN_ASSIGN(self.authority_, read_certificate(fleet_folder + "/authority.crt"));
+  DUNLIN_ASSIGN(self.certificate_, server::read_certificate(fleet_folder + "/operator.crt"));
+  DUNLIN_ASSIGN(self.authority_, server::read_certificate(fleet_folder + "/authority.crt"));
   DUNLIN_ASSIGN(self.gateway_, open_node(gateway));
   return self;
 }

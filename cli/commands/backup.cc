@@ -9,7 +9,6 @@
 #include <map>
 
 #include "cli/commands/node_command.h"
-#include "cli/server/backup.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
@@ -23,6 +22,7 @@
 #include "common/storage/log_file.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
+#include "gateway/server/setup/backup.h"
 
 namespace dunlin::cli {
 
@@ -34,11 +34,13 @@ namespace fs = std::filesystem;
 
 Result<int> save_snapshot(const NodeArguments& args) {
   // A gateway has only one kind of backup.
-  if (is_of_gateway(args.node.data_dir)) {
-    DUNLIN_TRY(back_up(Installation::of(args.node.data_dir, args.node.config), args.file));
+  if (server::is_of_gateway(args.node.data_dir)) {
+    DUNLIN_TRY(
+        server::back_up(server::Installation::of(args.node.data_dir, args.node.config), args.file));
     return kOk;
   }
-  DUNLIN_TRY(check_room_for_backup(args.node.config, args.node.data_dir, args.file, Role::agent));
+  DUNLIN_TRY(
+      server::check_room_for_backup(args.node.config, args.node.data_dir, args.file, Role::agent));
   DUNLIN_TRY(storage::save_snapshot(args.node.data_dir, args.file));
   std::printf("Saved a snapshot in %s, and verified it. It contains the node's secret key.\n",
               args.file.c_str());
@@ -55,7 +57,7 @@ bool counts_link(const std::string& snapshot) {
 Result<int> restore_snapshot(const NodeArguments& args) {
   const bool of_gateway = ::access(log_file_in(args.file + "/gateway").c_str(), F_OK) == 0;
   const std::string data = of_gateway ? args.file + "/gateway" : args.file;
-  DUNLIN_TRY(restore_data(data, args.node.data_dir));
+  DUNLIN_TRY(server::restore_data(data, args.node.data_dir));
   if (counts_link(data))
     std::puts(
         "The count of the link's bytes goes back to the snapshot. If this agent has a budget, "

@@ -4,11 +4,11 @@
 
 #include "cli/commands/card.h"
 #include "cli/commands/help.h"
-#include "cli/server/backup.h"
 #include "common/base/files.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
+#include "gateway/server/setup/backup.h"
 
 namespace dunlin::cli {
 
@@ -122,7 +122,7 @@ int run_dunlin(std::vector<std::string> arguments) {
     return kOk;
   }
   if (!arguments.empty() && arguments[0] == "__backup") {
-    const Result<void> served = serve_backups({arguments.begin() + 1, arguments.end()});
+    const Result<void> served = server::serve_backups({arguments.begin() + 1, arguments.end()});
     if (!served.ok()) std::fprintf(stderr, "dunlin: %s\n", served.error().context.c_str());
     return served.ok() ? kOk : kFailure;
   }

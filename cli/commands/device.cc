@@ -6,10 +6,6 @@
 #include <map>
 #include <memory>
 
-#include "cli/authority/device_list.h"
-#include "cli/authority/fleet_folder.h"
-#include "cli/authority/micro_credentials.h"
-#include "cli/authority/revocation.h"
 #include "cli/client/log_ends.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/scope.h"
@@ -24,6 +20,10 @@
 #include "common/query/output/format_table.h"
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
+#include "gateway/server/authority/device_list.h"
+#include "gateway/server/authority/fleet_folder.h"
+#include "gateway/server/authority/micro_credentials.h"
+#include "gateway/server/authority/revocation.h"
 
 namespace dunlin::cli {
 
@@ -57,7 +57,7 @@ struct DeviceOptions {
 
 // Returns the certificate of the only member with that node id, or else with that name.
 Result<security::Certificate> find_member(const DeviceOptions& args) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
   DUNLIN_ASSIGN(auto members, fleet.members().with_id(args.name));
   if (members.empty()) {
     DUNLIN_ASSIGN(members, fleet.members().called(args.name));
@@ -103,8 +103,8 @@ Result<Target> gateway_for(const DeviceOptions& args) {
   return gateway;
 }
 
-Result<int> publish_revocation(Fleet fleet) {
-  std::fputs(credentials_advice(fleet).c_str(), stdout);
+Result<int> publish_revocation(server::Fleet fleet) {
+  std::fputs(server::credentials_advice(fleet).c_str(), stdout);
   const Result<void> published = std::move(fleet).publish();
   if (published.ok()) return kOk;
   std::fprintf(
@@ -115,7 +115,7 @@ Result<int> publish_revocation(Fleet fleet) {
 
 // Returns the nodes of which a gateway must report before `node` is revoked.
 Result<std::set<NodeId>> node_and_gateways(const DeviceOptions& args, const NodeId& node) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto fetchers, fleet.unrevoked(fleet.members().gateways_and_mirrors()));
   std::set<NodeId> nodes{node};
   for (const security::Certificate& each : fetchers) {
@@ -125,7 +125,7 @@ Result<std::set<NodeId>> node_and_gateways(const DeviceOptions& args, const Node
 }
 
 // Ends a membership although a gateway is away, which may be the thief's doing.
-Result<void> lock_out(Fleet fleet, const NodeId& node) {
+Result<void> lock_out(server::Fleet fleet, const NodeId& node) {
   DUNLIN_TRY(fleet.lock_out(node, utc_now()));
   std::fputs(
       "dunlin: the device is locked out, and its stored readings stay. Run the command again when "
@@ -165,7 +165,7 @@ Result<Namesakes> forgotten_members(const Result<Target>& gateway, const std::st
 
 // Returns all nodes whose certificates have the name of the arguments, even revoked ones.
 Result<std::set<NodeId>> certified_as(const DeviceOptions& args) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto members, fleet.members().called(args.name));
   std::set<NodeId> nodes;
   for (const security::Certificate& each : members) {
@@ -175,7 +175,7 @@ Result<std::set<NodeId>> certified_as(const DeviceOptions& args) {
 }
 
 // Refuses a name that `device replace` has passed on to another board than `node`.
-Result<void> check_no_successor(Fleet& fleet, const std::string& name, const NodeId& node,
+Result<void> check_no_successor(server::Fleet& fleet, const std::string& name, const NodeId& node,
                                 const std::set<NodeId>& named, const nlohmann::json& report) {
   DUNLIN_ASSIGN(const auto gone, fleet.revocations());
   Namesakes boards;
@@ -214,8 +214,8 @@ Result<std::pair<NodeId, security::Member>> find_revocable(const DeviceOptions& 
       return std::pair(renamed->node(), *renamed->member());
     id = NodeId::from_string(by_id.name);
   }
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
-  DUNLIN_ASSIGN(const auto me, read_certificate(args.folder + "/operator.crt"));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
+  DUNLIN_ASSIGN(const auto me, server::read_certificate(args.folder + "/operator.crt"));
   if (!id.ok() || fleet.member(*id).ok() || *id == fleet.authority().node() || *id == me.node())
     return listed.error();
   DUNLIN_ASSIGN(const auto gone, fleet.revocations());
@@ -227,7 +227,7 @@ Result<std::pair<NodeId, security::Member>> find_revocable(const DeviceOptions& 
 
 // The first server cannot start with a revoked gateway, and no other server can admit members.
 Result<void> check_not_first_server(const DeviceOptions& args, const NodeId& node) {
-  DUNLIN_ASSIGN(const Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(const server::Fleet fleet, server::Fleet::open(args.folder));
   const std::vector<security::Server>& servers = fleet.addresses().servers.servers;
   if (servers.empty() || servers.front().gateway != node) return {};
   return {Errc::invalid_argument,
@@ -256,14 +256,16 @@ Result<int> revoke(const DeviceOptions& args) {
     if (const Result<Target> asked = gateway_for(args); asked.ok())
       report = report_about(*asked, named);
   }
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_ASSIGN(server::Fleet fleet,
+                server::Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   // A revocation must also work while no gateway answers.
   if (report.ok() && report->contains("nodes"))
     DUNLIN_TRY(check_no_successor(fleet, args.name, node, named, *report));
   DUNLIN_TRY(fleet.unlock());
-  const Result<void> done = !keeps        ? fleet.revoke(node, {}, utc_now())
-                            : report.ok() ? revoke_as_reported(fleet, node, *report, utc_now())
-                                          : Result<void>(report.error());
+  const Result<void> done = !keeps ? fleet.revoke(node, {}, utc_now())
+                            : report.ok()
+                                ? server::revoke_as_reported(fleet, node, *report, utc_now())
+                                : Result<void>(report.error());
   if (!done.ok()) {
     if (!keeps) return done.error();
     // An approved copy has no log here until it collects its certificate.
@@ -311,7 +313,8 @@ void give_to_caller(const std::string& path) {
     std::fprintf(stderr, "Cannot give %s to you; use sudo to copy it.\n", path.c_str());
 }
 
-Result<void> name_unserved_cells(Fleet& fleet, const std::vector<security::Member>& agents) {
+Result<void> name_unserved_cells(server::Fleet& fleet,
+                                 const std::vector<security::Member>& agents) {
   DUNLIN_ASSIGN(const auto fetchers, fleet.members().gateways_and_mirrors());
   std::set<std::string> served, named;
   for (const security::Certificate& each : fetchers) {
@@ -326,16 +329,18 @@ Result<void> name_unserved_cells(Fleet& fleet, const std::vector<security::Membe
   return {};
 }
 
-Result<std::string> file_of_member(Fleet& fleet, const security::Bundle& bundle, bool micro) {
+Result<std::string> file_of_member(server::Fleet& fleet, const security::Bundle& bundle,
+                                   bool micro) {
   if (!micro) return write_bundle(bundle);
-  DUNLIN_ASSIGN(const MicroCredentials credentials, make_credentials(fleet, bundle));
-  return std::string(as_text(write_credentials(credentials)));
+  DUNLIN_ASSIGN(const server::MicroCredentials credentials,
+                server::make_credentials(fleet, bundle));
+  return std::string(as_text(server::write_credentials(credentials)));
 }
 
-Result<void> explain_credentials(const Fleet& fleet) {
-  DUNLIN_ASSIGN(const auto brokers, brokers_for_micros(fleet));
+Result<void> explain_credentials(const server::Fleet& fleet) {
+  DUNLIN_ASSIGN(const auto brokers, server::brokers_for_micros(fleet));
   std::vector<std::string> addresses;
-  for (const MicroCredentials::Broker& each : brokers) addresses.push_back(each.address());
+  for (const server::MicroCredentials::Broker& each : brokers) addresses.push_back(each.address());
   std::printf("The device will connect to %s%s.\n", joined(addresses, " or ").c_str(),
               HostPort{brokers[0].host}.is_loopback() ? ", which works only on this machine" : "");
   std::puts("Put its file on it, and keep a secret copy for `dunlin device renew`.");
@@ -345,7 +350,7 @@ Result<void> explain_credentials(const Fleet& fleet) {
 // Writes all bundles before the fleet records a member, so that the command can simply be repeated
 // after a failure. `out` is a folder if there is a list, and else a file.
 Result<std::vector<security::Certificate>> write_bundles(
-    Fleet& fleet, const DeviceOptions& args, const std::vector<security::Member>& members,
+    server::Fleet& fleet, const DeviceOptions& args, const std::vector<security::Member>& members,
     const std::string& out) {
   if (!args.list.empty()) {
     for (const security::Member& member : members) {
@@ -377,20 +382,21 @@ Result<int> add(const DeviceOptions& args) {
   if (!args.key_file.empty() && args.role == "gateway" && !args.manages)
     return {Errc::invalid_argument,
             "add --manage, or the fleet would refuse the rules and settings that this gateway has"};
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_ASSIGN(server::Fleet fleet,
+                server::Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   security::Member member{fleet.name(), args.cell,    args.role,
                           args.name,    args.manages, args.device_class};
   if (args.backbone && args.role != "reader" && args.role != security::kMirrorRole)
     return {Errc::invalid_argument, "--backbone needs --reader or --mirror"};
   if (member.cell.empty() && !(args.backbone && args.role == "reader")) member.cell = "default";
   if (args.backbone) member.cell += (member.cell.empty() ? "" : ",") + std::string(kBackboneName);
-  DUNLIN_ASSIGN(const auto members, listed_members(member, args.list));
+  DUNLIN_ASSIGN(const auto members, server::listed_members(member, args.list));
   const std::string plural = args.micro ? "credentials" : "bundles";
   const std::string out = !args.out.empty()   ? args.out
                           : args.list.empty() ? args.name + "." + args.file_kind()
                                               : plural;
   DUNLIN_ASSIGN(const auto certificates, write_bundles(fleet, args, members, out));
-  if (args.micro) DUNLIN_TRY(record_credentials(fleet, certificates));
+  if (args.micro) DUNLIN_TRY(server::record_credentials(fleet, certificates));
   DUNLIN_TRY(fleet.record(certificates));
   const std::string added =
       args.list.empty()
@@ -401,7 +407,7 @@ Result<int> add(const DeviceOptions& args) {
       added.c_str(), out.c_str(), fleet.broker_advice().c_str());
   if (args.role == "gateway" && args.hosts.empty())
     std::puts("Without --host, other machines cannot verify this gateway over HTTPS.");
-  if (args.role == "gateway") std::fputs(credentials_advice(fleet).c_str(), stdout);
+  if (args.role == "gateway") std::fputs(server::credentials_advice(fleet).c_str(), stdout);
   if (args.micro) DUNLIN_TRY(explain_credentials(fleet));
   if (args.role == "agent") DUNLIN_TRY(name_unserved_cells(fleet, members));
   return kOk;
@@ -410,7 +416,7 @@ Result<int> add(const DeviceOptions& args) {
 // Returns the member's latest certificate, or issues a new one if less than a third of its validity
 // period remains. An expired certificate can be renewed, too, unless another node has taken the
 // name.
-Result<security::Certificate> lasting(Fleet& fleet, const DeviceOptions& args,
+Result<security::Certificate> lasting(server::Fleet& fleet, const DeviceOptions& args,
                                       const security::Certificate& shown) {
   DUNLIN_TRY(verify(shown, fleet.authority(), std::nullopt));
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
@@ -441,39 +447,43 @@ Result<security::Certificate> lasting(Fleet& fleet, const DeviceOptions& args,
 Result<int> renew_credentials(DeviceOptions args, ByteView file) {
   args.micro = true;
   if (!args.hosts.empty()) return {Errc::invalid_argument, "--host is for gateways"};
-  const Result<MicroCredentials> before = read_credentials(file);
+  const Result<server::MicroCredentials> before = server::read_credentials(file);
   if (!before.ok()) return {before.error().code, args.file + ": " + before.error().context};
   DUNLIN_ASSIGN(const auto shown, security::Certificate::from_der(before->certificate));
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_ASSIGN(server::Fleet fleet,
+                server::Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   // Find all reasons for a refusal before the fleet records a new certificate.
   DUNLIN_TRY(verify(shown, fleet.authority(), std::nullopt));
-  DUNLIN_TRY(check_micro_class(shown, args.device_class));
-  DUNLIN_TRY(make_credentials(fleet, shown, before->key));
+  DUNLIN_TRY(server::check_micro_class(shown, args.device_class));
+  DUNLIN_TRY(server::make_credentials(fleet, shown, before->key));
   DUNLIN_ASSIGN(const security::Certificate latest, lasting(fleet, args, shown));
-  DUNLIN_ASSIGN(const MicroCredentials after, make_credentials(fleet, latest, before->key));
+  DUNLIN_ASSIGN(const server::MicroCredentials after,
+                server::make_credentials(fleet, latest, before->key));
   const bool changed = after != *before;
   if (changed) {
-    DUNLIN_TRY(security::write_private_file(args.file, as_text(write_credentials(after))));
+    DUNLIN_TRY(security::write_private_file(args.file, as_text(server::write_credentials(after))));
     give_to_caller(args.file);
   }
-  std::printf(
-      "%s%s: valid until %s\n%s", changed ? "" : "no need to renew yet: ", after.name.c_str(),
-      day_of(latest.validity().until).c_str(), credential_changes(fleet, *before, after).c_str());
+  std::printf("%s%s: valid until %s\n%s",
+              changed ? "" : "no need to renew yet: ", after.name.c_str(),
+              day_of(latest.validity().until).c_str(),
+              server::credential_changes(fleet, *before, after).c_str());
   if (changed)
     std::printf("Put %s on the device, which uses its old credentials until then.\n",
                 args.file.c_str());
-  DUNLIN_TRY(record_credentials(fleet, {&latest, 1}));
+  DUNLIN_TRY(server::record_credentials(fleet, {&latest, 1}));
   return kOk;
 }
 
 Result<int> renew_device(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const std::string text, security::read_private_file(args.file));
-  if (is_credentials(as_bytes(text))) return renew_credentials(args, as_bytes(text));
+  if (server::is_credentials(as_bytes(text))) return renew_credentials(args, as_bytes(text));
   Result<security::Bundle> bundle = security::read_bundle(text);
   const Result<security::Certificate> shown =
       bundle.ok() ? bundle->membership.certificate : security::Certificate::from_pem(text);
   if (!shown.ok()) return {shown.error().code, args.file + ": " + shown.error().context};
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_ASSIGN(server::Fleet fleet,
+                server::Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_ASSIGN(const security::Certificate latest, lasting(fleet, args, *shown));
   const bool renewed = latest.der() != shown->der();
   if (renewed) {
@@ -699,7 +709,8 @@ Result<int> readmit_through_gateway(const DeviceOptions& args) {
 
 Result<int> readmit(const DeviceOptions& args) {
   {
-    DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+    DUNLIN_ASSIGN(server::Fleet fleet,
+                  server::Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
     const bool is_id = NodeId::from_string(args.name).ok();
     DUNLIN_ASSIGN(auto expired, fleet.unrevoked(is_id ? fleet.members().with_id(args.name)
                                                       : fleet.members().called(args.name)));

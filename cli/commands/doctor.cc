@@ -7,9 +7,7 @@
 #include <filesystem>
 
 #include "agent/agent_config.h"
-#include "cli/broker/broker.h"
 #include "cli/commands/node_command.h"
-#include "cli/server/server.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/node_config.h"
@@ -17,6 +15,8 @@
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/query/output/format_table.h"
 #include "common/storage/file_version.h"
+#include "gateway/server/broker/broker.h"
+#include "gateway/server/setup/server.h"
 
 namespace dunlin::cli {
 
@@ -177,7 +177,7 @@ class Examination {
     how.url = config_->database.broker_url;
     if (config_->bundle) how.ca_file = how.cert_file = how.key_file = config_->bundle_file;
     ProxySettings::use_folder(node_.data_dir);
-    const Result<void> reached = try_broker(how);
+    const Result<void> reached = server::try_broker(how);
     if (reached.ok()) return say("broker", "ok", "The broker accepts this node.");
     say("broker", "failed", reached.error().context,
         "Start the broker, or correct [broker] in the configuration.");
@@ -186,7 +186,7 @@ class Examination {
   // A denial stays in the journal after its remedy, so it counts only while the broker is missing.
   void check_apparmor() {
     if (connected_ || findings_.rows.back()[2] == SqlValue("ok") || !node_.url.empty()) return;
-    if (const auto denial = latest_apparmor_denial())
+    if (const auto denial = server::latest_apparmor_denial())
       say("broker", "failed", denial->cause, denial->advice);
   }
 

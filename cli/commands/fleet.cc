@@ -3,17 +3,17 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/device_list.h"
-#include "cli/authority/fleet_folder.h"
-#include "cli/authority/issuer.h"
-#include "cli/authority/micro_credentials.h"
-#include "cli/broker/broker.h"
 #include "cli/client/target.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/terminal.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/admission.h"
+#include "gateway/server/authority/device_list.h"
+#include "gateway/server/authority/fleet_folder.h"
+#include "gateway/server/authority/issuer.h"
+#include "gateway/server/authority/micro_credentials.h"
+#include "gateway/server/broker/broker.h"
 
 namespace dunlin::cli {
 
@@ -23,7 +23,7 @@ constexpr int kDays = 825;
 
 struct FleetOptions {
   std::string folder;
-  Fleet::Plan plan{"", {"127.0.0.1", "localhost"}, 8883, "", ""};
+  server::Fleet::Plan plan{"", {"127.0.0.1", "localhost"}, 8883, "", ""};
   bool locked = false;
   std::string passphrase_file;
   bool json = false;
@@ -40,23 +40,23 @@ struct FleetOptions {
 };
 
 Result<int> init(const FleetOptions& args) {
-  Fleet::Plan plan = args.plan;
+  server::Fleet::Plan plan = args.plan;
   if (args.locked || !args.passphrase_file.empty()) {
     DUNLIN_ASSIGN(plan.passphrase, new_passphrase(args.passphrase_file));
   }
-  DUNLIN_ASSIGN(const Fleet fleet, Fleet::create(args.folder, plan, utc_now()));
+  DUNLIN_ASSIGN(const server::Fleet fleet, server::Fleet::create(args.folder, plan, utc_now()));
   const std::string start = fleet.folder() == "/var/lib/dunlin-authority"
                                 ? "sudo systemctl enable --now dunlin-broker"
                                 : "mosquitto -c " + fleet.folder() + "/broker/mosquitto.conf";
   std::printf("fleet %s in %s\nStart its broker with: %s\n", fleet.name().c_str(),
               fleet.folder().c_str(), start.c_str());
-  if (std::error_code unknown; !std::filesystem::exists(broker_plugin(), unknown))
+  if (std::error_code unknown; !std::filesystem::exists(server::broker_plugin(), unknown))
     std::fprintf(stderr, "dunlin: the broker needs the plugin %s, which is missing\n",
-                 broker_plugin().c_str());
+                 server::broker_plugin().c_str());
   return kOk;
 }
 
-void print_json(const Fleet& fleet, const std::vector<security::Certificate>& members,
+void print_json(const server::Fleet& fleet, const std::vector<security::Certificate>& members,
                 const std::map<NodeId, Revoke>& revoked, std::map<std::string, std::string> shown) {
   nlohmann::json out{{"fleet", fleet.name()},
                      {"authority", fleet.authority().node().to_string()},
@@ -80,7 +80,7 @@ void print_json(const Fleet& fleet, const std::vector<security::Certificate>& me
 }
 
 Result<int> show(const FleetOptions& args) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto members, fleet.members().all());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   DUNLIN_ASSIGN(const auto shown, fleet.members().shown_names());
@@ -104,12 +104,13 @@ Result<int> show(const FleetOptions& args) {
                 revoked.contains(each.node()) ? "revoked" : day_of(each.validity().until).c_str(),
                 (name + (member.manages ? " (manages devices)" : "")).c_str());
   }
-  std::fputs(credentials_advice(fleet).c_str(), stdout);
+  std::fputs(server::credentials_advice(fleet).c_str(), stdout);
   return kOk;
 }
 
 Result<int> rotate(const FleetOptions& args) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  DUNLIN_ASSIGN(server::Fleet fleet,
+                server::Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_TRY(fleet.rotate(utc_now()));
   std::printf(
       "new keys for operator and broker; the authority's certificate is valid until %s\n"
@@ -124,21 +125,21 @@ Result<int> rotate(const FleetOptions& args) {
 }
 
 Result<int> export_authority(const FleetOptions& args) {
-  DUNLIN_ASSIGN(const Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(const server::Fleet fleet, server::Fleet::open(args.folder));
   std::printf("%s", fleet.authority().to_pem().c_str());
   return kOk;
 }
 
 Result<int> publish(const FleetOptions& args) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
   DUNLIN_TRY(std::move(fleet).publish());
   return kOk;
 }
 
 Result<int> serve(const FleetOptions& args) {
   end_progress();
-  return serve_authority(args.folder, args.socket, args.days,
-                         passphrase_from(args.passphrase_file));
+  return server::serve_authority(args.folder, args.socket, args.days,
+                                 passphrase_from(args.passphrase_file));
 }
 
 Result<int> token(const FleetOptions& args) {
@@ -146,14 +147,14 @@ Result<int> token(const FleetOptions& args) {
     return {Errc::not_found, "there is no fleet in the folder \"" + args.folder +
                                  "\". Run this command on the server, with sudo or with the --dir "
                                  "of `dunlin server`, or add the device in the console"};
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  DUNLIN_ASSIGN(server::Fleet fleet, server::Fleet::open(args.folder));
   if (!args.revoked_token.empty()) {
     const Result<security::Token> whole = security::read_token(args.revoked_token);
     DUNLIN_TRY(fleet.members().remove_token(whole.ok() ? whole->id : args.revoked_token));
     std::puts("The token is revoked. Devices that have joined with it stay members.");
     return kOk;
   }
-  if (args.install && !install_script_hash(fleet))
+  if (args.install && !server::install_script_hash(fleet))
     return {Errc::not_found,
             "the server offers no packages; give it some with `dunlin server offer`"};
   std::vector<security::Member> members{args.member};
@@ -166,19 +167,22 @@ Result<int> token(const FleetOptions& args) {
   }
   if (args.backbone) members[0].cell += "," + std::string(kBackboneName);
   if (!args.list.empty()) {
-    DUNLIN_ASSIGN(members, listed_members(members[0], args.list));
+    DUNLIN_ASSIGN(members, server::listed_members(members[0], args.list));
   }
-  DUNLIN_ASSIGN(const Duration lifetime, parse_duration(args.expires, kJoinTokenLifetimeMax));
+  DUNLIN_ASSIGN(const Duration lifetime,
+                parse_duration(args.expires, server::kJoinTokenLifetimeMax));
   const UtcMicros now = utc_now();
   const auto plan = [&](const security::Member& member) {
-    return JoinToken{member, args.uses, now + lifetime.count(), "dunlin fleet token"};
+    return server::JoinToken{member, args.uses, now + lifetime.count(), "dunlin fleet token"};
   };
-  for (const security::Member& each : members) DUNLIN_TRY(check_join_token(fleet, plan(each), now));
+  for (const security::Member& each : members)
+    DUNLIN_TRY(server::check_join_token(fleet, plan(each), now));
   for (const security::Member& each : members) {
-    DUNLIN_ASSIGN(security::Token made, make_join_token(fleet, plan(each), now, args.gateway));
+    DUNLIN_ASSIGN(security::Token made,
+                  server::make_join_token(fleet, plan(each), now, args.gateway));
     made.role = args.member.role == "server" ? args.member.role : made.role;
     const std::string text =
-        args.install ? install_command(fleet, made).value_or("") : write_token(made);
+        args.install ? server::install_command(fleet, made).value_or("") : write_token(made);
     std::puts(((args.list.empty() ? "" : each.name + ",") + text).c_str());
   }
   std::fputs(fleet.broker_advice().c_str(), stderr);

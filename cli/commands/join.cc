@@ -12,7 +12,6 @@
 #include <memory>
 #include <set>
 
-#include "cli/authority/enrolment.h"
 #include "cli/client/client.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/terminal.h"
@@ -30,6 +29,7 @@
 #include "common/query/query.h"
 #include "common/security/board.h"
 #include "common/security/private_file.h"
+#include "gateway/server/authority/enrolment.h"
 
 namespace dunlin::cli {
 
@@ -73,15 +73,15 @@ Result<security::Membership> as_owner_of(const std::string& data_dir, const Memb
 }
 
 // Returns what a copy that waits for approval tells the authority, and nothing for other nodes.
-Result<std::optional<CardCopy>> claim_of_copy(const std::string& data_dir,
-                                              const security::Board& board) {
-  if (!board.waits) return std::optional<CardCopy>();
+Result<std::optional<server::CardCopy>> claim_of_copy(const std::string& data_dir,
+                                                      const security::Board& board) {
+  if (!board.waits) return std::optional<server::CardCopy>();
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
-  if (!membership) return std::optional<CardCopy>();
+  if (!membership) return std::optional<server::CardCopy>();
   DUNLIN_ASSIGN(const auto key, security::read_private_file(security::original_key_file(data_dir)));
-  DUNLIN_ASSIGN(const auto ends, ends_on_card(data_dir, membership->certificate.node()));
+  DUNLIN_ASSIGN(const auto ends, server::ends_on_card(data_dir, membership->certificate.node()));
   const std::string& serial = board.own.serial;
-  return std::optional(CardCopy{
+  return std::optional(server::CardCopy{
       {*membership, key}, board.own.configured_name, serial.substr(serial.find(':') + 1), ends});
 }
 
@@ -271,13 +271,14 @@ class Joining {
 
   Result<security::Membership> enrol_with_consent(const std::string& data_dir,
                                                   const ProxySettings& proxies) {
-    Result<security::Membership> joined = enrol(*token_, data_dir, utc_now(), applicant_, proxies);
-    if (joined.ok() || joined.error().reason != kHasReadings) return joined;
+    Result<security::Membership> joined =
+        server::enrol(*token_, data_dir, utc_now(), applicant_, proxies);
+    if (joined.ok() || joined.error().reason != server::kHasReadings) return joined;
     std::fprintf(stderr, "Warning: %s.\n", query::printable(joined.error().context).c_str());
     DUNLIN_ASSIGN(const bool agreed, confirms("Join with these readings?"));
     if (!agreed) return Error{Errc::closed, "nothing was changed"};
     applicant_.has_readings = false;
-    return enrol(*token_, data_dir, utc_now(), applicant_, proxies);
+    return server::enrol(*token_, data_dir, utc_now(), applicant_, proxies);
   }
 
   Result<security::Membership> become_member(const std::string& data_dir) {
@@ -302,7 +303,7 @@ class Joining {
     applicant_.has_readings =
         !args_.yes && !args_.foreground && args_.data_dir.empty() && has_sensor_readings(data_dir);
     const auto attempt = [&] {
-      if (!token_) return ask_as_copy(data_dir, *applicant_.copy, proxies);
+      if (!token_) return server::ask_as_copy(data_dir, *applicant_.copy, proxies);
       return enrol_with_consent(data_dir, proxies);
     };
     // A member's container must start and take readings while the server is away.
@@ -471,7 +472,7 @@ class Joining {
   std::optional<security::Token> token_;  // a member needs none
   std::string role_ = "agent", folder_, data_dir_;
   std::string config_;  // "" with --data-dir
-  Applicant applicant_;
+  server::Applicant applicant_;
   security::BoardStart start_;
   bool sends_at_once_ = false;
   bool changed_ = false;      // a running node must read its files again
@@ -489,13 +490,13 @@ Result<int> run_renew(const RenewOptions& args) {
     if (copy) {
       security::Addresses& addresses = copy->original.membership.addresses;
       if (!args.gateway.empty()) addresses = {addresses.broker, args.gateway};
-      return ask_as_copy(data_dir, *copy, ProxySettings::current());
+      return server::ask_as_copy(data_dir, *copy, ProxySettings::current());
     }
     const auto there = security::load_membership(data_dir);
     due = args.now || !there.ok() || !*there ||
           daemon::is_renewal_due((*there)->certificate.validity().until, utc_now());
     if (!due) return **there;
-    return renew(data_dir, args.gateway, utc_now(), ProxySettings::current());
+    return server::renew(data_dir, args.gateway, utc_now(), ProxySettings::current());
   };
   DUNLIN_ASSIGN(const security::Membership membership, as_owner_of(args.data_dir, step));
   if (!due) std::fputs("no need to renew yet: ", stdout);

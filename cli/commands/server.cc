@@ -1,14 +1,14 @@
-#include "cli/server/server.h"
+#include "gateway/server/setup/server.h"
 
 #include <cstdio>
 
 #include "cli/commands/commands.h"
 #include "cli/commands/node_command.h"
-#include "cli/server/backup.h"
 #include "common/base/text.h"
 #include "common/daemon/print_sql.h"
 #include "common/http/json_text.h"
 #include "common/query/output/format_table.h"
+#include "gateway/server/setup/backup.h"
 
 namespace dunlin::cli {
 
@@ -43,7 +43,7 @@ Result<int> list_servers(const NodeArguments& args) {
 
 void add_server_commands(CLI::App& app, Command& chosen) {
   struct Arguments {
-    ServerOptions options;
+    server::ServerOptions options;
     std::string dir, folder, config;
     std::vector<std::string> files;
   };
@@ -96,7 +96,7 @@ void add_server_commands(CLI::App& app, Command& chosen) {
     if (list->parsed()) return;
     chosen = [args, backup, restore, offer]() -> Result<int> {
       pause_progress();
-      const Result<ServerPaths> paths = ServerPaths::of(args->dir);
+      const Result<server::ServerPaths> paths = server::ServerPaths::of(args->dir);
       if (backup->parsed() && (!paths.ok() || !args->config.empty())) {
         DUNLIN_ASSIGN(
             const Target gateway,
@@ -105,14 +105,15 @@ void add_server_commands(CLI::App& app, Command& chosen) {
                 Needs::gateway));
         if (!gateway.has_files())
           return {Errc::invalid_argument, "run the command with sudo, or add --dir or --config"};
-        DUNLIN_TRY(back_up(Installation::of(gateway.data_dir, gateway.config), args->folder));
+        DUNLIN_TRY(server::back_up(server::Installation::of(gateway.data_dir, gateway.config),
+                                   args->folder));
         return kOk;
       }
       if (!paths.ok()) return paths.error();
-      DUNLIN_TRY(backup->parsed()    ? back_up(Installation::of(*paths), args->folder)
-                 : restore->parsed() ? restore_backup(*paths, args->folder)
-                 : offer->parsed()   ? offer_files(*paths, args->files)
-                                     : run_server(*paths, args->options));
+      DUNLIN_TRY(backup->parsed() ? server::back_up(server::Installation::of(*paths), args->folder)
+                 : restore->parsed() ? server::restore_backup(*paths, args->folder)
+                 : offer->parsed()   ? server::offer_files(*paths, args->files)
+                                     : server::run_server(*paths, args->options));
       return kOk;
     };
   });

@@ -435,7 +435,8 @@ void AuthorityLink::show_refusals() {
   context_.problems().set("refused devices", refused_.problems());
 }
 
-// The report has the reason, a line break, and the certificate (cli/broker/mosquitto_plugin.cc).
+// The report has the reason, a line break, and the certificate
+// (gateway/server/broker/mosquitto_plugin.cc).
 void AuthorityLink::note_broker_refusal(const std::string& report) {
   const std::string_view der = std::string_view(report).substr(report.find('\n') + 1);
   const auto shown = security::Certificate::from_der(as_bytes(der));

@@ -1,7 +1,7 @@
 // Fuzzes enrolment responses: a device must accept only those that the fleet's authority signed.
 // Each input is parsed as a response. An input of three bytes is also used to corrupt one byte of a
 // valid response.
-#include "cli/authority/enrolment.h"
+#include "gateway/server/authority/enrolment.h"
 
 #include "tests/fuzz/fuzz.h"
 
@@ -15,10 +15,10 @@ struct Asked {
     good = {authority.issue(key->public_key(), member, kAlways).value(),
             authority.certificate(),
             {"mqtts://broker", "https://gate"}};
-    body = cli::write_answer(*good, authority.key()).value();
+    body = server::write_answer(*good, authority.key()).value();
   }
   bool believes(const std::string& answer) const {
-    const auto read = cli::read_answer(answer, authority.certificate(), key->public_key());
+    const auto read = server::read_answer(answer, authority.certificate(), key->public_key());
     if (!read.ok()) return false;
     DUNLIN_CHECK(read->certificate.der() == good->certificate.der());
     DUNLIN_CHECK(read->authority.der() == good->authority.der());

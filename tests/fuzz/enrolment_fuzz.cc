@@ -3,11 +3,11 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/enrolment.h"
-#include "cli/authority/fleet_folder.h"
-#include "cli/authority/issuer.h"
 #include "common/base/telemetry/log.h"
 #include "common/http/json_text.h"
+#include "gateway/server/authority/enrolment.h"
+#include "gateway/server/authority/fleet_folder.h"
+#include "gateway/server/authority/issuer.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/open_token.h"
 #include "tests/support/temp_dir.h"
@@ -25,17 +25,17 @@ class OpenFleet {
  public:
   OpenFleet() {
     telemetry::set_level(telemetry::Level::error);
-    DUNLIN_CHECK(cli::Fleet::create(folder_, {"mountain", {"broker"}}, kNow).ok());
+    DUNLIN_CHECK(server::Fleet::create(folder_, {"mountain", {"broker"}}, kNow).ok());
     open();
   }
   const std::string& folder() const { return folder_; }
   std::vector<security::Certificate> members() const {
-    return cli::Fleet::open(folder_).value().members().all().value();
+    return server::Fleet::open(folder_).value().members().all().value();
   }
   bool has_members() const { return !members().empty(); }
   void begin_anew() {
     std::filesystem::remove(folder_ + "/members.db");
-    DUNLIN_CHECK(cli::MemberStore::create(folder_).ok());
+    DUNLIN_CHECK(server::MemberStore::create(folder_).ok());
     open();
   }
 
@@ -43,9 +43,9 @@ class OpenFleet {
   void open() {
     const security::Token token = open_token();
     const security::Member member{"mountain", "north", "agent", "pond"};
-    const cli::JoinToken stored{
+    const server::JoinToken stored{
         .member = member, .until = kNow + 1, .id = token.id, .secret = token.secret};
-    DUNLIN_CHECK(cli::Fleet::open(folder_)->members().add_token(stored, kNow).ok());
+    DUNLIN_CHECK(server::Fleet::open(folder_)->members().add_token(stored, kNow).ok());
   }
 
   test::TempDir dir_;
@@ -59,7 +59,7 @@ bool is_proved(const json& body) {
   std::vector<std::string> hosts;
   for (const json& each : body.value("hosts", json())) hosts.push_back(each.get<std::string>());
   const Hash right =
-      security::prove(token.secret, cli::proven_text(request, text_of(body, "name"), hosts));
+      security::prove(token.secret, server::proven_text(request, text_of(body, "name"), hosts));
   return body.at("token") == token.id &&
          from_hex(body.at("proof").get<std::string>()).value() ==
              Bytes(right.begin(), right.end()) &&
@@ -71,7 +71,7 @@ bool is_proved(const json& body) {
 void take(ByteView input) {
   static OpenFleet fleet;
   const std::string body(as_text(input));
-  cli::Issuer issuer(fleet.folder(), 300);  // a new one has counted no failures
+  server::Issuer issuer(fleet.folder(), 300);  // a new one has counted no failures
   const http::Response answer = issuer.answer(body, kNow);
   DUNLIN_CHECK(answer.status == 200 || (answer.status >= 400 && answer.status < 500));
   DUNLIN_CHECK((answer.status == 200) == fleet.has_members());
@@ -83,9 +83,9 @@ void take(ByteView input) {
   const Result<security::Request> request =
       security::read_request(asked.at("request").get<std::string>());
   DUNLIN_CHECK(members[0].public_key() == request->public_key);
-  const security::Certificate authority = cli::Fleet::open(fleet.folder())->authority();
+  const security::Certificate authority = server::Fleet::open(fleet.folder())->authority();
   const Result<security::Membership> read =
-      cli::read_answer(answer.body, authority, request->public_key);
+      server::read_answer(answer.body, authority, request->public_key);
   DUNLIN_CHECK(read.ok() && read->certificate.der() == members[0].der());
   fleet.begin_anew();
 }

@@ -5,12 +5,12 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/enrolment.h"
-#include "cli/authority/join_tokens.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
 #include "common/core/codec/segment_codec.h"
 #include "common/security/bundle.h"
+#include "gateway/server/authority/enrolment.h"
+#include "gateway/server/authority/join_tokens.h"
 #include "tests/fuzz/open_token.h"
 #include "tests/support/vectors/golden.h"
 #include "tests/support/vectors/samples.h"
@@ -104,12 +104,13 @@ void write_fleet() {
         {certificate, authority.certificate(), {"mqtts://broker", "https://gate:7443"}},
         key->to_pem().value()};
     write("bundle", role, as_bytes(write_bundle(bundle)));
-    write("answer", role, as_bytes(cli::write_answer(bundle.membership, authority.key()).value()));
+    write("answer", role,
+          as_bytes(server::write_answer(bundle.membership, authority.key()).value()));
     const std::string request = make_request(*key, "greenhouse 7").value();
     write("request", role, as_bytes(request));
     const security::Token token = open_token();
     const nlohmann::json renewal{{"request", request}};
-    write("enrolment", role, as_bytes(cli::join_request(token, request, "pond")));
+    write("enrolment", role, as_bytes(server::join_request(token, request, "pond")));
     write("enrolment", role + "_renewal", as_bytes(renewal.dump()));
     write("token", role, as_bytes(write_token(token)));
   }

@@ -4,9 +4,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/revocation.h"
 #include "common/core/log/limits.h"
 #include "common/http/server.h"
+#include "gateway/server/authority/revocation.h"
 
 namespace dunlin::cli {
 namespace {
@@ -15,7 +15,7 @@ using nlohmann::json;
 
 Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& node) {
   DUNLIN_ASSIGN(const json report, report_about(gateway, {node}));
-  return ends_in(report, node);
+  return server::ends_in(report, node);
 }
 
 // A fake gateway that reports a single node with the given logs.

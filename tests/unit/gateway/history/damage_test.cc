@@ -1,10 +1,10 @@
-#include "cli/server/backup_folder.h"
 #include "common/base/random.h"
 #include "common/query/query.h"
 #include "common/series/warnings/read_set.h"
 #include "common/storage/backup.h"
 #include "common/storage/repair.h"
 #include "gateway/history/scrubber.h"
+#include "gateway/server/setup/backup_folder.h"
 #include "tests/support/compaction.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -344,7 +344,7 @@ TEST_F(HistoryDamageTest, AFileThatAnotherProgramHasCopiedOrEditedLosesNothing) 
   }
 }
 
-cli::BackupFolder two_days_of(const std::string& data_dir, const std::string& folder) {
+server::BackupFolder two_days_of(const std::string& data_dir, const std::string& folder) {
   return {data_dir, folder, "b-", 2, [=](const std::filesystem::path& to) -> Result<std::uint64_t> {
             DUNLIN_ASSIGN(const storage::KnownLosses lost, storage::save_snapshot(data_dir, to));
             return lost.places;
@@ -354,8 +354,8 @@ cli::BackupFolder two_days_of(const std::string& data_dir, const std::string& fo
 TEST_F(HistoryDamageTest, ManyBackupsOfOneDayTakeNoPlaceOfOtherDays) {
   const test::TempDir target;
   std::uint64_t losses = 0;
-  const cli::BackupFolder backups{folder_.file(""), target.file(""), "b-", 3,
-                                  [&](const auto&) -> Result<std::uint64_t> { return losses; }};
+  const server::BackupFolder backups{folder_.file(""), target.file(""), "b-", 3,
+                                     [&](const auto&) -> Result<std::uint64_t> { return losses; }};
   for (const char* date : {"2027-01-01", "2027-01-02"}) EXPECT_TRUE(backups.save(date).ok());
   for (; losses < 9; ++losses) EXPECT_TRUE(backups.save("2027-01-03", true).ok());
   EXPECT_EQ(backups.list().back().filename(), "b-2027-01-01");
@@ -364,7 +364,7 @@ TEST_F(HistoryDamageTest, ManyBackupsOfOneDayTakeNoPlaceOfOtherDays) {
 
 TEST_F(HistoryDamageTest, BackupsOfAWrongClockTakeNoPlaceOfTheOthers) {
   const test::TempDir target;
-  const cli::BackupFolder backups = two_days_of(folder_.file(""), target.file(""));
+  const server::BackupFolder backups = two_days_of(folder_.file(""), target.file(""));
   for (const char* date : {"2035-01-01", "2027-01-01", "2027-01-02", "2027-01-03"})
     EXPECT_TRUE(backups.save(date).ok());
   EXPECT_EQ(backups.list().size(), 3U);
@@ -373,7 +373,7 @@ TEST_F(HistoryDamageTest, BackupsOfAWrongClockTakeNoPlaceOfTheOthers) {
 
 TEST_F(HistoryDamageTest, BackupsRefuseDamageAndKeepTheLastOneWithoutLosses) {
   const test::TempDir target;
-  const cli::BackupFolder backups = two_days_of(folder_.file(""), target.file(""));
+  const server::BackupFolder backups = two_days_of(folder_.file(""), target.file(""));
   const auto names = [&] {
     std::string text;
     for (const auto& each : backups.list()) text += each.filename().string().substr(10) + " ";
