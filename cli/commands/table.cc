@@ -94,8 +94,6 @@ Result<int> query_remotely(const NodeArguments& args, const std::string& sql) {
     NoRows ignored;
     DUNLIN_ASSIGN(const nlohmann::json trial,
                   query_node(*node, path + "&completeness=always", sql, {}, ignored));
-    if (trial.is_null())
-      return {Errc::unsupported, "--wait-complete needs a newer version on the node"};
     DUNLIN_TRY(check.ask(CompletenessCheck::question_in(trial)));
   }
   DUNLIN_TRY(daemon::print_rows(args.format, [&](query::RowSink& sink) -> Result<void> {

@@ -518,10 +518,7 @@ Result<Certificate> Fleet::readmit(const Certificate& former, UtcMicros now, int
 
 Result<std::string> Fleet::answer(const Certificate& certificate) {
   DUNLIN_TRY(unlock());
-  security::Addresses addresses = addresses_;
-  if (const auto local = LocalServer::read(folder_); local.ok() && local->public_port != 0)
-    addresses.broker = "mqtts://" + local->hosts.at(0) + ":" + std::to_string(local->broker_port);
-  return write_answer({certificate, authority_, addresses}, unlocked_->key());
+  return write_answer({certificate, authority_, addresses_}, unlocked_->key());
 }
 
 Result<std::vector<Certificate>> Fleet::unrevoked(Result<std::vector<Certificate>> certificates) {
