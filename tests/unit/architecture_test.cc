@@ -24,6 +24,7 @@ struct Source {
 
 // Returns the folder of the library that a file belongs to.
 std::string folder_of(const std::string& path) {
+  if (path.starts_with("gateway/server/")) return "gateway/server";
   if (!path.starts_with("common/")) return path.substr(0, path.find('/'));
   if (path.starts_with("common/include/")) return "public";
   fs::path folder = fs::path(path).parent_path();
@@ -69,6 +70,9 @@ std::vector<std::string> layers() {
 bool may_include(const std::string& from, const std::string& to) {
   static const std::vector<std::string> kLayers = layers();
   if (from == to) return true;
+  // A server's other programs are parts of `dunlin`. They and the gateway's features share only
+  // `common`, so no gateway links the authority.
+  if (from == "gateway/server") return to.starts_with("common/");
   // Features see the node only through their context.
   if (from == "agent" || from == "gateway")
     return to.starts_with("common/") && to != "common/core/replication" &&
@@ -77,6 +81,21 @@ bool may_include(const std::string& from, const std::string& to) {
   if (from.starts_with("common/core/") && to.starts_with("common/base/")) return false;
   const auto place = std::ranges::find(kLayers, from);
   return place != kLayers.end() && std::ranges::find(kLayers, to) < place;
+}
+
+// Returns whether a header is in one of the few folders of `gateway` that `cli` may include.
+bool is_open_to_cli(const std::string& header) {
+  static const std::vector<std::string> kFolders = {"gateway/server/"};
+  return std::ranges::any_of(kFolders, [&](const auto& each) { return header.starts_with(each); });
+}
+
+TEST(Architecture, TheServerIsApartFromTheGatewayAndBelowTheCommandLine) {
+  EXPECT_FALSE(may_include("gateway", folder_of("gateway/server/authority/issuer.h")));
+  EXPECT_FALSE(may_include("agent", "gateway/server"));
+  EXPECT_FALSE(may_include("gateway/server", "gateway"));
+  EXPECT_FALSE(may_include("gateway/server", "cli"));
+  EXPECT_FALSE(may_include("gateway", "cli"));
+  EXPECT_FALSE(may_include("cli", "gateway") || is_open_to_cli("gateway/sinks/sink.h"));
 }
 
 TEST(Architecture, IncludesPointInOneDirection) {
@@ -97,6 +116,9 @@ TEST(Architecture, IncludesPointInOneDirection) {
       EXPECT_EQ(target.find("../"), std::string::npos)
           << place << "; include from the repository root";
       if (target.starts_with("dunlin/")) continue;
+      if (source.folder == "cli" && is_open_to_cli(target)) continue;
+      // The authority writes the credentials of microcontrollers, within their library's limits.
+      if (source.folder == "gateway/server" && target == "agent/micro/dunlin_micro.h") continue;
       EXPECT_TRUE(may_include(source.folder, folder_of(target))) << place;
     }
   }
