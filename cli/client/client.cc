@@ -136,12 +136,11 @@ bool has_archive(const Target& target) {
     return false;
   const auto node = open_node(target);
   const auto answer = node.ok() ? (*node)->send({"GET", "/v1/sinks"}) : node.error();
-  nlohmann::json sinks = parse_json(answer.ok() ? answer->body : "");
-  if (!sinks.contains("rows")) return false;
-  for (nlohmann::json& row : sinks["rows"]) {
-    if (row[1] == "postgresql" || row[1] == "clickhouse") return true;
-  }
-  return false;
+  const Result<SqlResult> sinks = rows_in(parse_json(answer.ok() ? answer->body : ""));
+  const Result<NamedColumn> type = sinks.ok() ? column_of(*sinks, "type") : sinks.error();
+  return type.ok() && std::ranges::any_of(sinks->rows, [&](const SqlValues& row) {
+           return type->text(row) == "postgresql" || type->text(row) == "clickhouse";
+         });
 }
 
 Result<RowSource> open_rows(const Target& target) {

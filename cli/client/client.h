@@ -1,5 +1,6 @@
 #pragma once
 
+#include "cli/client/columns.h"
 #include "cli/client/target.h"
 #include "common/client/node_client.h"
 #include "common/query/row_sink.h"

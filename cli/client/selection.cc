@@ -20,9 +20,10 @@ Result<std::vector<std::string>> stream_names(const Target& target) {
       node("SELECT DISTINCT present_stream(node, epoch, id) AS shown FROM streams"
            " WHERE shown NOT NULL ORDER BY 1",
            {}, rows));
-  const auto table = parse_json(rows.finish());
+  DUNLIN_ASSIGN(const SqlResult table, rows_in(parse_json(rows.finish())));
+  DUNLIN_ASSIGN(const NamedColumn shown, column_of(table, "shown"));
   std::vector<std::string> names;
-  for (const nlohmann::json& row : table.at("rows")) names.push_back(row.at(0));
+  for (const SqlValues& row : table.rows) names.push_back(shown.text(row));
   std::erase_if(names, is_internal_stream);
   return names;
 }

@@ -72,27 +72,49 @@ Result<json> selection_in(const CorrectionOptions& options) {
   return body;
 }
 
+// Passes each row of a query to take(), with a table that has only the names of the columns.
+class RowByRow : public query::RowSink {
+ public:
+  void begin(const std::vector<std::string>& columns) final { table_.columns = columns; }
+  Result<bool> add(std::span<const query::ValueView> row) final {
+    SqlValues values;
+    std::ranges::transform(row, std::back_inserter(values), query::copy_of);
+    DUNLIN_TRY(take(table_, values));
+    return false;
+  }
+
+ private:
+  virtual Result<void> take(const SqlResult& table, const SqlValues& row) = 0;
+
+  SqlResult table_;
+};
+
 // Collects the marks of one import (log/import_marks.h).
-class ImportedEntries final : public query::RowSink {
+class ImportedEntries final : public RowByRow {
  public:
   static std::string sql() {
-    return "SELECT lower(hex(l.node)) || '/' || m.epoch || '/' || m.track, m.seq, m.stream, m.time,"
-           " m.last, m.node FROM " +
+    return "SELECT lower(hex(l.node)) || '/' || m.epoch || '/' || m.track AS log_id, m.seq AS seq,"
+           " m.stream AS stream, m.time AS first_time, m.last AS last_time, m.node AS node FROM " +
            double_quoted(std::string("stream_") + kImportMarks) +
            " m CROSS JOIN logs l WHERE m.import = ? AND l.track = m.track"
            " AND printf('%016x', l.epoch) = m.epoch";
   }
-  void begin(const std::vector<std::string>&) override {}
-  Result<bool> add(std::span<const query::ValueView> row) override {
-    const auto text = [&](std::size_t i) { return query::plain_text(query::copy_of(row[i])); };
-    const auto number = [&](std::size_t i) { return std::get<std::int64_t>(row[i]); };
-    const auto seq = static_cast<Seq>(number(1));
-    entries_[text(0)].insert(Interval{seq, seq});
-    streams_.insert(text(2));
-    first_ = std::min(first_, number(3));
-    last_ = std::max(last_, number(4));
-    nodes_.insert(text(5));
-    return false;
+  Result<void> take(const SqlResult& table, const SqlValues& row) override {
+    DUNLIN_ASSIGN(const NamedColumn log, column_of(table, "log_id"));
+    DUNLIN_ASSIGN(const NamedColumn seq, column_of(table, "seq"));
+    DUNLIN_ASSIGN(const NamedColumn stream, column_of(table, "stream"));
+    DUNLIN_ASSIGN(const NamedColumn first_time, column_of(table, "first_time"));
+    DUNLIN_ASSIGN(const NamedColumn last_time, column_of(table, "last_time"));
+    DUNLIN_ASSIGN(const NamedColumn node, column_of(table, "node"));
+    DUNLIN_ASSIGN(const std::int64_t entry, seq.integer(row));
+    DUNLIN_ASSIGN(const UtcMicros first, first_time.integer(row));
+    DUNLIN_ASSIGN(const UtcMicros last, last_time.integer(row));
+    entries_[log.text(row)].insert(Interval{static_cast<Seq>(entry), static_cast<Seq>(entry)});
+    streams_.insert(stream.text(row));
+    first_ = std::min(first_, first);
+    last_ = std::max(last_, last);
+    nodes_.insert(node.text(row));
+    return {};
   }
 
   // Returns the corrections that delete the entries. Each must fit into a row of a table.
@@ -152,22 +174,22 @@ Result<int> delete_import(const NodeArguments& args, CorrectionOptions options) 
 
 // Finds the streams that a token has written. A stream is shared if it has another writer, or if a
 // rename concerns it.
-class TokenStreams final : public query::RowSink {
+class TokenStreams final : public RowByRow {
  public:
   static constexpr char kSql[] =
       "SELECT DISTINCT name, iif(substr(definition, 1, 1) > x'85', lower(hex(definition)), '')"
-      " FROM streams WHERE name IN"
+      " AS hex_definition FROM streams WHERE name IN"
       " (SELECT name FROM streams WHERE present_stream(node, epoch, id) NOT NULL)"
       " UNION ALL SELECT value, '' FROM fleet_corrections c,"
       " json_each(json_insert(c.streams, '$[#]', json_extract(c.details, '$.new_name')))"
       " WHERE c.action = 'rename_stream'";
   explicit TokenStreams(std::string token) : token_(std::move(token)) {}
-  void begin(const std::vector<std::string>&) override {}
-  Result<bool> add(std::span<const query::ValueView> row) override {
-    const auto text = [&](std::size_t i) { return query::plain_text(query::copy_of(row[i])); };
-    DUNLIN_ASSIGN(const Bytes define, from_hex(text(1)));
-    (split_define(define).token == token_ ? written : shared).insert(text(0));
-    return false;
+  Result<void> take(const SqlResult& table, const SqlValues& row) override {
+    DUNLIN_ASSIGN(const NamedColumn name, column_of(table, "name"));
+    DUNLIN_ASSIGN(const NamedColumn definition, column_of(table, "hex_definition"));
+    DUNLIN_ASSIGN(const Bytes define, from_hex(definition.text(row)));
+    (split_define(define).token == token_ ? written : shared).insert(name.text(row));
+    return {};
   }
 
   std::set<std::string> written, shared;
@@ -228,6 +250,18 @@ Result<int> delete_readings(const NodeArguments& args, const CorrectionOptions& 
   return correct(args, options, {body});
 }
 
+Result<void> warn_of_rules_that_name(const SqlResult& listed, const std::string& old) {
+  DUNLIN_ASSIGN(const NamedColumn rule, column_of(listed, "rule"));
+  DUNLIN_ASSIGN(const NamedColumn condition, column_of(listed, "condition"));
+  for (const SqlValues& row : listed.rows) {
+    const std::string title = rules::title_of(condition.text(row));
+    if (title.find(old) != std::string::npos)
+      std::fprintf(stderr, "Warning: rules do not follow a rename. Check %s\n",
+                   query::printable(rule.text(row) + ": " + title).c_str());
+  }
+  return {};
+}
+
 Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options) {
   options.streams = {args.stream};
   DUNLIN_ASSIGN(json body, selection_in(options));
@@ -243,14 +277,8 @@ Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options
                               ? options.tags[0].substr(options.tags[0].find('=') + 1)
                           : options.fields.empty() ? args.stream
                                                    : options.fields[0];
-  const Result<SqlResult> listed = ask_gateway(args, "/v1/rules");
-  for (std::size_t i = 0; listed.ok() && i < listed->rows.size(); ++i) {
-    const std::string condition = rules::title_of(query::plain_text(listed->rows[i].at(1)));
-    if (condition.find(old) != std::string::npos)
-      std::fprintf(
-          stderr, "Warning: rules do not follow a rename. Check %s\n",
-          query::printable(query::plain_text(listed->rows[i][0]) + ": " + condition).c_str());
-  }
+  if (const Result<SqlResult> listed = ask_gateway(args, "/v1/rules"); listed.ok())
+    DUNLIN_TRY(warn_of_rules_that_name(*listed, old));
   return correct(args, options, {body});
 }
 
@@ -268,9 +296,10 @@ Result<int> undo_correction(const NodeArguments& args, const CorrectionOptions& 
 
 Result<int> purge_correction(const NodeArguments& args, const CorrectionOptions& options) {
   DUNLIN_ASSIGN(const SqlResult all, ask_gateway(args, "/v1/corrections"));
+  DUNLIN_ASSIGN(const NamedColumn id, column_of(all, "id"));
   SqlResult chosen{all.columns, {}};
   std::ranges::copy_if(all.rows, std::back_inserter(chosen.rows),
-                       [&](const SqlValues& row) { return row.at(0) == SqlValue(options.id); });
+                       [&](const SqlValues& row) { return id.value(row) == SqlValue(options.id); });
   if (chosen.rows.empty())
     return {Errc::not_found,
             "there is no correction " + options.id + "; `dunlin correction list` has the ids"};

@@ -57,11 +57,17 @@ std::string size_text(std::uint64_t bytes) {
                            : std::to_string(bytes >> 20) + " MiB";
 }
 
+// The outcome of one check of one node.
+struct Finding {
+  std::string node, check, result, text, advice;
+};
+using Findings = std::vector<Finding>;
+
 // Checks one node. Uses the node's own reports if it is running, and otherwise inspects it
 // directly.
 class Examination {
  public:
-  Examination(const Target& node, SqlResult& findings) : node_(node), findings_(findings) {}
+  Examination(const Target& node, Findings& findings) : node_(node), findings_(findings) {}
 
   void run() {
     check_configuration();
@@ -81,7 +87,7 @@ class Examination {
     const std::string& name = !node_.config.empty() ? node_.config
                               : node_.url.empty()   ? node_.data_dir
                                                     : node_.url;
-    findings_.rows.push_back({name, check, result, finding, advice});
+    findings_.push_back({name, check, result, finding, advice});
   }
 
   // Reports the problems of one kind that the running node knows. Returns false if it has none.
@@ -125,8 +131,9 @@ class Examination {
     self_ = nodes.at("nodes").at(0);
     alone_ = !fleet.value("has_broker", true);
     connected_ = client->ask("/readyz").ok() || problems_.contains("store_not_writable");
-    for (const json& node : fleet.at("nodes"))
-      has_gateway_ |= node.at(3) == "gateway" && node.at(4) != "offline";
+    DUNLIN_ASSIGN(const std::vector<StatusRow> known, nodes_in_status(fleet));
+    for (const StatusRow& each : known)
+      has_gateway_ |= each.role == "gateway" && each.condition != "offline";
     return {};
   }
 
@@ -185,7 +192,7 @@ class Examination {
 
   // A denial stays in the journal after its remedy, so it counts only while the broker is missing.
   void check_apparmor() {
-    if (connected_ || findings_.rows.back()[2] == SqlValue("ok") || !node_.url.empty()) return;
+    if (connected_ || findings_.back().result == "ok" || !node_.url.empty()) return;
     if (const auto denial = server::latest_apparmor_denial())
       say("broker", "failed", denial->cause, denial->advice);
   }
@@ -274,7 +281,7 @@ class Examination {
   }
 
   const Target& node_;
-  SqlResult& findings_;
+  Findings& findings_;
   std::optional<daemon::NodeConfig> config_;   // set if the file is valid
   bool alone_ = false;                         // the node has no broker
   json self_;                                  // the running node's entry in /v1/nodes
@@ -284,27 +291,35 @@ class Examination {
   bool stopped_ = false, connected_ = false, has_gateway_ = false;
 };
 
-void print_findings(const SqlResult& findings) {
+void print_findings(const Findings& findings) {
   std::string node;
-  for (const SqlValues& row : findings.rows) {
-    const auto at = [&](std::size_t i) { return query::printable(query::plain_text(row[i])); };
-    if (at(0) != node)
-      std::printf("%s%s\n", node.empty() ? "" : "\n", coloured(Colour::bold, at(0)).c_str());
-    node = at(0);
-    std::string result = at(2);
+  for (const Finding& each : findings) {
+    const std::string name = query::printable(each.node);
+    if (name != node)
+      std::printf("%s%s\n", node.empty() ? "" : "\n", coloured(Colour::bold, name).c_str());
+    node = name;
+    std::string result = each.result;
     const Colour colour = result == "ok"       ? Colour::green
                           : result == "failed" ? Colour::red
                                                : Colour::yellow;
     result.resize(9, ' ');
-    std::printf("%s%-15s%s\n", coloured(colour, result).c_str(), at(1).c_str(), at(3).c_str());
-    if (!at(4).empty()) std::printf("%24s%s\n", "", at(4).c_str());
+    std::printf("%s%-15s%s\n", coloured(colour, result).c_str(), each.check.c_str(),
+                query::printable(each.text).c_str());
+    if (!each.advice.empty()) std::printf("%24s%s\n", "", query::printable(each.advice).c_str());
   }
+}
+
+SqlResult table_of_findings(const Findings& findings) {
+  SqlResult table{{"node", "check", "result", "finding", "advice"}, {}};
+  for (const Finding& each : findings)
+    table.rows.push_back({each.node, each.check, each.result, each.text, each.advice});
+  return table;
 }
 
 Result<int> examine(const NodeArguments& args) {
   const Result<std::vector<Target>> nodes = find_targets(args.named);
   if (!nodes.ok() && nodes.error().code != Errc::config) return nodes.error();
-  SqlResult findings{{"node", "check", "result", "finding", "advice"}, {}};
+  Findings findings;
   if (nodes.ok()) {
     for (const Target& node : *nodes) {
       // A package installs a configuration even for a program that the user has never started.
@@ -312,13 +327,14 @@ Result<int> examine(const NodeArguments& args) {
       if (!unused || &node == &nodes->front()) Examination(node, findings).run();
     }
   } else {
-    findings.rows.push_back(
+    findings.push_back(
         {args.named.config, "configuration", "failed", nodes.error().context, "Correct the file."});
   }
   if (args.format == "text") print_findings(findings);
-  if (args.format != "text") DUNLIN_TRY(daemon::print_result(findings, args.format));
-  const auto failed = [](const SqlValues& row) { return row[2] == SqlValue("failed"); };
-  return std::ranges::any_of(findings.rows, failed) ? kFailure : kOk;
+  if (args.format != "text")
+    DUNLIN_TRY(daemon::print_result(table_of_findings(findings), args.format));
+  const auto failed = [](const Finding& each) { return each.result == "failed"; };
+  return std::ranges::any_of(findings, failed) ? kFailure : kOk;
 }
 
 }  // namespace

@@ -349,11 +349,12 @@ class ImportTarget {
     // A token for writing may not ask for the node's id.
     const Result<nlohmann::json> status = node_->ask("/v1/status");
     node_id_ = status.ok() ? status->value("self", "") : target.describe();
-    for (std::size_t i = 0; status.ok() && i < status->at("nodes").size(); ++i) {
-      const nlohmann::json& row = status->at("nodes")[i];
-      is_agent_ = is_agent_ || (row.at(0) == node_id_ && row.at(3) == "agent");
-      for (const nlohmann::json& name : {row.at(0), row.at(1)}) {
-        if (name.is_string()) devices_.insert(name.get<std::string>());
+    if (status.ok()) {
+      DUNLIN_ASSIGN(const std::vector<StatusRow> nodes, nodes_in_status(*status));
+      for (const StatusRow& each : nodes) {
+        is_agent_ = is_agent_ || (each.node == node_id_ && each.role == "agent");
+        devices_.insert(each.node);
+        devices_.insert(each.name);
       }
     }
     id_ = to_hex(sha256({as_bytes(node_id_), as_bytes(fingerprint_)})).substr(0, 15);
@@ -418,10 +419,13 @@ class ImportTarget {
           " WHERE s.name = ?1 AND present <> ?1 AND c.action = 'rename_stream'"
           " AND instr(c.id, '.') AND c.streams = json_array(?1) LIMIT 1"},
          {"params", nlohmann::json::array({stream})}});
-    if (!found.ok() || found->at("rows").empty()) return {};
+    if (!found.ok()) return {};
+    DUNLIN_ASSIGN(const SqlResult renames, rows_in(*found));
+    DUNLIN_ASSIGN(const NamedColumn present, column_of(renames, "present"));
+    if (renames.rows.empty()) return {};
     return {Errc::invalid_argument,
             "the stream " + formats::excerpt(stream) + " is attached to a sensor of " +
-                formats::excerpt(found->at("rows")[0][0].get<std::string>()) +
+                formats::excerpt(present.text(renames.rows.front())) +
                 ", which would get these readings; choose another name with --stream"};
   }
 

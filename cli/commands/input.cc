@@ -191,8 +191,13 @@ Result<int> list_inputs(const NodeArguments& args, const InputArguments& given) 
     std::fprintf(stderr, "Note: these are the last reported states, because %s.\n",
                  query::printable(why).c_str());
     DUNLIN_ASSIGN(const SqlResult reported, ask_gateway(args, "/v1/inputs?node=" + to.node));
+    DUNLIN_ASSIGN(const NamedColumn input, column_of(reported, "input"));
+    DUNLIN_ASSIGN(const NamedColumn type, column_of(reported, "type"));
+    DUNLIN_ASSIGN(const NamedColumn state, column_of(reported, "state"));
+    DUNLIN_ASSIGN(const NamedColumn error, column_of(reported, "error"));
     for (const SqlValues& row : reported.rows)
-      table.rows.push_back({row.at(0), row.at(1), row.at(2), {}, {}, row.at(3)});
+      table.rows.push_back(
+          {input.value(row), type.value(row), state.value(row), {}, {}, error.value(row)});
     DUNLIN_TRY(print_devices(table, args.format));
     return kOk;
   }

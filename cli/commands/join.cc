@@ -420,10 +420,11 @@ class Joining {
     const auto client = open_node({.data_dir = data_dir_});
     if (!client.ok()) return false;
     const Result<nlohmann::json> status = (*client)->ask("/v1/status");
-    if (!status.ok()) return false;
-    for (const nlohmann::json& row : status->at("nodes")) {
-      if (row.at(0) == status->at("self") || row.at(3) != "gateway") continue;
-      const auto peer = (*client)->ask("/v1/nodes?node=" + row.at(0).get<std::string>());
+    const auto nodes = status.ok() ? nodes_in_status(*status) : status.error();
+    if (!nodes.ok()) return false;
+    for (const StatusRow& each : *nodes) {
+      if (status->at("self") == each.node || each.role != "gateway") continue;
+      const auto peer = (*client)->ask("/v1/nodes?node=" + each.node);
       if (peer.ok() && !peer->at("nodes").empty() && peer->at("nodes").at(0).at("state") == "up")
         return true;
     }

@@ -59,9 +59,11 @@ Result<int> follow_fetch(const NodeArguments& args, const std::string& question,
   for (std::string state = "waiting", detail;;) {
     if (state != "done") {
       DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + id));
+      DUNLIN_ASSIGN(const NamedColumn states, column_of(results, "state"));
+      DUNLIN_ASSIGN(const NamedColumn details, column_of(results, "detail"));
       for (const SqlValues& row : results.rows) {
-        state = query::plain_text(row.at(1));
-        detail = query::plain_text(row.at(2));
+        state = states.text(row);
+        detail = details.text(row);
       }
     }
     if (state != "waiting" && state != "running" && state != "done")

@@ -29,16 +29,23 @@ Result<SqlResult> fields_of(const Target& target) {
 Result<void> add_stream_sizes(const NodeArguments& args, SqlResult& fields) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_ASSIGN(const json answer, node->ask("/v1/streams"));
+  DUNLIN_ASSIGN(const SqlResult streams, rows_in(answer));
+  DUNLIN_ASSIGN(const NamedColumn stream, column_of(streams, "stream"));
+  DUNLIN_ASSIGN(const NamedColumn raw_bytes, column_of(streams, "raw_bytes"));
+  DUNLIN_ASSIGN(const NamedColumn rollup_bytes, column_of(streams, "rollup_bytes"));
+  DUNLIN_ASSIGN(const NamedColumn retention, column_of(streams, "retention"));
+  DUNLIN_ASSIGN(const NamedColumn stream_of_field, column_of(fields, "stream"));
   std::map<SqlValue, SqlValues> sizes;
-  for (const json& row : answer.at("rows"))
-    sizes[row.at(0).get<std::string>()] = {
-        row.at(2).get<std::int64_t>() + row.at(3).get<std::int64_t>(),
-        row.at(4).get<std::string>()};
-  if (answer.at("truncated") == true)
+  for (const SqlValues& row : streams.rows) {
+    DUNLIN_ASSIGN(const std::int64_t raw, raw_bytes.integer(row));
+    DUNLIN_ASSIGN(const std::int64_t rollups, rollup_bytes.integer(row));
+    sizes[stream.value(row)] = {raw + rollups, retention.value(row)};
+  }
+  if (streams.truncated)
     std::fputs("Note: The sizes leave out some readings that arrived in the last day.\n", stderr);
   fields.columns.insert(fields.columns.end(), {"stream_bytes", "retention"});
   for (SqlValues& row : fields.rows) {
-    SqlValues& size = sizes[row.at(0)];
+    SqlValues& size = sizes[stream_of_field.value(row)];
     size.resize(2);
     row.insert(row.end(), size.begin(), size.end());
     if (args.format == "text") size.assign(2, std::string());  // once for each stream
@@ -48,11 +55,12 @@ Result<void> add_stream_sizes(const NodeArguments& args, SqlResult& fields) {
 
 Result<int> print_streams(const NodeArguments& args) {
   DUNLIN_ASSIGN(SqlResult fields, fields_of(args.node));
+  DUNLIN_ASSIGN(const NamedColumn unit, column_of(fields, "unit"));
   // A terminal is narrow, so it gets the columns after the unit only if they say something.
   const auto ends_empty = [](const SqlValues& row) {
     return query::plain_text(row.back()).empty();
   };
-  while (args.format == "text" && fields.columns.size() > 4 &&
+  while (args.format == "text" && fields.columns.size() > unit.index() + 1 &&
          std::ranges::all_of(fields.rows, ends_empty)) {
     fields.columns.pop_back();
     for (SqlValues& row : fields.rows) row.pop_back();

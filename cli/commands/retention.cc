@@ -25,25 +25,33 @@ Result<int> list_retention(const NodeArguments& args) {
   return kOk;
 }
 
+Result<std::int64_t> sum_of_column(const SqlResult& table, std::string_view name) {
+  DUNLIN_ASSIGN(const NamedColumn column, column_of(table, name));
+  std::int64_t sum = 0;
+  for (const SqlValues& row : table.rows) {
+    DUNLIN_ASSIGN(const std::int64_t number, column.integer(row));
+    sum += number;
+  }
+  return sum;
+}
+
 Result<void> print_retention_preview(const nlohmann::json& preview, const std::string& format) {
   if (format == "json") {
     daemon::print_line(preview.dump());
     return {};
   }
-  std::int64_t readings = 0, bytes = 0, freed = 0;
-  for (const nlohmann::json& row : preview.at("rows")) {
-    readings += row.at(5).get<std::int64_t>();
-    bytes += row.at(6).get<std::int64_t>();
-    freed += row.back().get<std::int64_t>();
-  }
-  if (!preview.at("rows").empty()) DUNLIN_TRY(daemon::print_result(rows_in(preview), format));
+  DUNLIN_ASSIGN(const SqlResult table, rows_in(preview));
+  DUNLIN_ASSIGN(const std::int64_t readings, sum_of_column(table, "old_readings"));
+  DUNLIN_ASSIGN(const std::int64_t bytes, sum_of_column(table, "old_bytes"));
+  DUNLIN_ASSIGN(const std::int64_t freed, sum_of_column(table, "freed_bytes"));
+  if (!table.rows.empty()) DUNLIN_TRY(daemon::print_result(table, format));
   if (bytes > 0 || readings > 0) {
     daemon::print_line("Older than the rules allow: about " + count_of(readings, "raw reading") +
                        ", whose expiry frees about " +
                        count_of(std::max<std::int64_t>(freed, 0), "byte") +
                        ".\nThey expire once the gateway has also held them that long. Nobody can "
                        "undo that.");
-  } else if (!preview.at("rows").empty()) {
+  } else if (!table.rows.empty()) {
     daemon::print_line("The rules free no room now.");
   }
   if (preview.at("warning").is_string())

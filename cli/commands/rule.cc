@@ -28,16 +28,19 @@ void print_note(const std::string& note, const std::string& hint) {
 
 // Warns of each stream, field and tag of a condition that no device has sent, which may be a typing
 // mistake.
-void check_names(const NodeArguments& args, const rules::Condition& condition) {
+Result<void> check_names(const NodeArguments& args, const rules::Condition& condition) {
   const Result<SqlResult> fields = ask_gateway(args, "/v1/fields");
-  if (!fields.ok()) return;  // skip the warning; the rule is already saved
+  if (!fields.ok()) return {};  // skip the warning; the rule is already saved
+  DUNLIN_ASSIGN(const NamedColumn streams, column_of(*fields, "stream"));
+  DUNLIN_ASSIGN(const NamedColumn names, column_of(*fields, "field"));
+  DUNLIN_ASSIGN(const NamedColumn types, column_of(*fields, "type"));
   std::vector<std::string> known, tags;
   std::set<std::size_t> found;
   if (condition.any_stream) tags.emplace_back(rules::kStreamTag);
   for (const SqlValues& row : fields->rows) {
-    const std::string stream = query::plain_text(row.at(0)), field = query::plain_text(row.at(1));
+    const std::string stream = streams.text(row), field = names.text(row);
     if (const auto subject = condition.subject_of(stream, field)) found.insert(*subject);
-    if (condition.concerns(stream) && query::plain_text(row.at(2)) == "tag") tags.push_back(field);
+    if (condition.concerns(stream) && types.text(row) == "tag") tags.push_back(field);
     known.push_back((condition.any_stream ? "*" : stream) + "." + field);
     if (condition.is_missing()) known.push_back(stream);
   }
@@ -56,6 +59,7 @@ void check_names(const NodeArguments& args, const rules::Condition& condition) {
                  config::did_you_mean(test.key, tags));
     }
   }
+  return {};
 }
 
 // Says what a rule has lost because it was added again.
@@ -98,7 +102,8 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
   if (notify.empty() && given.output.empty())
     std::puts(
         "Without --notify or --switch, only that list and the status show when the rule fires.");
-  if (const auto plain = rules::Condition::parse(saved); plain.ok()) check_names(args, *plain);
+  if (const auto plain = rules::Condition::parse(saved); plain.ok())
+    DUNLIN_TRY(check_names(args, *plain));
   return kOk;
 }
 
@@ -111,6 +116,19 @@ Result<int> remove_rule(const NodeArguments& args, const std::string& name) {
   return kOk;
 }
 
+// Returns each line of a column of GET /v1/rules, after the name of its rule.
+Result<std::string> lines_by_rule(const SqlResult& table, std::string_view name) {
+  DUNLIN_ASSIGN(const NamedColumn rule, column_of(table, "rule"));
+  DUNLIN_ASSIGN(const NamedColumn column, column_of(table, name));
+  std::string text;
+  for (const SqlValues& row : table.rows) {
+    std::istringstream lines(column.text(row));
+    for (std::string line; std::getline(lines, line);)
+      text += query::printable(rule.text(row) + ": " + line) + "\n";
+  }
+  return text;
+}
+
 Result<int> list_rules(const NodeArguments& args) {
   DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/rules"));
   std::string problems, silences;
@@ -119,18 +137,12 @@ Result<int> list_rules(const NodeArguments& args) {
       std::puts("The fleet has no rules.");
       return kOk;
     }
-    table.columns.resize(8);
-    for (SqlValues& row : table.rows) {
-      for (std::size_t column = 8; column < std::min<std::size_t>(row.size(), 10); ++column) {
-        std::istringstream lines(query::plain_text(row[column]));
-        for (std::string line; std::getline(lines, line);) {
-          (column == 8 ? problems : silences) +=
-              query::printable(query::plain_text(row[0]) + ": " + line) + "\n";
-        }
-      }
-      row.resize(8);
-      row[1] = rules::title_of(query::plain_text(row[1]));
-    }
+    DUNLIN_ASSIGN(problems, lines_by_rule(table, "problems"));
+    DUNLIN_ASSIGN(silences, lines_by_rule(table, "silences"));
+    DUNLIN_ASSIGN(table, select_columns(table, {"rule", "condition", "scope", "notify", "switch",
+                                                "state", "devices", "firing"}));
+    DUNLIN_ASSIGN(const NamedColumn condition, column_of(table, "condition"));
+    for (SqlValues& row : table.rows) row[condition.index()] = rules::title_of(condition.text(row));
   }
   DUNLIN_TRY(print_devices(std::move(table), args.format));
   if (!silences.empty()) std::fputs(("\n" + silences).c_str(), stdout);
@@ -160,8 +172,7 @@ Result<int> test_rule(const NodeArguments& args, const RuleArguments& given) {
       std::puts(is_query ? "The rule would not fire now." : "The rule would not have fired.");
       return kOk;
     }
-    table.columns.resize(5);
-    for (SqlValues& row : table.rows) row.resize(5);
+    DUNLIN_ASSIGN(table, select_columns(table, {"time", "sensor", "state", "value", "seconds"}));
   }
   DUNLIN_TRY(print_devices(std::move(table), args.format));
   return kOk;
@@ -186,25 +197,31 @@ Result<nlohmann::json> selected_series(const NodeArguments& args, const RuleArgu
 }
 
 // Returns false if the node knows that no alert of a selected_series() fires.
-bool may_select_an_alert(const NodeArguments& args, const nlohmann::json& selected) {
+Result<bool> may_select_an_alert(const NodeArguments& args, const nlohmann::json& selected) {
   const Result<SqlResult> alerts = ask_gateway(args, "/v1/alerts");
   if (!alerts.ok() || alerts->truncated) return true;
+  DUNLIN_ASSIGN(const NamedColumn rule, column_of(*alerts, "rule"));
+  DUNLIN_ASSIGN(const NamedColumn node, column_of(*alerts, "node"));
+  DUNLIN_ASSIGN(const NamedColumn device, column_of(*alerts, "device"));
+  DUNLIN_ASSIGN(const NamedColumn tags, column_of(*alerts, "tags"));
   rules::Silence selection{.rule = selected.value("rule", ""),
                            .device = selected.value("device", "")};
   for (const auto& [key, value] : selected.at("tags").items())
     selection.tags.emplace_back(key, value.get<std::string>());
   return std::ranges::any_of(alerts->rows, [&](const SqlValues& row) {
-    const auto text = [&](std::size_t column) { return query::plain_text(row.at(column)); };
-    return selection.selects(
-        {.rule = text(0), .node = text(2), .device = text(1), .series = text(4)});
+    return selection.selects({.rule = rule.text(row),
+                              .node = node.text(row),
+                              .device = device.text(row),
+                              .series = tags.text(row)});
   });
 }
 
 Result<int> acknowledge_rule(const NodeArguments& args, const RuleArguments& given) {
   DUNLIN_ASSIGN(const nlohmann::json body, selected_series(args, given));
   DUNLIN_TRY(call_gateway(args, "POST", "/v1/acknowledgements", body));
+  DUNLIN_ASSIGN(const bool may_fire, may_select_an_alert(args, body));
   std::puts(
-      may_select_an_alert(args, body)
+      may_fire
           ? "Acknowledged. The alerts that fire now do not repeat. `dunlin rule list` marks them."
           : "No such alert fires now, so none is acknowledged. See `dunlin rule list`.");
   return kOk;
@@ -216,12 +233,14 @@ Result<bool> is_unknown_tag(const NodeArguments& args, const std::string& tag) {
   constexpr std::size_t kStreamsMax = 20;
   const std::string key = tag.substr(0, tag.find('=')), value = tag.substr(key.size() + 1);
   DUNLIN_ASSIGN(const SqlResult fields, ask_gateway(args, "/v1/fields"));
+  DUNLIN_ASSIGN(const NamedColumn stream_of_field, column_of(fields, "stream"));
+  DUNLIN_ASSIGN(const NamedColumn field, column_of(fields, "field"));
+  DUNLIN_ASSIGN(const NamedColumn type, column_of(fields, "type"));
   std::set<std::string> streams;
   for (const SqlValues& row : fields.rows) {
-    const std::string stream = query::plain_text(row.at(0));
+    const std::string stream = stream_of_field.text(row);
     if (key == rules::kStreamTag && stream == value) return false;
-    if (query::plain_text(row.at(1)) == key && query::plain_text(row.at(2)) == "tag")
-      streams.insert(stream);
+    if (field.text(row) == key && type.text(row) == "tag") streams.insert(stream);
   }
   if (streams.size() > kStreamsMax) return false;
   for (const std::string& stream : streams) {
@@ -258,10 +277,12 @@ Result<std::multimap<std::string, std::string>> silences_of(const NodeArguments&
   const Result<SqlResult> table = ask_gateway(args, "/v1/rules");
   if (!table.ok() && table.error().code != Errc::not_found) return table.error();
   if (!table.ok()) return found;
+  DUNLIN_ASSIGN(const NamedColumn names, column_of(*table, "rule"));
+  DUNLIN_ASSIGN(const NamedColumn silences, column_of(*table, "silences"));
   for (const SqlValues& row : table->rows) {
-    const std::string rule = query::plain_text(row.at(0));
+    const std::string rule = names.text(row);
     if (name != rule && name != rules::Silence::kAllRules) continue;
-    std::istringstream lines(query::plain_text(row.at(9)));
+    std::istringstream lines(silences.text(row));
     for (std::string line; std::getline(lines, line);) found.emplace(rule, line);
   }
   return found;

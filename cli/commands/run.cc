@@ -18,40 +18,54 @@ struct RunArguments {
   bool output = false;
 };
 
-bool has_ended(const SqlValues& result) {
-  return result.at(1) != SqlValue("waiting") && result.at(1) != SqlValue("running");
+// The result of a command on one device.
+struct DeviceResult {
+  std::string device, state, detail, node;
+
+  bool has_ended() const { return state != "waiting" && state != "running"; }
+};
+
+// Reads the answer of GET /v1/results.
+Result<std::vector<DeviceResult>> results_in(const SqlResult& table) {
+  DUNLIN_ASSIGN(const NamedColumn device, column_of(table, "device"));
+  DUNLIN_ASSIGN(const NamedColumn state, column_of(table, "state"));
+  DUNLIN_ASSIGN(const NamedColumn detail, column_of(table, "detail"));
+  DUNLIN_ASSIGN(const NamedColumn node, column_of(table, "node"));
+  std::vector<DeviceResult> results;
+  for (const SqlValues& row : table.rows)
+    results.push_back({device.text(row), state.text(row), detail.text(row), node.text(row)});
+  return results;
 }
 
-int code_of(const SqlResult& results) {
-  const auto done = [](const SqlValues& row) { return row.at(1) == SqlValue("done"); };
-  const auto failed = [&](const SqlValues& row) {
-    return !done(row) && row.at(1) != SqlValue("unsupported");
+int code_of(const std::vector<DeviceResult>& results) {
+  const auto done = [](const DeviceResult& each) { return each.state == "done"; };
+  const auto failed = [&](const DeviceResult& each) {
+    return !done(each) && each.state != "unsupported";
   };
-  return std::ranges::any_of(results.rows, done) && std::ranges::none_of(results.rows, failed)
-             ? kOk
-             : kFailure;
+  return std::ranges::any_of(results, done) && std::ranges::none_of(results, failed) ? kOk
+                                                                                     : kFailure;
 }
 
 // Prints the result of each device as it arrives. When the time is up, prints the missing ones.
 Result<int> follow_results(const NodeArguments& args, const std::string& id, Duration timeout) {
   const Instant deadline = steady_now() + timeout;
   const bool text = args.format == "text";
-  std::set<SqlValue> printed;
+  std::set<std::string> printed;
   while (true) {
-    DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + id));
-    const bool complete = std::ranges::all_of(results.rows, has_ended);
+    DUNLIN_ASSIGN(const SqlResult table, ask_gateway(args, "/v1/results?id=" + id));
+    DUNLIN_ASSIGN(const std::vector<DeviceResult> results, results_in(table));
+    const bool complete = std::ranges::all_of(results, &DeviceResult::has_ended);
     const bool last = complete || steady_now() >= deadline;
     std::size_t width = 0;
-    for (const SqlValues& row : results.rows)
-      width = std::max(width, query::plain_text(row.at(0)).size());
-    for (const SqlValues& row : results.rows) {
-      if (!text || !(last || has_ended(row)) || !printed.insert(row.at(3)).second) continue;
-      const auto cell = [&](std::size_t i) { return query::printable(query::plain_text(row[i])); };
-      std::printf("%-*s  %-11s  %s\n", static_cast<int>(width), cell(0).c_str(), cell(1).c_str(),
-                  cell(2).c_str());
+    for (const DeviceResult& each : results) width = std::max(width, each.device.size());
+    for (const DeviceResult& each : results) {
+      if (!text || !(last || each.has_ended()) || !printed.insert(each.node).second) continue;
+      std::printf("%-*s  %-11s  %s\n", static_cast<int>(width),
+                  query::printable(each.device).c_str(), query::printable(each.state).c_str(),
+                  query::printable(each.detail).c_str());
     }
     if (!output_ended(last ? 0 : 200) && !last) continue;
-    if (!text) DUNLIN_TRY(print_devices(results, args.format));
+    if (!text) DUNLIN_TRY(print_devices(table, args.format));
     if (!complete)
       std::fprintf(stderr, "`dunlin command list %s` shows later results.\n", id.c_str());
     return code_of(results);
@@ -61,9 +75,10 @@ Result<int> follow_results(const NodeArguments& args, const std::string& id, Dur
 // Prints what the devices' programs wrote, or their diagnoses.
 Result<int> print_output(const NodeArguments& args, const std::string& id) {
   DUNLIN_ASSIGN(const SqlResult outputs, ask_gateway(args, "/v1/outputs?id=" + id));
+  DUNLIN_ASSIGN(const NamedColumn device, column_of(outputs, "device"));
+  DUNLIN_ASSIGN(const NamedColumn output, column_of(outputs, "output"));
   for (const SqlValues& row : outputs.rows) {
-    std::istringstream lines("== " + query::plain_text(row.at(0)) + ": " +
-                             query::plain_text(row.at(1)));
+    std::istringstream lines("== " + device.text(row) + ": " + output.text(row));
     for (std::string line; std::getline(lines, line);) {
       std::ranges::replace(line, '\t', ' ');
       std::puts(query::printable(line).c_str());
@@ -122,9 +137,11 @@ Result<int> print_results(const NodeArguments& args, const RunArguments& given) 
   }
   if (commands.rows.empty())
     return {Errc::not_found, "no command has the id " + *args.text + "; see `dunlin command list`"};
-  DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + id));
-  if (given.output && std::ranges::any_of(results.rows, has_ended)) return print_output(args, id);
-  DUNLIN_TRY(print_devices(results, args.format));
+  DUNLIN_ASSIGN(const SqlResult table, ask_gateway(args, "/v1/results?id=" + id));
+  DUNLIN_ASSIGN(const std::vector<DeviceResult> results, results_in(table));
+  if (given.output && std::ranges::any_of(results, &DeviceResult::has_ended))
+    return print_output(args, id);
+  DUNLIN_TRY(print_devices(table, args.format));
   return code_of(results);
 }
 

@@ -1,6 +1,7 @@
 // The commands migrate and schema (docs/guides/tables.md).
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
@@ -75,9 +76,12 @@ Result<std::vector<MigrationFile>> pending_migrations(SharedTables& tables,
   DUNLIN_ASSIGN(const auto files, read_migrations(folder));
   DUNLIN_ASSIGN(const SqlResult applied,
                 tables.query("SELECT version FROM dunlin_schema WHERE type = 'migration'"));
+  DUNLIN_ASSIGN(const NamedColumn version, column_of(applied, "version"));
+  std::set<SqlValue> versions;
+  for (const SqlValues& row : applied.rows) versions.insert(version.value(row));
   std::vector<MigrationFile> pending;
   for (const auto& [number, file] : files) {
-    if (std::ranges::count(applied.rows, SqlValues{number}) == 0) {
+    if (!versions.contains(SqlValue(number))) {
       pending.push_back(file);
     } else if (const Result<SqlResult> same = tables.dry_run(file.script); !same.ok()) {
       if (same.error().code != Errc::exists) return in_file(file, same.error());
@@ -103,12 +107,15 @@ Result<SqlResult> plan_migrations(SharedTables& tables, const std::vector<Migrat
 }
 
 // Replaces all but the first changed rows of each table with their count.
-SqlResult summarised_plan(const SqlResult& plan) {
+Result<SqlResult> summarised_plan(const SqlResult& answer) {
+  DUNLIN_ASSIGN(const SqlResult plan, select_columns(answer, {"table", "key", "change"}));
+  DUNLIN_ASSIGN(const NamedColumn name, column_of(plan, "table"));
+  DUNLIN_ASSIGN(const NamedColumn key, column_of(plan, "key"));
   SqlResult shown{plan.columns, {}, plan.truncated};
   std::map<SqlValue, std::size_t> rows;
   for (const SqlValues& line : plan.rows) {
-    const bool of_row = !query::plain_text(line.at(1)).empty();
-    if (!of_row || ++rows[line[0]] <= kPlanRowsOfTable) shown.rows.push_back(line);
+    const bool of_row = !key.text(line).empty();
+    if (!of_row || ++rows[name.value(line)] <= kPlanRowsOfTable) shown.rows.push_back(line);
   }
   for (const auto& [table, count] : rows) {
     if (count > kPlanRowsOfTable)
@@ -154,13 +161,18 @@ Result<nlohmann::json> devices_behind(const Target& target, SharedTables& tables
   DUNLIN_ASSIGN(const nlohmann::json status, client->ask("/v1/status"));
   DUNLIN_ASSIGN(const nlohmann::json nodes, client->ask("/v1/nodes"));
   const Result<SqlResult> reports = tables.query(
-      "SELECT node, max(number) FROM \"stream_@reports\" WHERE kind = 'schema' GROUP BY node");
+      "SELECT node, max(number) AS newest FROM \"stream_@reports\" WHERE kind = 'schema'"
+      " GROUP BY node");
   // The stream does not exist before the first report.
   if (!reports.ok() && reports.error().code != Errc::invalid_argument) return reports.error();
   std::map<std::string, std::int64_t> reported;
-  for (std::size_t i = 0; reports.ok() && i < reports->rows.size(); ++i) {
-    if (const auto* const number = std::get_if<std::int64_t>(&reports->rows[i].at(1)))
-      reported[query::plain_text(reports->rows[i][0])] = *number;
+  if (reports.ok()) {
+    DUNLIN_ASSIGN(const NamedColumn node, column_of(*reports, "node"));
+    DUNLIN_ASSIGN(const NamedColumn newest, column_of(*reports, "newest"));
+    for (const SqlValues& row : reports->rows) {
+      if (const auto* const number = std::get_if<std::int64_t>(&newest.value(row)))
+        reported[node.text(row)] = *number;
+    }
   }
   for (const nlohmann::json& node : nodes.at("nodes")) {
     const std::string id = node.at("node");
@@ -193,8 +205,9 @@ Result<int> print_schema(const NodeArguments& args) {
   DUNLIN_ASSIGN(const SqlResult objects,
                 tables->query("SELECT sql FROM dunlin_schema WHERE sql NOT NULL ORDER BY rowid"));
   if (objects.truncated) return {Errc::too_large, "the schema is too large to print"};
+  DUNLIN_ASSIGN(const NamedColumn sql, column_of(objects, "sql"));
   std::vector<std::string> statements;
-  for (const SqlValues& row : objects.rows) statements.push_back(query::plain_text(row.at(0)));
+  for (const SqlValues& row : objects.rows) statements.push_back(sql.text(row));
   const Result<nlohmann::json> behind = devices_behind(args.node, *tables, version);
   if (args.format == "json") {
     const nlohmann::json all{{"version", version},

@@ -32,15 +32,16 @@ std::string ScopeArguments::of_options() const {
 
 Result<SqlResult> list_labels(const NodeArguments& args) {
   DUNLIN_ASSIGN(const SqlResult devices, ask_gateway(args, "/v1/devices"));
-  const auto column = static_cast<std::size_t>(
-      std::ranges::find(devices.columns, std::string("labels")) - devices.columns.begin());
+  DUNLIN_ASSIGN(const NamedColumn node, column_of(devices, "node"));
+  DUNLIN_ASSIGN(const NamedColumn name, column_of(devices, "name"));
+  DUNLIN_ASSIGN(const NamedColumn column, column_of(devices, "labels"));
   SqlResult out{{"label", "device", "node"}, {}};
   for (const SqlValues& row : devices.rows) {
-    if (column >= row.size() || row[column] == SqlValue())
+    if (column.value(row) == SqlValue())
       return {Errc::not_found, args.node.describe() + " does not know the labels; ask a gateway"};
-    std::istringstream labels(query::plain_text(row[column]));
+    std::istringstream labels(column.text(row));
     for (std::string label; std::getline(labels, label, ',');)
-      out.rows.push_back({label, row.at(1), row.at(0)});
+      out.rows.push_back({label, name.value(row), node.value(row)});
   }
   std::ranges::sort(out.rows);
   return out;
@@ -59,8 +60,9 @@ void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
   }
   if (!scope.label.empty()) {
     const Result<SqlResult> labels = list_labels(args);
-    if (!labels.ok()) return;
-    for (const SqlValues& row : labels->rows) known.push_back("label:" + query::plain_text(row[0]));
+    const auto label = labels.ok() ? column_of(*labels, "label") : labels.error();
+    if (!label.ok()) return;
+    for (const SqlValues& row : labels->rows) known.push_back("label:" + label->text(row));
   }
   const std::string chosen = scope.of_options();
   if (std::ranges::count(known, chosen) > 0) return;
@@ -142,7 +144,8 @@ Result<SqlResult> ask_gateway(const NodeArguments& args, const std::string& path
 }
 
 Result<void> print_devices(SqlResult table, const std::string& format) {
-  if (format == "text" && (table.columns.back() == "node" || table.columns.back() == "manifest")) {
+  const std::string last = table.columns.empty() ? "" : table.columns.back();
+  if (format == "text" && (last == "node" || last == "manifest")) {
     table.columns.pop_back();
     for (SqlValues& row : table.rows) row.pop_back();
   }

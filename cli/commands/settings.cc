@@ -73,11 +73,12 @@ Result<int> print_diff(const NodeArguments& args, const SettingsArguments& given
   }
   DUNLIN_ASSIGN(SqlResult table,
                 ask_gateway(args, "/v1/settings?scope=" + (scope.empty() ? "fleet" : scope)));
-  const auto applied = [](const SqlValues& row) { return row.at(5) == SqlValue("applied"); };
+  DUNLIN_ASSIGN(const NamedColumn state, column_of(table, "state"));
+  const auto applied = [&](const SqlValues& row) { return state.text(row) == "applied"; };
   const auto total = std::ssize(table.rows);
   // An unused scope may belong to the cells of another gateway, so it is no difference.
   const bool differs = std::ranges::any_of(table.rows, [&](const SqlValues& row) {
-    return !applied(row) && row.at(5) != SqlValue("unused") && row.at(5) != SqlValue("unsupported");
+    return !applied(row) && state.text(row) != "unused" && state.text(row) != "unsupported";
   });
   if (!given.all && !args.text) std::erase_if(table.rows, applied);
   if (table.rows.empty() && args.format == "text") {

@@ -20,8 +20,10 @@ struct SinkArguments {
 // Returns the URL parameters for the sink that the user named, or else for the gateway's only sink.
 Result<std::string> sink_parameters(const NodeArguments& args, SinkArguments& given) {
   DUNLIN_ASSIGN(const SqlResult sinks, ask_gateway(args, "/v1/sinks"));
+  DUNLIN_ASSIGN(const NamedColumn name, column_of(sinks, "sink"));
+  DUNLIN_ASSIGN(const NamedColumn type, column_of(sinks, "type"));
   std::vector<std::string> names;
-  for (const SqlValues& row : sinks.rows) names.push_back(query::plain_text(row.at(0)));
+  for (const SqlValues& row : sinks.rows) names.push_back(name.text(row));
   if (names.empty()) return {Errc::not_found, "the gateway has no [[sink]] in its configuration"};
   if (given.name.empty() && names.size() > 1)
     return {Errc::invalid_argument, "name one of the sinks that `dunlin sink list` shows"};
@@ -31,7 +33,7 @@ Result<std::string> sink_parameters(const NodeArguments& args, SinkArguments& gi
             "no sink is called " + given.name + config::did_you_mean(given.name, names)};
   const SqlValues& sink =
       sinks.rows[static_cast<std::size_t>(std::ranges::find(names, given.name) - names.begin())];
-  if (given.again && !given.yes && query::plain_text(sink.at(1)) == "files")
+  if (given.again && !given.yes && type.text(sink) == "files")
     return {Errc::invalid_argument,
             "this sink cannot delete lines, so --again would write them twice; move its folders "
             "stream_* away, choose a --from before the gateway's first reading, and add --yes"};
@@ -49,14 +51,18 @@ Result<int> list_sinks(const NodeArguments& args) {
       std::puts("The gateway has no [[sink]].");
       return kOk;
     }
+    DUNLIN_ASSIGN(const NamedColumn sink, column_of(table, "sink"));
+    DUNLIN_ASSIGN(const NamedColumn problem, column_of(table, "problem"));
+    for (const SqlValues& row : table.rows) {
+      if (!problem.text(row).empty())
+        problems += query::printable(sink.text(row) + ": " + problem.text(row)) + "\n";
+    }
+    DUNLIN_ASSIGN(table, select_columns(table, {"sink", "type", "state", "gateways", "lag_seconds",
+                                                "waiting_entries", "replay_entries",
+                                                "skipped_entries", "lost_entries"}));
+    // A terminal is narrow, so it gets shorter headings.
     table.columns = {"sink",    "type",      "state",   "gateways", "lag_seconds",
                      "waiting", "replaying", "skipped", "lost"};
-    for (SqlValues& row : table.rows) {
-      const std::string problem = query::plain_text(row.at(9));
-      if (!problem.empty())
-        problems += query::printable(query::plain_text(row[0]) + ": " + problem) + "\n";
-      row.resize(table.columns.size());
-    }
   }
   DUNLIN_TRY(print_devices(std::move(table), args.format));
   if (!problems.empty()) std::fputs(("\n" + coloured(Colour::yellow, problems)).c_str(), stdout);
@@ -67,9 +73,12 @@ Result<int> check_one_sink(const NodeArguments& args, SinkArguments given) {
   DUNLIN_ASSIGN(const std::string parameters, sink_parameters(args, given));
   DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/sinks/check" + parameters));
   std::map<std::string, std::int64_t> sums;
-  for (const SqlValues& row : table.rows) {
-    for (std::size_t i = 0; i < std::min(row.size(), table.columns.size()); ++i)
-      if (const auto* count = std::get_if<std::int64_t>(&row[i])) sums[table.columns[i]] += *count;
+  for (const char* const name :
+       {"delivered", "waiting", "skipped", "missing", "surplus", "lost_entries", "refused"}) {
+    DUNLIN_ASSIGN(const NamedColumn column, column_of(table, name));
+    for (const SqlValues& row : table.rows) {
+      if (const auto* count = std::get_if<std::int64_t>(&column.value(row))) sums[name] += *count;
+    }
   }
   const bool counted = table.rows.empty() || sums.contains("missing");
   const bool faulty =
@@ -117,7 +126,10 @@ Result<int> replay_sink(const NodeArguments& args, SinkArguments given) {
   DUNLIN_ASSIGN(const nlohmann::json answer,
                 node->ask("/v1/sinks/replay" + parameters + (given.again ? "&again=true" : ""),
                           nlohmann::json::object()));
-  const std::string entries = answer.at("rows").at(0).at(0).dump();
+  DUNLIN_ASSIGN(const SqlResult table, rows_in(answer));
+  DUNLIN_ASSIGN(const NamedColumn count, column_of(table, "entries"));
+  if (table.rows.empty()) return {Errc::malformed, "the gateway's answer has no number of entries"};
+  const std::string entries = count.text(table.rows.front());
   if (entries == "0") {
     std::puts(given.again ? "The gateway has no delivered or skipped readings from that time on."
                           : "The sink has skipped nothing from that time on. --again sends "

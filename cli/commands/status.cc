@@ -87,9 +87,10 @@ Result<int> print_status(const NodeArguments& args) {
     text += std::string("\nAt the present rate, ") +
             (room.at("limit") == "disk" ? "the disk" : "max_bytes") + " has room for " +
             count_of(room.at("days_left").get<std::int64_t>(), "more day") + ".\n";
-  for (const json& node : status.at("nodes")) {
-    if (node.at(0) == status.at("self"))
-      text += "\nThe " + query::printable(node.at(3)) + " \"" + query::printable(node.at(1)) +
+  DUNLIN_ASSIGN(const std::vector<StatusRow> nodes, nodes_in_status(status));
+  for (const StatusRow& each : nodes) {
+    if (status.at("self") == each.node)
+      text += "\nThe " + query::printable(each.role) + " \"" + query::printable(each.name) +
               "\" answered.\n";
   }
   std::fputs(text.c_str(), stdout);

@@ -42,14 +42,15 @@ Result<std::string> scope_of_update(const NodeArguments& args, const UpdateArgum
 Result<void> add_earlier_releases(const NodeArguments& args, const std::string& device_class,
                                   Publisher& publisher) {
   DUNLIN_ASSIGN(const SqlResult rollouts, ask_gateway(args, "/v1/rollouts"));
+  DUNLIN_ASSIGN(const NamedColumn of_class, column_of(rollouts, "class"));
+  DUNLIN_ASSIGN(const NamedColumn kept, column_of(rollouts, "kept"));
+  DUNLIN_ASSIGN(const NamedColumn busy, column_of(rollouts, "busy"));
+  DUNLIN_ASSIGN(const NamedColumn manifest, column_of(rollouts, "manifest"));
   int found = 0;
   for (const SqlValues& row : rollouts.rows) {
-    const auto cell = [&](const char* column) {
-      const auto at = std::ranges::find(rollouts.columns, column) - rollouts.columns.begin();
-      return query::plain_text(row.at(static_cast<std::size_t>(at)));
-    };
-    if (cell("class") != device_class || (cell("kept") == "0" && cell("busy") == "0")) continue;
-    DUNLIN_TRY(publisher.add_earlier(cell("manifest")));
+    if (of_class.text(row) != device_class || (kept.text(row) == "0" && busy.text(row) == "0"))
+      continue;
+    DUNLIN_TRY(publisher.add_earlier(manifest.text(row)));
     if (++found == kEarlierReleases) break;
   }
   return {};
