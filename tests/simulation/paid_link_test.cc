@@ -287,7 +287,7 @@ TEST_F(PaidLink, AReadingAMinuteSentHourlyTakesLessThanTwoMegabytes) {
   EXPECT_EQ(StoredAir(gateway()).totals(), taken_);
 }
 
-// JSON gives doubles, which take three times the bytes of decimals. tests/system/link/run has such
+// JSON gives doubles, which take three times the bytes of decimals. tests/system/link has such
 // a round.
 TEST_F(PaidLink, DoublesSentHourlyTakeLessThanTwoMegabytes) {
   options_.pacing.send_interval = 1h;

@@ -21,7 +21,7 @@ struct LinkModel {
 };
 
 // A transport that behaves like MQTT over TCP on a LinkModel. The constants of its bill come from
-// real processes, which tests/system/link/run measures.
+// real processes, which tests/system/link measures.
 class MeteredLink final : public Transport, private TransportEvents {
  public:
   MeteredLink(std::shared_ptr<MemoryBus> bus, std::string client_id, LinkModel& model);
