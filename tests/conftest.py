@@ -1,6 +1,7 @@
 """The fixtures of all Python tests. tests/support/rig.py has the classes behind them."""
 import pytest
 
+from tests.support.isolation import isolate
 from tests.support.rig import Node, Rig, Server
 
 
@@ -42,6 +43,11 @@ def gateway(start_node):
 def server(rig):
     """A running `dunlin server`, with its authority, broker and gateway."""
     return Server(rig).start()
+
+
+@pytest.hookimpl(trylast=True)  # after -k and -m have chosen
+def pytest_collection_modifyitems(items):
+    isolate(items)
 
 
 @pytest.hookimpl(hookwrapper=True)
