@@ -1,23 +1,28 @@
-#!/usr/bin/python3 -Bu
 """Tests accounts over HTTP, over HTTPS, and behind nginx and Caddy."""
+# check: long packages=openssl,nginx-light,caddy,faketime
 import contextlib
 import http.client
 import json
-import os
 import re
 import shutil
 import ssl
 import subprocess
-import sys
-from pathlib import Path
 
+import pytest
 
-from tests.support.rig import BIN, ROOT, Client, Node, Rig, Server, expect, same
+from tests.support.rig import BIN, ROOT, Client, Node, expect, same
 
 PASSWORD = "correct horse"
 READ, APPEND = ("/v1/status",), ("/write?db=home", "air t=1")
 CHANGE, ADMINISTER = ("/v1/sql", {"sql": "DELETE FROM kv"}), ("/v1/users",)
 NOTHING = [401] * 4
+
+
+@pytest.fixture(autouse=True)
+def own_logins_and_password_file(rig, monkeypatch):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(rig.folder))
+    (rig.folder / "password").touch(0o600)
+    (rig.folder / "password").write_text(PASSWORD)
 
 
 def rights(client, prefix=""):
@@ -53,7 +58,7 @@ def ending(client):
             expect(not all(stream.readline() for _ in range(50)), "the stream goes on")
 
 
-def only_an_administrator_gives_an_input_its_address(rig):
+def test_only_an_administrator_gives_an_input_its_address(rig):
     gate = Node(rig, "gateway", "gate").start()
     ada, eve, vic = (add(gate, *each) for each in [("ada", "administrator"), ("eve", "operator"), ("vic", "viewer")])
     scope = "device:" + ada.ask("/v1/status")["self"]
@@ -70,7 +75,7 @@ def only_an_administrator_gives_an_input_its_address(rig):
     same("the log", ["log" in each.ask("/v1/system") for each in (vic, eve)], [False, True])
 
 
-def only_an_administrator_changes_the_protected_tables(rig):
+def test_only_an_administrator_changes_the_protected_tables(rig):
     gate = Node(rig, "gateway", "gate").start()
     ada, eve = add(gate, "ada", "administrator"), add(gate, "eve", "operator")
     gate.sql("CREATE TABLE notes(id INTEGER PRIMARY KEY, fleet_names TEXT)")
@@ -94,7 +99,7 @@ def only_an_administrator_changes_the_protected_tables(rig):
     same("the notes", gate.sql("SELECT fleet_names FROM notes ORDER BY 1"), [["pond"], ["see fleet_settings"]])
 
 
-def the_first_account_closes_loopback(rig):
+def test_the_first_account_closes_loopback(rig):
     gate = Node(rig, "gateway", "gate").start()
     local = Client(gate.port, {"User-Agent": "Telegraf"})
     same("a new gateway", rights(local), [200, 204, 403, 403])
@@ -128,7 +133,7 @@ def the_first_account_closes_loopback(rig):
         expect(not re.search(b"dunlin-session|" + PASSWORD.encode(), file.read_bytes()), file)
 
 
-def rights_end_with_the_account(rig):
+def test_rights_end_with_the_account(rig):
     gate = Node(rig, "gateway", "gate").start()
     ada, bob = add(gate, "ada", "administrator"), add(gate, "bob", "viewer")
     same("a viewer", rights(bob), [200, 403, 403, 403])
@@ -155,7 +160,7 @@ def rights_end_with_the_account(rig):
     expect('"door"' in events and '"bob"' in events, events)
 
 
-def https_with_a_generated_and_an_own_certificate(rig):
+def test_https_with_a_generated_and_an_own_certificate(rig, monkeypatch):
     port = rig.free_port()
     gate = Node(rig, "gateway", "gate", f"https.listen = '127.0.0.1:{port}'\n").start()
     add(gate, "ada", "operator")
@@ -186,8 +191,7 @@ def https_with_a_generated_and_an_own_certificate(rig):
     gate.start()
     refused(rig, "expected key", "kv", "get", "a")
     refused(rig, "another key", *login)
-    os.environ["SSL_CERT_FILE"] = str(rig.folder / "own.crt")
-    rig.callback(os.environ.pop, "SSL_CERT_FILE")
+    monkeypatch.setenv("SSL_CERT_FILE", str(rig.folder / "own.crt"))
     refused(rig, "--fingerprint", "login", f"https://127.0.0.1:{port}", *login[2:])
     rig.dunlin(*login)
     same("the value", rig.dunlin("kv", "get", "a"), "1")
@@ -216,7 +220,7 @@ def start_proxies(rig, nginx_lines, caddy_lines):
     return nginx, caddy
 
 
-def proxies_as_the_guide_has_them(rig):
+def test_proxies_as_the_guide_has_them(rig):
     guide = (ROOT / "docs/guides/internet.md").read_text()
     gate = Node(rig, "gateway", "gate", "http." + re.search(r"```toml check=join\n(.*)", guide)[1]).start()
     recipes = [re.search(f"```{name} check=join\n(.*?)```", guide, re.S)[1].replace("7380", str(gate.port))
@@ -233,7 +237,7 @@ def proxies_as_the_guide_has_them(rig):
             same(source, client.status_of("/dunlin/write?db=home", "air t=1"), status)
 
 
-def proxies_with_their_defaults(rig):
+def test_proxies_with_their_defaults(rig):
     gate = Node(rig, "gateway", "gate").start()
     add(gate, "ada", "operator")
     login = "/dunlin/v1/sign-in", {"name": "ada", "password": PASSWORD}
@@ -257,8 +261,7 @@ def proxies_with_their_defaults(rig):
     expect("dunlin-session" not in (rig.folder / "access.log").read_text(), "the proxy logs a session")
 
 
-def join_tokens_end_with_their_maker(rig):
-    server = Server(rig).start()
+def test_join_tokens_end_with_their_maker(server):
     server.ask("/v1/users", {"name": "eve", "role": "administrator", "password": PASSWORD})
     port = int(server.ask("/v1/session")["http_url"].rpartition(":")[2])
     before = server.ask("/v1/join-tokens")
@@ -270,8 +273,7 @@ def join_tokens_end_with_their_maker(rig):
     expect("@" in ended["requested_by"], ended)
 
 
-def only_the_first_start_makes_a_join_token(rig):
-    server = Server(rig).start()
+def test_only_the_first_start_makes_a_join_token(rig, server):
     [token] = server.ask("/v1/join-tokens")["tokens"]
     server.ask(f"/v1/join-tokens/{token['id']}", None, "DELETE")
     server.stop()
@@ -280,7 +282,7 @@ def only_the_first_start_makes_a_join_token(rig):
     rig.dunlin("join", rig.dunlin(*advised.split()), "--name", "pond", "--data-dir", "pond")
 
 
-def passwords_resist_guessers_and_open_screens(rig):
+def test_passwords_resist_guessers_and_open_screens(rig):
     gate = Node(rig, "gateway", "gate", "http.trusted_proxies = ['127.0.0.1']").start()
     ada = add(gate, "ada", "administrator")
     for request in [("/v1/users", {"name": "bob", "role": "viewer", "password": "Password1!"}),
@@ -296,7 +298,7 @@ def passwords_resist_guessers_and_open_screens(rig):
     same("the new password", rights(sign_in(gate, "ada", "battery staple")), [200, 204, 200, 200])
 
 
-def a_wall_screen_stays_signed_in(rig):
+def test_a_wall_screen_stays_signed_in(rig):
     gate = Node(rig, "gateway", "gate").start()
     wall, drawer, ada = add(gate, "wall", "viewer"), sign_in(gate, "wall"), add(gate, "ada", "administrator")
     for day, wanted in (20, [200, 200]), (40, [200, 401]), (60, [200, 401]):
@@ -307,7 +309,7 @@ def a_wall_screen_stays_signed_in(rig):
     same("an unused session", drawer.status_of(*READ), 401)
 
 
-def an_operator_hides_no_change(rig):
+def test_an_operator_hides_no_change(rig):
     gate = Node(rig, "gateway", "gate").start()
     ada, eve = add(gate, "ada", "administrator"), add(gate, "eve", "operator")
     for name in "Operator", "Anonymous":
@@ -349,19 +351,3 @@ def an_operator_hides_no_change(rig):
     same("accounts", len(gate.records("/v1/timeline?kind=user")), 3)
     eve.ask("/v1/rules/late", {"condition": f"f.t > 1{' ' * 496}for 20h", "scope": "fleet"}, "PUT")
     rig.eventually(lambda: expect(gate.records("/v1/timeline?kind=rule&text=20h"), "the end is cut"))
-
-
-for test in (the_first_account_closes_loopback, rights_end_with_the_account,
-             https_with_a_generated_and_an_own_certificate, proxies_with_their_defaults,
-             proxies_as_the_guide_has_them,
-             join_tokens_end_with_their_maker, only_the_first_start_makes_a_join_token,
-             passwords_resist_guessers_and_open_screens, a_wall_screen_stays_signed_in,
-             an_operator_hides_no_change, only_an_administrator_gives_an_input_its_address,
-             only_an_administrator_changes_the_protected_tables):
-    if test.__name__ in (sys.argv[1:] or [test.__name__]):
-        print(test.__name__)
-        with Rig() as made:
-            os.environ["XDG_CONFIG_HOME"] = str(made.folder)
-            (made.folder / "password").touch(0o600)
-            (made.folder / "password").write_text(PASSWORD)
-            test(made)

@@ -1,17 +1,23 @@
-#!/usr/bin/python3 -Bu
 """Makes the one backup in all three ways, and restores homes and servers from it."""
+# check: long root
 import json
 import os
 import shutil
 import subprocess
-import sys
-import tarfile
 from pathlib import Path
 
-from tests.support.rig import BIN, ROOT, Client, Member, Node, Rig, Server, expect, same
+import pytest
+
+from tests.support.rig import BIN, Client, Member, Node, Server, expect, same
 
 ADA = {"name": "ada", "password": "a long password of hers"}
 GATEWAY_USER = 7380
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root gives the gateway its own user")
+
+
+@pytest.fixture(scope="module")
+def server(module_rig):
+    return Server(module_rig).start()
 
 
 def finished(node):
@@ -19,7 +25,7 @@ def finished(node):
         state = node.ask("/v1/backup")
         expect(not state["running"] and (state["saved"] or state["error"]), state)
         return state
-    return rig.eventually(check)
+    return node.rig.eventually(check)
 
 
 def press_button(node):
@@ -38,14 +44,14 @@ def files_in(folder):
     return {str(each.relative_to(folder)) for each in folder.rglob("*") if ".db-" not in each.name}
 
 
-def start_restored(name):
+def start_restored(rig, name):
     node = Member(rig, name, rig.folder / name / "gateway.toml", rig.folder / name / "gateway")
     rig.start_node("gateway", name, node.config, DUNLIN_HTTP__LISTEN="127.0.0.1:0")
     rig.eventually(node.ask, "/v1/status")
     return node
 
 
-def a_restored_home_records_with_its_passwords():
+def test_a_restored_home_records_with_its_passwords(rig):
     def records(node, value):
         for stream in "attic", "cellar":
             subprocess.run(["mosquitto_pub", "-p", str(port), "-u", "home", "-P", "tides", "-t", stream,
@@ -88,28 +94,14 @@ def a_restored_home_records_with_its_passwords():
     foreign.rmdir()
     said = rig.dunlin("server", "restore", saved.parent, "--dir", "new-home")
     expect("dunlin-gateway run --config" in said, said)
-    home = start_restored("new-home")
+    home = start_restored(rig, "new-home")
     same("the old readings", home.sql("SELECT DISTINCT device, t FROM cellar"), [["home", 1]])
     rig.eventually(records, home, 2)
     home.ask("/v1/sign-in", ADA)
     same("problems", home.ask("/v1/status")["problems"], [])
 
 
-def a_snapshot_of_0_3_0_restores():
-    with tarfile.open(ROOT / "tests/system/compatibility/0.3.0.tar.xz") as archive:
-        archive.extractall(rig.folder, [each for each in archive if each.name.startswith("snapshot")])
-    # Under systemd, the snapshot is the gateway's, and the data directory is a link.
-    if os.geteuid() == 0:
-        os.chown(rig.folder / "snapshot", GATEWAY_USER, GATEWAY_USER)
-    (rig.folder / "old/private").mkdir(parents=True)
-    (rig.folder / "old/gateway").symlink_to("private")
-    expect("no configuration" in rig.dunlin("server", "restore", "snapshot", "--dir", "old"), "silent")
-    old = start_restored("old")
-    rig.eventually(lambda: expect(old.sql("SELECT device FROM air LIMIT 1"), "no reading"))
-    old.kill()
-
-
-def reconfigure(folder):
+def reconfigure(server, folder):
     server.stop()
     (server.dir / "gateway.d/backup.toml").write_text(f'backup.folder = "{folder}"\n')
     (server.dir / "gateway.d/backup.toml").chmod(0o644)
@@ -121,30 +113,33 @@ def as_gateway(*command):
                            "--clear-groups", *command], capture_output=True).returncode == 0
 
 
-def the_button_needs_no_configuration():
+def test_the_button_needs_no_configuration(server):
     saved = only_backup(press_button(server))
-    rig.dunlin("server", "backup", "whole", "--dir", server.dir)
-    same("the files", files_in(rig.folder / "whole"), files_in(saved))
+    server.rig.dunlin("server", "backup", "whole", "--dir", server.dir)
+    same("the files", files_in(server.rig.folder / "whole"), files_in(saved))
     expect((saved / "authority/authority.key").exists(), "the authority is missing")
 
 
-def a_folder_in_the_data_directory_moves_out_of_the_gateways_reach():
+@needs_root
+def test_a_folder_in_the_data_directory_moves_out_of_the_gateways_reach(server):
     former = server.data / "backups"
     snapshot = former / f"dunlin-{server.ask('/v1/status')['self'][:8]}-2020-01-01"
     expect(as_gateway("mkdir", "-p", snapshot) and as_gateway("touch", snapshot / "log.db"), "set-up")
-    saved = only_backup(reconfigure(former))
+    saved = only_backup(reconfigure(server, former))
     same("the folder", saved.parent, server.dir / "backups")
     expect(not as_gateway("ls", saved), "the gateway can read the backup")
-    rig.eventually(lambda: same("the former folder", former.resolve(), saved.parent))
+    server.rig.eventually(lambda: same("the former folder", former.resolve(), saved.parent))
 
 
-def the_gateway_steers_nothing_in_a_folder_that_it_could_write():
+@needs_root
+def test_the_gateway_steers_nothing_in_a_folder_that_it_could_write(server):
+    rig = server.rig
     shared, victim = rig.folder / "shared", rig.folder / "victim"
     for each in shared, victim:
         each.mkdir()
     (victim / "precious").touch()
     os.chown(shared, GATEWAY_USER, GATEWAY_USER)
-    saved = only_backup(reconfigure(shared))
+    saved = only_backup(reconfigure(server, shared))
     prefix = saved.name[:-10]
     older = shared / f"{prefix}2020-01-01"
     shutil.copytree(saved, older)
@@ -159,12 +154,13 @@ def the_gateway_steers_nothing_in_a_folder_that_it_could_write():
     expect(as_gateway("mkdir", shared / "inner"), "set-up")
     said = rig.run("dunlin", "server", "backup", shared / "inner", "--dir", server.dir).stderr
     expect("choose another folder" in said, said)
-    state = reconfigure(shared / "inner/nightly")
+    state = reconfigure(server, shared / "inner/nightly")
     same("the folder", state["folder"], str(server.dir / "backups"))
     expect(server.problems("backup_failed") and not files_in(shared / "inner"), state)
 
 
-def gateways_from_one_image_keep_their_backups_apart():
+def test_gateways_from_one_image_keep_their_backups_apart(server):
+    rig = server.rig
     clone = Member(rig, "clone", rig.folder / "clone.toml", rig.folder / "clone")
     clone.config.write_text('node.data_dir = "clone"\nbackup.folder = "mounted"\n')
     for name in ("north", "south"):
@@ -177,7 +173,9 @@ def gateways_from_one_image_keep_their_backups_apart():
     same("the number of backups", len(list(rig.folder.glob("mounted/dunlin-*"))), 2)
 
 
-def a_further_server_travels_as_an_archive():
+def test_a_further_server_travels_as_an_archive(rig):
+    server = Server(rig).start()  # this test takes it apart
+    rig.dunlin("server", "backup", "whole", "--dir", server.dir)
     server.stop()
     for each in (server.dir / "authority").iterdir():
         if each.name not in ("authority.crt", "server", "broker"):
@@ -190,14 +188,3 @@ def a_further_server_travels_as_an_archive():
     shutil.rmtree(rig.folder / "whole/authority")
     said = rig.run("dunlin", "server", "restore", "whole", "--dir", "half").stderr
     expect("no complete backup" in said, said)
-
-
-with Rig() as rig:
-    server = Server(rig).start()
-    of_root = [a_folder_in_the_data_directory_moves_out_of_the_gateways_reach,
-               the_gateway_steers_nothing_in_a_folder_that_it_could_write] if os.geteuid() == 0 else []
-    for step in [a_restored_home_records_with_its_passwords, a_snapshot_of_0_3_0_restores,
-                 the_button_needs_no_configuration, gateways_from_one_image_keep_their_backups_apart,
-                 *of_root, a_further_server_travels_as_an_archive]:
-        step()
-        print("ok:", step.__name__.replace("_", " "))

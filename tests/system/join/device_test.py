@@ -1,5 +1,5 @@
-#!/usr/bin/env python3
-"""Tests `dunlin join` and renewals, also behind tinyproxy. Arguments choose tests by name."""
+"""Tests `dunlin join` and renewals, also behind tinyproxy."""
+# check: long root packages=openssl,iproute2,util-linux,tinyproxy-bin,faketime
 import contextlib
 import os
 import select
@@ -7,13 +7,22 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
-from pathlib import Path
 
-from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Node, Rig, Server, expect, same
+import pytest
+
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Node, Server, expect, same
 
 HIDDEN = "plant.invalid"  # only the proxy resolves this name
 PASSWORD = "open-sesame"
+pytestmark = pytest.mark.isolated
+
+
+@pytest.fixture
+def server(rig):
+    subprocess.run("ip address add 192.0.2.1/32 dev lo".split(), check=True)
+    made = Server(rig)
+    return made.start_with("--host", HIDDEN, "--host", "192.0.2.1", "--https-port", made.https_port,
+                           "--broker-port", made.broker_port, DUNLIN_HTTP__LISTEN="127.0.0.1:0")
 
 
 def stop(rig, folder):
@@ -52,7 +61,7 @@ def start_proxy(rig, port, *open_ports):
     rig.eventually(lambda: expect(Client(port).status_of("/"), "the proxy does not listen"))
 
 
-def a_running_device_keeps_its_key_and_readings(rig, server):
+def test_a_running_device_keeps_its_key_and_readings(rig, server):
     config = rig.folder / "old/agent.toml"
     config.parent.mkdir()
     config.write_text('node = {name = "old", fleet = "mine", cell = "shed", data_dir = "agent"}\n'
@@ -66,7 +75,7 @@ def a_running_device_keeps_its_key_and_readings(rig, server):
     same("the key", (rig.folder / "old/agent/node.key").read_text(), key)
 
 
-def each_failure_names_its_cause(rig, server):
+def test_each_failure_names_its_cause(rig, server):
     short = token(server, "--expires", "1s")
     join(rig, "pond", server.token, "--name", "pond")
     has(server, "pond")
@@ -80,7 +89,7 @@ def each_failure_names_its_cause(rig, server):
          says="broker: 127.0.0.1:1: Connection refused")
 
 
-def the_default_name_fits_the_folder_and_the_machine(rig, server):
+def test_the_default_name_fits_the_folder_and_the_machine(rig, server):
     Node(rig, "agent", "probe", 'broker.url = "mqtt://127.0.0.1:1"\n').start().stop()
     said = rig.dunlin("join", server.token, "--data-dir", "probe")
     expect("probe is a member" in said, said)
@@ -89,7 +98,7 @@ def the_default_name_fits_the_folder_and_the_machine(rig, server):
     join(rig, "both", server.token, "--no-start", says=f"{host}-agent is a")
 
 
-def a_rule_on_its_way_is_no_problem(rig, server):
+def test_a_rule_on_its_way_is_no_problem(rig, server):
     join(rig, "slow", server.token, "--name", "slow")
     agent = int((rig.folder / "slow/agent.pid").read_text())
     os.kill(agent, signal.SIGSTOP)
@@ -99,7 +108,7 @@ def a_rule_on_its_way_is_no_problem(rig, server):
     os.kill(agent, signal.SIGCONT)
 
 
-def a_second_gateway_serves_https(rig, server):
+def test_a_second_gateway_serves_https(rig, server):
     server.write("first level=1")
     port = rig.free_port()
     join(rig, "two", token(server, "two", "--role", "gateway"), "--https-port", port,
@@ -111,7 +120,7 @@ def a_second_gateway_serves_https(rig, server):
         tls.wrap_socket(connection, server_hostname="192.0.2.1").close()
 
 
-def all_goes_through_a_proxy(rig, server):
+def test_all_goes_through_a_proxy(rig, server):
     port, hidden = rig.free_port(), server.token.split(",")[0]
     url = f"http://ada:{PASSWORD}@127.0.0.1:{port}"
     # The device would learn this address from the list of servers, and use it without the proxy.
@@ -138,7 +147,7 @@ def all_goes_through_a_proxy(rig, server):
     join(rig, "near", server.token, "--name", "near", prefix=["env", f"https_proxy={url}"])
 
 
-def an_expired_device_asks_until_it_is_readmitted(rig, server):
+def test_an_expired_device_asks_until_it_is_readmitted(rig, server):
     bundle = rig.folder / "late.bundle"
     subprocess.run(["faketime", "3 days ago", BIN / "dunlin", "device", "add", "late", "--days", "1",
                     "--dir", server.dir / "authority", "--out", bundle],
@@ -154,7 +163,7 @@ def an_expired_device_asks_until_it_is_readmitted(rig, server):
     rig.eventually(lambda: same("problems", server.problems("certificate_expired"), []))
 
 
-def root_leaves_the_files_to_their_owner(rig, server):
+def test_root_leaves_the_files_to_their_owner(rig, server):
     data = rig.folder / "private/data"
     data.parent.mkdir(0o700)
     data.mkdir()
@@ -164,7 +173,7 @@ def root_leaves_the_files_to_their_owner(rig, server):
     same("the owners", {file.stat().st_uid for file in data.iterdir()}, {61999})
 
 
-def only_the_fleets_broker_is_offered_alpn(rig, server):
+def test_only_the_fleets_broker_is_offered_alpn(rig, server):
     """The listener never speaks MQTT, so some connections are those of the agent's diagnosis."""
     subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=foreign"
                    " -addext subjectAltName=IP:127.0.0.1 -keyout foreign.key -out foreign.crt".split(),
@@ -184,28 +193,3 @@ def only_the_fleets_broker_is_offered_alpn(rig, server):
                 with context.wrap_socket(listener.accept()[0], server_side=True) as peer:
                     same(identity.name, peer.selected_alpn_protocol(), wanted)
             rig.kill("alpn")
-
-
-TESTS = [only_the_fleets_broker_is_offered_alpn, a_running_device_keeps_its_key_and_readings, each_failure_names_its_cause,
-         the_default_name_fits_the_folder_and_the_machine, a_rule_on_its_way_is_no_problem,
-         a_second_gateway_serves_https, all_goes_through_a_proxy,
-         an_expired_device_asks_until_it_is_readmitted, root_leaves_the_files_to_their_owner]
-
-
-def main():
-    if "ISOLATED" not in os.environ:
-        clean = {name: value for name, value in os.environ.items() if "proxy" not in name.lower()}
-        os.execvpe("unshare", ["unshare", "-n", sys.executable, *sys.argv], {**clean, "ISOLATED": ""})
-    subprocess.run("ip link set lo up && ip address add 192.0.2.1/32 dev lo", shell=True, check=True)
-    with Rig() as rig:
-        server = Server(rig)
-        server.start_with("--host", HIDDEN, "--host", "192.0.2.1", "--https-port", server.https_port,
-                          "--broker-port", server.broker_port, DUNLIN_HTTP__LISTEN="127.0.0.1:0")
-        for test in TESTS:
-            if test.__name__ in sys.argv or len(sys.argv) == 1:
-                test(rig, server)
-                print("ok:", test.__name__, flush=True)
-
-
-if __name__ == "__main__":
-    main()

@@ -1,22 +1,30 @@
-#!/usr/bin/python3 -Bu
 """Restores a gateway that then lacks readings, and replaces a gateway by another one."""
+# check: long
 import shutil
-import sys
 import time
-from pathlib import Path
 
-from tests.support.rig import Node, Rig, Server, expect, same
+import pytest
+
+from tests.support.rig import Node, expect, same
 
 DAY = 86400
 START = (int(time.time()) // DAY - 6) * DAY
 
 
-def open_node(role, name, settings=""):
+@pytest.fixture
+def port(rig):
+    """The port of a running broker, on which a test can start it again."""
+    free = rig.free_port()
+    rig.start_open_broker(free)
+    return free
+
+
+def open_node(rig, port, role, name, settings=""):
     return Node(rig, role, name, f'broker.url = "mqtt://127.0.0.1:{port}"\n{settings}').start()
 
 
 def shows(node, statement, rows):
-    rig.eventually(lambda: same(statement, node.sql(statement), rows))
+    node.rig.eventually(lambda: same(statement, node.sql(statement), rows))
 
 
 def losses(gateway, agent):
@@ -24,9 +32,10 @@ def losses(gateway, agent):
     return [sum(log[key] for log in logs) > 0 for key in ("missing_entries", "lost_entries")]
 
 
-def lose_a_reading(gate, *others):
+def lose_a_reading(port, gate, *others):
     """Restores `gate` after the agent has deleted the reading 2. Then only `others` can have it."""
-    agent = open_node("agent", "pond", 'track = [{name = "samples", max_age = "1s"}]')
+    rig = gate.rig
+    agent = open_node(rig, port, "agent", "pond", 'track = [{name = "samples", max_age = "1s"}]')
     agent.write("air n=1i")
     shows(gate, "SELECT n FROM air", [[1]])
     gate.dunlin("server", "backup", "backup")
@@ -53,9 +62,9 @@ def has_heard_of_the_deletion(gate):
     expect(any("digest" in each and "received" in each and not each.endswith(" 0") for each in lines), "no Digest")
 
 
-def a_lost_reading_ends_the_lag_and_is_accepted_if_it_turns_up():
-    gate = open_node("gateway", "gate")
-    agent, unknown = lose_a_reading(gate, lambda: open_node("gateway", "unknown"))
+def test_a_lost_reading_ends_the_lag_and_is_accepted_if_it_turns_up(rig, port):
+    gate = open_node(rig, port, "gateway", "gate")
+    agent, unknown = lose_a_reading(port, gate, lambda: open_node(rig, port, "gateway", "unknown"))
     rig.eventually(lambda: same("missing, lost", losses(gate, agent), [False, True]))
     same("the lag", gate.knows(agent)["lag_seconds"], 0)
     expect(gate.problems("lost"), "the status is silent")
@@ -67,14 +76,14 @@ def a_lost_reading_ends_the_lag_and_is_accepted_if_it_turns_up():
     rig.eventually(lambda: same("missing, lost", losses(gate, agent), [False, False]))
 
 
-def nothing_is_lost_while_another_gateway_is_away():
-    gate, second = open_node("gateway", "gate"), open_node("gateway", "second")
+def test_nothing_is_lost_while_another_gateway_is_away(rig, port):
+    gate, second = open_node(rig, port, "gateway", "gate"), open_node(rig, port, "gateway", "second")
     # A backup knows a gateway by its logs.
     second.dunlin("kv", "put", "a", "b")
     shows(gate, "SELECT count(*) FROM kv", [[1]])
     second.stop()
     gate.stop()  # this saves what it knows of its peers
-    agent, = lose_a_reading(gate.start())
+    agent, = lose_a_reading(port, gate.start())
     rig.eventually(has_heard_of_the_deletion, gate)
     same("missing, lost", losses(gate, agent), [True, False])
     second.start()
@@ -110,12 +119,12 @@ def alerts_for(gateway, name):
         gateway.ask("/write?db=home", "plug,at=heater w=3000")
         same("alerts", [(each["rule"], each["device"]) for each in gateway.records("/v1/alerts?state=firing")],
              [("hot", name)])
-    rig.eventually(fires)
+    gateway.rig.eventually(fires)
 
 
-def a_new_gateway_continues_a_dead_one():
-    old, new = open_node("gateway", "old"), open_node("gateway", "new")
-    agent = open_node("agent", "pond")
+def test_a_new_gateway_continues_a_dead_one(rig, port):
+    old, new = open_node(rig, port, "gateway", "old"), open_node(rig, port, "gateway", "new")
+    agent = open_node(rig, port, "agent", "pond")
     take_over(old, new, "old")
     old.kill()
     heat(new, 2, 4)
@@ -137,6 +146,7 @@ def a_new_gateway_continues_a_dead_one():
 
 
 def joined(server, name):
+    rig = server.rig
     token = rig.dunlin("fleet", "token", "--role", "gateway", "--manage", "--dir", server.dir)
     rig.dunlin("join", token, "--data-dir", name, "--name", name)
     node = Node(rig, "gateway", name)
@@ -144,8 +154,8 @@ def joined(server, name):
     return node.start()
 
 
-def a_server_hands_its_sensors_over_and_goes_on():
-    server = Server(rig).start()
+def test_a_server_hands_its_sensors_over_and_goes_on(server):
+    rig = server.rig
     new = joined(server, "new")
     take_over(server, new, "server")
     heat(new, 2, 4)
@@ -169,14 +179,3 @@ def a_server_hands_its_sensors_over_and_goes_on():
         (each["rule"], each["node"]) for each in third.records("/v1/alerts?state=firing")], [("quiet", third.id)]))
     server.dunlin("rule", "remove", "quiet")
     alerts_for(third, "server")
-
-
-for test in [a_new_gateway_continues_a_dead_one, a_server_hands_its_sensors_over_and_goes_on,
-             a_lost_reading_ends_the_lag_and_is_accepted_if_it_turns_up,
-             nothing_is_lost_while_another_gateway_is_away]:
-    if test.__name__ in sys.argv or len(sys.argv) == 1:
-        with Rig() as rig:
-            port = rig.free_port()
-            rig.start_open_broker(port)
-            test()
-            print("ok:", test.__name__.replace("_", " "))

@@ -1,27 +1,42 @@
-#!/usr/bin/python3 -Bu
 """Checks that the commands for members act on what their user means, or refuse."""
+# check: long packages=python3-cryptography
 import json
-import os
 import shutil
-import sys
-from pathlib import Path
+
+import pytest
 
 from tests.support.joiner import Joiner
-from tests.support.rig import Failure, Node, Rig, Server, expect, same
+from tests.support.rig import Failure, Node, Server, expect, same
 
 
-def fails(words, *arguments):
+@pytest.fixture(scope="module")
+def server(module_rig):
+    return Server(module_rig).start()
+
+
+@pytest.fixture(autouse=True)
+def commands_ask_the_gateway(server, monkeypatch):
+    monkeypatch.setenv("DUNLIN_DIR", str(server.data))
+
+
+def routes(server):
+    """Returns the options that send a command through the gateway, and to the authority."""
+    return [], ["--dir", server.dir]
+
+
+def fails(rig, words, *arguments):
     done = rig.run("dunlin", *arguments)
     expect(done.returncode != 0 and all(each in done.stderr for each in words),
            f"{arguments}: {done.stdout}{done.stderr}")
 
 
-def revoked():
-    fleet = json.loads(rig.dunlin("fleet", "show", "--json", "--dir", server.dir))
+def revoked(server):
+    fleet = json.loads(server.rig.dunlin("fleet", "show", "--json", "--dir", server.dir))
     return [each["node"] for each in fleet["members"] if each["revoked"]]
 
 
-def start_device(name):
+def start_device(server, name):
+    rig = server.rig
     token = rig.dunlin("fleet", "token", name, "--dir", server.dir)
     rig.dunlin("join", token, "--data-dir", name)
     node = Node(rig, "agent", name)
@@ -31,7 +46,7 @@ def start_device(name):
     return node
 
 
-def is_refused(device, reason):
+def is_refused(server, device, reason):
     try:
         device.connect(server.broker_port).close()
     except Failure:
@@ -40,25 +55,26 @@ def is_refused(device, reason):
                        if each["node"] == device.id], [reason])
 
 
-def missing_values_are_refused():
+def test_missing_values_are_refused(server):
     for command in (["fleet", "token", "--dir", server.dir, "--revoke"], ["server", "--dir"],
                     ["join", "token", "--dir"], ["command", "run", "flush", "--label"]):
-        fails([f"{command[-1]} has an empty value"], *command, "")
-    fails(["on the server", "console"], "fleet", "token", "--dir", "absent")
+        fails(server.rig, [f"{command[-1]} has an empty value"], *command, "")
+    fails(server.rig, ["on the server", "console"], "fleet", "token", "--dir", "absent")
 
 
-def a_name_of_two_boards_revokes_neither():
-    pond, spare = start_device("pond"), start_device("spare")
+def test_a_name_of_two_boards_revokes_neither(server):
+    pond, spare = start_device(server, "pond"), start_device(server, "spare")
     server.dunlin("device", "replace", "pond", "spare")
-    for route in routes:
+    for route in routes(server):
         for options in [], ["--invalidate-all"]:
-            fails([pond.id, spare.id], "device", "revoke", "pond", *route, *options)
-    same("revoked", revoked(), [])
-    rig.dunlin("device", "revoke", pond.id, "--dir", server.dir)
-    same("revoked", revoked(), [pond.id])
+            fails(server.rig, [pond.id, spare.id], "device", "revoke", "pond", *route, *options)
+    same("revoked", revoked(server), [])
+    server.rig.dunlin("device", "revoke", pond.id, "--dir", server.dir)
+    same("revoked", revoked(server), [pond.id])
 
 
-def forgotten_members_are_revoked_by_name():
+def test_forgotten_members_are_revoked_by_name(server):
+    rig = server.rig
     rig.dunlin("server", "backup", "backup", "--dir", server.dir)
     late = [Joiner(rig, f"late-{n}") for n in range(2)]
     same("joining", [each.join(server.token) for each in late], ["ok", "ok"])
@@ -66,18 +82,8 @@ def forgotten_members_are_revoked_by_name():
     shutil.rmtree(server.dir)
     rig.dunlin("server", "restore", "backup", "--dir", server.dir)
     server.start()
-    for device, route in zip(late, routes):
-        rig.eventually(is_refused, device, "unknown")
+    for device, route in zip(late, routes(server)):
+        rig.eventually(is_refused, server, device, "unknown")
         rig.dunlin("device", "revoke", device.name, *route)
     for device in late:
-        rig.eventually(is_refused, device, "revoked")
-
-
-with Rig() as rig:
-    server = Server(rig).start()
-    os.environ["DUNLIN_DIR"] = str(server.dir / "gateway")
-    routes = [], ["--dir", server.dir]  # through the gateway, and at the authority
-    for step in [missing_values_are_refused, a_name_of_two_boards_revokes_neither,
-                 forgotten_members_are_revoked_by_name]:
-        step()
-        print("ok:", step.__name__.replace("_", " "))
+        rig.eventually(is_refused, server, device, "revoked")

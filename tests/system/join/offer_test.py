@@ -1,15 +1,15 @@
-#!/usr/bin/env python3
-"""Tests `dunlin server offer`, and the line for devices up to its checks. tests/install/packages/devices_test.sh installs with it."""
+"""Tests `dunlin server offer`, and the line for devices up to its checks.
+
+tests/install/packages/devices_test.sh installs with that line.
+"""
+# check: medium
 import http.client
 import os
 import random
 import socket
 import subprocess
-import sys
-from pathlib import Path
 
-sys.dont_write_bytecode = True
-from tests.support.rig import BIN, TIMEOUT_SECONDS, Rig, Server, expect
+from tests.support.rig import BIN, TIMEOUT_SECONDS, expect
 
 ARCHIVE = "dunlin-agent_1.0_arm64.tar.gz"
 
@@ -44,8 +44,7 @@ def get(server, path):
     return answer.status, answer.read()
 
 
-def only_offered_files_are_served_without_tls(rig):
-    server = Server(rig).start()
+def test_only_offered_files_are_served_without_tls(rig, server):
     expect(get(server, "/install/install.sh")[0] == 404, "there is a script without an offer")
     offer(rig, server, ARCHIVE, size=17_000_000)
     content = (rig.folder / ARCHIVE).read_bytes()
@@ -70,8 +69,7 @@ def only_offered_files_are_served_without_tls(rig):
         expect(said.count(b"HTTP/1.1 200") == 1 and b"needs TLS" in said, f"{second} passes after a download")
 
 
-def a_file_replaces_only_its_other_versions(rig):
-    server = Server(rig).start()
+def test_a_file_replaces_only_its_other_versions(rig, server):
     pair = ["dunlin_2.0_amd64.deb", "dunlin-agent_2.0_amd64.deb"]
     offer(rig, server, ARCHIVE, "dunlin_1.0_amd64.deb", "dunlin-agent_1.0_amd64.deb")
     offer(rig, server, *pair, "dunlin-gateway_2.0_amd64.deb")
@@ -88,8 +86,7 @@ def a_file_replaces_only_its_other_versions(rig):
     expect(files == sorted([*pair, ARCHIVE, "install.sh"]), files)
 
 
-def the_line_runs_only_the_script_that_it_names(rig):
-    server = Server(rig).start()
+def test_the_line_runs_only_the_script_that_it_names(rig, server):
     expect("install_command" not in server.ask("/v1/join-tokens", {}), "there is a line without an offer")
     offer(rig, server, ARCHIVE)
     lines = [server.ask("/v1/join-tokens", {})["install_command"],
@@ -108,10 +105,3 @@ def the_line_runs_only_the_script_that_it_names(rig):
         expect("this is Linux on armv6l. Nothing was installed." in run(line), "the script has not run")
     (server.dir / "offer/install.sh").write_text("echo forged")
     expect(run(lines[0]).splitlines()[1:] == ["Wrong checksum. Get a new line from the server."], "a forged script has run")
-
-
-for test in (only_offered_files_are_served_without_tls, a_file_replaces_only_its_other_versions,
-             the_line_runs_only_the_script_that_it_names):
-    with Rig() as own_rig:
-        test(own_rig)
-    print("ok:", test.__name__.replace("_", " "))

@@ -1,39 +1,41 @@
-#!/usr/bin/python3 -Bu
 """Restores an old backup of a server, while a second gateway remembers what came later."""
+# check: long root packages=python3-cryptography
 import json
 import os
 import shutil
 import subprocess
-import sys
-from pathlib import Path
+
+import pytest
 
 from tests.support.joiner import Joiner
-from tests.support.rig import Failure, Node, Rig, Server, expect, same
+from tests.support.rig import Failure, Node, expect, same
+
+ADA = {"name": "ada", "password": "a long password of hers"}
 
 
-def start_node(role, name, token):
+def start_node(rig, role, name, token):
     rig.dunlin("join", token, "--data-dir", name, "--name", name)
     node = Node(rig, role, name)
     node.config.write_text(f'node.data_dir = "{node.data}"\nhttp.listen = "127.0.0.1:0"\n')
     return node.start()
 
 
-def at_authority(*arguments):
-    return rig.dunlin(*arguments, "--dir", authority)
+def at_authority(server, *arguments):
+    return server.rig.dunlin(*arguments, "--dir", server.dir / "authority")
 
 
-def fails(words, *arguments):
+def fails(rig, words, *arguments):
     done = rig.run("dunlin", *arguments)
     expect(done.returncode != 0 and words in done.stderr, f"{arguments}: {done.stderr}")
 
 
-def joined(name, token=None):
-    device = Joiner(rig, name)
+def joined(server, name, token=None):
+    device = Joiner(server.rig, name)
     same(name, device.join(token or server.token), "ok")
     return device
 
 
-def is_refused(device, reason):
+def is_refused(server, device, reason):
     try:
         device.connect(server.broker_port).close()
     except Failure:
@@ -42,73 +44,80 @@ def is_refused(device, reason):
                        if each["node"] == device.id], [reason])
 
 
-def both_show(*names):
+def both_show(server, second, *names):
     for each in server, second:
-        rig.eventually(lambda: same(each.name, each.sql("SELECT device FROM air ORDER BY 1"),
-                                    [[name] for name in names]))
+        server.rig.eventually(lambda: same(each.name, each.sql("SELECT device FROM air ORDER BY 1"),
+                                           [[name] for name in names]))
 
 
-def a_failed_restore_blocks_no_other():
+def a_failed_restore_blocks_no_other(server):
+    rig = server.rig
     shutil.copytree(rig.folder / "backup", rig.folder / "bad")
     (rig.folder / "bad/authority/members.db").unlink()
-    fails("members.db", "server", "restore", "bad", "--dir", server.dir)
+    fails(rig, "members.db", "server", "restore", "bad", "--dir", server.dir)
     expect("access tokens" in rig.dunlin("server", "restore", "backup", "--dir", server.dir), "silent")
 
 
-def a_revocation_takes_effect_before_the_authority_has_caught_up():
-    fails("not published", "device", "revoke", "b", "--invalidate-all", "--dir", authority)
+def a_revocation_takes_effect_before_the_authority_has_caught_up(server, second):
+    fails(server.rig, "not published", "device", "revoke", "b", "--invalidate-all", "--dir", server.dir / "authority")
     server.start()
-    both_show("c", "d", "e")
-    expect("fork_detected" not in (rig.folder / "second.log").read_text(), "the log has forked")
+    both_show(server, second, "c", "d", "e")
+    expect("fork_detected" not in (server.rig.folder / "second.log").read_text(), "the log has forked")
 
 
-def lost_revocations_return():
-    rig.eventually(is_refused, stolen, "revoked")
+def lost_revocations_return(server, stolen):
+    server.rig.eventually(is_refused, server, stolen, "revoked")
 
 
-def tokens_and_sessions_have_ended():
-    same("an old token", Joiner(rig, "x").join(old_token), "token_unknown")
-    accounts = json.loads((rig.folder / "backup/gateway/users.json").read_text())["users"]
+def tokens_and_sessions_have_ended(server, old_token):
+    same("an old token", Joiner(server.rig, "x").join(old_token), "token_unknown")
+    accounts = json.loads((server.rig.folder / "backup/gateway/users.json").read_text())["users"]
     same("sessions", [each["sessions"] for each in accounts], [{}])
     server.ask("/v1/sign-in", ADA)
 
 
-def later_members_can_be_revoked_or_readmitted():
+def later_members_can_be_revoked_or_readmitted(server, late):
+    rig = server.rig
     for each in late:
-        rig.eventually(is_refused, each, "unknown")
-    at_authority("device", "revoke", late[0].id)
+        rig.eventually(is_refused, server, each, "unknown")
+    at_authority(server, "device", "revoke", late[0].id)
     server.ask("/v1/members/revoke", {"node": late[1].id})
     for each in late[:2]:
-        rig.eventually(is_refused, each, "revoked")
-    other = joined(late[2].name)
-    fails(f"dunlin device revoke {other.id}", "device", "readmit", late[2].id, "--dir", authority)
-    at_authority("device", "revoke", other.id, "--invalidate-all")
-    at_authority("device", "readmit", late[2].id)
+        rig.eventually(is_refused, server, each, "revoked")
+    other = joined(server, late[2].name)
+    fails(rig, f"dunlin device revoke {other.id}", "device", "readmit", late[2].id, "--dir", server.dir / "authority")
+    at_authority(server, "device", "revoke", other.id, "--invalidate-all")
+    at_authority(server, "device", "readmit", late[2].id)
     rig.eventually(late[2].connect, server.broker_port).close()
 
 
-def a_fork_heals_after_a_rollback_that_the_folder_does_not_show():
+def a_fork_heals_after_a_rollback_that_the_folder_does_not_show(server, second):
+    authority = server.dir / "authority"
+    rig = server.rig
     subprocess.run(["flock", authority, "cp", authority / "log.db", rig.folder / "old.db"], check=True)
-    at_authority("device", "revoke", "c", "--invalidate-all")
-    both_show("d", "e")
+    at_authority(server, "device", "revoke", "c", "--invalidate-all")
+    both_show(server, second, "d", "e")
     server.stop()
     shutil.copy(rig.folder / "old.db", authority / "log.db")
-    fails("not published", "device", "revoke", "d", "--invalidate-all", "--dir", authority)
+    fails(rig, "not published", "device", "revoke", "d", "--invalidate-all", "--dir", authority)
     server.start()
-    both_show("e")
+    both_show(server, second, "e")
     for each in server, second:
         rig.eventually(lambda: expect("lacks revocations" not in str(each.ask("/v1/status")), "gaps"))
 
 
-def a_backup_follows_no_link_of_the_gateway():
-    for name in ["authority.key", "members.db"] if os.geteuid() == 0 else []:
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root gives the gateway its own user")
+def test_a_backup_follows_no_link_of_the_gateway(server):
+    for name in "authority.key", "members.db":
         link = server.dir / "gateway" / name
-        link.symlink_to(authority / name)
-        fails("no link", "server", "backup", f"with-{name}", "--dir", server.dir)
+        link.symlink_to(server.dir / "authority" / name)
+        fails(server.rig, "no link", "server", "backup", f"with-{name}", "--dir", server.dir)
         link.unlink()
 
 
-def the_status_names_the_changes_that_only_a_device_remembers():
+def test_the_status_names_the_changes_that_only_a_device_remembers(server):
+    rig = server.rig
+
     def reports(text):
         rig.eventually(lambda: expect(text in str(server.sql('SELECT * FROM "stream_@reports"')), text))
 
@@ -116,7 +125,7 @@ def the_status_names_the_changes_that_only_a_device_remembers():
         rig.eventually(lambda: same("lost", [each["cause"].split('"')[1] for each in
                                              server.problems("changes_lost")], list(changes)))
 
-    start_node("agent", "pond", server.token)
+    start_node(rig, "agent", "pond", server.token)
     server.dunlin("rule", "add", "old", "air.n > 1")
     reports("air.n > 1")
     rig.dunlin("server", "backup", "backup", "--dir", server.dir)
@@ -138,7 +147,8 @@ def the_status_names_the_changes_that_only_a_device_remembers():
     loses()
 
 
-def a_restore_shows_retention_and_spares_or_names_the_files_of_sinks():
+def test_a_restore_shows_retention_and_spares_or_names_the_files_of_sinks(server):
+    rig = server.rig
     server.dunlin("retention", "set", "air", "--raw", "1d", "--hourly", "2d", "--yes")
     inside, beside = server.dir / "gateway/sinks/archive/files", server.dir / "archive"
     for each in inside, beside:
@@ -150,7 +160,7 @@ def a_restore_shows_retention_and_spares_or_names_the_files_of_sinks():
     server.stop()
     shutil.rmtree(server.dir / "authority")
     command = ["server", "restore", "whole", "--dir", server.dir]
-    fails("not empty", *command)
+    fails(rig, "not empty", *command)
     shutil.rmtree(server.dir / "gateway")
     said = rig.dunlin(*command)
     for words in "corrections, retention, dashboards", '"air": raw 1d, hourly 2d', str(inside):
@@ -158,32 +168,25 @@ def a_restore_shows_retention_and_spares_or_names_the_files_of_sinks():
     same("the sink's file", (beside / "day.csv").read_text(), "new")
 
 
-with Rig() as rig:
-    server = Server(rig).start()
-    the_status_names_the_changes_that_only_a_device_remembers()
-    a_restore_shows_retention_and_spares_or_names_the_files_of_sinks()
-
-ADA = {"name": "ada", "password": "a long password of hers"}
-with Rig() as rig:
-    server = Server(rig).start()
-    authority, old_token = server.dir / "authority", server.token
-    second = start_node("gateway", "second", at_authority("fleet", "token", "--role", "gateway"))
+def test_an_old_backup_catches_up_with_a_second_gateway(server):
+    rig = server.rig
+    old_token = server.token
+    second = start_node(rig, "gateway", "second", at_authority(server, "fleet", "token", "--role", "gateway"))
     for letter in "abcde":
-        start_node("agent", letter, server.token).write("air n=1i")
-    both_show(*"abcde")
-    stolen = joined("stolen")
+        start_node(rig, "agent", letter, server.token).write("air n=1i")
+    both_show(server, second, *"abcde")
+    stolen = joined(server, "stolen")
     server.ask("/v1/setup", {"code": server.setup_code, **ADA})
     rig.dunlin("server", "backup", "backup", "--dir", server.dir)
-    late = [joined(f"late-{n}") for n in range(3)]
+    late = [joined(server, f"late-{n}") for n in range(3)]
     for gone in "stolen", "a":
-        at_authority("device", "revoke", gone, "--invalidate-all")
-    both_show(*"bcde")
+        at_authority(server, "device", "revoke", gone, "--invalidate-all")
+    both_show(server, second, *"bcde")
     server.stop()
     shutil.rmtree(server.dir)
-    for step in [a_failed_restore_blocks_no_other,
-                 a_revocation_takes_effect_before_the_authority_has_caught_up, lost_revocations_return,
-                 tokens_and_sessions_have_ended, later_members_can_be_revoked_or_readmitted,
-                 a_fork_heals_after_a_rollback_that_the_folder_does_not_show,
-                 a_backup_follows_no_link_of_the_gateway]:
-        step()
-        print("ok:", step.__name__.replace("_", " "))
+    a_failed_restore_blocks_no_other(server)
+    a_revocation_takes_effect_before_the_authority_has_caught_up(server, second)
+    lost_revocations_return(server, stolen)
+    tokens_and_sessions_have_ended(server, old_token)
+    later_members_can_be_revoked_or_readmitted(server, late)
+    a_fork_heals_after_a_rollback_that_the_folder_does_not_show(server, second)

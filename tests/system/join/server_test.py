@@ -1,14 +1,15 @@
-#!/usr/bin/env python3
-"""Sets up a fleet as a new user would, on machines that are network namespaces. Needs root."""
+"""Sets up a fleet as a new user would, on machines that are network namespaces."""
+# check: long root packages=openssl,iproute2,procps,util-linux,faketime
 import json
 import os
 import shutil
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
-from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Rig, Server, expect, same
+import pytest
+
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Client, Server, expect, same
 
 SERVER = "https://192.0.2.1:7443"
 OWNER = {"name": "ada", "password": "correct horse"}
@@ -233,24 +234,24 @@ class Fleet:
         rig.eventually(lambda: expect("cold" in run(*self.browser("/v1/rules")), "no rule"))
 
 
-if os.getpid() != 1:
-    # The kernel ends all processes with this one.
-    os.execvp("unshare", ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc",
-                          sys.executable, "-Bu", __file__])
-for variable in [each for each in os.environ if each.lower().endswith("_proxy") or each == "container"]:
-    del os.environ[variable]
-os.environ.update(LC_ALL="C", RES_OPTIONS="timeout:1 attempts:1")
-os.umask(0o022)
-run("sh", "-ec", "ip link set lo up; ip link add lan up type bridge")
-with Rig() as shared_rig:
-    fleet = Fleet(shared_rig)
-    for step in [fleet.two_commands_lead_to_a_reading, fleet.a_second_gateway_joins,
-                 fleet.a_phone_acknowledges_an_alert, fleet.gateway_and_broker_cannot_read_the_key,
-                 fleet.the_authority_has_no_capabilities,
-                 fleet.failed_programs_are_reported_and_return, fleet.sighup_reloads_the_settings,
-                 fleet.the_authority_extends_the_certificate_of_the_running_broker,
-                 fleet.one_backup_restores_everything, fleet.links_of_the_gateway_do_not_get_the_key,
-                 fleet.a_new_gateway_needs_consent, fleet.a_lone_gateway_becomes_a_server_without_root,
-                 fleet.a_container_publishes_a_server_for_localhost]:
-        step()
-        print("ok:", step.__name__.replace("_", " "))
+@pytest.mark.isolated
+def test_a_new_user_sets_up_a_fleet(rig, monkeypatch):
+    monkeypatch.delenv("container", raising=False)
+    monkeypatch.setenv("LC_ALL", "C")
+    monkeypatch.setenv("RES_OPTIONS", "timeout:1 attempts:1")
+    os.umask(0o022)
+    run(*"ip link add lan up type bridge".split())
+    fleet = Fleet(rig)
+    fleet.two_commands_lead_to_a_reading()
+    fleet.a_second_gateway_joins()
+    fleet.a_phone_acknowledges_an_alert()
+    fleet.gateway_and_broker_cannot_read_the_key()
+    fleet.the_authority_has_no_capabilities()
+    fleet.failed_programs_are_reported_and_return()
+    fleet.sighup_reloads_the_settings()
+    fleet.the_authority_extends_the_certificate_of_the_running_broker()
+    fleet.one_backup_restores_everything()
+    fleet.links_of_the_gateway_do_not_get_the_key()
+    fleet.a_new_gateway_needs_consent()
+    fleet.a_lone_gateway_becomes_a_server_without_root()
+    fleet.a_container_publishes_a_server_for_localhost()
