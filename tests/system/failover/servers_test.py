@@ -1,11 +1,11 @@
-#!/usr/bin/python3 -Bu
 """Takes two servers and 20 agents through kills, pulled cables, a partition, a move and a restore.
 
 Each machine has a network namespace. Once a device has joined, the test only feeds it readings,
 or cuts its power.
-After each step, both servers must have each reading once, and know who is there. Needs root.
-With the argument `home`, two machines of the same name run with default settings and DHCP instead.
+After each step, both servers must have each reading once, and know who is there.
+In a second story, two machines of the same name run with default settings and DHCP.
 """
+# check: long root packages=iproute2,util-linux
 import collections
 import json
 import os
@@ -14,23 +14,21 @@ import shutil
 import signal
 import ssl
 import subprocess
-import sys
 import threading
 import time
 import urllib.error
 import urllib.request
 from pathlib import Path
 
-from tests.support.rig import Rig, Server, expect, same
+import pytest
 
-if "INSIDE" not in os.environ:
-    plain = {key: value for key, value in os.environ.items() if not key.lower().endswith("_proxy")}
-    os.execvpe("unshare", ["unshare", "--net", "--mount", "--uts", *sys.argv], {**plain, "INSIDE": "1"})
+from tests.support.rig import Server, expect, same
 
 OBSERVER, PASSWORD = "10.7.0.254", "three herons wade"
 ADDRESSES = {"one": "10.7.0.1", "two": "10.7.0.2", "spare": "10.7.0.3", "north": "10.7.0.10",
              "south": "10.7.0.11"}
 NAMES = {"one": "one.example.org new.example.org", "spare": "spare.example.org"}
+pytestmark = pytest.mark.isolated
 
 
 def sh(command):
@@ -41,13 +39,13 @@ def on(machine):
     return ["ip", "netns", "exec", machine]
 
 
-def build_network():
+def build_network(rig):
     (rig.folder / "hosts").write_text(
         "127.0.0.1 localhost\n127.0.1.1 gate\n" + "".join(f"{ADDRESSES[each]} {NAMES[each]}\n" for each in NAMES))
     (rig.folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")
     sh(f"hostname gate && mount --bind {rig.folder}/hosts /etc/hosts && mkdir -p /run/netns && "
        f"mount --bind {rig.folder}/resolv.conf /etc/resolv.conf && mount -t tmpfs none /run/netns && "
-       f"ip link set lo up && ip link add lan up type bridge && ip address add {OBSERVER}/24 dev lan")
+       f"ip link add lan up type bridge && ip address add {OBSERVER}/24 dev lan")
     for name, address in ADDRESSES.items():
         sh(f"ip netns add {name} && ip link add {name} up master lan type veth peer eth0 netns {name} && "
            f"ip -n {name} address add {address}/24 dev eth0 && ip -n {name} link set eth0 up && "
@@ -70,7 +68,8 @@ def move(machine, address):
 class Device:
     """Stores a numbered reading each second."""
 
-    def __init__(self, name, machine, token):
+    def __init__(self, rig, name, machine, token):
+        self.rig = rig
         self.name, self.machine, self.folder, self.count, self.heat = name, machine, rig.folder / name, 0, 0
         (self.folder / "agent.d").mkdir(parents=True)
         (self.folder / "agent.d/air.toml").write_text('[[input]]\ntype = "stdin"\nformat = "line_protocol"\n')
@@ -79,7 +78,7 @@ class Device:
         self.boot()
 
     def boot(self):
-        self.process = rig.start(self.name, *self.command, options={"stdin": subprocess.PIPE})
+        self.process = self.rig.start(self.name, *self.command, options={"stdin": subprocess.PIPE})
 
     def measure(self):
         self.count += 1
@@ -88,16 +87,76 @@ class Device:
 
     def renews(self):
         """Runs what the agent would run by itself, and returns whether that works."""
-        return subprocess.run([*on(self.machine), rig.programs / "dunlin", "node", "renew", "--now",
+        return subprocess.run([*on(self.machine), self.rig.programs / "dunlin", "node", "renew", "--now",
                                "--data-dir", self.folder / "agent"], capture_output=True).returncode == 0
 
 
-def feed():
-    while True:
-        with feeding:
-            for device in devices:
-                device.measure()
-        time.sleep(1)
+class Fleet:
+    """The devices, and the alerts that the servers have posted. Hold `feeding` to pause readings."""
+
+    def __init__(self, rig):
+        self.rig, self.devices, self.revoked, self.feeding = rig, [], set(), threading.Lock()
+        self.url, self.posted = rig.receiver(host=OBSERVER)
+
+    def feed(self):
+        while True:
+            with self.feeding:
+                for device in self.devices:
+                    device.measure()
+            time.sleep(1)
+
+    def is_whole(self, *servers):
+        def check(server):
+            found = server.sql("SELECT device, count(*), count(DISTINCT n), max(n) FROM air GROUP BY 1")
+            same(f"readings at {server.name}", {name: rest for name, *rest in found if name not in self.revoked},
+                 {each.name: [each.count] * 3 for each in self.devices})
+            counts_peers(server, len(self.devices), len(servers) - 1)
+            now = metrics(server)
+            same("lag", [now[f'dunlin_lag_{unit}_max{{cell="default"}}'] for unit in ("entries", "seconds")], [0, 0])
+            # The status may name the stolen devices that still knock.
+            same(f"problems of {server.name}", [each["cause"] for each in server.ask("/v1/status")["problems"]
+                                                if not any(name in each["cause"] for name in self.revoked)], [])
+
+        for server in servers:
+            gets_live_readings(server, self.devices)
+        with self.feeding:
+            for server in servers:
+                self.rig.eventually(check, server)
+
+    def https(self, machine, path, body=None, token=None):
+        """Returns the status and the answer of a request from another machine."""
+        tls = ssl.create_default_context(cadata=self.authority)
+        headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
+        request = urllib.request.Request(f"https://{NAMES.get(machine, ADDRESSES[machine])}:7443{path}",
+                                         body and json.dumps(body).encode(), headers)
+        try:
+            with urllib.request.urlopen(request, context=tls, timeout=30) as answer:
+                return answer.status, json.load(answer)
+        except urllib.error.HTTPError as refusal:
+            return refusal.code, refusal.read().decode()
+
+    def alerts_once(self, device):
+        def messages():
+            return [each["state"] for each in map(json.loads, self.posted) if device.name in json.dumps(each)]
+        for device.heat, states in (50, ["firing"]), (0, ["firing", "ok"]):
+            self.rig.eventually(lambda: same(f"messages about {device.name}", messages(), states))
+
+    def revoke(self, server, device):
+        with self.feeding:
+            self.devices.remove(device)
+        self.revoked.add(device.name)
+        run_on(server, "device", "revoke", device.name)
+
+    def start(self, one, size, *options):
+        start(one, *options)
+        self.authority = self.rig.dunlin("fleet", "export", "--dir", one.dir)
+        self.devices.extend(Device(self.rig, f"pond-{n:02}", "north" if n < 10 else "south", one.token)
+                            for n in range(size))
+        threading.Thread(target=self.feed, daemon=True).start()
+        one.ask("/v1/users", {"name": "ada", "role": "administrator", "password": PASSWORD})
+        one.ask("/v1/channels/ops", {"type": "webhook", "url": self.url, "plain": True}, "PUT")
+        one.dunlin("rule", "add", "hot", "air.heat > 40", "--notify", "ops")
+        self.is_whole(one)
 
 
 def start(server, *options):
@@ -106,7 +165,7 @@ def start(server, *options):
 
 
 def run_on(server, *arguments):
-    subprocess.run([*on(server.name), rig.programs / "dunlin", *arguments, "--dir", server.dir], check=True,
+    subprocess.run([*on(server.name), server.rig.programs / "dunlin", *arguments, "--dir", server.dir], check=True,
                    stdout=subprocess.DEVNULL)
 
 
@@ -138,27 +197,8 @@ def gets_live_readings(server, group):
     def check():
         newest = dict(server.sql("SELECT device, max(n) FROM air GROUP BY 1"))
         same(f"late at {server.name}", [name for name, n in wanted.items() if newest.get(name, 0) < n], [])
-    rig.eventually(check)
+    server.rig.eventually(check)
     print(f"  {server.name} has live readings of {len(group)} devices after {time.monotonic() - began:.0f} s")
-
-
-def is_one_fleet(*servers):
-    def check(server):
-        found = server.sql("SELECT device, count(*), count(DISTINCT n), max(n) FROM air GROUP BY 1")
-        same(f"readings at {server.name}", {name: rest for name, *rest in found if name not in revoked},
-             {each.name: [each.count] * 3 for each in devices})
-        counts_peers(server, len(devices), len(servers) - 1)
-        now = metrics(server)
-        same("lag", [now[f'dunlin_lag_{unit}_max{{cell="default"}}'] for unit in ("entries", "seconds")], [0, 0])
-        # The status may name the stolen devices that still knock.
-        same(f"problems of {server.name}", [each["cause"] for each in server.ask("/v1/status")["problems"]
-                                            if not any(name in each["cause"] for name in revoked)], [])
-
-    for server in servers:
-        gets_live_readings(server, devices)
-    with feeding:
-        for server in servers:
-            rig.eventually(check, server)
 
 
 def all_know(server, *hosts):
@@ -166,34 +206,7 @@ def all_know(server, *hosts):
         answer = json.loads(server.dunlin("server", "list", "--json"))
         same("hosts", [each["hosts"][0] for each in answer["servers"]], list(hosts))
         same("devices with an old list", answer["outdated"], [])
-    rig.eventually(check)
-
-
-def https(machine, path, body=None, token=None):
-    """Returns the status and the answer of a request from another machine."""
-    tls = ssl.create_default_context(cadata=authority)
-    headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
-    request = urllib.request.Request(f"https://{NAMES.get(machine, ADDRESSES[machine])}:7443{path}",
-                                     body and json.dumps(body).encode(), headers)
-    try:
-        with urllib.request.urlopen(request, context=tls, timeout=30) as answer:
-            return answer.status, json.load(answer)
-    except urllib.error.HTTPError as refusal:
-        return refusal.code, refusal.read().decode()
-
-
-def alerts_once(device):
-    def messages():
-        return [each["state"] for each in map(json.loads, posted) if device.name in json.dumps(each)]
-    for device.heat, states in (50, ["firing"]), (0, ["firing", "ok"]):
-        rig.eventually(lambda: same(f"messages about {device.name}", messages(), states))
-
-
-def revoke(server, device):
-    with feeding:
-        devices.remove(device)
-    revoked.add(device.name)
-    run_on(server, "device", "revoke", device.name)
+    server.rig.eventually(check)
 
 
 def is_locked_out(device, machine):
@@ -205,74 +218,82 @@ def is_locked_out(device, machine):
                               capture_output=True, text=True, timeout=30)
         expect(done.returncode != 0, f"the broker of {machine} admits {device.name}")
         expect("Connection refused" not in done.stderr, f"the broker of {machine} does not run")
-    rig.eventually(check)
+    device.rig.eventually(check)
 
 
-def join_the_second_server():
-    start(two, "--join", rig.dunlin("fleet", "token", "--role", "server", "--dir", one.dir))
+@pytest.fixture
+def fleet(rig):
+    build_network(rig)
+    made = Fleet(rig)
+    yield made
+    made.feeding.acquire()  # the devices are about to end
 
 
-def a_second_server_joins():
-    join_the_second_server()
+def join_the_second_server(one, two):
+    start(two, "--join", one.rig.dunlin("fleet", "token", "--role", "server", "--dir", one.dir))
+
+
+def a_second_server_joins(fleet, one, two):
+    join_the_second_server(one, two)
     expect(not (two.dir / "authority/authority.key").exists(), "the second server has the authority's key")
     all_know(one, "one.example.org", "gate")
-    is_one_fleet(one, two)
-    alerts_once(devices[0])
+    fleet.is_whole(one, two)
+    fleet.alerts_once(fleet.devices[0])
 
 
-def users_and_tokens_work_at_both():
+def users_and_tokens_work_at_both(rig, fleet, one, two):
     def signs_in(password, status):
-        found, answer = https("two", "/v1/sign-in", {"name": "ada", "password": password, "bearer": True})
+        found, answer = fleet.https("two", "/v1/sign-in", {"name": "ada", "password": password, "bearer": True})
         same("signing in", found, status)
         return answer
     query = {"sql": "SELECT count(*) FROM air"}
     session = rig.eventually(signs_in, PASSWORD, 200)["token"]
-    status, why = https("two", "/v1/tokens", {"name": "mine", "read": True}, session)
+    status, why = fleet.https("two", "/v1/tokens", {"name": "mine", "read": True}, session)
     expect(status == 403 and "one.example.org" in why, why)
     token = one.ask("/v1/tokens", {"name": "grafana", "read": True})["token"]
-    rig.eventually(lambda: same("a new token", https("two", "/v1/sql", query, token)[0], 200))
-    same("a session after a copy", https("two", "/v1/sql", query, session)[0], 200)
+    rig.eventually(lambda: same("a new token", fleet.https("two", "/v1/sql", query, token)[0], 200))
+    same("a session after a copy", fleet.https("two", "/v1/sql", query, session)[0], 200)
     one.ask("/v1/tokens/grafana", method="DELETE")
     one.ask("/v1/users/ada", {"password": PASSWORD + " slowly"})
     for secret in token, session:
-        rig.eventually(lambda: same("an ended credential", https("two", "/v1/sql", query, secret)[0], 401))
+        rig.eventually(lambda: same("an ended credential", fleet.https("two", "/v1/sql", query, secret)[0], 401))
     signs_in(PASSWORD + " slowly", 200)
     hashed = json.loads((one.data / "users.json").read_text())["users"][0]["hash"].encode()
     same("databases with a hash", [each for each in two.data.glob("*.db*") if hashed in each.read_bytes()], [])
 
 
-def the_first_server_is_killed():
+def the_first_server_is_killed(rig, fleet, one, two):
     kill(one)
-    gets_live_readings(two, devices)
-    rig.eventually(counts_peers, two, len(devices), 0)
-    alerts_once(devices[1])
-    expect(not devices[0].renews(), "a renewal works without the authority")
+    gets_live_readings(two, fleet.devices)
+    rig.eventually(counts_peers, two, len(fleet.devices), 0)
+    fleet.alerts_once(fleet.devices[1])
+    expect(not fleet.devices[0].renews(), "a renewal works without the authority")
     start(one)
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
 
 
-def the_second_server_is_unplugged():
+def the_second_server_is_unplugged(rig, fleet, one, two):
     cut("two", "one", "north", "south")
-    gets_live_readings(one, devices)
-    rig.eventually(counts_peers, one, len(devices), 0)
+    gets_live_readings(one, fleet.devices)
+    rig.eventually(counts_peers, one, len(fleet.devices), 0)
     rig.eventually(counts_peers, two, 0, 0)
     stale = metrics(two)['dunlin_staleness_seconds_max{cell="default"}']
     expect(stale > 20, f"the unplugged server thinks that it lacks only {stale} s")
-    alerts_once(devices[2])
+    fleet.alerts_once(fleet.devices[2])
     cut("two", "one", "north", "south", mend=True)
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
 
 
-def the_servers_are_partitioned():
-    north, south = ([each for each in devices if each.machine == side] for side in ("north", "south"))
+def the_servers_are_partitioned(rig, fleet, one, two):
+    north, south = ([each for each in fleet.devices if each.machine == side] for side in ("north", "south"))
     cut("one", "two", "south")
     gets_live_readings(two, south)
     gets_live_readings(one, north)
     rig.eventually(counts_peers, one, len(north), 0)
     rig.eventually(counts_peers, two, len(south), 0)
-    alerts_once(south[-1])
+    fleet.alerts_once(south[-1])
     # The brokers now retain Hellos of different runs of these devices, which they will swap.
-    with feeding:
+    with fleet.feeding:
         for device, server in (north[-1], one), (south[-2], two):
             rig.eventually(lambda: same("newest", server.sql(
                 f"SELECT max(n) FROM air WHERE device = '{device.name}'"), [[device.count]]))
@@ -280,22 +301,23 @@ def the_servers_are_partitioned():
             device.boot()
     gets_live_readings(two, south)
     cut("one", "two", mend=True)
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
     # The south still reaches only the second server, which passes joins and renewals on.
     expect(south[0].renews(), "a renewal does not work through the second server")
-    late = Device("late", "south", rig.dunlin("fleet", "token", "--dir", one.dir))
-    with feeding:
-        devices.append(late)
-    is_one_fleet(one, two)
-    revoke(one, late)
+    late = Device(rig, "late", "south", rig.dunlin("fleet", "token", "--dir", one.dir))
+    with fleet.feeding:
+        fleet.devices.append(late)
+    fleet.is_whole(one, two)
+    fleet.revoke(one, late)
     is_locked_out(late, "two")
     cut("one", "south", mend=True)
 
 
-def the_first_server_gets_a_new_name():
+def the_first_server_gets_a_new_name(rig, fleet, one, two):
     def names_the_south():
         listed = re.findall(r"pond-\d+", one.dunlin("server", "list"))
-        same("devices with an old list", sorted(listed), [each.name for each in devices if each.machine == "south"])
+        same("devices with an old list", sorted(listed),
+             [each.name for each in fleet.devices if each.machine == "south"])
         expect("pond-1" in json.dumps(one.problems("servers_unknown")), "the status names no device")
 
     both = "--host", "new.example.org", "--host", "one.example.org"
@@ -313,55 +335,56 @@ def the_first_server_gets_a_new_name():
     one.stop()
     (rig.folder / "hosts").write_text((rig.folder / "hosts").read_text().replace("one.example.org", ""))
     start(one, "--host", "new.example.org")
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
     kill(two)
-    gets_live_readings(one, devices)
-    expect(devices[0].renews(), "a renewal does not work under the new name")
+    gets_live_readings(one, fleet.devices)
+    expect(fleet.devices[0].renews(), "a renewal does not work under the new name")
     start(two)
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
 
 
-def the_second_server_gets_a_new_address():
+def the_second_server_gets_a_new_address(rig, fleet, one, two):
     move("two", "10.7.0.22")
     rig.eventually(lambda: same("the new address", one.ask("/v1/servers")["servers"][1]["hosts"][1], "10.7.0.22"))
     all_know(one, "new.example.org", "gate")
-    is_one_fleet(one, two)
-    same("HTTPS at the new address", https("two", "/v1/session")[0], 200)
+    fleet.is_whole(one, two)
+    same("HTTPS at the new address", fleet.https("two", "/v1/session")[0], 200)
 
 
-def the_first_server_is_restored_elsewhere():
+def the_first_server_is_restored_elsewhere(rig, fleet, one, two, spare):
     def only_the_new_token_works(machine):
-        same("tokens", [https(machine, "/v1/status", token=each)[0] for each in (old, new)], [401, 200])
+        same("tokens", [fleet.https(machine, "/v1/status", token=each)[0] for each in (old, new)], [401, 200])
 
     def newcomer_refusals():
         return (rig.folder / "newcomer.log").read_text().count("refuses our certificate")
 
     old = one.ask("/v1/tokens", {"name": "old", "read": True})["token"]
-    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=old)[0], 200))
+    rig.eventually(lambda: same("a token", fleet.https("two", "/v1/status", token=old)[0], 200))
     rig.dunlin("server", "backup", rig.folder / "backup", "--dir", one.dir)
     one.ask("/v1/tokens/old", method="DELETE")
     new = one.ask("/v1/tokens", {"name": "new", "read": True})["token"]
     rig.eventually(only_the_new_token_works, "two")
-    newcomer, stolen = Device("newcomer", "north", rig.dunlin("fleet", "token", "--dir", one.dir)), devices[3]
-    with feeding:
-        devices.append(newcomer)
-    is_one_fleet(one, two)
+    newcomer = Device(rig, "newcomer", "north", rig.dunlin("fleet", "token", "--dir", one.dir))
+    stolen = fleet.devices[3]
+    with fleet.feeding:
+        fleet.devices.append(newcomer)
+    fleet.is_whole(one, two)
     one.dunlin("rule", "add", "later", "air.heat > 99")
     rig.eventually(lambda: same("devices with the rules", [each["devices"] for each in two.records("/v1/rules")],
-                                [len(devices)] * 2))
-    revoke(one, stolen)
+                                [len(fleet.devices)] * 2))
+    fleet.revoke(one, stolen)
     is_locked_out(stolen, "two")
     kill(one)
-    gets_live_readings(two, devices)
+    gets_live_readings(two, fleet.devices)
     rig.dunlin("server", "restore", rig.folder / "backup", "--dir", spare.dir)
     expect("pond" not in (spare.dir / "authority/broker/acl").read_text(), "the restored broker admits devices")
     cut("spare", "two")
     start(spare, "--host", "spare.example.org")
-    same("a removed token while it recovers", https("spare", "/v1/status", token=old)[0], 503)
+    same("a removed token while it recovers", fleet.https("spare", "/v1/status", token=old)[0], 503)
     same("a change while it recovers", spare.status_of("/v1/tokens", {"name": "early", "read": True}), 503)
     cut("spare", "two", mend=True)
     rig.eventually(lambda: expect("newcomer" in (spare.dir / "authority/broker/acl").read_text(), "it recovers"))
-    is_one_fleet(spare, two)
+    fleet.is_whole(spare, two)
     # A recovering broker refuses every device that tries it, so only later refusals count.
     refusals = newcomer_refusals()
     same("removals of a later rule", two.sql(
@@ -376,108 +399,90 @@ def the_first_server_is_restored_elsewhere():
     same("refusals of a later device", newcomer_refusals(), refusals)
     spare.dunlin("rule", "remove", "later")
     rig.eventually(lambda: same("removals", two.sql(
-        """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""), [[len(devices)]]))
+        """SELECT count(*) FROM "stream_@reports" WHERE subject = 'later' AND state = 'removed'"""),
+        [[len(fleet.devices)]]))
     same("false alarms", spare.problems("changes_lost"), [])
 
 
-def the_second_server_is_revoked():
+def the_second_server_is_revoked(rig, fleet, spare):
     """It still runs, and all devices are connected to it."""
     token = spare.ask("/v1/tokens", {"name": "last", "read": True})["token"]
-    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=token)[0], 200))
+    rig.eventually(lambda: same("a token", fleet.https("two", "/v1/status", token=token)[0], 200))
     run_on(spare, "device", "revoke", "gate")
-    rig.eventually(lambda: same("a token", https("two", "/v1/status", token=token)[0], 401))
+    rig.eventually(lambda: same("a token", fleet.https("two", "/v1/status", token=token)[0], 401))
     all_know(spare, "spare.example.org")
     expect("a bridge" not in (spare.dir / "authority/broker/acl").read_text(), "the bridge keeps its rights")
-    is_one_fleet(spare)
+    fleet.is_whole(spare)
 
 
-def start_fleet(size, *options):
-    global authority
-    start(one, *options)
-    authority = rig.dunlin("fleet", "export", "--dir", one.dir)
-    devices.extend(Device(f"pond-{n:02}", "north" if n < 10 else "south", one.token) for n in range(size))
-    threading.Thread(target=feed, daemon=True).start()
-    one.ask("/v1/users", {"name": "ada", "role": "administrator", "password": PASSWORD})
-    one.ask("/v1/channels/ops", {"type": "webhook", "url": url, "plain": True}, "PUT")
-    one.dunlin("rule", "add", "hot", "air.heat > 40", "--notify", "ops")
-    is_one_fleet(one)
-
-
-def a_backup_is_older_than_the_second_server():
+def a_backup_is_older_than_the_second_server(rig, fleet, one, two):
     rig.dunlin("server", "backup", rig.folder / "backup", "--dir", one.dir)
     wrong = rig.dunlin("fleet", "token", "--role", "gateway", "--dir", one.dir)
     said = rig.run("dunlin", "server", "--join", wrong, "--dir", two.dir).stderr
     expect("not for a server" in said, said)
-    join_the_second_server()
-    later = Device("later", "north", rig.dunlin("fleet", "token", "--dir", one.dir))
-    with feeding:
-        devices.append(later)
-    is_one_fleet(one, two)
+    join_the_second_server(one, two)
+    later = Device(rig, "later", "north", rig.dunlin("fleet", "token", "--dir", one.dir))
+    with fleet.feeding:
+        fleet.devices.append(later)
+    fleet.is_whole(one, two)
     kill(one)
-    gets_live_readings(two, devices)
+    gets_live_readings(two, fleet.devices)
     shutil.rmtree(one.dir)
     rig.dunlin("server", "restore", rig.folder / "backup", "--dir", one.dir)
     start(one)
     rig.eventually(lambda: expect("--join" in str(one.problems("server_unusable")), "the status is silent"))
     two.stop()
-    join_the_second_server()
-    is_one_fleet(one, two)
+    join_the_second_server(one, two)
+    fleet.is_whole(one, two)
     # This makes all devices turn to the first server.
     two.stop()
-    gets_live_readings(one, devices)
+    gets_live_readings(one, fleet.devices)
     start(two)
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
 
 
-def the_second_server_tells_of_the_first_ones_new_address():
+def the_second_server_tells_of_the_first_ones_new_address(fleet, one, two):
     move("one", "10.7.0.21")
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
 
 
-def a_wrong_host_is_corrected():
+def a_wrong_host_is_corrected(rig, fleet, one, two):
     two.stop()
     start(two, "--host", "wrong.example.org")
     rig.eventually(lambda: expect("wrong.example.org" in str(one.problems("server_unusable")), "the status is silent"))
     same("state", one.ask("/v1/servers")["servers"][1]["state"], "unreachable")
     two.stop()
     start(two, "--host", ADDRESSES["two"])
-    is_one_fleet(one, two)
+    fleet.is_whole(one, two)
 
 
-def devices_find_a_lone_server_by_its_local_name():
+def devices_find_a_lone_server_by_its_local_name(rig, fleet, one, two):
     kill(two)
     move("one", "10.7.0.31")
     (rig.folder / "hosts").write_text((rig.folder / "hosts").read_text() + "10.7.0.31 gate.local\n")
-    gets_live_readings(one, devices)
-    expect(devices[0].renews(), "a renewal does not work under HOST.local")
+    gets_live_readings(one, fleet.devices)
+    expect(fleet.devices[0].renews(), "a renewal does not work under HOST.local")
 
 
-def take(*steps):
-    for step in steps:
-        print(step.__name__.replace("_", " "))
-        step()
-
-
-def home():
-    start_fleet(3)
-    take(a_backup_is_older_than_the_second_server, the_second_server_tells_of_the_first_ones_new_address,
-         a_wrong_host_is_corrected, devices_find_a_lone_server_by_its_local_name)
-
-
-def mountain():
-    start_fleet(20, "--host", "one.example.org")
-    take(a_second_server_joins, users_and_tokens_work_at_both, the_first_server_is_killed,
-         the_second_server_is_unplugged, the_servers_are_partitioned, the_first_server_gets_a_new_name,
-         the_second_server_gets_a_new_address, the_first_server_is_restored_elsewhere,
-         the_second_server_is_revoked)
-    same("messages", len(posted), 8)
-
-
-with Rig() as rig:
-    build_network()
+def test_two_servers_on_a_mountain_keep_one_fleet(rig, fleet):
     one, two, spare = (Server(rig, name, on(name)) for name in ("one", "two", "spare"))
-    devices, revoked, feeding = [], set(), threading.Lock()
-    url, posted = rig.receiver(host=OBSERVER)
-    (home if sys.argv[1:] == ["home"] else mountain)()
-    feeding.acquire()
-    print(f"ok: {sum(each.count for each in devices)} readings")
+    fleet.start(one, 20, "--host", "one.example.org")
+    a_second_server_joins(fleet, one, two)
+    users_and_tokens_work_at_both(rig, fleet, one, two)
+    the_first_server_is_killed(rig, fleet, one, two)
+    the_second_server_is_unplugged(rig, fleet, one, two)
+    the_servers_are_partitioned(rig, fleet, one, two)
+    the_first_server_gets_a_new_name(rig, fleet, one, two)
+    the_second_server_gets_a_new_address(rig, fleet, one, two)
+    the_first_server_is_restored_elsewhere(rig, fleet, one, two, spare)
+    the_second_server_is_revoked(rig, fleet, spare)
+    same("messages", len(fleet.posted), 8)
+
+
+def test_two_servers_at_home_keep_one_fleet(rig, fleet):
+    one, two = (Server(rig, name, on(name)) for name in ("one", "two"))
+    fleet.start(one, 3)
+    a_backup_is_older_than_the_second_server(rig, fleet, one, two)
+    the_second_server_tells_of_the_first_ones_new_address(fleet, one, two)
+    a_wrong_host_is_corrected(rig, fleet, one, two)
+    devices_find_a_lone_server_by_its_local_name(rig, fleet, one, two)

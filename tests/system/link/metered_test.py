@@ -1,26 +1,20 @@
-#!/usr/bin/env -S python3 -B
 """Tests an agent on a link that is paid by the byte, with real processes and certificates.
 
-    tests/system/link/run [BIN_DIR [SCENARIO...]]
-
-Needs root. Each scenario has two network namespaces of its own: one with the agent, and one with
-mosquitto and the gateway. A relay between them counts IP bytes as an operator does. It also adds
-delay, loss, a rate limit and a NAT. The scenarios run side by side, for about six minutes.
+Each test has two network namespaces of its own: one with the agent, and one with mosquitto and the
+gateway. A relay between them counts IP bytes as an operator does. It also adds delay, loss, a rate
+limit and a NAT. The tests run side by side, for about six minutes.
 """
+# check: long root preset=release packages=iproute2,util-linux -- -s
 import fcntl, heapq, http.client, itertools, json, os, random, re, select, socket, struct
-import subprocess, sys, threading, time
-from pathlib import Path
+import subprocess, threading, time
 
-from tests.support.rig import Node, Rig
+import pytest
 
-BIN = os.path.abspath(sys.argv[1] if len(sys.argv) > 1 else "build/release/bin")
+from tests.support.rig import Node
+
 HUB, DEVICE = "10.0.0.1", "10.0.0.2"
 NAT_SECONDS = 300
-SCENARIOS = {}
-
-
-def scenario(function):
-    SCENARIOS[function.__name__] = function
+pytestmark = pytest.mark.isolated(side_by_side=True)
 
 
 def run(*command):
@@ -174,8 +168,13 @@ class Site:
         return wait("the alarm arrives", lambda: '"120.5"' in self.ask("gate", "/v1/alerts"), 30)
 
 
-@scenario
-def rounds(site):
+@pytest.fixture
+def site(rig):
+    rig.folder.chmod(0o755)  # mosquitto gives up root
+    return Site(rig)
+
+
+def test_rounds(site):
     site.start_agent('send_interval = "20s"', flush="50ms")
     site.measure()
     site.await_readings()
@@ -191,8 +190,7 @@ def rounds(site):
     site.compare_counts()
 
 
-@scenario
-def crash(site):
+def test_crash(site):
     site.start_agent('budget = "5MB/month"')
     site.measure()
     site.await_readings()
@@ -204,8 +202,7 @@ def crash(site):
     assert 0.98 * before <= site.counted() <= before + 50_000, "the count has not survived"
 
 
-@scenario
-def failed_attempts(site):
+def test_failed_attempts(site):
     site.start_agent()
     site.measure()
     site.await_readings()
@@ -222,8 +219,7 @@ def failed_attempts(site):
     site.compare_counts()
 
 
-@scenario
-def bad_link(site):
+def test_bad_link(site):
     relay = site.relay
     relay.delay, relay.loss, relay.bits_per_second = 0.6, 0.05, 32_000
     site.start_agent()
@@ -261,20 +257,17 @@ def alarm_behind_nat(site, link):
     site.compare_counts()
 
 
-@scenario
-def nat_with_interval(site):
+def test_nat_with_interval(site):
     alarm_behind_nat(site, 'send_interval = "1h"')
     assert len(site.relay.connections) == 1, "keep-alives have not kept the connection"
 
 
-@scenario
-def nat_with_budget(site):
+def test_nat_with_budget(site):
     alarm_behind_nat(site, 'budget = "500kB/month"')
     assert len(site.relay.connections) == 2, "so small a budget cannot pay for keep-alives"
 
 
-@scenario
-def modem(site):
+def test_modem(site):
     switch = f"{site.folder}/modem"
     site.relay.is_up = is_on = lambda: os.path.exists(switch)
     site.add_alarm()
@@ -292,8 +285,7 @@ def modem(site):
     site.compare_counts()
 
 
-@scenario
-def disk_wear(site):
+def test_disk_wear(site):
     site.start_agent(flush="20ms")
     def written():
         with open(f"/proc/{site.agent.pid}/io") as file:
@@ -305,26 +297,3 @@ def disk_wear(site):
     each = (written() - before) / 60
     print(f"a commit of one reading writes {each:.0f} B")
     assert each <= 10_000, "a commit writes too much"
-
-
-def play(name):
-    with Rig(BIN) as rig:
-        rig.folder.chmod(0o755)  # mosquitto gives up root
-        SCENARIOS[name](Site(rig))
-
-
-def main():
-    if os.getpid() == 1: return play(sys.argv[2])
-    names = sys.argv[2:] or list(SCENARIOS)
-    # All processes of a scenario end with its first one, because they have a PID namespace.
-    isolate = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
-    plays = [subprocess.Popen([*isolate, sys.executable, "-Bu", __file__, BIN, name], text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT) for name in names]
-    for name, each in zip(names, plays):
-        output = each.communicate()[0]
-        print(f"{'ok' if each.returncode == 0 else 'FAILED'}: {name}")
-        print(re.sub(r"(?m)^(?=.)", "    ", output), end="", flush=True)
-    return int(any(each.returncode for each in plays))
-
-
-sys.exit(main())
