@@ -7,8 +7,9 @@ import signal
 import threading
 import time
 
+from tests.support.rig import ROOT
 from tests.system.soak.servers import Broker, ClickHouse, Link, PostgreSQL, Webhook
-from tests.system.soak.support import ROOT, WITH_CHILDREN, eventually, request, rig, run, stop
+from tests.system.soak.support import WITH_CHILDREN, eventually, request, run, stop
 
 
 class Node:
@@ -39,15 +40,15 @@ class Node:
             environment.update(LD_PRELOAD=library, FAKETIME=f"{self.clock_offset_seconds:+}",
                                FAKETIME_DONT_FAKE_MONOTONIC="1", FAKETIME_FORCE_MONOTONIC_FIX="0")
         programs = self.fleet.previous if self.old else self.fleet.programs
-        process = rig.start_node(self.role, self.name, self.config, self.unpacked or programs,
-                                 options=WITH_CHILDREN, **environment)
+        process = self.fleet.rig.start_node(self.role, self.name, self.config, self.unpacked or programs,
+                                            options=WITH_CHILDREN, **environment)
         known = eventually(self.ask, "/v1/nodes")["nodes"]
         self.id = self.id or next(each["node"] for each in known if each["name"] == self.name)
         self.process = process
 
     def stop(self, how=signal.SIGKILL):
         self.process = None
-        stop(self.name, how)
+        stop(self.fleet.rig, self.name, how)
 
     def ask(self, path, body=None):
         return json.loads(request(self.port, path, body))
@@ -98,11 +99,11 @@ class Fleet:
 
     name = "fleet"
 
-    def __init__(self, programs, previous):
-        self.programs, self.previous = programs, previous
+    def __init__(self, rig, previous):
+        self.rig, self.programs, self.previous = rig, rig.programs, previous
         self.nodes = []
-        self.broker, self.webhook = Broker(), Webhook()
-        self.outputs = [PostgreSQL(), ClickHouse()]
+        self.broker, self.webhook = Broker(rig), Webhook()
+        self.outputs = [PostgreSQL(rig), ClickHouse(rig)]
         self.authority("fleet", "init", "soak", "--broker", "127.0.0.1")
         # These two never restart, so that a leak has time to show. The operator works at the desk.
         self.desk = self.add("gateway", "desk", "north,west")

@@ -1,10 +1,16 @@
 #!/usr/bin/env bash
 # shellcheck disable=SC2317  # an inner shell calls soak_with
 # Breaks the product with one patch of mutations/ at a time, and shows that the short soak finds it.
-# The first line of a patch is a pattern for the failure. `mutate NAME...` tries only these patches.
-# It needs root and build/release, and works on an overlay that leaves the checkout as it is.
+# The first line of a patch is a pattern for the failure. Arguments choose patches by name.
+# It works on an overlay that leaves the checkout as it is.
+# check: long root preset=release targets=dunlin-updater packages=postgresql,clickhouse-server,python3-influxdb,faketime,iproute2,util-linux,patch
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
+
+if ! unshare --net --ipc --pid --mount-proc --fork true; then
+  echo "skipped: needs root and namespaces"
+  exit 77
+fi
 
 soak_with() {
   mount -t tmpfs soak /run
@@ -13,7 +19,8 @@ soak_with() {
   cd "$PWD"
   patch -s -p1 -F 0 <"$1"
   cmake --build build/release --target dunlin-gateway
-  DUNLIN_TIMEOUT=100 tests/system/soak/run --short --seed 1
+  DUNLIN_BIN=$PWD/build/release/bin DUNLIN_SEED=1 DUNLIN_TIMEOUT=100 \
+    /usr/bin/python3 -B -m pytest -s -m 'not long' tests/system/soak/soak_test.py
 }
 export -f soak_with
 

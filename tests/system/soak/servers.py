@@ -11,18 +11,21 @@ import shutil
 import signal
 import socket
 
-from tests.system.soak.support import WITH_CHILDREN, eventually, in_background, request, rig, run, stop
+from tests.system.soak.support import WITH_CHILDREN, eventually, in_background, request, run, stop
 
 
 class Broker:
     name = "broker"
     port = 8883
 
+    def __init__(self, rig):
+        self.rig = rig
+
     def start(self):
-        rig.start(self.name, "mosquitto", "-c", "fleet/broker/mosquitto.conf", options=WITH_CHILDREN)
+        self.rig.start(self.name, "mosquitto", "-c", "fleet/broker/mosquitto.conf", options=WITH_CHILDREN)
 
     def stop(self):
-        stop(self.name)
+        stop(self.rig, self.name)
 
 
 class Link:
@@ -59,7 +62,8 @@ class PostgreSQL:
     time = "(extract(epoch FROM time) * 1000000)::bigint"
     points = f"SELECT name, {time}, room, n, v FROM dunlin.stream_power"
 
-    def __init__(self):
+    def __init__(self, rig):
+        self.rig = rig
         self.programs = os.path.dirname(max(glob.glob("/usr/lib/postgresql/*/bin/postgres")))
         os.mkdir(self.name)
         shutil.chown(self.name, "postgres")
@@ -67,11 +71,11 @@ class PostgreSQL:
 
     def start(self):
         command = [f"{self.programs}/postgres", "-D", self.name, "-k", "", "-h", "127.0.0.1", "-F"]
-        rig.start(self.name, *command, options={"user": "postgres", **WITH_CHILDREN})
+        self.rig.start(self.name, *command, options={"user": "postgres", **WITH_CHILDREN})
         eventually(self.sql, "SELECT 1")
 
     def stop(self):
-        stop(self.name, signal.SIGQUIT)  # like a crash, but it also ends the server's children
+        stop(self.rig, self.name, signal.SIGQUIT)  # like a crash, but it also ends the server's children
 
     def sql(self, query):
         text = run(f"{self.programs}/psql", "-XAt", self.url, "-c", query)
@@ -87,7 +91,8 @@ class ClickHouse:
                 argMax(v, (assumeNotNull(dunlin__logged), seq, row))
                 FROM dunlin.stream_power GROUP BY name, time__us, room, n"""
 
-    def __init__(self):
+    def __init__(self, rig):
+        self.rig = rig
         os.mkdir(self.name)
         pathlib.Path("clickhouse.xml").write_text(f"""<yandex>
             <logger><level>warning</level><console>1</console></logger>
@@ -100,11 +105,11 @@ class ClickHouse:
             <profile>default</profile><quota>default</quota></default></users></yandex>""")
 
     def start(self):
-        rig.start(self.name, "clickhouse-server", "--config-file=clickhouse.xml", options=WITH_CHILDREN)
+        self.rig.start(self.name, "clickhouse-server", "--config-file=clickhouse.xml", options=WITH_CHILDREN)
         eventually(self.sql, "SELECT 1")
 
     def stop(self):
-        stop(self.name)
+        stop(self.rig, self.name)
 
     def sql(self, query):
         return [line.split("\t") for line in request(8123, "/", query).splitlines()]

@@ -3,17 +3,14 @@
 import http.client
 import json
 import os
-import pathlib
 import signal
 import subprocess
-import sys
 import threading
 import time
 
-os.environ.setdefault("DUNLIN_TIMEOUT", "400")
-from tests.support.rig import ROOT, TIMEOUT_SECONDS, Failure, Rig, expect, F401
+from tests.support.rig import Failure, Rig, expect
 
-rig = Rig(folder="/dev/shm/soak")  # `run` has mounted a private /dev/shm
+TIMEOUT_SECONDS = int(os.environ.get("DUNLIN_TIMEOUT", 400))
 WITH_CHILDREN = {"start_new_session": True}  # lets a signal reach the children of a process
 _began = time.monotonic()
 _thread_errors = []
@@ -34,7 +31,8 @@ def eventually(check, *arguments):
     while True:
         if _thread_errors:
             raise RuntimeError("a thread has failed") from _thread_errors[0]
-        rig.supervise()
+        for rig in Rig.living:
+            rig.supervise()
         try:
             return check(*arguments)
         except Failure as failure:
@@ -84,7 +82,7 @@ def request(port, path, body=None):
     return text
 
 
-def stop(name, how=signal.SIGKILL):
+def stop(rig, name, how=signal.SIGKILL):
     """Ends a process, which must have run until now."""
     rig.supervise()
     code = rig.stop(name, how)
