@@ -1,11 +1,12 @@
 """Runs examples/micro with a real server: on the Cortex-M in QEMU, and on Linux with each Mbed TLS.
 
-DUNLIN_BIN names the programs. RELEASE=trixie gives the board the lwIP and Mbed TLS of that release.
+RELEASE=trixie gives the board the lwIP and Mbed TLS of that release.
 """
-
+# check: long packages=gcc-arm-none-eabi,libnewlib-arm-none-eabi,qemu-system-arm,procps -- -s
 import base64
 import collections
 import contextlib
+import functools
 import hashlib
 import os
 import platform
@@ -16,12 +17,12 @@ import socket
 import ssl
 import struct
 import subprocess
-import sys
 import threading
-import unittest
 from pathlib import Path
 
-from tests.support.rig import BIN, ROOT, TIMEOUT_SECONDS, Rig, Server, expect, same
+import pytest
+
+from tests.support.rig import BIN, ROOT, TIMEOUT_SECONDS, Server, expect, same
 
 PROFILE, EXAMPLE = ROOT / "firmware-profiles/qemu-cortex-m", ROOT / "examples/micro"
 HOST_RELEASE = platform.freedesktop_os_release()["VERSION_CODENAME"]
@@ -29,6 +30,9 @@ RELEASE = os.environ.get("RELEASE") or HOST_RELEASE
 BUILD = ROOT / "build/cortex-m" / RELEASE
 FIRMWARE = BUILD / "thermometer.elf"
 LIBRARY, CLIENT = BUILD / "dunlin/libdunlin_micro.a", BUILD / "dunlin/libdunlin_micro_client.a"
+MBEDTLS = {"2.28": "bookworm", "3.6": "trixie", "4": None}  # the release of Debian that has a version
+anywhere = pytest.mark.parametrize("board", ["cortex-m", *MBEDTLS], indirect=True)
+on_linux = pytest.mark.parametrize("board", MBEDTLS, indirect=True)
 
 
 def run(*command, **options):
@@ -48,8 +52,33 @@ def sources_of(release):
     return folder
 
 
-def setUpModule():
+@pytest.fixture(scope="module")
+def firmware():
     build(PROFILE, BUILD, f"-DSOURCES={sources_of(RELEASE)}")
+
+
+@pytest.fixture(scope="module")
+def linux_programs():
+    """Builds the folder linux/ with a version of Mbed TLS, and returns the folder of its programs."""
+    @functools.cache
+    def built_with(version):
+        programs = ROOT / "build/micro" / f"mbedtls-{version}"
+        build(ROOT / "tests/system/micro/linux", programs, *find_mbedtls(version))
+        return programs
+    return built_with
+
+
+def find_mbedtls(version):
+    """Returns the options with which CMake finds this version."""
+    if release := MBEDTLS[version]:
+        installed = release == HOST_RELEASE
+        return [] if installed else [f"-DMBEDTLS_SOURCES={sources_of(release)}/mbedtls"]
+    if not shutil.which("micromamba"):
+        pytest.skip("Debian lacks Mbed TLS 4, and micromamba is missing to get it from conda-forge")
+    prefix = ROOT / "build/mbedtls4"
+    if not (prefix / "include/psa").exists():
+        run("micromamba", "create", "-q", "-y", "-p", prefix, "-c", "conda-forge", "mbedtls=4")
+    return [f"-DCMAKE_PREFIX_PATH={prefix}"]
 
 
 def at_most(what, size, limit):
@@ -83,35 +112,35 @@ def library_stack():
     return deepest + max(map(depth, frames.keys() - depths.keys()), default=0)
 
 
-class Figures(unittest.TestCase):
-    def test_the_library_fits(self):
-        flash, ram = flash_and_ram(LIBRARY)
-        at_most("library, bytes of flash", flash, 32_000)
-        symbols = run("arm-none-eabi-nm", "-S", FIRMWARE)
-        agent, stack = int(re.search(r"(\w+) b agent\n", symbols)[1], 16), library_stack()
-        at_most(f"library, bytes of RAM (agent {agent}, stack {stack})", ram + agent + stack, 8_000)
-        at_most("client, bytes of flash", flash_and_ram(CLIENT)[0], 6_000)
-
-    def test_the_library_needs_only_psa_crypto_and_string_functions(self):
-        used, defined = (set(run("arm-none-eabi-nm", "-j", option, LIBRARY).split())
-                         for option in ("--undefined-only", "--defined-only"))
-        allowed = (r"psa_\w+|mem(chr|cmp|cpy|move|set)|str(chr|n?cmp|n?len)"
-                   r"|__aeabi_(?!unwind|atexit)\w+")
-        self.assertIn("memcpy", used)
-        self.assertEqual([name for name in used - defined if not re.fullmatch(allowed, name)], [])
-
-    def test_the_example_fits(self):
-        flash, ram = flash_and_ram(FIRMWARE)
-        at_most("example, bytes of flash", flash, 160_000)
-        at_most("example, bytes of RAM with stack and pools", ram, 64_000)
+def test_the_library_fits(firmware):
+    flash, ram = flash_and_ram(LIBRARY)
+    at_most("library, bytes of flash", flash, 32_000)
+    symbols = run("arm-none-eabi-nm", "-S", FIRMWARE)
+    agent, stack = int(re.search(r"(\w+) b agent\n", symbols)[1], 16), library_stack()
+    at_most(f"library, bytes of RAM (agent {agent}, stack {stack})", ram + agent + stack, 8_000)
+    at_most("client, bytes of flash", flash_and_ram(CLIENT)[0], 6_000)
 
 
-class WithServer(unittest.TestCase):
-    """`command` starts the device in the rig's folder."""
-    host = "localhost"
+def test_the_library_needs_only_psa_crypto_and_string_functions(firmware):
+    used, defined = (set(run("arm-none-eabi-nm", "-j", option, LIBRARY).split())
+                     for option in ("--undefined-only", "--defined-only"))
+    allowed = (r"psa_\w+|mem(chr|cmp|cpy|move|set)|str(chr|n?cmp|n?len)"
+               r"|__aeabi_(?!unwind|atexit)\w+")
+    assert "memcpy" in used
+    assert [name for name in used - defined if not re.fullmatch(allowed, name)] == []
 
-    def setUp(self):
-        self.rig = self.enterContext(Rig())
+
+def test_the_example_fits(firmware):
+    flash, ram = flash_and_ram(FIRMWARE)
+    at_most("example, bytes of flash", flash, 160_000)
+    at_most("example, bytes of RAM with stack and pools", ram, 64_000)
+
+
+class Board:
+    """A device with its own server. `command` starts the device in the rig's folder."""
+
+    def __init__(self, rig, command, host="localhost"):
+        self.rig, self.command, self.host = rig, command, host
         self.server = Server(self.rig)
         self.start_server()
         self.authority, self.serial = self.server.dir / "authority", self.rig.folder / "board.log"
@@ -134,7 +163,7 @@ class WithServer(unittest.TestCase):
         try:
             self.rig.eventually(check)
         except Exception as error:
-            self.fail(f"{error}; the board has said:\n{self.serial.read_text()[-3000:]}")
+            pytest.fail(f"{error}; the board has said:\n{self.serial.read_text()[-3000:]}")
 
     def says(self, text, times=1):
         wanted = self.serial.read_text().count(text) + times
@@ -154,8 +183,8 @@ class WithServer(unittest.TestCase):
         stored = self.stored()
         self.until(lambda: same("missing readings", stored - self.arrived(), {}))
         # A cut may come between storing a reading and printing its line.
-        self.assertLessEqual((self.arrived() - self.stored()).total(), self.power_cuts)
-        self.assertNotRegex(self.serial.read_text(), r"reading \d+: (?!ok)[^:]*;")
+        assert (self.arrived() - self.stored()).total() <= self.power_cuts
+        assert not re.search(r"reading \d+: (?!ok)[^:]*;", self.serial.read_text())
 
     def expect_spare_memory(self):
         """Only the board has fixed pools."""
@@ -181,100 +210,7 @@ class WithServer(unittest.TestCase):
         threading.Thread(target=send, daemon=True).start()
 
 
-class Anywhere:
-    def test_readings_arrive_once_through_outages_and_power_cuts(self):
-        self.boot()
-        self.expect_each_reading_once()
-        self.assertEqual(self.server.sql("SELECT room, temperature FROM stream_air WHERE number = 1"),
-                         [["cellar", 12.1]])
-
-        broker = run("pgrep", "-P", str(self.rig.running["server"].pid), "mosquitto")
-        os.kill(int(broker), signal.SIGKILL)  # the server starts it again
-        self.until(lambda: expect(not Path(f"/proc/{int(broker)}").exists(), "the broker lives"))
-        self.says("ok;")
-        self.expect_each_reading_once()
-
-        # Without the will, the gateway would need more than five minutes to notice.
-        self.until(lambda: same("state", self.state(), "up"))
-        self.cut_power()
-        self.until(lambda: same("state", self.state(), "down"))
-
-        self.rig.dunlin("device", "renew", "board.credentials", "--dir", self.authority)
-        self.server.stop()
-        self.boot()  # this boot never learns the time
-        self.says("ok; the broker is unreachable")
-        self.cut_power()
-        self.boot()
-        self.says("ok; the broker is unreachable")
-        self.start_server()
-        self.expect_each_reading_once()
-        self.expect_spare_memory()
-
-    def test_the_device_gets_past_a_dead_server(self):
-        def address(port, zeros):
-            host = self.host.encode() + bytes(zeros)
-            return bytes([0x40 + len(host)]) + host + b"\x19" + port.to_bytes(2)
-
-        def with_checksum(data):
-            return data + hashlib.sha256(data).digest()[:4]
-
-        # `device add` writes only one address of loopback.
-        file, alive = self.rig.folder / "board.credentials", address(self.server.broker_port, 1)
-        first = file.read_bytes()[:-4].replace(alive, address(self.rig.free_port(), 2))
-        file.write_bytes(with_checksum(with_checksum(first) + b"\x83\x02" + alive))
-        self.assertEqual(file.read_bytes().count(alive), 1)
-        self.boot()
-        self.expect_each_reading_once()
-
-    def test_a_revoked_device_says_why_it_is_offline(self):
-        self.boot()
-        self.expect_each_reading_once()
-        self.rig.dunlin("device", "revoke", "board", "--dir", self.authority)
-        self.says("our certificate may be expired or revoked")
-
-    def test_recording_goes_on_with_wrong_and_hostile_brokers(self):
-        self.server.stop()
-        self.rig.dunlin("fleet", "init", "default", "--broker", self.host, "--dir", "twin")
-        # The first has the right authority and address, and the second has the right names.
-        for identity in self.server.dir / "gateway/node", self.rig.folder / "twin/broker/broker":
-            with self.pose_as_broker(identity) as peer:
-                self.assertRaises(OSError, peer.do_handshake)
-                self.says("ok; the server is not the broker of this fleet")
-                self.cut_power()
-
-        genuine = self.authority / "broker/broker"
-        with self.pose_as_broker(genuine) as peer:
-            self.says("ok;", 2)  # while the handshake gets no answer
-            with socket.fromfd(peer.fileno(), socket.AF_INET, socket.SOCK_STREAM) as plain:
-                plain.settimeout(TIMEOUT_SECONDS)
-                self.flood(plain, b"\x15\x03\x03\x00\x02\x01\x5a")  # a warning that TLS skips
-                self.says("ok;", 3)
-                self.cut_power()
-
-        with self.pose_as_broker(genuine) as peer:
-            peer.recv(4096)
-            self.assertEqual(peer.selected_alpn_protocol(), "mqtt")
-            os.write(peer.fileno(), b"\x17\x03\x03\xff\xff" + bytes(100))
-            self.says("ok; a TLS record is too large")
-            self.cut_power()
-
-        with self.pose_as_broker(genuine) as peer:
-            for answer in b"\x20\x02\x00\x00", b"\x90\x03\x00\x01\x00":  # CONNACK, SUBACK
-                peer.recv(4096)
-                peer.sendall(answer)
-            peer.sendall(b"\x30\x80\x80\x01" + bytes(16384))
-            self.flood(peer, b"\x30\x7f\x00\x01" + bytes(125))
-            self.says("ok; online", 3)
-            peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            peer.shutdown(socket.SHUT_RDWR)
-        self.start_server()
-        self.expect_each_reading_once()
-
-
-class CortexM(Anywhere, WithServer):
-    command = PROFILE / "boot", FIRMWARE, "board.credentials", "board.flash"
-    host = "127.0.0.1"
-
+class CortexM(Board):
     def expect_spare_memory(self):
         self.says("memory: incoming")
         marks = re.findall(r"memory: (.*) (\d+) of (\d+)\n", self.serial.read_text())
@@ -283,76 +219,149 @@ class CortexM(Anywhere, WithServer):
             at_most(f"high watermark, {name}", highest, size * 9 // 10)
 
 
-class OnLinux(Anywhere):
-    @classmethod
-    def setUpClass(cls):
-        cls.programs = ROOT / "build/micro" / cls.__name__
-        cls.command = [cls.programs / "thermometer"]
-        build(ROOT / "tests/system/micro/linux", cls.programs, *cls.find_mbedtls())
-
-    @classmethod
-    def find_mbedtls(cls):
-        installed = cls.release == HOST_RELEASE
-        return [] if installed else [f"-DMBEDTLS_SOURCES={sources_of(cls.release)}/mbedtls"]
-
-    def test_signatures_are_those_of_the_vectors(self):
-        vectors = (ROOT / "tests/support/vectors/keys.txt").read_text().replace("\n  ", "")
-        key = base64.b64decode(vectors.split("-----")[2])
-        version, *signatures = run(self.programs / "sign", "sample", "test", "", input=key).split()
-        self.assertTrue(version.startswith(self.version), version)
-        self.assertEqual(signatures, re.findall(r"\[signature_.*\n.*\nhex = (\w+)", vectors))
-
-    def test_recording_goes_on_while_dns_hangs(self):
-        (self.rig.folder / "dns-hangs").touch()
-        self.boot()
-        self.says("ok; connecting", 3)
-        (self.rig.folder / "dns-hangs").unlink()
-        self.expect_each_reading_once()
-
-    def test_a_sleeping_device_delivers_and_is_not_down(self):
-        run(self.programs / "sleeper", cwd=self.rig.folder, timeout=TIMEOUT_SECONDS)
-        self.assertEqual(self.arrived(), {1: 1, 2: 1, 3: 1})
-        self.assertNotEqual(self.state(), "down")
+@pytest.fixture
+def board(request, rig, linux_programs):
+    """The example on the Cortex-M, or on Linux with the version of Mbed TLS that the test names."""
+    if request.param == "cortex-m":
+        request.getfixturevalue("firmware")
+        return CortexM(rig, [PROFILE / "boot", FIRMWARE, "board.credentials", "board.flash"], "127.0.0.1")
+    return Board(rig, [linux_programs(request.param) / "thermometer"])
 
 
-class MbedTls2(OnLinux, WithServer):
-    version, release = "2.28.", "bookworm"
+@anywhere
+def test_readings_arrive_once_through_outages_and_power_cuts(board):
+    board.boot()
+    board.expect_each_reading_once()
+    assert board.server.sql("SELECT room, temperature FROM stream_air WHERE number = 1") == [["cellar", 12.1]]
+
+    broker = run("pgrep", "-P", str(board.rig.running["server"].pid), "mosquitto")
+    os.kill(int(broker), signal.SIGKILL)  # the server starts it again
+    board.until(lambda: expect(not Path(f"/proc/{int(broker)}").exists(), "the broker lives"))
+    board.says("ok;")
+    board.expect_each_reading_once()
+
+    # Without the will, the gateway would need more than five minutes to notice.
+    board.until(lambda: same("state", board.state(), "up"))
+    board.cut_power()
+    board.until(lambda: same("state", board.state(), "down"))
+
+    board.rig.dunlin("device", "renew", "board.credentials", "--dir", board.authority)
+    board.server.stop()
+    board.boot()  # this boot never learns the time
+    board.says("ok; the broker is unreachable")
+    board.cut_power()
+    board.boot()
+    board.says("ok; the broker is unreachable")
+    board.start_server()
+    board.expect_each_reading_once()
+    board.expect_spare_memory()
 
 
-class MbedTls3(OnLinux, WithServer):
-    version, release = "3.6.", "trixie"
+@anywhere
+def test_the_device_gets_past_a_dead_server(board):
+    def address(port, zeros):
+        host = board.host.encode() + bytes(zeros)
+        return bytes([0x40 + len(host)]) + host + b"\x19" + port.to_bytes(2)
+
+    def with_checksum(data):
+        return data + hashlib.sha256(data).digest()[:4]
+
+    # `device add` writes only one address of loopback.
+    file, alive = board.rig.folder / "board.credentials", address(board.server.broker_port, 1)
+    first = file.read_bytes()[:-4].replace(alive, address(board.rig.free_port(), 2))
+    file.write_bytes(with_checksum(with_checksum(first) + b"\x83\x02" + alive))
+    assert file.read_bytes().count(alive) == 1
+    board.boot()
+    board.expect_each_reading_once()
 
 
-@unittest.skipUnless(shutil.which("micromamba"), "Debian lacks Mbed TLS 4, and conda-forge has it")
-class MbedTls4(OnLinux, WithServer):
-    version = "4."
-
-    @classmethod
-    def find_mbedtls(cls):
-        prefix = ROOT / "build/mbedtls4"
-        if not (prefix / "include/psa").exists():
-            run("micromamba", "create", "-q", "-y", "-p", prefix, "-c", "conda-forge", "mbedtls=4")
-        return [f"-DCMAKE_PREFIX_PATH={prefix}"]
+@anywhere
+def test_a_revoked_device_says_why_it_is_offline(board):
+    board.boot()
+    board.expect_each_reading_once()
+    board.rig.dunlin("device", "revoke", "board", "--dir", board.authority)
+    board.says("our certificate may be expired or revoked")
 
 
-class Guide(WithServer):
-    command = "stdbuf", "-oL", "build/thermometer"
+@anywhere
+def test_recording_goes_on_with_wrong_and_hostile_brokers(board):
+    board.server.stop()
+    board.rig.dunlin("fleet", "init", "default", "--broker", board.host, "--dir", "twin")
+    # The first has the right authority and address, and the second has the right names.
+    for identity in board.server.dir / "gateway/node", board.rig.folder / "twin/broker/broker":
+        with board.pose_as_broker(identity) as peer:
+            with pytest.raises(OSError):
+                peer.do_handshake()
+            board.says("ok; the server is not the broker of this fleet")
+            board.cut_power()
 
-    def test_one_command_shows_readings(self):
-        output = run("env", f"DUNLIN_BIN={BIN}", "timeout", str(TIMEOUT_SECONDS), PROFILE / "run", "3")
-        self.assertEqual(len(re.findall(r"gateway: .*cellar", output)), 3, output)
+    genuine = board.authority / "broker/broker"
+    with board.pose_as_broker(genuine) as peer:
+        board.says("ok;", 2)  # while the handshake gets no answer
+        with socket.fromfd(peer.fileno(), socket.AF_INET, socket.SOCK_STREAM) as plain:
+            plain.settimeout(TIMEOUT_SECONDS)
+            board.flood(plain, b"\x15\x03\x03\x00\x02\x01\x5a")  # a warning that TLS skips
+            board.says("ok;", 3)
+            board.cut_power()
 
-    def test_its_program_is_whole_and_needs_only_the_folder_of_the_library(self):
-        page = (ROOT / "docs/guides/microcontrollers.md").read_text()
-        blocks = dict(re.findall(r"```\w+ copy=examples/micro/(\S+)\n(.*?)```", page, re.S))
-        self.assertEqual(blocks, {file.name: file.read_text() for file in EXAMPLE.iterdir()})
-        at_most("example, lines", blocks["thermometer.c"].count("\n"), 80)
-        for folder in "agent/micro", "examples/micro":
-            shutil.copytree(ROOT / folder, self.rig.folder / folder)
-        build(self.rig.folder / "examples/micro", self.rig.folder / "build")
-        self.boot()
-        self.expect_each_reading_once()
+    with board.pose_as_broker(genuine) as peer:
+        peer.recv(4096)
+        assert peer.selected_alpn_protocol() == "mqtt"
+        os.write(peer.fileno(), b"\x17\x03\x03\xff\xff" + bytes(100))
+        board.says("ok; a TLS record is too large")
+        board.cut_power()
+
+    with board.pose_as_broker(genuine) as peer:
+        for answer in b"\x20\x02\x00\x00", b"\x90\x03\x00\x01\x00":  # CONNACK, SUBACK
+            peer.recv(4096)
+            peer.sendall(answer)
+        peer.sendall(b"\x30\x80\x80\x01" + bytes(16384))
+        board.flood(peer, b"\x30\x7f\x00\x01" + bytes(125))
+        board.says("ok; online", 3)
+        peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        peer.shutdown(socket.SHUT_RDWR)
+    board.start_server()
+    board.expect_each_reading_once()
 
 
-if __name__ == "__main__":
-    unittest.main()
+@pytest.mark.parametrize("mbedtls", MBEDTLS)
+def test_signatures_are_those_of_the_vectors(linux_programs, mbedtls):
+    vectors = (ROOT / "tests/support/vectors/keys.txt").read_text().replace("\n  ", "")
+    key = base64.b64decode(vectors.split("-----")[2])
+    version, *signatures = run(linux_programs(mbedtls) / "sign", "sample", "test", "", input=key).split()
+    assert version.startswith(f"{mbedtls}.")
+    assert signatures == re.findall(r"\[signature_.*\n.*\nhex = (\w+)", vectors)
+
+
+@on_linux
+def test_recording_goes_on_while_dns_hangs(board):
+    (board.rig.folder / "dns-hangs").touch()
+    board.boot()
+    board.says("ok; connecting", 3)
+    (board.rig.folder / "dns-hangs").unlink()
+    board.expect_each_reading_once()
+
+
+@on_linux
+def test_a_sleeping_device_delivers_and_is_not_down(board):
+    run(board.command[0].with_name("sleeper"), cwd=board.rig.folder, timeout=TIMEOUT_SECONDS)
+    assert board.arrived() == {1: 1, 2: 1, 3: 1}
+    assert board.state() != "down"
+
+
+def test_one_command_shows_readings(firmware):
+    output = run("env", f"DUNLIN_BIN={BIN}", "timeout", str(TIMEOUT_SECONDS), PROFILE / "run", "3")
+    assert len(re.findall(r"gateway: .*cellar", output)) == 3, output
+
+
+def test_its_program_is_whole_and_needs_only_the_folder_of_the_library(rig):
+    page = (ROOT / "docs/guides/microcontrollers.md").read_text()
+    blocks = dict(re.findall(r"```\w+ copy=examples/micro/(\S+)\n(.*?)```", page, re.S))
+    assert blocks == {file.name: file.read_text() for file in EXAMPLE.iterdir()}
+    at_most("example, lines", blocks["thermometer.c"].count("\n"), 80)
+    for folder in "agent/micro", "examples/micro":
+        shutil.copytree(ROOT / folder, rig.folder / folder)
+    build(rig.folder / "examples/micro", rig.folder / "build")
+    board = Board(rig, ["stdbuf", "-oL", "build/thermometer"])
+    board.boot()
+    board.expect_each_reading_once()

@@ -1,20 +1,19 @@
 """Runs agent/micro on the host, with Paho as its MQTT client and a clock that a test can advance."""
 import collections
 import ctypes
+import functools
 import os
 import select
 import socket
 import ssl
 import struct
-import sys
 import time
 from ctypes import (CFUNCTYPE, POINTER, byref, c_bool, c_char, c_char_p, c_double, c_int, c_int64,
                     c_size_t, c_uint8, c_uint16, c_uint32, c_uint64, c_void_p)
-from pathlib import Path
 
 from paho.mqtt import client as mqtt
 
-from tests.support.rig import BIN, TIMEOUT_SECONDS, Failure, Server, expect
+from tests.support.rig import BIN, TIMEOUT_SECONDS, Failure, expect
 
 REAL, INTEGER, DECIMAL, BOOL, TEXT, TAG = range(6)
 SECTOR_BYTES, RECEIVE_BYTES = 4096, 512
@@ -49,11 +48,14 @@ Value = structure(type=c_int, bits=c_int64)
 Status = structure(pending=c_uint64, lost=c_uint64, utc_ms=c_uint64, confirmed=c_bool,
                    settled=c_bool, error=c_int)
 
-LIBRARY = ctypes.CDLL(str(BIN / "test-micro.so"))
+
+@functools.cache
+def library():
+    return ctypes.CDLL(str(BIN / "test-micro.so"))
 
 
 def call(name, result, *arguments):
-    function = getattr(LIBRARY, f"dunlin_micro_{name}")
+    function = getattr(library(), f"dunlin_micro_{name}")
     function.restype = result
     return function(*arguments)
 

@@ -1,16 +1,15 @@
-#!/usr/bin/python3 -Bu
 """Compares a day's link bytes of agent/micro with those of plain MQTT with JSON.
 
 Both use the same broker and TLS. Neither pays for its first connect or for keep-alives.
 """
+# check: long targets=test-micro packages=faketime,python3-paho-mqtt -- -s
 import json
 import math
 import random
 import time
 
-from tests.system.micro.device import DECIMAL, INTEGER, Device, Server, link_bytes
-
-from tests.support.rig import Rig, expect, same
+from tests.support.rig import Server, expect, same
+from tests.system.micro.device import DECIMAL, INTEGER, Device, link_bytes
 
 FIELDS = [("temperature", DECIMAL, 2), ("humidity", DECIMAL, 1), ("light", INTEGER),
           ("battery", DECIMAL, 3)]
@@ -19,43 +18,48 @@ DAY = [[round(chance.gauss(20 + 5 * math.sin(minute / 229), 0.2), 2), round(chan
         chance.randint(900, 999), round(chance.gauss(3.912, 0.003), 3)] for minute in range(1440)]
 
 
-def let_pass(seconds):
-    """Advances the server's clock, and returns the seconds."""
-    global ahead
-    ahead += seconds
-    (rig.folder / "next").write_text(f"+{ahead:.3f}")
-    (rig.folder / "next").rename(rig.folder / "clock")
-    return seconds
+class Clock:
+    """The server's clock, which is `ahead` of the real one by so many seconds."""
+
+    def __init__(self, rig):
+        self.folder, self.ahead = rig.folder, 0
+        self.let_pass(0)
+
+    def let_pass(self, seconds):
+        """Advances the clock, and returns the seconds."""
+        self.ahead += seconds
+        (self.folder / "next").write_text(f"+{self.ahead:.3f}")
+        (self.folder / "next").rename(self.folder / "clock")
+        return seconds
+
+    def a_minute(self):
+        time.sleep(0.005)  # the gateway tells a device the time only once in a real second
+        return self.let_pass(60 + chance.random() / 50)
 
 
-def a_minute():
-    time.sleep(0.005)  # the gateway tells a device the time only once in a real second
-    return let_pass(60 + chance.random() / 50)
-
-
-def introduced(name, **options):
+def introduced(server, name, **options):
     device = Device(server, name, {"air": FIELDS}, **options)
     device.append("air", *DAY[0])
     device.deliver()
     return device
 
 
-def await_readings(device, count):
+def await_readings(server, device, count):
     query = f"SELECT count(*) FROM air WHERE device = '{device.name}'"
-    rig.eventually(lambda: same(query, server.sql(query), [[count]]))
+    server.rig.eventually(lambda: same(query, server.sql(query), [[count]]))
 
 
-def on_an_open_connection():
-    device = introduced("pond")
+def on_an_open_connection(server, clock):
+    device = introduced(server, "pond")
     before = link_bytes(device.client)
     device.published.clear()
     for minute, values in enumerate(DAY, 1):
-        device.advance(a_minute())
+        device.advance(clock.a_minute())
         device.append("air", *values)
         device.work()
         if minute % 240 == 0:
             device.work_until("an Ack", lambda: device.status().settled)
-    await_readings(device, 1 + len(DAY))
+    await_readings(server, device, 1 + len(DAY))
     same("pushes and reports", [device.published["live"], device.published["gossip"]], [144, 6])
     return (link_bytes(device.client) - before) / len(DAY)
 
@@ -73,31 +77,30 @@ def plain(device, together):
     return (link_bytes(client) - before) / together
 
 
-def wake(device):
-    device.sleep(ahead)
+def wake(server, clock, device):
+    device.sleep(clock.ahead)
     for values in DAY[:10]:
-        device.sleep(a_minute())
+        device.sleep(clock.a_minute())
         device.append("air", *values)
     device.connect()
     connect = link_bytes(device.client)
     device.work_until("an Ack", lambda: device.status().settled)
-    await_readings(device, 11)
+    await_readings(server, device, 11)
     return link_bytes(device.client), connect
 
 
-with Rig() as rig:
-    ahead = 0
-    let_pass(0)
+def test_a_reading_takes_half_the_bytes_of_plain_mqtt(rig):
+    clock = Clock(rig)
     server = Server(rig, prefix=[
         "env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME_NO_CACHE=1",
         f"FAKETIME_TIMESTAMP_FILE={rig.folder}/clock", "FAKETIME_DONT_FAKE_MONOTONIC=1",
         "FAKETIME_FORCE_MONOTONIC_FIX=0"]).start()
-    sleeper = introduced("shed", sleeps=True)
+    sleeper = introduced(server, "shed", sleeps=True)
     sleeper.disconnect()
     single, joined = plain(sleeper, 1), plain(sleeper, 10)
-    ours = on_an_open_connection()
+    ours = on_an_open_connection(server, clock)
     print(f"a reading on an open connection: {ours:.1f} B")
     print(f"plain MQTT, each reading at once: {single:.1f} B; Dunlin takes {ours / single:.0%}")
     print(f"plain MQTT, ten messages together: {joined:.1f} B; Dunlin takes {ours / joined:.0%}")
-    print("a wake with ten readings: %d B, of which connecting takes %d B" % wake(sleeper))
+    print("a wake with ten readings: %d B, of which connecting takes %d B" % wake(server, clock, sleeper))
     expect(ours <= joined / 2, "a reading takes more than half the bytes of plain MQTT")
