@@ -1,19 +1,32 @@
 """What the tests of this folder share."""
-import sys
+import functools
+import subprocess
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-from tests.support.rig import ROOT, Rig, Server, same, F401
+import pytest
 
+from tests.support.rig import ROOT, Server, same
+
+HERE = Path(__file__).resolve().parent
 INSTALLED = ROOT / "build/clients"
 PYTHON = INSTALLED / "python/bin/python"
 URL = "https://localhost:7443"
-TESTS = {}
 
 
-def test(function):
-    TESTS[function.__name__] = function
-    return function
+@functools.cache
+def install(client):
+    done = subprocess.run([HERE / "install", client])
+    if done.returncode == 77:
+        pytest.skip("Home Assistant needs micromamba or python3.14")
+    done.check_returncode()
+
+
+def using(client):
+    """Returns a marker that installs a client, and then gives the test a network of its own.
+
+    So all programs keep their default ports, and none reaches the internet or finds real devices.
+    """
+    return pytest.mark.isolated(prepare=lambda: install(client))
 
 
 def start_server(rig):

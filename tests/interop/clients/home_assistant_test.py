@@ -1,9 +1,12 @@
 """Home Assistant writes to the server, and shows its sensors. The tests fill in its dialogs."""
+# check: long root packages=iproute2
 import re
 import subprocess
 from urllib.parse import urlencode
 
-from tests.interop.clients.common import INSTALLED, URL, is_quiet, start_server, test
+import pytest
+
+from tests.interop.clients.common import INSTALLED, URL, is_quiet, start_server, using
 from tests.support.rig import TIMEOUT_SECONDS, Client, Node, expect, same
 
 HASS = INSTALLED / "home-assistant/bin/hass"
@@ -93,11 +96,13 @@ def writes_500_entities(rig, version, token_key, **form):
     same("complaints", home.complaints("influxdb"), [])
 
 
-def home_assistant_writes_version_1(rig):
+@using("home-assistant")
+def test_home_assistant_writes_version_1(rig):
     writes_500_entities(rig, 1, "password", database="home", username="home")
 
 
-def home_assistant_writes_version_2(rig):
+@using("home-assistant")
+def test_home_assistant_writes_version_2(rig):
     writes_500_entities(rig, 2, "token", bucket="home", organization="house")
 
 
@@ -126,7 +131,8 @@ def start_distant_broker(rig):
     rig.start_broker("/dev/null", 1883)
 
 
-def home_assistant_discovers_2000_entities(rig):
+@using("home-assistant")
+def test_home_assistant_discovers_2000_entities(rig):
     start_distant_broker(rig)
     server, home = start_server(rig), HomeAssistant(rig)
     home.add_integration("mqtt", {"broker": "localhost", "other_settings": {
@@ -168,8 +174,8 @@ def home_assistant_discovers_2000_entities(rig):
     write(23.5)
 
 
-@test
-def the_sink_restarts_while_the_broker_drops_messages(rig):
+@pytest.mark.isolated
+def test_the_sink_restarts_while_the_broker_drops_messages(rig):
     start_distant_broker(rig)
     gateway = Node(rig, "gateway", "hub",
                    "sink = [{name = 'a', type = 'home_assistant', url = 'mqtt://localhost'}]")
@@ -185,11 +191,3 @@ def the_sink_restarts_while_the_broker_drops_messages(rig):
     gateway.start().write("last t=2")
     rig.eventually(shows, 2)
     expect("sink_failed" not in (rig.folder / "hub.log").read_text(), "the sink has failed")
-
-
-if HASS.exists():
-    test(home_assistant_writes_version_1)
-    test(home_assistant_writes_version_2)
-    test(home_assistant_discovers_2000_entities)
-else:
-    print("skipped test home_assistant: it is not installed")

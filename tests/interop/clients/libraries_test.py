@@ -1,9 +1,10 @@
 """InfluxData's libraries, and the plugins of Signal K and ioBroker, over verified HTTPS."""
+# check: long root packages=iproute2,python3-venv,maven,npm,golang-go,default-jdk-headless
 import os
 import re
 import subprocess
 
-from tests.interop.clients.common import HERE, INSTALLED, PYTHON, URL, is_quiet, start_server, test
+from tests.interop.clients.common import HERE, INSTALLED, PYTHON, URL, is_quiet, start_server, using
 from tests.support.rig import TIMEOUT_SECONDS, expect, same
 
 
@@ -22,20 +23,20 @@ def writes_and_reads(server, command, **trust):
     is_quiet(server)
 
 
-@test
-def python(rig):
+@using("python")
+def test_python(rig):
     server = start_server(rig)
     writes_and_reads(server, [PYTHON, HERE / "python/client.py"], AUTHORITY=server.authority)
 
 
-@test
-def go(rig):
+@using("go")
+def test_go(rig):
     server = start_server(rig)
     writes_and_reads(server, [INSTALLED / "go-client"], SSL_CERT_FILE=server.authority)
 
 
-@test
-def java(rig):
+@using("java")
+def test_java(rig):
     server, store = start_server(rig), rig.folder / "trusted.p12"
     run(["keytool", "-importcert", "-noprompt", "-file", server.authority, "-keystore", store,
          "-storepass", "dunlin"]).check_returncode()
@@ -52,8 +53,8 @@ def plugin(server, name, token):
     return done.stdout.strip()
 
 
-@test
-def signal_k(rig):
+@using("node")
+def test_signal_k(rig):
     server = start_server(rig)
     plugin(server, "signalK", server.dunlin("token", "add", "boat", "--write"))
     same("speeds", server.sql('SELECT count(*), max(value) FROM "navigation.speedOverGround"'),
@@ -61,8 +62,8 @@ def signal_k(rig):
     is_quiet(server)
 
 
-@test
-def iobroker(rig):
+@using("node")
+def test_iobroker(rig):
     server = start_server(rig)
     token = server.dunlin("token", "add", "iobroker", "--read", "--write")
     server.dunlin("retention", "set", "*", "--database", "iobroker", "--raw", "365d", "--yes")

@@ -1,5 +1,6 @@
 """A gateway reads the meters of python/meter.py."""
-from tests.interop.clients.common import HERE, PYTHON, is_quiet, test
+# check: long root packages=iproute2,python3-venv
+from tests.interop.clients.common import HERE, PYTHON, is_quiet, using
 from tests.support.rig import Node, expect, same
 
 # The field, table, address and type of each register, and its value.
@@ -29,18 +30,18 @@ def reads_meters(rig, link, *arguments):
         [[since]] = gateway.sql("SELECT max(time) FROM meter")
 
 
-@test
-def modbus_tcp(rig):
+@using("python")
+def test_modbus_tcp(rig):
     reads_meters(rig, "url = 'tcp://127.0.0.1:502'")
 
 
-@test
-def modbus_rtu_over_tcp(rig):
+@using("python")
+def test_modbus_rtu_over_tcp(rig):
     reads_meters(rig, "url = 'rtuovertcp://127.0.0.1:502'", "--rtu")
 
 
-@test
-def modbus_serial(rig):
+@using("python")
+def test_modbus_serial(rig):
     rig.start("cable", "socat", "pty,rawer,link=near", "pty,rawer,link=far,ignoreeof")
     rig.eventually(lambda: expect((rig.folder / "far").exists(), "no serial line"))
     reads_meters(rig, f"port = '{rig.folder}/near'", "far")
