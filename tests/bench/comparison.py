@@ -1,7 +1,6 @@
-#!/usr/bin/env -S python3 -B
 """Runs the comparison of README.md, and draws it as FOLDER/comparison.svg.
 
-    tests/bench/comparison.py BIN_DIR FOLDER [RUN...]
+    python3 -m tests.bench.comparison BIN_DIR FOLDER [RUN...]
 
 FOLDER keeps the figures of each run. If you name runs, the others are not repeated. A missed bound
 is no error here, because the chart shows the rows that Dunlin loses, too.
@@ -38,7 +37,7 @@ GOOD, BAD = "#1b6ca8", "#c8551b"
 
 def commands(programs):
     replicate = [programs / "dunlin-bench", "replicate", "--against", "pipe"]
-    return {**{part: [Path(__file__).with_name("influxdb.py"), programs, part]
+    return {**{part: [sys.executable, "-m", "tests.bench.influxdb", programs, part]
                for part in ("home", "fleet", "ingest", "single")},
             "batches": [*replicate, "--batch", "1000"],
             "trickle": [*replicate, "--mode", "trickle", "--readings", "100"]}
@@ -106,4 +105,5 @@ def main():
     print(f"The chart is {folder}/comparison.svg. README.md shows its copy in docs/images.")
 
 
-main()
+if __name__ == "__main__":
+    main()

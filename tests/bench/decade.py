@@ -1,17 +1,14 @@
-#!/usr/bin/env -S python3 -B
 """Compares a gateway that has ten years of 50 slow sensors with one that has one year.
 
-usage: decade.py BIN_DIR [SECONDS_BETWEEN_READINGS]
+usage: python3 -m tests.bench.decade BIN_DIR [SECONDS_BETWEEN_READINGS]
 Exits with 1 if ten years cost more than 1.5 times as much.
 """
 import json, random, sys, time
-from pathlib import Path
 from urllib.parse import quote
 from urllib.request import urlopen
 
 from tests.support.rig import Node, Rig
 
-PAUSE = int(sys.argv[2]) if len(sys.argv) > 2 else 1800
 END = int(time.time()) // 3600 * 3600
 DAY = f"time >= {END - 86400}s AND time < {END}s"
 PANELS = ["SELECT last(t) FROM air GROUP BY room",
@@ -41,9 +38,9 @@ class Gateway(Node):
                    for line in self.call("/metrics").splitlines()):
                 return
 
-    def fill(self, years):
+    def fill(self, years, pause):
         values = [f"{random.gauss(20, 3):.1f}" for _ in range(1024)]
-        times = range(END - years * 365 * 86400, END, PAUSE)
+        times = range(END - years * 365 * 86400, END, pause)
         with self:
             for i in range(0, len(times), 200):
                 lines = (f"air,room={room} t={values[random.getrandbits(10)]} {at}"
@@ -67,16 +64,24 @@ class Gateway(Node):
         return {"start_ms": start * 1000, "dashboard_ms": dashboard * 1000, "memory_mb": peak / 1000}
 
 
-with Rig(sys.argv[1]) as rig:
-    young, old = Gateway(rig, "gateway", "young"), Gateway(rig, "gateway", "old")
-    young.fill(1)
-    old.fill(10)
-    runs = [(young.measure(), old.measure()) for _ in range(4)]
-missed = []
-for figure in runs[0][0]:
-    one, ten = (min(run[i][figure] for run in runs) for i in (0, 1))
-    print(json.dumps({"figure": figure, "one_year": round(one, 1), "ten_years": round(ten, 1),
-                      "ratio": round(ten / one, 2)}))
-    if ten > 1.5 * one:
-        missed.append(figure)
-sys.exit("missed: " + ", ".join(missed) if missed else 0)
+def main():
+    if len(sys.argv) not in (2, 3):
+        sys.exit(__doc__)
+    pause = int(sys.argv[2]) if len(sys.argv) > 2 else 1800
+    with Rig(sys.argv[1]) as rig:
+        young, old = Gateway(rig, "gateway", "young"), Gateway(rig, "gateway", "old")
+        young.fill(1, pause)
+        old.fill(10, pause)
+        runs = [(young.measure(), old.measure()) for _ in range(4)]
+    missed = []
+    for figure in runs[0][0]:
+        one, ten = (min(run[i][figure] for run in runs) for i in (0, 1))
+        print(json.dumps({"figure": figure, "one_year": round(one, 1), "ten_years": round(ten, 1),
+                          "ratio": round(ten / one, 2)}))
+        if ten > 1.5 * one:
+            missed.append(figure)
+    sys.exit("missed: " + ", ".join(missed) if missed else 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,8 +1,8 @@
-#!/usr/bin/env -S python3 -B
 """Compares a gateway with VictoriaMetrics and InfluxDB, through their common API.
 
-    tests/bench/influxdb.py BIN_DIR [home] [fleet] [ingest] [single] [memory] [--days N] [--minutes N]
+    python3 -m tests.bench.influxdb BIN_DIR [PART...] [--days N] [--minutes N]
 
+The parts are:
 home    400 entities for N days; a dashboard when fresh, after repeated batches, and after deletions
 fleet   200 real agents with a week of readings; a dashboard while they send lone readings
 ingest  processor time for six hours of 1,000 trucks, until the files are compacted
@@ -19,7 +19,6 @@ import http.client
 import json
 import math
 import os
-import pathlib
 import random
 import selectors
 import socket
