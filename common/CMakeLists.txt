@@ -7,7 +7,7 @@ set(layers
     storage
     formats
     series
-    query query/output query/export query/influxql
+    query query/output query/export
     rules
     fleet fleet/update
     http
@@ -17,7 +17,7 @@ set(layers
     daemon
     feature
     inputs
-    web/console api)
+    api)
 foreach(folder ${layers})
   add_subdirectory(${folder})
 endforeach()

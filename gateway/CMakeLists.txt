@@ -13,6 +13,9 @@ set(features
   backup
 )
 
+add_subdirectory(console)
+add_subdirectory(influxql)
+
 # Compaction makes rollups, and the preview of retention tries them. This is compiled for speed.
 dunlin_library(rollup_builder SOURCES rollup_builder.cc DEPS dunlin::series)
 

@@ -2,7 +2,7 @@
 
 #include "common/api/auth/guard.h"
 #include "common/api/read/queries.h"
-#include "common/api/status/event_stream.h"
+#include "gateway/console/event_stream.h"
 
 namespace dunlin::api {
 

@@ -7,10 +7,10 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "common/api/auth/access_endpoints.h"
+#include "gateway/users/feature.h"
 #include "common/api/ballast.h"
 #include "common/api/endpoints.h"
-#include "common/api/read/influx_query.h"
+#include "gateway/influxql/feature.h"
 #include "common/api/read/queries.h"
 #include "common/api/read/reading_endpoints.h"
 #include "common/api/status/metrics.h"

@@ -10,5 +10,5 @@ dunlin_library(rule_engine
 
 # Only the HTTP API translates formulas.
 dunlin_library(formula
-  SOURCES formula.cc formula_parser.cc
+  SOURCES ${PROJECT_SOURCE_DIR}/gateway/rules/formula.cc ${PROJECT_SOURCE_DIR}/gateway/rules/formula_parser.cc
   DEPS dunlin::rules dunlin::query_views)

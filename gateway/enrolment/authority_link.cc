@@ -5,7 +5,7 @@
 #include <condition_variable>
 #include <utility>
 
-#include "common/api/fleet/audit.h"
+#include "common/api/audit.h"
 #include "common/api/request_body.h"
 #include "common/api/status/replaced_nodes.h"
 #include "common/base/data_files.h"

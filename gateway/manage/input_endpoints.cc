@@ -1,6 +1,6 @@
 #include "gateway/manage/input_endpoints.h"
 
-#include "common/api/fleet/plan_endpoints.h"
+#include "gateway/manage/plan_endpoints.h"
 #include "common/api/request_body.h"
 #include "common/base/json.h"
 #include "common/base/telemetry/log.h"

@@ -1,6 +1,6 @@
 #include "gateway/retention/endpoints.h"
 
-#include "common/api/fleet/plan_endpoints.h"
+#include "gateway/manage/plan_endpoints.h"
 #include "common/api/request_body.h"
 #include "common/base/text.h"
 #include "common/base/units.h"

@@ -3,7 +3,7 @@
 #include <atomic>
 #include <list>
 
-#include "common/api/fleet/audit.h"
+#include "common/api/audit.h"
 #include "common/base/json.h"
 #include "common/feature/server_copies.h"
 #include "common/http/deferred.h"

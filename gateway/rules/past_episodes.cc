@@ -5,7 +5,7 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
-#include "common/rules/formula.h"
+#include "gateway/rules/formula.h"
 #include "gateway/rules/backtest.h"
 #include "gateway/rules/query_rules.h"
 #include "gateway/rules/wording.h"

@@ -6,7 +6,7 @@
 
 #include "common/rules/alert_state.h"
 #include "common/rules/condition.h"
-#include "common/rules/formula_parser.h"
+#include "gateway/rules/formula_parser.h"
 #include "common/series/metadata.h"
 
 namespace dunlin::gateway {

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "common/api/fleet/audit.h"
+#include "common/api/audit.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/version.h"

@@ -1,6 +1,6 @@
 // Fuzzes the parser of InfluxQL, and computes the times and patterns of what it accepts.
-#include "common/query/influxql/parser.h"
-#include "common/query/influxql/time_range.h"
+#include "gateway/influxql/parser.h"
+#include "gateway/influxql/time_range.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {

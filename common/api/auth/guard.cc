@@ -6,7 +6,7 @@
 #include <set>
 
 #include "common/api/auth/limited_clients.h"
-#include "common/api/console.h"
+#include "gateway/console/feature.h"
 #include "common/base/data_files.h"
 #include "common/base/json.h"
 #include "common/base/local_user.h"

@@ -7,7 +7,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/api/auth/accounts.h"
+#include "gateway/users/accounts.h"
 #include "common/api/auth/recent_writers.h"
 #include "common/api/auth/tokens.h"
 #include "common/base/request_budget.h"

@@ -1,8 +1,8 @@
 #include "common/api/read/queries.h"
 
 #include "common/api/auth/limited_clients.h"
-#include "common/api/read/series_endpoint.h"
-#include "common/api/write/correction_endpoints.h"
+#include "gateway/console/series_endpoint.h"
+#include "gateway/corrections/endpoints.h"
 #include "common/base/json.h"
 #include "common/query/export/export.h"
 #include "common/query/inspect.h"

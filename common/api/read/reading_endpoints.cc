@@ -2,7 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/api/read/series_endpoint.h"
+#include "gateway/console/series_endpoint.h"
 #include "common/base/telemetry/log.h"
 #include "common/query/output/format_table.h"
 #include "common/series/follow/tail.h"

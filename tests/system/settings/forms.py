@@ -1,7 +1,7 @@
 """Makes the data of the dialog "Add a sensor", for reference.py.
 
 The code gives each key's type and default, the reference its meaning, and forms.toml the rest.
-common/web/console/input_kinds.ts describes the result.
+gateway/console/input_kinds.ts describes the result.
 """
 import json
 import re
@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 INPUTS = ROOT / "common/inputs"
-OUTPUT = ROOT / "common/web/console/input_forms.json"
+OUTPUT = ROOT / "gateway/console/input_forms.json"
 # A row of the reference, with the function of config::Table that reads the key.
 Key = namedtuple("Key", "heading section name function type default meaning")
 CONTROLS = {"integer": "integer", "real": "number", "boolean": "switch", "table": "pairs",

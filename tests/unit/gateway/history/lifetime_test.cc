@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "common/query/correction_request.h"
+#include "gateway/corrections/correction_request.h"
 #include "gateway/history/copier.h"
 #include "gateway/history/scrubber.h"
 #include "tests/support/compaction.h"

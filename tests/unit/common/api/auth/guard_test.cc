@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/api/auth/access_endpoints.h"
+#include "gateway/users/feature.h"
 #include "common/base/wall_clock.h"
 #include "common/security/certificate.h"
 #include "tests/support/eventually.h"

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/api/status/event_stream.h"
+#include "gateway/console/event_stream.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 

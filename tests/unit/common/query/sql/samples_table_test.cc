@@ -6,7 +6,7 @@
 
 #include "common/base/wall_clock.h"
 #include "common/core/log/stream_quota.h"
-#include "common/query/correction_request.h"
+#include "gateway/corrections/correction_request.h"
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/series/catalog.h"

@@ -4,7 +4,7 @@
 
 #include "common/base/random.h"
 #include "common/core/log/summary_stream.h"
-#include "common/query/correction_request.h"
+#include "gateway/corrections/correction_request.h"
 #include "common/series/follow/tail.h"
 #include "tests/support/compaction.h"
 #include "tests/support/warnings.h"

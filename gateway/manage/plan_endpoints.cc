@@ -1,0 +1,590 @@
+#include "gateway/manage/plan_endpoints.h"
+
+#include <cmath>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "common/api/fleet/settings_check.h"
+#include "common/api/request_body.h"
+#include "common/api/status/replaced_nodes.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/core/log/field_metadata.h"
+#include "common/fleet/fleet_tables.h"
+#include "common/fleet/input_settings.h"
+#include "common/fleet/link_commands.h"
+#include "common/fleet/micro_devices.h"
+#include "common/inputs/settings_check.h"
+#include "common/query/query.h"
+#include "common/rules/condition.h"
+#include "gateway/rules/formula.h"
+#include "common/rules/query_rule.h"
+#include "common/security/keys.h"
+#include "common/series/corrections/replacements.h"
+#include "common/series/device_labels.h"
+#include "common/tables/access.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using fleet::PlanWriter;
+using nlohmann::json;
+
+constexpr int kDaySeconds = 24 * 3600;
+
+// Returns NAME of a path such as /v1/rules/NAME.
+std::string name_in(const http::Request& request) {
+  return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
+}
+
+json describe_rule(const fleet::Plan::ScopedRule& row) {
+  return {{"condition", row.rule.condition},
+          {"scope", row.scope},
+          {"notify", row.notify},
+          {"switch", row.rule.output}};
+}
+
+// Refuses a request that names only microcontrollers. A wider scope may gain other devices later.
+Result<void> check_supported(const feature::Context& context,
+                             const std::vector<std::string>& scopes, const std::string& wanted) {
+  if (scopes.empty() || !scopes.front().starts_with("device:")) return {};
+  const std::set<std::string> named(scopes.begin(), scopes.end());
+  std::set<std::string> micro;
+  const node::NodeReport report = in_service(context.node().gaps_report(), context.log_path());
+  for (const replication::NodeStatus& each : report.nodes) {
+    for (const std::string& scope : {"device:" + each.name, "device:" + each.node.to_string()}) {
+      if (each.revoked || !named.contains(scope)) continue;
+      if (!is_micro(each)) return {};
+      micro.insert(scope);
+    }
+  }
+  if (micro != named) return {};
+  return {Errc::invalid_argument, fleet::micro_lacks(wanted)};
+}
+
+SettingsCheck::Consent consent_in(Body& body) {
+  return {body.get<bool>("force", false), body.get<bool>("confirm", false)};
+}
+
+Result<json> post_settings(const feature::Context& context, const PlanWriter& plan,
+                           const http::Request& request) {
+  Body body(request);
+  const std::vector<std::string> scopes = body.scopes();
+  const json settings = body.take("settings");
+  const SettingsCheck::Consent consent = consent_in(body);
+  body.require(settings.is_object() && !settings.empty(),
+               "name a setting, such as input.host.interval");
+  DUNLIN_TRY(body.check());
+  PlanWriter::Changes changes;
+  for (const auto& [key, value] : settings.items()) {
+    changes[key] = std::nullopt;
+    if (value.is_null()) continue;
+    DUNLIN_TRY(fleet::check_setting_key(key));
+    if (!value.is_string() || (key + value.get<std::string>()).find('\n') != std::string::npos)
+      return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
+    changes[key] = value.get<std::string>();
+  }
+  for (const auto& [key, value] : changes) {
+    if (!request.administers) DUNLIN_TRY(fleet::check_for_operator(key, value.value_or(""), ""));
+  }
+  if (std::ranges::any_of(changes, [](const auto& each) { return each.second.has_value(); }))
+    DUNLIN_TRY(check_supported(context, scopes, "settings"));
+  SettingsCheck::Warnings warnings;
+  if (const SettingsCheck* const check = context.find<SettingsCheck>()) {
+    DUNLIN_ASSIGN(warnings, check->save(plan, scopes, changes, consent));
+  } else {
+    DUNLIN_TRY(plan.set(scopes, changes));
+  }
+  return warnings.empty() ? json::object() : json{{"warnings", warnings}};
+}
+
+Result<json> post_labels(const feature::Context& context, const PlanWriter& plan,
+                         const http::Request& request) {
+  constexpr std::size_t kLabelsMax = 32;
+  Body body(request);
+  const auto nodes = body.get<std::set<std::string>>("nodes");
+  const auto wanted = body.get<std::map<std::string, bool>>("labels");
+  const SettingsCheck::Consent consent = consent_in(body);
+  body.require(!nodes.empty(), "name a device");
+  body.require(!wanted.empty() && wanted.size() <= kLabelsMax, "name 1 to 32 labels");
+  for (const auto& [name, attached] : wanted)
+    body.require(!attached || is_name_in_plan(name),
+                 "a label has 1 to 64 letters, digits, '_', '.' or '-'");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const auto replacements, series::Replacements::beside(context.log_path()));
+  std::set<std::string> known;
+  for (const replication::NodeStatus& each : context.node().gaps_report().nodes) {
+    if (each.role == Role::agent) known.insert(each.node.to_string());
+    if (each.revoked || !each.is_device()) continue;
+    const std::string id = each.node.to_string();
+    for (const std::string& name : {replacements.name_of(id, each.name), id}) {
+      if (wanted.contains(name) && wanted.at(name))
+        return {Errc::invalid_argument,
+                name +
+                    " is a device, so it cannot be a label; join several devices with commas, "
+                    "as in `dunlin label add a,b,c south`"};
+    }
+  }
+  DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
+  auto present = fleet::labels_by_node(rows, replacements.successors);
+  std::vector<fleet::Label> changed;
+  for (const std::string& id : nodes) {
+    if (!known.contains(id)) return {Errc::not_found, "no device has the id " + foreign_text(id)};
+    for (const auto& [name, attached] : wanted) {
+      if (present[replacements.present(id)][name].attached != attached)
+        changed.push_back({id, name, attached});
+    }
+  }
+  json answer{{"changed", changed.size()}};
+  if (changed.empty()) return answer;
+  if (const SettingsCheck* const check = context.find<SettingsCheck>();
+      check && check->run_for_labels) {
+    DUNLIN_ASSIGN(const SettingsCheck::Warnings warnings, check->run_for_labels(changed, consent));
+    if (!warnings.empty()) answer["warnings"] = warnings;
+  }
+  DUNLIN_TRY(plan.put_labels(changed));
+  return answer;
+}
+
+// Changes the members of `row` that the body has. Null clears a member.
+void change_metadata(Body& body, series::Metadata::Row& row) {
+  const auto change = [&body](const char* name, auto& member, auto parse, const char* advice) {
+    if (!body.has(name)) return;
+    const json value = body.take(name);
+    member = parse(value);
+    body.require(member.has_value() || value.is_null(), advice);
+  };
+  const auto line = [](const json& value) -> std::optional<std::string> {
+    if (!value.is_string() || !is_label_text(value.get<std::string>())) return std::nullopt;
+    return value.get<std::string>();
+  };
+  const auto kind = [&line](const json& value) -> std::optional<FieldKind> {
+    const Result<FieldKind> named = field_kind_from(line(value).value_or(""));
+    if (!named.ok() || *named == FieldKind::unknown) return std::nullopt;
+    return *named;
+  };
+  const auto states = [](const json& value) {
+    const bool flat = std::all_of(value.begin(), value.end(), std::mem_fn(&json::is_string));
+    return series::states_from_json(flat ? value.dump() : "");
+  };
+  const auto retired = [](const json& value) -> std::optional<std::vector<StateName>> {
+    if (!value.is_boolean()) return std::nullopt;
+    return series::Metadata::states_for(value.get<bool>());
+  };
+  const auto position = [](const json& value) -> std::optional<std::int64_t> {
+    if (!value.is_number_unsigned() || value.get<std::uint64_t>() > 10'000) return std::nullopt;
+    return value.get<std::int64_t>();
+  };
+  change("label", row.label, line, "a label is one line of at most 64 bytes");
+  change("room", row.unit, line, "a room is one line of at most 64 bytes");
+  change("retired", row.states, retired, "retired is true, false or null");
+  change("unit", row.unit, line, "a unit is one line of at most 64 bytes");
+  change("kind", row.kind, kind, "kind is measurement, counter, direction or state");
+  change("states", row.states, states, "states maps at most 16 values to names of 1 to 32 bytes");
+  change("position", row.position, position, "position is a whole number from 0 to 10000");
+}
+
+Result<json> post_metadata(const feature::Context& context, const PlanWriter& plan,
+                           const http::Request& request) {
+  using TagMap = std::map<std::string, std::string>;
+  Body body(request);
+  series::Metadata::Key key{body.get<std::string>("stream"), body.get<std::string>("field", ""),
+                            body.get<std::string>("device", "")};
+  for (const auto& [name, value] : body.get<TagMap>("tags", TagMap())) {
+    body.require(!name.empty() && !value.empty(), "a tag needs a name and a value");
+    key.tags.emplace_back(name, value);
+  }
+  body.require(!key.stream.empty(), "name a stream");
+  body.require((key.stream + key.field + key.device + tags_json(key.tags)).size() <= 2000,
+               "the names and tags have more than 2000 bytes");
+  body.require(!key.field.empty() || !(body.has("unit") || body.has("kind") || body.has("states")),
+               "only a field has a unit, a kind or states");
+  body.require(key.field.empty() || !(body.has("room") || body.has("retired")),
+               "only a sensor has a room or is retired; leave out the field");
+  key.device = replacements_of(context.log_path()).present_name(key.device);
+  static std::mutex mutex;  // two requests may change different members of one row
+  const std::lock_guard lock(mutex);
+  DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
+  const bool exists = present.rows().contains(key);
+  series::Metadata::Row row = exists ? present.rows().at(key) : series::Metadata::Row();
+  change_metadata(body, row);
+  body.require(exists || present.rows().size() < series::Metadata::kRowsMax,
+               "fleet_metadata is full");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.put_metadata(present, key, row));
+  return json::object();
+}
+
+Result<void> check_query_rule(query::Reader& reader, const fleet::Plan::ScopedRule& row) {
+  if (!row.rule.output.empty())
+    return {Errc::invalid_argument,
+            "only gateways run formulas and queries, so this rule cannot switch an output"};
+  DUNLIN_ASSIGN(const auto rule, rules::QueryRule::parse(row.rule.condition));
+  const auto columns = rules::result_columns(reader, rule.sql);
+  const auto names_device = [](const std::string& column) {
+    return lower(column) == "device" || lower(column) == "node";
+  };
+  if (row.scope == "fleet" || !columns.ok() || std::ranges::any_of(*columns, names_device))
+    return {};
+  return {Errc::invalid_argument,
+          "a scope selects rows by their column device, which this query or view lacks"};
+}
+
+Result<json> put_rule(const feature::Context& context, const PlanWriter& plan,
+                      const http::Request& request) {
+  Body body(request);
+  fleet::Plan::ScopedRule row{
+      {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
+      body.scope(),
+      body.get<std::string>("notify", "")};
+  body.require(is_name_in_plan(row.rule.name),
+               "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+  DUNLIN_ASSIGN(row.rule.condition, rules::condition_to_save(reader, row.rule.condition));
+  if (rules::is_query(row.rule.condition)) DUNLIN_TRY(check_query_rule(reader, row));
+  const Result<rules::Condition> plain = rules::Condition::parse(row.rule.condition);
+  if (plain.ok() && plain->has_limits() && !row.rule.output.empty())
+    return {Errc::invalid_argument,
+            "only gateways take limits from tables, so this rule cannot switch an output; write "
+            "the limit into the condition"};
+  if (!row.rule.output.empty())
+    DUNLIN_TRY(check_supported(context, {row.scope}, "rules that switch an output"));
+  DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
+  return json{{"condition", row.rule.condition},
+              {"replaced", before ? describe_rule(*before) : json()}};
+}
+
+Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
+  DUNLIN_ASSIGN(const fleet::Plan::ScopedRule before, plan.remove_rule(name_in(request)));
+  return json{{"removed", describe_rule(before)}};
+}
+
+// Reads the members that select the series of a silence or an acknowledgement.
+rules::Silence selection_in(Body& body, const series::Replacements& devices) {
+  using TagMap = std::map<std::string, std::string>;
+  rules::Silence silence{.rule = body.get<std::string>("rule"),
+                         .device = devices.present_name(body.get<std::string>("device", ""))};
+  for (const auto& [key, value] : body.get<TagMap>("tags", TagMap())) {
+    body.require(!key.empty() && !value.empty(), "a tag needs a name and a value");
+    silence.tags.emplace_back(key, value);
+  }
+  return silence;
+}
+
+Result<json> post_silence(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
+  Body body(request);
+  rules::Silence silence = selection_in(body, replacements_of(context.log_path()));
+  silence.acknowledges = request.path == "/v1/acknowledgements";
+  silence.reason = body.get<std::string>("reason", "");
+  body.require(silence.reason.size() <= 500, "a reason has at most 500 bytes");
+  if (!silence.acknowledges) {
+    silence.until = plan.now + body.seconds("seconds", 0, 366 * kDaySeconds).count();
+    body.require(silence.until > plan.now, "say in \"seconds\" how long the silence lasts");
+  }
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.put_silence(silence));
+  return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
+}
+
+Result<json> end_silences(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
+  Body body(request);
+  const series::Replacements devices = replacements_of(context.log_path());
+  const rules::Silence selection = selection_in(body, devices);
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const std::size_t ended,
+                plan.end_silences(selection, devices.former_names(selection.device)));
+  return json{{"ended", ended}};
+}
+
+Result<json> post_command(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
+  Body body(request);
+  const std::vector<std::string> scopes = body.scopes();
+  const fleet::Command command{
+      new_id(plan.now), body.get<std::string>("name"), body.get<std::string>("argument", ""),
+      plan.user, plan.now + body.seconds("expires_seconds", 3600, 3650 * kDaySeconds).count()};
+  body.require(!command.name.empty(), "name a command");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(fleet::check_command_argument(command.name, command.argument));
+  DUNLIN_TRY(check_supported(context, scopes, "commands"));
+  DUNLIN_TRY(plan.add_command(scopes, command));
+  return json{{"id", command.id}};
+}
+
+Result<json> post_rollout(const feature::Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
+  Body body(request);
+  const bool dry_run = body.get<bool>("dry_run", false);
+  const fleet::Plan::Rollout rollout{{new_id(plan.now), body.get<std::string>("manifest", ""),
+                                      body.seconds("healthy_for_seconds", 120, 7 * kDaySeconds),
+                                      body.seconds("rollback_after_seconds", 600, 7 * kDaySeconds)},
+                                     body.scope(),
+                                     body.get<std::string>("class", ""),
+                                     body.get<std::string>("version", ""),
+                                     body.number("first_percent", 5, 100),
+                                     body.number("failures_percent", 10, 100)};
+  body.require(rollout.update.rollback_after > rollout.update.healthy_for,
+               "rollback_after_seconds must exceed healthy_for_seconds by the time of a boot");
+  const Result<Bytes> hash = from_hex(rollout.update.manifest);
+  body.require(dry_run || (hash.ok() && hash->size() == sizeof(Hash)),
+               "manifest must be the SHA-256 of a release's manifest, in hex");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(check_supported(context, {rollout.scope}, "updates"));
+  DUNLIN_TRY(plan.add_rollout(rollout, dry_run));
+  return dry_run ? json::object() : json{{"id", rollout.update.rollout}};
+}
+
+Result<json> stop_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto id = body.get<std::string>("id");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.stop_rollout(id));
+  return json::object();
+}
+
+Result<json> pause_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto id = body.get<std::string>("id");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.pause_rollout(id, request.path == "/v1/rollouts/pause"));
+  return json::object();
+}
+
+// Returns whether a user or token may be limited to this label. Other gateways have tokens of their
+// own, which this node does not know.
+Result<bool> may_have_customer(const node::NodeReport& report, Guard& guard,
+                               const std::string& label) {
+  const auto is_other_gateway = [&](const replication::NodeStatus& each) {
+    return each.role == Role::gateway && each.node != report.self && !each.revoked;
+  };
+  const auto is_limited = [&](const auto& each) { return each.labels.contains(label); };
+  DUNLIN_ASSIGN(const auto accounts, guard.accounts().list());
+  DUNLIN_ASSIGN(const auto tokens, guard.tokens().list());
+  return std::ranges::any_of(accounts, is_limited) || std::ranges::any_of(tokens, is_limited) ||
+         std::ranges::any_of(report.nodes, is_other_gateway);
+}
+
+// Returns the labels whose customers would gain readings of the board `from`, if it became one
+// device with the board `with`. That device has the labels and the history of both.
+Result<std::set<std::string>> gaining_labels(const feature::Context& context, Guard& guard,
+                                             const NodeId& from, const NodeId& with) {
+  DUNLIN_ASSIGN(const auto devices, series::Replacements::beside(context.log_path()));
+  DUNLIN_ASSIGN(series::DeviceLabels labels, series::DeviceLabels::beside(context.log_path()));
+  const std::string source = devices.present(from.to_string());
+  const node::NodeReport report = context.node().gaps_report();
+  std::set<std::string> gaining;
+  for (const std::string& label : labels.by_node[devices.present(with.to_string())]) {
+    DUNLIN_ASSIGN(const bool matters, may_have_customer(report, guard, label));
+    if (matters && !labels.by_node[source].contains(label)) gaining.insert(label);
+  }
+  if (gaining.empty()) return gaining;
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+  const Result<query::Table> found = reader.query(
+      std::string(fleet::kFindSensorReading) + " AND node = ? LIMIT 1", SqlValues{source});
+  // After an error, such as a timeout, the board may have readings.
+  if (found.ok() && found->rows.empty()) gaining.clear();
+  return gaining;
+}
+
+Result<void> check_no_customer_gains(const feature::Context& context, Guard& guard,
+                                     const NodeId& old_node, const NodeId& new_node) {
+  DUNLIN_ASSIGN(const auto of_new, gaining_labels(context, guard, new_node, old_node));
+  DUNLIN_ASSIGN(const auto of_old, gaining_labels(context, guard, old_node, new_node));
+  if (of_new.empty() && of_old.empty()) return {};
+  std::string gains;
+  if (!of_new.empty())
+    gains = "customers with the label " + joined(of_new, " or ") +
+            " would see the earlier readings of the new board";
+  if (!of_old.empty())
+    gains += (gains.empty() ? "" : ", and ") +
+             ("customers with the label " + joined(of_old, " or ")) +
+             " would see all readings of the old board";
+  return Error{Errc::invalid_argument,
+               gains +
+                   ". To prevent that, erase the new board first: stop its agent, empty its data "
+                   "directory, and add it again as a new device without labels",
+               inputs::kNeedsConfirmation};
+}
+
+Result<json> put_replacement(const feature::Context& context, Guard& guard, const PlanWriter& plan,
+                             const http::Request& request) {
+  Body body(request);
+  const auto successor = body.get<std::string>("new_node");
+  const auto name = body.get<std::string>("name");
+  const bool confirmed = body.get<bool>("confirm", false);
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const NodeId new_node, NodeId::from_string(successor));
+  if (old_node == new_node) return {Errc::invalid_argument, "a board cannot replace itself"};
+  if (!confirmed) DUNLIN_TRY(check_no_customer_gains(context, guard, old_node, new_node));
+  DUNLIN_TRY(plan.replace_board(old_node, new_node, name));
+  return json::object();
+}
+
+Result<json> delete_replacement(const PlanWriter& plan, const http::Request& request) {
+  DUNLIN_ASSIGN(const NodeId board, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const std::string old_node, plan.undo_replacement(board));
+  return json{{"old_node", old_node}};
+}
+
+// Returns one text for the names that people take for the same, as the authority compares them.
+std::string folded_name(const std::string& name) {
+  std::string text = lower(name);
+  std::ranges::replace_if(
+      text, [](char c) { return c == '_' || c == '.' || c == ' '; }, '-');
+  return text;
+}
+
+// Checks a name that the node `id` has never had.
+Result<void> check_new_name(const feature::Context& context, const node::NodeReport& report,
+                            const series::Replacements& devices, const std::string& id,
+                            const std::string& name) {
+  if (!is_name_in_plan(name) || std::isalnum(static_cast<unsigned char>(name[0])) == 0)
+    return {
+        Errc::invalid_argument,
+        "a name has 1 to 64 letters, digits, '_', '.' or '-', and begins with a letter or digit"};
+  const std::string folded = folded_name(name);
+  if (NodeId::from_string(folded).ok() || folded == "operator" || folded == "broker")
+    return {Errc::invalid_argument, "the name " + name + " is reserved; choose another one"};
+  const auto taken_by = [&](const std::string& other) {
+    return Error{Errc::exists,
+                 "the name " + name + " belongs to the device " + other + "; choose another one",
+                 "name_taken"};
+  };
+  for (const auto& [had, owner] : devices.owners) {
+    if (owner != id && folded_name(had) == folded) return taken_by(devices.present_name(had));
+  }
+  for (const replication::NodeStatus& each : report.nodes) {
+    const std::string other = devices.present(each.node.to_string()),
+                      shown = devices.name_of(other, each.name);
+    // The authority still knows a board by the name in its certificate.
+    const bool certified = each.certified_until != 0 && folded_name(each.name) == folded;
+    if (other != id && (certified || folded_name(shown) == folded)) return taken_by(shown);
+  }
+  DUNLIN_ASSIGN(const auto rows, fleet::read_labels(context.config().database.data_dir));
+  for (const auto& [node, labels] : fleet::labels_by_node(rows, devices.successors)) {
+    if (labels.contains(name) && labels.at(name).attached)
+      return {Errc::exists, name + " is a label, so it cannot be the name of a device"};
+  }
+  return {};
+}
+
+// Gives a device its own copy of what people have said about a name that it has shared.
+Result<void> copy_metadata(const feature::Context& context, const PlanWriter& plan,
+                           const std::string& from, const std::string& to) {
+  DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
+  for (const auto& [key, row] : present.rows()) {
+    if (key.device != from) continue;
+    series::Metadata::Key copy = key;
+    copy.device = to;
+    DUNLIN_TRY(plan.put_metadata(present, copy, row));
+  }
+  return {};
+}
+
+Result<json> post_name(const feature::Context& context, const PlanWriter& plan,
+                       const http::Request& request) {
+  Body body(request);
+  const auto given = body.get<std::string>("node"), name = body.get<std::string>("name");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(given));
+  const std::string id = node.to_string();
+  static std::mutex mutex;  // two requests must not both find a name free
+  const std::lock_guard lock(mutex);
+  const node::NodeReport report = context.node().gaps_report();
+  DUNLIN_ASSIGN(const auto devices, series::Replacements::beside(context.log_path()));
+  const auto device = std::ranges::find(report.nodes, node, &replication::NodeStatus::node);
+  if (device == report.nodes.end() || device->authority)
+    return {Errc::not_found, "no device has the id " + id};
+  if (devices.present(id) != id)
+    return {Errc::invalid_argument, "this board was replaced; rename its successor"};
+  const std::string former = devices.name_of(id, device->name);
+  const json answer{{"name", name}, {"former", former}};
+  if (name == former) return answer;
+  if (!devices.owners.contains(name) || devices.owners.at(name) != id)
+    DUNLIN_TRY(check_new_name(context, report, devices, id, name));
+  // A name that two devices share stays with the other one.
+  const bool shared = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& each) {
+    return each.node != node && !each.revoked &&
+           devices.name_of(each.node.to_string(), each.name) == former;
+  });
+  // Only the node's own name is in no table yet.
+  std::vector<std::string> names{name};
+  if (!shared && !former.empty() && !devices.names.contains(id))
+    names.insert(names.begin(), former);
+  DUNLIN_TRY(plan.rename(node, names));
+  if (shared) DUNLIN_TRY(copy_metadata(context, plan, former, name));
+  return answer;
+}
+
+http::Response respond_to_write(const Result<json>& answer) {
+  if (answer.ok())
+    return {.body = answer->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
+  return plan_problem(answer.error());
+}
+
+}  // namespace
+
+std::string new_id(UtcMicros now) {
+  char id[32];
+  std::snprintf(id, sizeof id, "%011llx%03x", static_cast<unsigned long long>(now / 1000),
+                static_cast<unsigned>(security::random_u64() & 0xfff));
+  return id;
+}
+
+http::Response plan_problem(Error error) {
+  if (error.reason == tables::kOperatorOnly) {
+    error.context =
+        "this node has no right to manage devices; give it to a gateway with `dunlin device renew "
+        "BUNDLE --manage`, install the new bundle there, and restart it";
+  }
+  return http::problem(error);
+}
+
+void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
+                        Guard& guard, const std::shared_ptr<Queries>& queries) {
+  SharedTables& tables = *context.tables();
+  const auto writes = [&](const char* method, const char* path, auto handle,
+                          feature::Permission needed = feature::Permission::write) {
+    const auto handler = [&tables, queries, handle](const http::Request& request) {
+      return queries->write([&] {
+        return respond_to_write(handle(PlanWriter{tables, request.user, utc_now()}, request));
+      });
+    };
+    routes.push_back({method, path, needed, handler});
+  };
+  writes("POST", "/v1/settings", std::bind_front(post_settings, std::cref(context)));
+  writes("POST", "/v1/labels", std::bind_front(post_labels, std::cref(context)));
+  writes("POST", "/v1/metadata", std::bind_front(post_metadata, std::cref(context)));
+  writes("PUT", "/v1/rules/*", std::bind_front(put_rule, std::cref(context)));
+  writes("DELETE", "/v1/rules/*", delete_rule);
+  writes("POST", "/v1/acknowledgements", std::bind_front(post_silence, std::cref(context)));
+  writes("POST", "/v1/silences", std::bind_front(post_silence, std::cref(context)));
+  writes("POST", "/v1/silences/end", std::bind_front(end_silences, std::cref(context)));
+  writes("POST", "/v1/commands", std::bind_front(post_command, std::cref(context)));
+  writes("POST", "/v1/rollouts", std::bind_front(post_rollout, std::cref(context)));
+  writes("POST", "/v1/rollouts/pause", pause_rollout);
+  writes("POST", "/v1/rollouts/resume", pause_rollout);
+  writes("POST", "/v1/rollouts/stop", stop_rollout);
+  writes("POST", "/v1/names", std::bind_front(post_name, std::cref(context)),
+         feature::Permission::admin);
+  writes("PUT", "/v1/replacements/*",
+         std::bind_front(put_replacement, std::cref(context), std::ref(guard)),
+         feature::Permission::admin);
+  writes("DELETE", "/v1/replacements/*", delete_replacement, feature::Permission::admin);
+  const auto reads = [&](const char* path, auto list) {
+    const auto handler = [&tables, queries, list](const http::Request& request) {
+      return queries->answer([&tables, list, id = request.parameter("id").value_or("")](
+                                 query::Reader&) { return list(tables, id); });
+    };
+    routes.push_back({"GET", path, feature::Permission::read, handler});
+  };
+  reads("/v1/commands", fleet::list_commands);
+  reads("/v1/outputs", fleet::list_outputs);
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,460 @@
+#include "gateway/users/feature.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/api/auth/join_token_remover.h"
+#include "common/api/audit.h"
+#include "common/api/request_body.h"
+#include "common/base/json.h"
+#include "common/base/telemetry/log.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/feature/server_copies.h"
+#include "common/http/host.h"
+#include "common/http/json_text.h"
+#include "common/security/bundle.h"
+#include "common/security/certificate.h"
+#include "common/series/device_labels.h"
+
+namespace dunlin::api {
+
+namespace {
+
+constexpr const char* kDeviceCookie = "dunlin-known-";
+constexpr std::int64_t kCookieSecondsMax = 400 * 86400;  // browsers keep no cookie for longer
+
+bool is_managing_gateway(const DatabaseOptions& database) {
+  if (database.role != Role::gateway) return false;
+  const auto membership = security::load_membership(database.data_dir);
+  return membership.ok() && (!*membership || (*membership)->certificate.member()->may_manage());
+}
+
+// Names the address from which somebody signs in.
+std::string sign_in_source(const http::Request& request) {
+  const bool may_be_proxy = http::is_loopback(request.client_address) ||
+                            request.proxy == http::Request::Proxy::hides_client;
+  return address_text(request) + (may_be_proxy ? ", or a client of its proxy" : "");
+}
+
+// Over plain HTTP, a session is a bearer token: a browser would also send a cookie to the ports on
+// which other users of the machine listen. But a proxy may need Authorization for its own password.
+bool needs_cookie(const http::Request& request) {
+  const bool has_proxy = request.proxy == http::Request::Proxy::names_client ||
+                         request.header("authorization").starts_with("Basic ");
+  return request.tls || (has_proxy && http::is_from_browser(request));
+}
+
+class AccessEndpoints {
+ public:
+  using Answer = Result<http::Response>;
+  using Endpoint = Answer (AccessEndpoints::*)(const http::Request&, const Rights&);
+
+  AccessEndpoints(const feature::Context& context, Guard& guard,
+                  std::function<void(nlohmann::json&)> add_addresses)
+      : context_(context), guard_(guard), add_addresses_(std::move(add_addresses)) {}
+
+  // Checks the rights again, because a client may lose them while its request waits.
+  http::Response call(Endpoint endpoint, feature::Permission needed, const http::Request& request) {
+    const Rights rights = guard_.rights_of(request);
+    if (const auto refused = guard_.check(request, rights, needed)) return *refused;
+    const Answer answer = (this->*endpoint)(request, rights);
+    return answer.ok() ? *answer : http::problem(answer.error());
+  }
+
+  PasswordQueue::Client client_of(const http::Request& request, feature::Permission needed) const {
+    if (needed != feature::Permission::anybody) return {request.client, false};
+    const std::string name = lower(text_of(parse_json(request.body), "name"));
+    if (is_same_secret(cookie_of(request, kDeviceCookie), accounts_.device_cookie(name)))
+      return {"a browser of " + name, false};
+    return {sign_in_source(request)};
+  }
+
+  Answer describe_session(const http::Request& request, const Rights& rights) {
+    nlohmann::json session{{"signed_in", !rights.role.empty()},
+                           {"name", rights.role.empty() ? "" : rights.user},
+                           {"role", rights.role},
+                           {"may_read", rights.read},
+                           {"may_write", rights.write},
+                           {"may_manage", rights.write && manages_},
+                           {"may_admin", rights.admin},
+                           {"has_users", !accounts_.empty()}};
+    if (!rights.labels.empty()) session["labels"] = rights.labels;
+    if (rights.admin) add_addresses_(session);
+    if (rights.admin && check_changeable().ok()) {
+      const Result<std::string> code = accounts_.setup_code(utc_now(), true);
+      if (code.ok() && !code->empty()) session["setup_code"] = *code;
+    }
+    http::Response response = reply(session);
+    // The browser must keep the cookie for as long as the node extends the session.
+    if (request.tls && has_session_cookie(request, rights))
+      set_session_cookie(request, rights.session, response);
+    return response;
+  }
+
+  Answer sign_in(const http::Request& request, const Rights&) {
+    Body body(request);
+    const std::string name = lower(body.get<std::string>("name"));
+    const auto password = body.get<std::string>("password");
+    const bool bearer = body.get<bool>("bearer", false);
+    DUNLIN_TRY(body.check());
+    const Result<void> verified = accounts_.verify(name, password);
+    if (!verified.ok() && verified.error().code == Errc::untrusted)
+      return refuse_guess(request, {401, "bad_password", verified.error().context});
+    DUNLIN_TRY(verified);
+    return begin_session(request, name, bearer);
+  }
+
+  Answer sign_out(const http::Request& request, const Rights& rights) {
+    if (rights.account) {
+      accounts_.close_session(rights.session);
+      guard_.end_revoked_requests();
+    }
+    http::Response response{.status = 204};
+    if (request.tls || has_session_cookie(request, rights))
+      set_session_cookie(request, "", response);
+    return response;
+  }
+
+  Answer set_up(const http::Request& request, const Rights&) {
+    DUNLIN_TRY(check_changeable());
+    Body body(request);
+    const auto code = body.get<std::string>("code"), password = body.get<std::string>("password");
+    const std::string name = lower(body.get<std::string>("name"));
+    const bool bearer = body.get<bool>("bearer", false), sure = body.get<bool>("confirm", false);
+    DUNLIN_TRY(body.check());
+    DUNLIN_ASSIGN(const std::string wanted, accounts_.setup_code(utc_now(), false));
+    if (!is_same_secret(code, wanted))
+      return guard_.refuse(
+          request,
+          {403, "bad_code",
+           accounts_.empty() ? "this link is wrong or too old; `dunlin console` prints a new one"
+                             : "this link was already used; sign in with your name and password"});
+    if (const auto warning = lock_out_warning(sure)) return *warning;
+    DUNLIN_TRY(accounts_.add({name, "administrator", utc_now()}, password));
+    record("user", "added", name, "administrator", name);
+    return begin_session(request, name, bearer);
+  }
+
+  Answer change_password(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
+    Body body(request);
+    const auto old = body.get<std::string>("old"), password = body.get<std::string>("new");
+    body.require(rights.account.has_value(), "sign in first, or use `dunlin user set`");
+    DUNLIN_TRY(body.check());
+    const Result<void> verified = accounts_.verify(rights.user, old);
+    if (!verified.ok() && verified.error().code == Errc::untrusted)
+      return refuse_guess(request, {403, "bad_password", "the old password is wrong"});
+    DUNLIN_TRY(verified);
+    return change(request, rights, rights.user, {.password = password});
+  }
+
+  Answer list_users(const http::Request&, const Rights&) {
+    DUNLIN_ASSIGN(const std::vector<Account> all, accounts_.list());
+    nlohmann::json users = nlohmann::json::array();
+    for (const Account& each : all) {
+      users.push_back({{"name", each.name},
+                       {"role", each.role},
+                       {"created", utc_second_text(each.created)},
+                       {"labels", each.labels}});
+    }
+    return reply({{"users", users}});
+  }
+
+  Answer add_user(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
+    Body body(request);
+    const Account account{lower(body.get<std::string>("name")), body.get<std::string>("role"),
+                          utc_now(), "", labels_in(body)};
+    const auto password = body.get<std::string>("password");
+    const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
+    DUNLIN_TRY(body.check());
+    if (const auto warning = lock_out_warning(sure)) return *warning;
+    DUNLIN_TRY(accounts_.add(account, password));
+    record("user", "added", account.name, account.role + limit_text(account.labels), rights.user);
+    return reply({{"closed_loopback", closes}, {"unused_labels", unused(account.labels)}});
+  }
+
+  Answer set_user(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
+    Body body(request);
+    const std::optional<std::string> role = optional_text(body, "role"),
+                                     password = optional_text(body, "password");
+    const std::string name = lower(name_in(request));
+    const auto labels = body.has("labels") ? std::optional(labels_in(body)) : std::nullopt;
+    body.require(role || password || labels, "give a new role, a new password or new labels");
+    body.require(!role || *role == rights.role || !is_own(rights, name),
+                 "only another administrator can change your own role");
+    body.require(!password || !is_own(rights, name),
+                 "changing your own password needs the old one; use POST /v1/password");
+    DUNLIN_TRY(body.check());
+    return change(request, rights, name, {role, password, labels});
+  }
+
+  Answer remove_user(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
+    const std::string name = lower(name_in(request));
+    if (is_own(rights, name))
+      return {Errc::invalid_argument, "only another administrator can remove you"};
+    const std::optional<Account> before = accounts_.find(name);
+    const Result<void> saved = accounts_.remove(name);
+    if (before) {
+      record("user", "removed", name, before->role, rights.user);
+      context_.problems().forget_client("the user " + name);
+      DUNLIN_TRY(end_lost_rights(*before, rights.user));
+    }
+    DUNLIN_TRY(saved);
+    return http::Response{.status = 204};
+  }
+
+  Answer list_tokens(const http::Request&, const Rights&) {
+    DUNLIN_ASSIGN(const std::vector<AccessToken> all, guard_.tokens().list());
+    nlohmann::json rows = nlohmann::json::array();
+    for (const AccessToken& token : all) {
+      rows.push_back(
+          nlohmann::json::array({token.name, rights_text(token), utc_second_text(token.created),
+                                 token.by, proof_text(token), joined(token.labels, ",")}));
+    }
+    return reply({{"columns", {"name", "rights", "created", "by", "needs", "labels"}},
+                  {"rows", rows},
+                  {"truncated", false}});
+  }
+
+  Answer add_token(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
+    Body body(request);
+    using Texts = std::vector<std::string>;
+    DUNLIN_ASSIGN(const Networks from, Networks::parse(body.get<Texts>("from", Texts())));
+    const std::optional<std::string> password = optional_text(body, "password");
+    const AccessToken token{body.get<std::string>("name"),
+                            body.get<bool>("read", false),
+                            body.get<bool>("write", false),
+                            utc_now(),
+                            rights.certificate,
+                            rights.user,
+                            rights.account ? rights.account->generation : "",
+                            from,
+                            "",
+                            labels_in(body)};
+    const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
+    DUNLIN_TRY(body.check());
+    if (const auto warning = lock_out_warning(sure)) return *warning;
+    DUNLIN_ASSIGN(const std::string secret, guard_.tokens().add(token, password));
+    const AccessToken stored = guard_.tokens().named(token.name).value_or(token);
+    record("token", "added", token.name,
+           rights_text(token) + limit_text(token.labels) +
+               (secret.empty() ? " with " + proof_text(stored) : ""),
+           rights.user);
+    return reply(
+        {{"token", secret}, {"closed_loopback", closes}, {"unused_labels", unused(token.labels)}});
+  }
+
+  Answer revoke_token(const http::Request& request, const Rights& rights) {
+    DUNLIN_TRY(check_changeable());
+    const std::string name = name_in(request);
+    const Result<void> saved = guard_.tokens().revoke(name);
+    guard_.end_revoked_requests();
+    context_.problems().forget_client("the token " + name);
+    DUNLIN_TRY(saved);
+    record("token", "removed", name, "", rights.user);
+    return http::Response{.status = 204};
+  }
+
+ private:
+  Result<void> check_changeable() const {
+    return copies_ == nullptr ? Result<void>() : copies_->check_changeable();
+  }
+  static http::Response reply(const nlohmann::json& body) {
+    return {.body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+  }
+  // Returns NAME of the path /v1/THINGS/NAME.
+  static std::string name_in(const http::Request& request) {
+    return request.path.substr(request.path.find('/', 4) + 1);
+  }
+  static bool is_own(const Rights& rights, const std::string& name) {
+    return rights.account && rights.account->name == name;
+  }
+  static std::optional<std::string> optional_text(Body& body, const std::string& key) {
+    const nlohmann::json value = body.take(key);
+    if (value.is_string()) return value.get<std::string>();
+    body.require(value.is_null(), "\"" + key + "\" has the wrong type");
+    return std::nullopt;
+  }
+  std::set<std::string> labels_in(Body& body) const {
+    constexpr std::size_t kLabelsMax = 32;
+    const auto labels =
+        body.has("labels") ? body.get<std::set<std::string>>("labels") : std::set<std::string>();
+    body.require(labels.size() <= kLabelsMax && std::ranges::all_of(labels, is_name_in_plan),
+                 "give at most 32 labels, each with 1 to 64 letters, digits, '_', '.' or '-'");
+    body.require(labels.empty() || context_.config().database.role == Role::gateway,
+                 "only a gateway knows the labels of devices");
+    return labels;
+  }
+  // Returns those labels that no device has, which may be mistyped.
+  std::set<std::string> unused(std::set<std::string> labels) const {
+    if (const auto all = series::DeviceLabels::beside(context_.log_path()); all.ok()) {
+      for (const auto& [node, own] : all->by_node) {
+        for (const std::string& label : own) labels.erase(label);
+      }
+    }
+    return labels;
+  }
+  static std::string limit_text(const std::set<std::string>& labels) {
+    return labels.empty() ? "" : " of " + joined(labels);
+  }
+  // Says what a client needs in order to use a token.
+  static std::string proof_text(const AccessToken& token) {
+    std::string text = token.from.empty()   ? "secret"
+                       : token.salt.empty() ? "address"
+                                            : "password and address";
+    for (const std::string& network : token.from.texts()) text += " " + network;
+    return text;
+  }
+  std::string rights_text(const AccessToken& token) const {
+    if ((!token.read && !token.append) || !guard_.has_valid_maker(token)) return "revoked";
+    return !token.append ? "read" : token.read ? "read,write" : "write";
+  }
+
+  // Logs each failure, so that fail2ban can count them; the PasswordQueue bounds their rate. The
+  // log does not get the name, because people type their password there by mistake.
+  http::Response refuse_guess(const http::Request& request, const Denial& why) const {
+    telemetry::warn("sign_in_failed", {{"from", sign_in_source(request)}});
+    return guard_.refuse(request, why);
+  }
+
+  void record(const std::string& kind, const std::string& action, const std::string& name,
+              const std::string& detail, const std::string& by) const {
+    telemetry::info("access_changed",
+                    {{"kind", kind}, {"action", action}, {"name", name}, {"by", by}});
+    record_change(context_,
+                  {.kind = kind, .action = action, .subject = name, .detail = detail, .user = by});
+  }
+
+  std::optional<http::Response> lock_out_warning(bool confirmed) const {
+    const std::vector<std::string> writers = guard_.loopback_writers();
+    if (confirmed || writers.empty() || !guard_.would_close_loopback()) return std::nullopt;
+    std::string names;
+    for (const std::string& writer : writers) names += (names.empty() ? "" : ", ") + writer;
+    http::Response response = http::problem(
+        409, "would_lock_out", http::reason_phrase(409),
+        "the first user or token locks out these writers, which send no token: " + names +
+            ". Give each a token afterwards, from `dunlin token add NAME --write`");
+    nlohmann::json body = parse_json(response.body);
+    body["writers"] = writers;
+    response.body = reply(body).body;
+    return response;
+  }
+
+  bool has_session_cookie(const http::Request& request, const Rights& rights) const {
+    return rights.account && cookie_of(request, guard_.session_cookie(request)) == rights.session;
+  }
+
+  // An empty session deletes the cookie. Behind a proxy, only Origin tells whether the browser uses
+  // HTTPS, and a GET lacks it. So that cookie is never renewed, and outlasts the session instead.
+  void set_session_cookie(const http::Request& request, const std::string& session,
+                          http::Response& response) const {
+    const bool secure = request.tls || request.header("origin").starts_with("https://");
+    const std::int64_t seconds =
+        request.tls ? Accounts::kSessionLifetime / 1'000'000 : kCookieSecondsMax;
+    response.headers.emplace_back(
+        "Set-Cookie", cookie_name(request, guard_.session_cookie(request)) + "=" + session +
+                          "; Path=/" + (secure ? "; Secure" : "") +
+                          "; HttpOnly; SameSite=Strict; Max-Age=" +
+                          std::to_string(session.empty() ? 0 : seconds));
+  }
+
+  // Without Path, the cookie belongs to the request's folder. That also holds below a proxy's path.
+  void set_device_cookie(const http::Request& request, const std::string& name,
+                         http::Response& response) const {
+    response.headers.emplace_back(
+        "Set-Cookie", cookie_name(request, kDeviceCookie) + "=" + accounts_.device_cookie(name) +
+                          "; HttpOnly; SameSite=Strict; Max-Age=" +
+                          std::to_string(kCookieSecondsMax) + (request.tls ? "; Secure" : ""));
+  }
+
+  http::Response begin_session(const http::Request& request, const std::string& name, bool bearer) {
+    const std::string session = accounts_.open_session(name, utc_now());
+    telemetry::info("signed_in", {{"name", name}, {"from", sign_in_source(request)}});
+    const bool cookie = needs_cookie(request) && !bearer;
+    http::Response response =
+        cookie ? reply(nlohmann::json::object()) : reply({{"token", session}});
+    if (cookie) set_session_cookie(request, session, response);
+    set_device_cookie(request, name, response);
+    return response;
+  }
+
+  Answer change(const http::Request& request, const Rights& rights, const std::string& name,
+                const Accounts::Change& wanted) {
+    const std::optional<Account> before = accounts_.find(name);
+    const Result<void> saved = accounts_.set(name, wanted, rights.session);
+    const Account after = accounts_.find(name).value_or(Account());
+    if (saved.ok() && (wanted.role || wanted.labels))
+      record("user", "changed", name, after.role + limit_text(after.labels), rights.user);
+    if (saved.ok() && wanted.password) record("user", "changed", name, "password", rights.user);
+    if (before) DUNLIN_TRY(end_lost_rights(*before, rights.user));
+    DUNLIN_TRY(saved);
+    http::Response response = reply({{"unused_labels", unused(after.labels)}});
+    if (is_own(rights, name)) set_device_cookie(request, name, response);
+    return response;
+  }
+
+  // Ends the requests and the join tokens to which a changed account no longer has the right.
+  Result<void> end_lost_rights(const Account& before, const std::string& user) {
+    const JoinTokenRemover* const tokens = context_.find<JoinTokenRemover>();
+    guard_.end_revoked_requests();
+    const std::optional<Account> after = accounts_.find(before.name);
+    if (before.role != "administrator" || (after && after->role == before.role) ||
+        tokens == nullptr)
+      return {};
+    const Result<void> ended = tokens->remove(before.name, user);
+    if (ended.ok()) return {};
+    return {Errc::io, before.name +
+                          " is no administrator any more, but you must delete that person's join "
+                          "tokens yourself: " +
+                          ended.error().context};
+  }
+
+  const feature::Context& context_;
+  Guard& guard_;
+  const std::function<void(nlohmann::json&)> add_addresses_;
+  const feature::ServerCopies* const copies_ = context_.find<feature::ServerCopies>();
+  Accounts& accounts_ = guard_.accounts();
+  // This node may change settings, rules and readings of the fleet.
+  const bool manages_ = is_managing_gateway(context_.config().database);
+};
+
+}  // namespace
+
+std::vector<feature::Route> access_routes(const feature::Context& context, Guard& guard,
+                                          PasswordQueue& queue,
+                                          std::function<void(nlohmann::json&)> add_addresses) {
+  using feature::Permission;
+  using Self = AccessEndpoints;
+  const auto self = std::make_shared<Self>(context, guard, std::move(add_addresses));
+  const auto direct = [&](const char* method, const char* path, Permission needed,
+                          Self::Endpoint endpoint) -> feature::Route {
+    return {method, path, needed, std::bind_front(&Self::call, self, endpoint, needed)};
+  };
+  const auto queued = [&](const char* method, const char* path, Permission needed,
+                          Self::Endpoint endpoint) -> feature::Route {
+    return {method, path, needed, [self, endpoint, needed, &queue](const http::Request& request) {
+              if (request.body.size() > 4096)
+                return http::problem({Errc::too_large, "the body may have at most 4096 bytes"});
+              return queue.submit(self->client_of(request, needed),
+                                  std::bind_front(&Self::call, self, endpoint, needed, request));
+            }};
+  };
+  return {direct("GET", "/v1/session", Permission::anybody, &Self::describe_session),
+          direct("DELETE", "/v1/session", Permission::anybody, &Self::sign_out),
+          queued("POST", "/v1/sign-in", Permission::anybody, &Self::sign_in),
+          queued("POST", "/v1/setup", Permission::anybody, &Self::set_up),
+          queued("POST", "/v1/password", Permission::read_own, &Self::change_password),
+          direct("GET", "/v1/users", Permission::admin, &Self::list_users),
+          queued("POST", "/v1/users", Permission::admin, &Self::add_user),
+          queued("POST", "/v1/users/*", Permission::admin, &Self::set_user),
+          queued("DELETE", "/v1/users/*", Permission::admin, &Self::remove_user),
+          direct("GET", "/v1/tokens", Permission::admin, &Self::list_tokens),
+          direct("POST", "/v1/tokens", Permission::admin, &Self::add_token),
+          direct("DELETE", "/v1/tokens/*", Permission::admin, &Self::revoke_token)};
+}
+
+}  // namespace dunlin::api
