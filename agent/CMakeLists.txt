@@ -16,9 +16,14 @@ dunlin_program(dunlin-agent
   SOURCES main.cc
   DEPS dunlin::agent dunlin_metered_heap)
 
+dunlin_library(agent_http
+  SOURCES http/endpoints.cc http/former_users.cc http/influx_writers.cc
+  DEPS dunlin::api
+  PRIVATE_DEPS dunlin::query dunlin::retention dunlin::security nlohmann_json::nlohmann_json)
+
 # The agent loads this module when it needs HTTP or tables.
 add_library(dunlin-agent-module MODULE module_entry.cc)
-target_link_libraries(dunlin-agent-module PRIVATE dunlin_options dunlin::api dunlin::shared_tables)
+target_link_libraries(dunlin-agent-module PRIVATE dunlin_options dunlin::agent_http dunlin::shared_tables)
 target_link_options(dunlin-agent-module PRIVATE -Wl,--exclude-libs,ALL)
 set_target_properties(dunlin-agent-module PROPERTIES OUTPUT_NAME dunlin-agent PREFIX ""
   CXX_VISIBILITY_PRESET hidden LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/dunlin)

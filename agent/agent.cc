@@ -15,14 +15,12 @@
 #include "agent/manage/updates.h"
 #include "agent/module.h"
 #include "agent/rules/rules.h"
-#include "common/api/fleet/settings_check.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
 #include "common/inputs/attach.h"
 #include "common/inputs/sampler.h"
-#include "common/inputs/settings_check.h"
 #include "common/inputs/trial.h"
 #include "common/node/node.h"
 
@@ -38,24 +36,11 @@ void keep_heap_small() {
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
 }
 
-// The operator's agent takes settings, too, but knows nothing about the devices.
-Result<api::SettingsCheck::Warnings> save_for_any_device(const fleet::PlanWriter& plan,
-                                                         const std::vector<std::string>& scopes,
-                                                         const fleet::PlanWriter::Changes& changes,
-                                                         api::SettingsCheck::Consent consent) {
-  if (const auto error = inputs::error_of_settings({}, changes); error && !consent.force)
-    return {Errc::invalid_argument, *error};
-  if (!consent.confirm) DUNLIN_TRY(inputs::check_reachable({}, changes));
-  DUNLIN_TRY(plan.set(scopes, changes));
-  return api::SettingsCheck::Warnings();
-}
-
 void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler& sampler,
                    const std::stop_token& stop) {
   context.appender = feature::make_appender(context.database(), node, context.config().database,
                                             sampler.on_readings(), stop);
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
-  context.keep(std::make_unique<api::SettingsCheck>()).save = save_for_any_device;
   context.inputs = [&sampler] { return fleet::inputs_text(sampler.states()); };
 }
 

@@ -1,6 +1,7 @@
 // Builds dunlin-agent.so. module.cc loads it.
 #include "agent/module_entry.h"
 
+#include "agent/http/endpoints.h"
 #include "common/base/version.h"
 #include "common/tables/service/table_service.h"
 
@@ -26,7 +27,7 @@ const Module dunlin_module{.version = kVersion,
                            .configure_log = configure_log,
                            .use_budgets = RequestBudget::use,
                            .use_clock = replace_utc_clock,
-                           .start_http_api = api::HttpApi::start,
+                           .start_http_api = start_http_api,
                            .open_sensor_port = http::open_sensor_port,
                            .start_tables = start_tables};
 

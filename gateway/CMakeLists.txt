@@ -6,22 +6,23 @@ set(features
   consensus
   manage
   rules
+  corrections
+  influxql
   segment_import
   sinks
   timeline
   enrolment
   backup
+  console
+  users
 )
-
-add_subdirectory(console)
-add_subdirectory(influxql)
 
 # Compaction makes rollups, and the preview of retention tries them. This is compiled for speed.
 dunlin_library(rollup_builder SOURCES rollup_builder.cc DEPS dunlin::series)
 
 dunlin_library(gateway
   SOURCES feature.cc remote_server.cc
-  DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::formula dunlin::inputs dunlin::remote_node dunlin::retention dunlin::rollup_builder dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
+  DEPS dunlin::api dunlin::appender dunlin::fleet dunlin::inputs dunlin::query_views dunlin::remote_node dunlin::retention dunlin::rollup_builder dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 
 # Each folder becomes the library dunlin::gateway_NAME, and may use the features before it.

@@ -8,6 +8,7 @@
 #include "common/api/http_api.h"
 #include "common/base/data_files.h"
 #include "common/base/host_port.h"
+#include "common/base/wall_clock.h"
 #include "common/daemon/program.h"
 #include "common/feature/server_copies.h"
 #include "common/inputs/attach.h"
@@ -19,6 +20,7 @@
 #include "gateway/feature.h"
 #include "gateway/list.h"
 #include "gateway/manage/own_inputs.h"
+#include "gateway/users/accounts.h"
 
 namespace dunlin::gateway {
 
@@ -35,7 +37,7 @@ struct GatewayConfig {
 };
 
 // Tells a new user how to begin.
-void greet(const daemon::NodeConfig& config, int port, const std::string& setup_code) {
+void greet(const daemon::NodeConfig& config, int port, Accounts& accounts) {
   HostPort address = HostPort::parse(config.http_listen).value_or(HostPort());
   const bool for_others = !address.is_loopback();
   if (address.host.empty() || address.host == "0.0.0.0" || address.host == "::")
@@ -49,9 +51,10 @@ void greet(const daemon::NodeConfig& config, int port, const std::string& setup_
     std::puts(
         "From another machine or container, add -H 'Authorization: Token TOKEN'.\n"
         "`dunlin token add NAME --write` prints such a token.");
-  if (!setup_code.empty())
+  const Result<std::string> setup_code = accounts.setup_code(utc_now(), true);
+  if (setup_code.ok() && !setup_code->empty())
     std::printf("Create the first user within a day:\n  %s/#setup=%s\n", url.c_str(),
-                setup_code.c_str());
+                setup_code->c_str());
   std::fflush(stdout);
 }
 
@@ -96,26 +99,27 @@ Result<void> serve(Database& database, const daemon::NodeConfig& config, Gateway
   copies.first_server = config.follower.empty() ? "" : config.first_server;
   copies.recovering =
       !config.issuer.empty() && ::access((data_dir + "/" + kRecoveringFile).c_str(), F_OK) == 0;
+  api::HttpApi& http = api::HttpApi::attach(context);
   OwnInputs& own_inputs =
       context.keep(std::make_unique<OwnInputs>(sampler, context.problems(), config, own.outline));
   for (const Feature& feature : own.features) DUNLIN_TRY(feature.start(context));
   context.on_metrics(std::bind_front(&inputs::Sampler::add_metrics, &sampler));
   context.appender =
       feature::make_appender(database, node, config.database, sampler.on_readings(), stop);
-  DUNLIN_ASSIGN(api::HttpApi* const http, api::HttpApi::start(context));
-  if (!config.http_listen.empty()) DUNLIN_TRY(http->listen(config.http_listen));
+  DUNLIN_TRY(http.start());
+  if (!config.http_listen.empty()) DUNLIN_TRY(http.listen(config.http_listen));
   for (const Feature& feature : own.features) {
     if (feature.serve) feature.serve(context);
   }
   own_inputs.start(std::move(own.inputs));
-  if (is_new && config.database.broker_url.empty() && http->port() != 0)
-    greet(config, http->port(), http->setup_code());
+  if (is_new && config.database.broker_url.empty() && http.port() != 0)
+    greet(config, http.port(), *context.find<Accounts>());
   const auto answer_commands = [&](FileDescriptor listener) {
-    http->answer_commands(std::move(listener));
+    http.answer_commands(std::move(listener));
     return Result<void>();
   };
   daemon::serve_until(stop, node, config,
-                      {http->port(), http->https_port(), answer_commands,
+                      {http.port(), http.https_port(), answer_commands,
                        [&] { sampler.supervise(); }, HeapTrimmer()});
   return {};
 }

@@ -27,14 +27,6 @@ struct CorrectionOptions {
   bool yes = false;
 };
 
-Result<json> post_to_gateway(const NodeArguments& args, const std::string& path, const json& body) {
-  Result<json> answer = call_gateway(args, "POST", path, body);
-  if (answer.ok() || answer.error().reason != tables::kNoTables) return answer;
-  return {Errc::not_found,
-          args.node.describe() +
-              " is an agent; run this command on a gateway that may manage the fleet"};
-}
-
 // Shows what some corrections would change, and makes them if the user agrees.
 Result<int> correct(const NodeArguments& args, const CorrectionOptions& options,
                     std::vector<json> corrections) {
@@ -42,7 +34,7 @@ Result<int> correct(const NodeArguments& args, const CorrectionOptions& options,
     for (json& body : corrections) {
       body["reason"] = options.reason;
       body["dry_run"] = dry_run;
-      DUNLIN_ASSIGN(const json answer, post_to_gateway(args, "/v1/corrections", body));
+      DUNLIN_ASSIGN(const json answer, call_gateway(args, "POST", "/v1/corrections", body));
       print_correction(answer, dry_run, args.format);
     }
     return {};
@@ -288,8 +280,8 @@ Result<int> list_corrections(const NodeArguments& args) {
 }
 
 Result<int> undo_correction(const NodeArguments& args, const CorrectionOptions& options) {
-  DUNLIN_TRY(post_to_gateway(args, "/v1/corrections/undo",
-                             {{"id", options.id}, {"reason", options.reason}}));
+  DUNLIN_TRY(call_gateway(args, "POST", "/v1/corrections/undo",
+                          {{"id", options.id}, {"reason", options.reason}}));
   daemon::print_line("The correction " + options.id + " is undone.");
   return kOk;
 }
@@ -308,8 +300,8 @@ Result<int> purge_correction(const NodeArguments& args, const CorrectionOptions&
       const bool agreed,
       options.yes ? true : confirms("After a purge, nobody can undo this deletion. Purge it?"));
   if (!agreed) return {Errc::closed, "nothing was changed"};
-  DUNLIN_TRY(post_to_gateway(args, "/v1/corrections/purge",
-                             {{"id", options.id}, {"reason", options.reason}}));
+  DUNLIN_TRY(call_gateway(args, "POST", "/v1/corrections/purge",
+                          {{"id", options.id}, {"reason", options.reason}}));
   daemon::print_line("The gateways now purge the readings that " + options.id + " has deleted.");
   return kOk;
 }

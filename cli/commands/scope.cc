@@ -116,13 +116,10 @@ Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string
                                     const std::string& path, const nlohmann::json& body) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   Result<nlohmann::json> answer = node->call(method, path, body);
-  // An agent with tables takes POST on some paths that only a gateway answers with GET.
+  // An agent takes GET on some paths on which only a gateway takes POST.
   const std::string reason = answer.ok() ? "" : answer.error().reason;
   if (reason != http::kNoRoute && reason != "method_not_allowed") return answer;
-  return {
-      Errc::not_found,
-      args.node.describe() +
-          " is not a gateway; run this command on a gateway, or name one with --url or --context"};
+  return {Errc::not_found, answer.error().context + "; --url or --context names another node"};
 }
 
 Result<nlohmann::json> call_confirmed(const NodeArguments& args, const std::string& method,

@@ -49,9 +49,6 @@ bool reads_readings(const std::string& sql, const Target& node) {
 }
 
 std::string advice_for(const Error& error, const std::string& sql, const Target& node) {
-  const char* const writes = R"(^\s*(delete\s+from|(drop|alter)\s+table|update))";
-  if (error.reason == tables::kNoTables && names_stream(sql, writes, node))
-    return "; to correct readings, run the statement on a gateway";
   if ((error.code == Errc::invalid_argument || error.reason == tables::kNoTables) &&
       names_stream(sql, R"(^\s*insert\s+into)", node))
     return "; add readings with `dunlin reading append` or `dunlin reading import`";

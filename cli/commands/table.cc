@@ -14,7 +14,6 @@
 #include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/daemon/print_sql.h"
-#include "gateway/corrections/correction_request.h"
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/statement.h"
 #include "common/storage/row_values.h"

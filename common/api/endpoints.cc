@@ -4,25 +4,19 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/auth/limited_clients.h"
-#include "gateway/console/feature.h"
-#include "gateway/console/device_list.h"
-#include "gateway/manage/fetch_endpoints.h"
-#include "gateway/manage/plan_endpoints.h"
 #include "common/api/read/queries.h"
 #include "common/api/request_body.h"
+#include "common/api/status/fleet_status.h"
+#include "common/api/status/input_list.h"
 #include "common/api/status/node_state.h"
+#include "common/api/status/quota_watch.h"
 #include "common/api/status/replaced_nodes.h"
 #include "common/api/tables/change_streams.h"
 #include "common/api/tables/key_value_endpoints.h"
-#include "gateway/corrections/endpoints.h"
 #include "common/core/log/internal_stream.h"
-#include "common/query/aggregate.h"
-#include "common/query/views.h"
-#include "gateway/rules/formula.h"
 #include "common/storage/gap_names.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
-#include "common/storage/quarantine.h"
 #include "common/tables/service/table_endpoints.h"
 
 namespace dunlin::api {
@@ -35,15 +29,6 @@ using node::NodeView;
 using replication::LogStatus;
 using replication::NodeStatus;
 using OneNode = std::optional<NodeId>;
-
-http::Response list_aggregates(const http::Request&) {
-  json rows = json::array();
-  for (const query::AggregateType& type : query::aggregate_types())
-    rows.push_back(
-        json::array({type.usage(), type.title, query::Aggregate{&type}.holds() ? 1 : 0}));
-  const json table{{"columns", {"name", "title", "holds"}}, {"rows", rows}, {"truncated", false}};
-  return {.body = table.dump() + "\n"};
-}
 
 std::string protocol_text(const NodeStatus::Protocol& speaks) {
   return std::to_string(replication::kProtocolVersion) + "." + std::to_string(speaks.minor);
@@ -233,141 +218,87 @@ http::Response ready(NodeView& node) {
                        "the last write to the store failed");
 }
 
-// Releases or discards a quarantined segment, one that the node has refused and set aside. The
-// request names the segment by its hash, because row ids may be reused for other segments.
-Result<void> settle(const std::string& database, const http::Request& request) {
-  const std::string action = request.parameter("action").value_or("");
-  if (action != "release" && action != "discard")
-    return {Errc::invalid_argument, "action is release or discard"};
-  DUNLIN_ASSIGN(const Bytes hash, from_hex(request.parameter("hash").value_or("")));
-  DUNLIN_ASSIGN(auto db, storage::Connection::open(database, SQLITE_OPEN_READWRITE));
-  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db));
-  DUNLIN_ASSIGN(
-      const std::int64_t id,
-      db.query_integer("SELECT max(id) FROM quarantine WHERE hash = x'" + to_hex(hash) + "'"));
-  storage::Quarantine quarantine(db);
-  DUNLIN_ASSIGN(const bool found,
-                action == "release" ? quarantine.release(id) : quarantine.discard(id));
-  if (found) return transaction.commit();
-  return {Errc::not_found, "this segment is not in the quarantine"};
-}
-
-http::Response translate(const std::shared_ptr<Queries>& queries, const http::Request& request) {
+http::Response mark_free(const feature::Context& context, const http::Request& request) {
+  if (!context.set_link_unmetered)
+    return http::problem(
+        {Errc::not_found, "only an agent has a link that can be marked as unmetered"});
   Body body(request);
-  const auto formula = body.get<std::string>("formula"),
-             zone = body.get<std::string>("timezone", "");
-  if (const Result<void> valid = body.check(); !valid.ok()) return http::problem(valid.error());
-  const auto work = [formula, zone](query::Reader& reader, http::Deferred& out, const auto&) {
-    using nlohmann::json;
-    const Result<rules::Translation> made = rules::translate_formula(reader, formula, zone);
-    if (!made.ok()) return out.fail(http::problem(made.error()));
-    const json answer = made->condition.empty() ? json{{"sql", made->sql}, {"view", made->view}}
-                                                : json{{"condition", made->condition}};
-    out.begin({});
-    out.end(answer.dump(-1, ' ', false, json::error_handler_t::replace) + "\n");
-  };
-  return queries->submit(QueryPool::Kind::other, work);
+  const Duration length = body.seconds("seconds", -1, 366 * 24 * 3600);
+  if (const Result<void> checked = body.check(); !checked.ok())
+    return http::problem(checked.error());
+  context.set_link_unmetered(std::chrono::ceil<std::chrono::seconds>(length));
+  return {.status = 204};
 }
-
-constexpr const char* kOverview = R"text(This is a node of Dunlin.
-Open this address in a browser to see its console. Programs use these endpoints:
-
-GET  /v1/status   how the fleet is doing, and what needs attention
-GET  /v1/nodes    every known node with its logs
-GET  /v1/lag      how far each cell is behind
-GET  /v1/gaps     entries that are missing here
-GET  /v1/fields   the streams with their fields and units
-GET  /v1/readings readings as they arrive, such as /v1/readings?stream=air
-GET  /v1/series   averages over time, such as /v1/series?stream=air&bucket=1h
-POST /v1/sql      the rows of a query, such as {"sql": "SELECT * FROM air('latest')"}
-GET  /query       the answer to InfluxQL, such as /query?db=home&q=SHOW+MEASUREMENTS
-GET  /v1/kv/      the keys whose values the fleet shares, such as /v1/kv/config/interval
-GET  /v1/changes  the changes of a replicated table, such as /v1/changes?table=stock
-GET  /metrics     metrics for Prometheus
-GET  /healthz     whether the program answers
-GET  /readyz      whether it can store and replicate
-)text";
 
 }  // namespace
 
-std::vector<feature::Route> node_routes(const feature::Context& context, Guard& guard,
-                                        EventStream& events,
-                                        const std::shared_ptr<Queries>& queries) {
-  using feature::Permission;
+std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi& api) {
+  using enum feature::Permission;
   using http::Request;
   NodeView& node = context.node();
   const std::string& log_path = context.log_path();
   SharedTables* const tables = context.tables();
-  std::vector<feature::Route> routes;
-  const auto get = [&](const char* path, http::Handler handler) {
-    routes.push_back({"GET", path, Permission::read, std::move(handler)});
-  };
-  const auto get_own = [&](const char* path, http::Handler handler) {
-    routes.push_back({"GET", path, Permission::read_own, std::move(handler)});
-  };
+  Queries& queries = api.queries();
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
   const auto about_nodes = [&node](const auto& make) {
     return [&node, make](const Request& request) {
-      const std::optional<std::string> only = request.parameter("node");
-      if (!only) return make(node.report(), OneNode(), request);
-      const Result<NodeId> id = NodeId::from_string(*only);
-      return id.ok() ? make(node.report(), *id, request) : http::problem(id.error());
+      const Result<OneNode> only = node_parameter(request);
+      return only.ok() ? make(node.report(), *only, request) : http::problem(only.error());
     };
   };
-  add_console(routes, kOverview);
-  get_own("/v1/status",
-          about_nodes([&events](NodeReport report, const OneNode& only, const Request& request) {
-            const FleetStatus status =
-                events.status_of(std::move(report), only, labels_of(request));
-            return http::Response{.body = status.to_json() + "\n"};
-          }));
-  get_own("/v1/stream",
-          [&events](const Request& request) { return events.open(labels_of(request)); });
-  get("/v1/nodes", about_nodes([&log_path](NodeReport report, const OneNode& only, const Request&) {
-        return nodes(std::move(report), only, log_path);
-      }));
-  add_device_list(routes, context, queries);
-  get("/v1/lag",
-      [&node, &log_path](const Request&) { return lag(in_service(node.report(), log_path)); });
-  get("/v1/gaps", [&node, &log_path](const Request&) {
-    return gaps(in_service(node.report(), log_path), log_path);
-  });
-  // Only the statement tells whether the request writes, so this handler asks the guard itself.
-  routes.push_back({"POST", "/v1/sql", Permission::read_own,
-                    [queries, &guard, tables, &node](const Request& request) {
-                      return queries->sql(request, guard, tables, &node);
-                    }});
-  get_own("/v1/series", std::bind_front(&Queries::series, queries));
-  routes.push_back({"POST", "/v1/export", Permission::read_own,
-                    std::bind_front(&Queries::export_page, queries)});
-  get_own("/v1/completeness", std::bind_front(&Queries::completeness, queries));
-  get_own("/v1/completeness/snapshot", std::bind_front(&Queries::completeness_snapshot, queries));
-  get_own("/v1/aggregates", list_aggregates);
-  get_own("/v1/fields", std::bind_front(&Queries::fields, queries));
-  get_own("/v1/metadata", std::bind_front(&Queries::metadata, queries));
-  get("/v1/views", [queries](const Request&) { return queries->answer(query::list_views); });
-  routes.push_back({"POST", "/v1/formula", Permission::read, std::bind_front(translate, queries)});
-  routes.push_back(
-      {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {
-         return queries->write([&] {
-           const Result<void> done = settle(log_path, request);
-           return done.ok() ? http::Response{.status = 204} : http::problem(done.error());
-         });
-       }});
-  get("/v1/holders", [tables](const Request& request) {
+  const auto status = [&](NodeReport report, const OneNode& only, const Request& request) {
+    api.quotas().add_to(report);
+    const FleetStatus fleet(in_service(std::move(report), log_path), only, context.status(),
+                            scope_of(request, log_path));
+    return http::Response{.body = fleet.to_json() + "\n"};
+  };
+  const auto list_nodes = [&](NodeReport report, const OneNode& only, const Request&) {
+    return nodes(std::move(report), only, log_path);
+  };
+  const auto holders = [tables](const Request& request) {
     return tables == nullptr ? Queries::no_tables() : tables::answer_holders(*tables, request);
-  });
+  };
+  // Only the statement tells whether the request writes, so this handler asks the guard itself.
+  const auto sql = [&, tables](const Request& request) {
+    return queries.sql(request, api.guard(), tables);
+  };
+  const auto changes = std::make_shared<ChangeStreams>(tables);
+  std::vector<feature::Route> routes{
+      {"GET", "/healthz", anybody,
+       [](const Request&) {
+         return answer({{"alive", true}});
+       }},
+      {"GET", "/readyz", read, [&](const Request&) { return ready(node); }},
+      {"GET", "/v1/status", read_own, about_nodes(status), {"node"}},
+      {"GET", "/v1/nodes", read, about_nodes(list_nodes), {"node"}},
+      {"GET",
+       "/v1/inputs",
+       read,
+       std::bind_front(list_inputs, std::cref(context), std::ref(queries)),
+       {"node"}},
+      {"GET", "/v1/lag", read,
+       [&](const Request&) { return lag(in_service(node.report(), log_path)); }},
+      {"GET", "/v1/gaps", read,
+       [&](const Request&) { return gaps(in_service(node.report(), log_path), log_path); }},
+      {"POST", "/v1/link/unmetered", write, std::bind_front(mark_free, std::cref(context))},
+      {"POST",
+       "/v1/sql",
+       read_own,
+       sql,
+       {"format", "completeness", "original", "reason", "dry_run", "limit", "write"}},
+      {"POST", "/v1/export", read_own, std::bind_front(&Queries::export_page, &queries)},
+      {"GET", "/v1/fields", read_own, std::bind_front(&Queries::fields, &queries), {"node"}},
+      {"GET",
+       "/v1/completeness",
+       read_own,
+       std::bind_front(&Queries::completeness, &queries),
+       {"stream", "device", "from", "to", "snapshot"}},
+      {"GET", "/v1/completeness/snapshot", read_own,
+       std::bind_front(&Queries::completeness_snapshot, &queries)},
+      {"GET", "/v1/holders", read, holders, {"epoch", "track", "entry"}},
+      {"GET", "/v1/changes", read, std::bind_front(&ChangeStreams::open, changes), {"table"}}};
   add_key_values(routes, queries, tables);
-  add_correction_endpoints(routes, queries, tables, node);
-  if (tables != nullptr) add_plan_endpoints(routes, context, guard, queries);
-  add_link_endpoints(routes, context, queries);
-  get("/v1/changes",
-      std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));
-  get("/readyz", [&node](const Request&) { return ready(node); });
-  routes.push_back({"GET", "/healthz", Permission::anybody, [](const Request&) {
-                      return answer({{"alive", true}});
-                    }});
   return routes;
 }
 

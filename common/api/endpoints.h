@@ -1,15 +1,10 @@
 #pragma once
 
-#include "common/api/auth/guard.h"
-#include "common/api/read/queries.h"
-#include "gateway/console/event_stream.h"
+#include "common/api/http_api.h"
 
 namespace dunlin::api {
 
-// Returns the routes for the console, the status, queries and tables. All arguments must outlive
-// the routes.
-std::vector<feature::Route> node_routes(const feature::Context& context, Guard& guard,
-                                        EventStream& events,
-                                        const std::shared_ptr<Queries>& queries);
+// Returns the routes for the status, queries and tables. Both arguments must outlive the routes.
+std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi& api);
 
 }  // namespace dunlin::api

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/base/ids.h"
 #include "common/base/json.h"
 #include "common/base/time.h"
 #include "common/http/message.h"
@@ -16,6 +17,14 @@ inline bool is_name_in_plan(const std::string& name) {
     return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
   };
   return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, fits);
+}
+
+// Reads the URL parameter `node`. Returns nothing if it is absent.
+inline Result<std::optional<NodeId>> node_parameter(const http::Request& request) {
+  const std::optional<std::string> text = request.parameter("node");
+  if (!text) return std::optional<NodeId>();
+  DUNLIN_ASSIGN(const NodeId id, NodeId::from_string(*text));
+  return std::optional(id);
 }
 
 // Reads the members of a request's JSON object. Remembers the first error, so a handler reads all

@@ -37,8 +37,9 @@ void Context::on_readings(node::NodeView::OnReadings callback) {
 }
 
 void Context::route(std::string method, std::string path, Permission permission,
-                    http::Handler handler) {
-  routes_.push_back({std::move(method), std::move(path), permission, std::move(handler)});
+                    http::Handler handler, std::vector<std::string> parameters) {
+  routes_.push_back(
+      {std::move(method), std::move(path), permission, std::move(handler), std::move(parameters)});
 }
 
 void Context::on_metrics(std::function<void(telemetry::MetricsPage&)> callback) {

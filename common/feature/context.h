@@ -38,11 +38,17 @@ enum class Permission {
   admin,   // like `write`, with the right to admit and remove devices, people and tokens
 };
 
+// Stands for all parameters in Route::parameters.
+inline constexpr const char* kAnyParameter = "*";
+
 struct Route {
   // A path that ends with "/*" stands for all paths below it. `anybody` reaches only one level.
   std::string method, path;
   Permission permission;
   http::Handler handler;  // runs on several threads at once, and must return soon
+  // The parameters that the URL may have; "tag.KEY" stands for all that begin with "tag.". A route
+  // under /v1 refuses all others, because a mistyped filter would select everything.
+  std::vector<std::string> parameters = {};
 };
 
 // What the features add to one answer of /v1/status.
@@ -109,7 +115,9 @@ class Context {
   // on any thread that runs the node, and must not block; see node::Node.
   void on_readings(node::NodeView::OnReadings callback);
 
-  void route(std::string method, std::string path, Permission permission, http::Handler handler);
+  // Serves a path on the port, the socket and HTTPS. Route explains the arguments.
+  void route(std::string method, std::string path, Permission permission, http::Handler handler,
+             std::vector<std::string> parameters = {});
   // Returns the list of problems that `dunlin status` shows. Use on_status() for a problem that you
   // would have to poll for.
   ProblemList& problems() const { return node().problems(); }
@@ -117,17 +125,12 @@ class Context {
   void on_metrics(std::function<void(telemetry::MetricsPage&)> callback);
   void on_status(std::function<void(Status&)> callback);
 
-  // A feature may set the next members, which the HTTP API uses.
-  series::Archives archives;           // queries ask them for older readings
+  // The program sets the next members, which the HTTP API uses.
   std::unique_ptr<Appender> appender;  // stores what clients post; null only in tests
-  std::size_t agreed_writes_max = 0;  // this many writes may wait for etcd, on threads of their own
   // Returns a number that grows with each change of the tables, before a write returns. Optional.
   std::function<std::uint64_t()> tables_version;
   std::function<std::string()> inputs;  // describes the own inputs, as fleet::inputs_text() does
   std::function<void(std::chrono::seconds)> set_link_unmetered;  // only an agent has it
-
-  // Says whether programs on this machine need no token. The HTTP API sets it.
-  std::function<bool()> admits_loopback = [] { return true; };
 
   // The HTTP API calls these functions.
   const std::vector<Route>& routes() const { return routes_; }

@@ -322,11 +322,13 @@ void Exchange::admit(const Router& router) {
   const bool last = !whole_ || !reader_.keeps_alive();
   if (request.headers.contains(kPollerHeader))
     return answer(plain_problem(403, kPollerRefusal), true);
-  std::optional<Response> no_route = router.refusal(request);
-  request.has_route = !no_route;
+  request.has_route = !router.refusal(request);
   if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
     return answer(*std::move(refused), last || !certificate_.empty());
-  if (no_route) return answer(*std::move(no_route), last);
+  if (!request.has_route) {
+    const std::string advice = options_.no_route_advice ? options_.no_route_advice() : "";
+    return answer(*router.refusal(request, advice), last);
+  }
   admitted_ = true;
   if (options_.is_upload && options_.is_upload(request)) {
     Response response = router.dispatch(request);

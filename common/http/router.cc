@@ -42,15 +42,16 @@ Response Router::dispatch(const Request& request) const {
   return *catching(request, [&] { return find(request)->at(request.method)(request); });
 }
 
-std::optional<Response> Router::refusal(const Request& request) const {
+std::optional<Response> Router::refusal(const Request& request, const std::string& advice) const {
   const ByMethod* const methods = find(request);
-  if (methods == nullptr) return problem({Errc::not_found, "not found: " + request.path, kNoRoute});
-  if (methods->contains(request.method)) return std::nullopt;
+  if (methods != nullptr && methods->contains(request.method)) return std::nullopt;
+  const std::string rest = request.path + (advice.empty() ? "" : "; " + advice);
+  if (methods == nullptr) return problem({Errc::not_found, "not found: " + rest, kNoRoute});
   std::string allow;
   for (const auto& [method, handler] : *methods)
     allow += (allow.empty() ? "" : ", ") + (method == "GET" ? "GET, HEAD" : method);
   Response response = problem(405, "method_not_allowed", reason_phrase(405),
-                              request.method + " is not supported at " + request.path);
+                              request.method + " is not supported at " + rest);
   response.headers.emplace_back("Allow", allow);
   return response;
 }

@@ -23,8 +23,9 @@ class Router {
   // Runs the handler and returns its response. Responds with 404 or 405 (with Allow) if there is no
   // handler, 500 if the handler throws.
   Response dispatch(const Request& request) const;
-  // Returns the 404 or 405 of dispatch(), or nothing if the request has a handler.
-  std::optional<Response> refusal(const Request& request) const;
+  // Returns the 404 or 405 of dispatch(), or nothing if the request has a handler. The detail
+  // ends with `advice`.
+  std::optional<Response> refusal(const Request& request, const std::string& advice = "") const;
 
  private:
   using ByMethod = std::map<std::string, Handler>;

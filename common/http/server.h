@@ -39,6 +39,9 @@ struct ServerOptions {
   // Called when a request's head is complete, before the body is read. Returns the answer to a
   // refused request, or nothing. Runs on the same threads as handlers.
   std::function<std::optional<Response>(const Request&)> guard = {};
+  // Returns a text for the end of a 404 or 405, which only clients that the guard has let in get.
+  // Runs on the same threads as handlers.
+  std::function<std::string()> no_route_advice = {};
   // Says whether a request is an upload. Its handler runs before the body is read, and may ask for
   // it (Response::upload). The body may have any size and a Content-Encoding, and `body_timeout`
   // holds for each piece. Runs on the same threads as handlers.

@@ -8,8 +8,8 @@ include_directories(${PROJECT_BINARY_DIR}/generated)
 dunlin_library(query CORE
   SOURCES
     ${aggregates}
-    aggregate.cc aggregate_scan.cc ${PROJECT_SOURCE_DIR}/gateway/corrections/attachment.cc buckets.cc field_kinds.cc warnings_json.cc
-    ${PROJECT_SOURCE_DIR}/gateway/corrections/correction_request.cc inspect.cc query.cc
+    aggregate.cc aggregate_scan.cc buckets.cc field_kinds.cc warnings_json.cc
+    inspect.cc query.cc
     request.cc window_state.cc
     sql/case_check.cc sql/column_types.cc sql/constraints.cc sql/labels_table.cc sql/latest_table.cc
     sql/operands.cc sql/samples_table.cc sql/series_functions.cc sql/series_table.cc sql/statement.cc sql/table_function.cc

@@ -7,8 +7,3 @@ dunlin_library(rules
 dunlin_library(rule_engine
   SOURCES catch_up.cc engine.cc state_file.cc stored_samples.cc
   DEPS dunlin::codec dunlin::rules dunlin::query dunlin::security)
-
-# Only the HTTP API translates formulas.
-dunlin_library(formula
-  SOURCES ${PROJECT_SOURCE_DIR}/gateway/rules/formula.cc ${PROJECT_SOURCE_DIR}/gateway/rules/formula_parser.cc
-  DEPS dunlin::rules dunlin::query_views)

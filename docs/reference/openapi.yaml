@@ -86,7 +86,7 @@ paths:
   /v1/series:
     get:
       operationId: getSeries
-      tags: [readings, customers]
+      tags: [readings, gateway, customers]
       summary: Summarises each field of each series in buckets of time.
       parameters:
         - {name: stream, in: query, required: true, schema: {type: string}, example: air}
@@ -163,14 +163,14 @@ paths:
   /v1/views:
     get:
       operationId: listViews
-      tags: [readings]
+      tags: [readings, gateway]
       summary: Lists the views that work as streams, with their SQL, fields and tags.
       responses: *rows
 
   /v1/formula:
     post:
       operationId: translateFormula
-      tags: [sql]
+      tags: [sql, gateway]
       summary: Translates a formula into SQL, and stores nothing.
       requestBody:
         required: true
@@ -196,7 +196,7 @@ paths:
   /v1/aggregates:
     get:
       operationId: listAggregates
-      tags: [readings, customers]
+      tags: [readings, gateway, customers]
       summary: Lists the aggregates, with their titles for a menu.
       responses: *rows
 
@@ -231,14 +231,14 @@ paths:
   /v1/corrections:
     get:
       operationId: listCorrections
-      tags: [readings]
+      tags: [readings, gateway]
       summary: Lists the corrections of readings.
       responses:
         "200": {$ref: "#/components/responses/Rows"}
         default: {$ref: "#/components/responses/Problem"}
     post:
       operationId: correctReadings
-      tags: [readings]
+      tags: [readings, gateway]
       summary: Deletes, changes or renames stored readings.
       requestBody:
         required: true
@@ -273,7 +273,7 @@ paths:
   /v1/corrections/undo:
     post:
       operationId: undoCorrection
-      tags: [readings]
+      tags: [readings, gateway]
       summary: Undoes a correction.
       requestBody: &settlement
         required: true
@@ -287,7 +287,7 @@ paths:
   /v1/corrections/purge:
     post:
       operationId: purgeCorrection
-      tags: [readings]
+      tags: [readings, gateway]
       summary: Frees the room of deleted readings, for good.
       requestBody: *settlement
       responses: *correction
@@ -452,7 +452,7 @@ paths:
     get:
       operationId: queryInfluxQl
       tags: [influxdb, customers]
-      summary: Answers InfluxQL; see influxql.md.
+      summary: Answers InfluxQL; see influxql.md. An agent knows only what writers ask at their start.
       parameters:
         - {name: q, in: query, required: true, schema: {type: string}, example: SELECT * FROM climate}
       responses: &results
@@ -580,7 +580,7 @@ paths:
   /v1/stream:
     get:
       operationId: followStatus
-      tags: [status, customers]
+      tags: [status, gateway, customers]
       summary: Sends the events `nodes`, `readings`, `tables` and `alive`.
       responses: *events
   /v1/events:
@@ -640,7 +640,7 @@ paths:
   /v1/quarantine:
     post:
       operationId: settleQuarantine
-      tags: [status]
+      tags: [status, gateway]
       summary: Releases or discards a segment that the node has refused.
       parameters:
         - {name: hash, in: query, required: true, schema: {type: string}}
@@ -746,7 +746,7 @@ paths:
       responses: *rows
     post:
       operationId: changeSettings
-      tags: [management]
+      tags: [management, gateway]
       summary: Changes settings of devices. The value null removes a setting.
       requestBody:
         required: true
@@ -772,7 +772,7 @@ paths:
   /v1/labels:
     post:
       operationId: changeLabels
-      tags: [management]
+      tags: [management, gateway]
       summary: Adds labels to devices. The value false removes a label.
       requestBody:
         required: true
@@ -788,10 +788,10 @@ paths:
                 confirm: {type: boolean, description: Accepts that devices are unreachable for over a day.}
       responses: *object
   /v1/metadata:
-    get: {operationId: listMetadata, tags: [readings, customers], summary: Lists the metadata that people have set., responses: *rows}
+    get: {operationId: listMetadata, tags: [readings, gateway, customers], summary: Lists the metadata that people have set., responses: *rows}
     post:
       operationId: changeMetadata
-      tags: [management]
+      tags: [management, gateway]
       summary: Changes the metadata of a field or a sensor. Null clears a member.
       requestBody:
         required: true
@@ -816,7 +816,7 @@ paths:
   /v1/sensors/attach:
     post:
       operationId: attachHistory
-      tags: [readings]
+      tags: [readings, gateway]
       summary: Makes the readings of an imported or former sensor part of another sensor.
       requestBody:
         required: true
@@ -845,7 +845,7 @@ paths:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: warm}]
     put:
       operationId: putRule
-      tags: [management]
+      tags: [management, gateway]
       summary: Adds or replaces a rule. `replaced` has the earlier one.
       requestBody:
         required: true
@@ -861,7 +861,7 @@ paths:
                 switch: {type: string}
             example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
       responses: *object
-    delete: {operationId: deleteRule, tags: [management], summary: Removes a rule., responses: *object}
+    delete: {operationId: deleteRule, tags: [management, gateway], summary: Removes a rule., responses: *object}
   /v1/alerts:
     get:
       operationId: listAlerts
@@ -941,7 +941,7 @@ paths:
   /v1/acknowledgements:
     post:
       operationId: acknowledgeAlerts
-      tags: [management]
+      tags: [management, gateway]
       summary: Stops the repeats of the alerts that fire now.
       requestBody:
         required: true
@@ -960,7 +960,7 @@ paths:
   /v1/silences:
     post:
       operationId: silenceAlerts
-      tags: [management]
+      tags: [management, gateway]
       summary: Holds back alerts for a time, and answers when that `expires`.
       requestBody:
         required: true
@@ -980,7 +980,7 @@ paths:
   /v1/silences/end:
     post:
       operationId: endSilences
-      tags: [management]
+      tags: [management, gateway]
       summary: Ends silences and acknowledgements.
       requestBody:
         required: true
@@ -998,13 +998,13 @@ paths:
   /v1/commands:
     get:
       operationId: listCommands
-      tags: [management]
+      tags: [management, gateway]
       summary: Lists the newest commands.
       parameters: [{name: id, in: query, schema: {type: string}}]
       responses: *rows
     post:
       operationId: sendCommand
-      tags: [management]
+      tags: [management, gateway]
       summary: Sends a command to devices, and answers with its `id`.
       requestBody:
         required: true
@@ -1022,7 +1022,7 @@ paths:
   /v1/fetch:
     get:
       operationId: estimateFetch
-      tags: [management]
+      tags: [management, gateway]
       summary: Says what the withheld readings of a device would cost.
       parameters:
         - {name: node, in: query, required: true, schema: {type: string}}
@@ -1031,7 +1031,7 @@ paths:
       responses: *object
     post:
       operationId: orderFetch
-      tags: [management]
+      tags: [management, gateway]
       summary: Asks a device for withheld readings, and answers with the `id` of the command.
       requestBody:
         required: true
@@ -1085,7 +1085,7 @@ paths:
   /v1/devices:
     get:
       operationId: listDevices
-      tags: [status, customers]
+      tags: [status, gateway, customers]
       summary: Lists each node in one row, with its version, lag, disk and link usage.
       parameters: [{$ref: "#/components/parameters/node"}]
       responses: *rows
@@ -1179,7 +1179,7 @@ paths:
   /v1/outputs:
     get:
       operationId: listOutputs
-      tags: [management]
+      tags: [management, gateway]
       summary: Lists what a command wrote on each device.
       parameters: *command
       responses: *rows
@@ -1192,7 +1192,7 @@ paths:
       responses: *rows
     post:
       operationId: startRollout
-      tags: [management]
+      tags: [management, gateway]
       summary: Rolls out an uploaded release, and answers with the rollout's `id`.
       requestBody:
         required: true
@@ -1215,7 +1215,7 @@ paths:
   /v1/rollouts/pause:
     post:
       operationId: pauseRollout
-      tags: [management]
+      tags: [management, gateway]
       summary: Lets no further device begin the update.
       requestBody:
         required: true
@@ -1224,7 +1224,7 @@ paths:
   /v1/rollouts/resume:
     post:
       operationId: resumeRollout
-      tags: [management]
+      tags: [management, gateway]
       summary: Lets a paused rollout go on.
       requestBody:
         required: true
@@ -1233,7 +1233,7 @@ paths:
   /v1/rollouts/stop:
     post:
       operationId: stopRollout
-      tags: [management]
+      tags: [management, gateway]
       summary: Stops a rollout.
       requestBody:
         required: true
@@ -1262,7 +1262,7 @@ paths:
   /v1/names:
     post:
       operationId: renameDevice
-      tags: [management]
+      tags: [management, gateway]
       summary: Gives a device or gateway another name. Needs an administrator.
       requestBody:
         required: true
@@ -1277,7 +1277,7 @@ paths:
     parameters: [{name: node, in: path, required: true, schema: {type: string}}]
     put:
       operationId: replaceBoard
-      tags: [management]
+      tags: [management, gateway]
       summary: Lets a new board continue the device of this node. Needs an administrator.
       requestBody:
         required: true
@@ -1288,7 +1288,7 @@ paths:
               required: [new_node, name]
               properties: {new_node: {type: string}, name: {type: string}, confirm: {type: boolean}}
       responses: *object
-    delete: {operationId: undoReplacement, tags: [management], summary: Takes a replacement back., responses: *object}
+    delete: {operationId: undoReplacement, tags: [management, gateway], summary: Takes a replacement back., responses: *object}
 
   /v1/tokens:
     get: {operationId: listTokens, tags: [access], summary: Lists the names and rights of the tokens., responses: *rows}
@@ -1317,10 +1317,10 @@ paths:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: grafana}]
     delete: {operationId: revokeToken, tags: [access], summary: Makes a token invalid., responses: *done}
   /v1/users:
-    get: {operationId: listUsers, tags: [access], summary: Lists the users in `users`., responses: *object}
+    get: {operationId: listUsers, tags: [access, gateway], summary: Lists the users in `users`., responses: *object}
     post:
       operationId: addUser
-      tags: [access]
+      tags: [access, gateway]
       summary: Makes a user, who is a viewer, an operator or an administrator.
       requestBody:
         required: true
@@ -1336,7 +1336,7 @@ paths:
     parameters: [{name: name, in: path, required: true, schema: {type: string}, example: ada}]
     post:
       operationId: setUser
-      tags: [access]
+      tags: [access, gateway]
       summary: Changes the role, the labels or the password of a user.
       requestBody:
         required: true
@@ -1347,11 +1347,11 @@ paths:
               properties: {role: {type: string}, password: {type: string}, labels: {$ref: "#/components/schemas/Texts"}}
             example: {role: operator}
       responses: *object
-    delete: {operationId: removeUser, tags: [access], summary: Removes a user with their sessions and tokens., responses: *done}
+    delete: {operationId: removeUser, tags: [access, gateway], summary: Removes a user with their sessions and tokens., responses: *done}
   /v1/sign-in:
     post:
       operationId: signIn
-      tags: [access]
+      tags: [access, gateway]
       summary: Starts a session, as a cookie or in `token`.
       requestBody:
         required: true
@@ -1365,7 +1365,7 @@ paths:
   /v1/setup:
     post:
       operationId: setUp
-      tags: [access]
+      tags: [access, gateway]
       summary: Makes the first user with the code of `dunlin console`, and signs in.
       requestBody:
         required: true
@@ -1379,7 +1379,7 @@ paths:
   /v1/password:
     post:
       operationId: changePassword
-      tags: [access, customers]
+      tags: [access, gateway, customers]
       summary: Changes the password of the session's user.
       requestBody:
         required: true
@@ -1391,8 +1391,8 @@ paths:
               properties: {old: {type: string}, new: {type: string}}
       responses: *object
   /v1/session:
-    get: {operationId: getSession, tags: [access], summary: Says who the client is and whether it `may_write` and `may_manage`., responses: *object}
-    delete: {operationId: signOut, tags: [access], summary: Ends the session., responses: *done}
+    get: {operationId: getSession, tags: [access, gateway], summary: Says who the client is and whether it `may_write` and `may_manage`., responses: *object}
+    delete: {operationId: signOut, tags: [access, gateway], summary: Ends the session., responses: *done}
   /install/{file}:
     parameters: [{name: file, in: path, required: true, schema: {type: string}}]
     get:
@@ -1484,13 +1484,13 @@ paths:
     get: {operationId: listRefusals, tags: [status, gateway], summary: Lists the devices that the authority or the broker has refused lately., responses: *object}
 
   /:
-    get: {operationId: getOverview, tags: [console], summary: Returns the console to browsers and else a list of endpoints., responses: &file {"200": {description: The file., content: {"*/*": {schema: {type: string}}}}}}
+    get: {operationId: getOverview, tags: [console, gateway], summary: Returns the console to browsers and else a list of endpoints., responses: &file {"200": {description: The file., content: {"*/*": {schema: {type: string}}}}}}
   /console.js:
-    get: {operationId: getScript, tags: [console], summary: Returns the console's script., responses: *file}
+    get: {operationId: getScript, tags: [console, gateway], summary: Returns the console's script., responses: *file}
   /console.css:
-    get: {operationId: getStyle, tags: [console], summary: Returns the console's style., responses: *file}
+    get: {operationId: getStyle, tags: [console, gateway], summary: Returns the console's style., responses: *file}
   /icon.svg:
-    get: {operationId: getIcon, tags: [console], summary: Returns the console's icon., responses: *file}
+    get: {operationId: getIcon, tags: [console, gateway], summary: Returns the console's icon., responses: *file}
 
 components:
   securitySchemes:

@@ -1,5 +1,6 @@
 #include "gateway/feature.h"
 
+#include "common/api/read/queries.h"
 #include "gateway/consensus/consensus.h"
 
 namespace dunlin::gateway {
@@ -13,7 +14,7 @@ Feature consensus_feature(config::Table& root) {
               },
           .start = [=](Context& context) -> Result<void> {
             if (!etcd) return {};
-            context.agreed_writes_max = tables::Agreement::kWaitingMax;
+            api_of(context).queries().allow_agreed_writes(tables::Agreement::kWaitingMax);
             context.on_metrics(std::bind_front(&ConsensusHealth::add_metrics, health));
             context.on_status(std::bind_front(&ConsensusHealth::add_problems, health));
             return {};

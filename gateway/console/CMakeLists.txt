@@ -1,4 +1,4 @@
-# Bundles the console, and turns its files into lists of bytes that gateway/console/feature.cc includes.
+# Bundles the console, and turns its files into lists of bytes that files.cc includes.
 find_program(DUNLIN_ESBUILD esbuild REQUIRED NO_CMAKE_FIND_ROOT_PATH)
 find_path(DUNLIN_DYGRAPHS src/dygraph.js PATHS /usr/share/javascript/dygraphs REQUIRED)
 
@@ -20,5 +20,9 @@ foreach(file ${out}/console.js ${out}/console.css
   list(APPEND lists ${out}/${name}.inc)
 endforeach()
 
-add_library(dunlin_console INTERFACE ${lists})
-target_include_directories(dunlin_console INTERFACE ${CMAKE_BINARY_DIR}/generated)
+dunlin_library(gateway_console
+  SOURCES device_list.cc event_stream.cc feature.cc files.cc series_endpoint.cc ${lists}
+  DEPS dunlin::gateway
+  PRIVATE_DEPS dunlin::query_views nlohmann_json::nlohmann_json)
+# Compiled alone, so that a change of the console takes seconds to build.
+set_source_files_properties(files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -1,16 +1,10 @@
 #pragma once
 
-#include <memory>
-#include <vector>
-
-#include "common/api/read/queries.h"
 #include "common/feature/context.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
-// Adds GET /v1/devices and GET /v1/inputs (docs/reference/http.md, "Devices"). `context` must
-// outlive the routes.
-void add_device_list(std::vector<feature::Route>& routes, const feature::Context& context,
-                     const std::shared_ptr<Queries>& queries);
+// Answers GET /v1/devices (docs/reference/http.md, "Devices").
+http::Response list_devices(const feature::Context& context, const http::Request& request);
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -5,11 +5,12 @@
 #include "common/api/status/replaced_nodes.h"
 #include "common/base/background_thread.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
 using namespace std::chrono_literals;
+using api::FleetStatus;
 using std::chrono::steady_clock;
 
 constexpr auto kEventSpacing = 200ms;
@@ -123,13 +124,6 @@ bool EventStream::add_changes() {
   return added;
 }
 
-FleetStatus EventStream::status_of(node::NodeReport report, const std::optional<NodeId>& only,
-                                   const std::set<std::string>& labels) {
-  quotas_.add_to(report);
-  return FleetStatus(in_service(std::move(report), context_.log_path()), only, context_.status(),
-                     series::DeviceScope::beside(context_.log_path(), labels));
-}
-
 // Recomputes the status of each audience. Releases the lock meanwhile to avoid a deadlock: report()
 // waits for the node's event loop, which takes this lock when it reports a change.
 bool EventStream::update_status(std::unique_lock<std::mutex>& lock) {
@@ -143,7 +137,7 @@ bool EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   lock.unlock();
   node::NodeReport report = context_.node().report();
   quotas_.add_to(report);
-  report = in_service(std::move(report), context_.log_path());
+  report = api::in_service(std::move(report), context_.log_path());
   const feature::Status features = context_.status();
   std::optional<Result<series::DeviceLabels>> all_labels;  // only limited clients need them
   for (auto& [labels, update] : updates) {
@@ -193,4 +187,4 @@ void EventStream::run(const std::stop_token& stop) {
   }
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -12,7 +12,7 @@
 #include "common/api/status/quota_watch.h"
 #include "common/http/message.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 // Answers GET /v1/stream with server-sent events about nodes, readings and tables
 // (docs/reference/http.md, "Stream"). One thread makes each event once for all clients with the
@@ -21,16 +21,11 @@ namespace dunlin::api {
 class EventStream {
  public:
   // The thread calls `wake` when clients have new events. This object must outlive its responses.
-  EventStream(const feature::Context& context, std::function<void()> wake)
-      : context_(context), wake_(std::move(wake)) {}
+  EventStream(const feature::Context& context, api::QuotaWatch& quotas, std::function<void()> wake)
+      : context_(context), quotas_(quotas), wake_(std::move(wake)) {}
 
-  // In both functions, `labels` are those to which the client is limited.
+  // `labels` are those to which the client is limited.
   http::Response open(const std::set<std::string>& labels);
-  // Returns the status of the fleet, or of one node, for a report of this node.
-  FleetStatus status_of(node::NodeReport report, const std::optional<NodeId>& only,
-                        const std::set<std::string>& labels);
-  // Ends the thread for good.
-  void stop();
 
   // These two functions note a change for the next event. They return at once.
   void readings_stored(const NodeId& origin, UtcMicros earliest);
@@ -41,7 +36,7 @@ class EventStream {
   struct Audience {
     std::size_t clients = 0;
     series::DeviceScope scope;
-    std::shared_ptr<const FleetStatus> status;  // null until the thread has made it
+    std::shared_ptr<const api::FleetStatus> status;  // null until the thread has made it
     std::deque<std::string> events;
     std::size_t event_bytes = 0;
     std::uint64_t last_event = 0;  // sequence number of the newest event
@@ -49,6 +44,7 @@ class EventStream {
     void add_event(const char* name, const std::string& data);
   };
 
+  void stop();
   void run(const std::stop_token& stop);
   // These two functions return whether clients have something new.
   bool update_status(std::unique_lock<std::mutex>& lock);
@@ -57,8 +53,8 @@ class EventStream {
   std::string events_after(const Audience& audience, std::optional<std::uint64_t>& cursor);
 
   const feature::Context& context_;
+  api::QuotaWatch& quotas_;
   const std::function<void()> wake_;
-  QuotaWatch quotas_{context_.log_path()};
 
   std::mutex mutex_;
   std::condition_variable_any changed_;
@@ -69,6 +65,8 @@ class EventStream {
   std::map<NodeId, UtcMicros> readings_;
   std::set<std::string> tables_;
   std::jthread thread_;
+  // The thread asks all features for their status, so it must end before the first of them does.
+  const std::stop_callback<std::function<void()>> on_stop_{context_.stopping(), [this] { stop(); }};
 };
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -3,15 +3,18 @@
 #include <algorithm>
 #include <sstream>
 
+#include "common/api/read/reading_endpoints.h"
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/sql/column_types.h"
 #include "common/query/views.h"
+#include "common/series/device_labels.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
+using api::ResultStream;
 using query::SeriesRequest;
 
 constexpr std::int64_t kSummaryMicros = 3'600'000'000;
@@ -102,7 +105,7 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
   const auto bucket = request.parameter("bucket"), points = request.parameter("points");
   SeriesRequest question{{.nodes = parameters_named(request, "node"),
                           .names = parameters_named(request, "device"),
-                          .where = tag_conditions_of(request)},
+                          .where = api::tag_conditions_of(request)},
                          request.parameter("stream").value_or("")};
   if (question.stream.empty() || (bucket && points))
     return {Errc::invalid_argument, "name a stream; give bucket or points, not both"};
@@ -228,23 +231,49 @@ class SeriesAnswer {
   const std::size_t rows_in_memory_;
 };
 
-}  // namespace
-
-std::vector<series::TagCondition> tag_conditions_of(const http::Request& request) {
-  constexpr std::string_view kPrefix = "tag.";
-  std::vector<series::TagCondition> conditions;
-  for (const auto& [name, value] : request.query) {
-    if (!name.starts_with(kPrefix)) continue;
-    const std::string key = name.substr(kPrefix.size());
-    if (conditions.empty() || conditions.back().key != key) conditions.push_back({key, {}});
-    conditions.back().values.push_back(value);
+// Returns a request that selects the same devices by their present ids: without the parameters
+// `label`, and with the successor of a replaced board, which a saved panel may still name.
+Result<http::Request> with_present_nodes(http::Request request, query::Reader& reader) {
+  const std::vector<std::string> labels = api::parameter_values(request, "label");
+  std::vector<std::string> nodes = api::parameter_values(request, "node");
+  if (labels.empty() && nodes.empty()) return request;
+  series::DeviceLabels chosen;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+    for (std::string& node : nodes) {
+      const Result<NodeId> id = NodeId::from_string(node);
+      if (id.ok() && !context.catalog->logs_of(*id).empty())
+        node = context.catalog->logs_of(*id).front().node;
+    }
+    if (!labels.empty()) chosen = context.labels->only({labels.begin(), labels.end()});
+    return Result<void>();
+  }));
+  if (!labels.empty()) {
+    const std::vector<std::string> named = std::exchange(nodes, {});
+    for (const auto& [node, own] : chosen.by_node) {
+      if (named.empty() || std::ranges::count(named, node) > 0) nodes.push_back(node);
+    }
+    // No parameter would select all devices, and no device has this id.
+    if (nodes.empty()) nodes.push_back(NodeId().to_string());
   }
-  return conditions;
+  request.query.erase("node");
+  for (const std::string& node : nodes) request.query.emplace("node", node);
+  return request;
 }
 
-Result<void> send_series(const http::Request& request, query::Reader& reader,
+}  // namespace
 
-                         ResultStream& out, std::size_t rows_in_memory) {
+http::Response answer_series(api::Queries& queries, const http::Request& request) {
+  return queries.stream(request, api::QueryPool::Kind::chart,
+                        [asked = http::Request{.query = request.query}](
+                            query::Reader& reader, ResultStream& out) -> Result<void> {
+                          DUNLIN_ASSIGN(const http::Request selecting,
+                                        with_present_nodes(asked, reader));
+                          return send_series(selecting, reader, out);
+                        });
+}
+
+Result<void> send_series(const http::Request& request, query::Reader& reader, ResultStream& out,
+                         std::size_t rows_in_memory) {
   DUNLIN_ASSIGN(const auto view, find_view(reader, request.parameter("stream").value_or("")));
   DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request, view));
   std::vector<std::string> names =
@@ -259,4 +288,4 @@ Result<void> send_series(const http::Request& request, query::Reader& reader,
   return view ? answer.send(*view, question) : answer.send(question);
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

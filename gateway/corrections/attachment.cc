@@ -11,7 +11,7 @@
 #include "common/series/metadata.h"
 #include "common/series/rollups/expired_time.h"
 
-namespace dunlin::query {
+namespace dunlin::corrections {
 
 namespace {
 
@@ -347,4 +347,4 @@ Result<Attachment> plan_attachment(Reader& reader, const AttachmentRequest& requ
   return plan;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::corrections

@@ -8,7 +8,7 @@
 
 // Makes the readings of an imported or former sensor part of another sensor
 // (docs/internals/corrections.md, "Attached histories").
-namespace dunlin::query {
+namespace dunlin::corrections {
 
 struct SensorName {
   std::string stream, device;
@@ -36,4 +36,4 @@ struct AttachmentRequest {
 // user, and those of the reader. The reason "shared_stream" asks for `whole_stream`.
 Result<Attachment> plan_attachment(Reader& reader, const AttachmentRequest& request);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::corrections

@@ -15,6 +15,7 @@
 #include "common/core/log/repeat_marks.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/samples_table.h"
+#include "common/query/sql/statement.h"
 #include "common/query/sql/time_rewrite.h"
 #include "common/series/corrections/corrector.h"
 #include "common/series/rollups/summary_head.h"
@@ -22,7 +23,7 @@
 #include "common/series/scan/segment_scan.h"
 #include "common/storage/sql_words.h"
 
-namespace dunlin::query {
+namespace dunlin::corrections {
 
 namespace {
 
@@ -98,16 +99,6 @@ Result<std::string> plain_sql(const std::string& sql, std::span<const Value> par
                    std::to_string(parameters.size()) + " were given");
   }
   return out + sql.substr(copied);
-}
-
-// Returns the place of the table's name in a statement that may correct readings, or 0.
-std::size_t table_place(const Words& words) {
-  std::size_t place = 0;
-  if (is(words, 0, "update")) place = 1;
-  if ((is(words, 0, "delete") && is(words, 1, "from")) ||
-      ((is(words, 0, "drop") || is(words, 0, "alter")) && is(words, 1, "table")))
-    place = is(words, 2, "if") && is(words, 3, "exists") ? 4 : 2;
-  return place < words.size() ? place : 0;
 }
 
 // Reads what follows the table's name in ALTER TABLE.
@@ -1000,14 +991,10 @@ bool may_share_readings(const Correction& a, const Correction& b,
 
 }  // namespace
 
-bool may_correct(std::string_view sql) {
-  return table_place(storage::words_of(sql)) != 0;
-}
-
 Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const std::string& sql,
                                                            std::span<const Value> parameters) {
   Words words = storage::words_of(sql);
-  const std::size_t place = table_place(words);
+  const std::size_t place = corrected_table_place(words);
   if (place == 0) return {std::nullopt};
   const std::string table = lower(name_in(sql, words[place]));
   const Value name[] = {table};
@@ -1140,4 +1127,4 @@ const Correction* dependent_of(const Correction& correction, const Corrections& 
   return newest;
 }
 
-}  // namespace dunlin::query
+}  // namespace dunlin::corrections

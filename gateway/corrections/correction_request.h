@@ -7,10 +7,9 @@
 #include "common/series/corrections/correction.h"
 
 // Turns what a user asks for into a Correction that every node can apply alone.
-namespace dunlin::query {
+namespace dunlin::corrections {
 
-// Returns whether `sql` begins like DELETE, UPDATE, DROP TABLE or ALTER TABLE.
-bool may_correct(std::string_view sql);
+using namespace query;
 
 // What a user asks for. In `correction`, `streams` may have wildcards, `nodes` may have names of
 // devices, and `set` has expressions of SQL also for tags. `columns` and `heads` are empty, and
@@ -22,8 +21,8 @@ struct CorrectionRequest {
   std::map<std::string, std::string> new_fields = {};
 };
 
-// Translates one such statement, with its parameters. Returns nothing unless it names the table of
-// a stream. Errors: `invalid_argument`, and those of the reader.
+// Translates a statement, with its parameters. Returns nothing unless it changes the table of a
+// stream. Errors: `invalid_argument`, and those of the reader.
 Result<std::optional<CorrectionRequest>> correction_in_sql(Reader& reader, const std::string& sql,
                                                            std::span<const Value> parameters);
 
@@ -50,4 +49,4 @@ const Correction* dependent_of(const Correction& correction, const Corrections& 
 // which only rollups remain, so that an undo cannot bring them back.
 Result<void> check_undo(Reader& reader, const std::string& id);
 
-}  // namespace dunlin::query
+}  // namespace dunlin::corrections

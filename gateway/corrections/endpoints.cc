@@ -2,7 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "gateway/manage/plan_endpoints.h"
+#include "common/api/read/queries.h"
 #include "common/api/request_body.h"
 #include "common/base/json.h"
 #include "common/base/wall_clock.h"
@@ -10,14 +10,18 @@
 #include "common/core/log/points.h"
 #include "common/fleet/fleet_tables.h"
 #include "common/node/peer_state.h"
-#include "gateway/corrections/attachment.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/cursor.h"
+#include "gateway/corrections/attachment.h"
+#include "gateway/feature.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
+using api::Body;
+using api::Queries;
+using api::QueryPool;
 using nlohmann::json;
 using series::Correction;
 
@@ -46,8 +50,9 @@ void end_with(http::Deferred& out, http::Response response) {
   out.end(std::move(body));
 }
 
-Result<query::Preview> prepare_correction(query::Reader& reader, const CorrectionWriter& writer,
-                                          query::CorrectionRequest request) {
+Result<corrections::Preview> prepare_correction(query::Reader& reader,
+                                                const CorrectionWriter& writer,
+                                                corrections::CorrectionRequest request) {
   if (request.correction.reason.size() > kReasonBytesMax)
     return {Errc::invalid_argument, "a reason has at most 1,000 bytes"};
   std::map<NodeId, UtcMicros> away_since;
@@ -67,7 +72,8 @@ Result<query::Preview> prepare_correction(query::Reader& reader, const Correctio
     }
   }
   request.correction.time = utc_now();
-  DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader, std::move(request)));
+  DUNLIN_ASSIGN(corrections::Preview preview,
+                corrections::preview_correction(reader, std::move(request)));
   // The clock of an absent device may go wrong, and be right again before the device returns.
   for (const auto& [id, since] : away_since) {
     if (preview.writers.contains(id) && preview.correction.time_max > since)
@@ -76,8 +82,8 @@ Result<query::Preview> prepare_correction(query::Reader& reader, const Correctio
   return preview;
 }
 
-Result<MadeCorrection> record_correction(const CorrectionWriter& writer, query::Preview preview,
-                                         bool dry_run) {
+Result<MadeCorrection> record_correction(const CorrectionWriter& writer,
+                                         corrections::Preview preview, bool dry_run) {
   Correction& correction = preview.correction;
   const std::string id = new_id(correction.time);
   const SqlValues values{id,
@@ -158,7 +164,7 @@ Result<bool> may_hide_values(series::Snapshot& context, const Correction& correc
 }
 
 // Returns "" if there is nothing to warn of. Call it before the correction is recorded.
-std::string correction_warning(query::Reader& reader, const query::Preview& preview) {
+std::string correction_warning(query::Reader& reader, const corrections::Preview& preview) {
   std::string text = clocks_warning({&preview, 1});
   if (!preview.correction.is_standing() && !preview.correction.sets_tags()) return text;
   bool hides = true;
@@ -173,7 +179,7 @@ std::string correction_warning(query::Reader& reader, const query::Preview& prev
          "other.";
 }
 
-json describe(const query::Preview& preview, const std::string& warning) {
+json describe(const corrections::Preview& preview, const std::string& warning) {
   return {{"id", preview.correction.id.empty() ? json() : json(preview.correction.id)},
           {"description", preview.correction.describe()},
           {"readings", preview.readings},
@@ -237,17 +243,17 @@ Result<json> post_correction(query::Reader& reader, const CorrectionWriter& writ
   read_entries(body, correction);
   const bool dry_run = body.get<bool>("dry_run", false);
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const query::Preview preview,
+  DUNLIN_ASSIGN(const corrections::Preview preview,
                 prepare_correction(reader, writer, {std::move(correction)}));
   const std::string warning = correction_warning(reader, preview);
   DUNLIN_ASSIGN(const MadeCorrection made, record_correction(writer, preview, dry_run));
   return describe(made.preview, warning);
 }
 
-query::SensorName sensor_in(Body& body, const std::string& member) {
+corrections::SensorName sensor_in(Body& body, const std::string& member) {
   using TagMap = std::map<std::string, std::string>;
   Body named(http::Request{.body = json_text(body.take(member))});
-  query::SensorName out{named.get<std::string>("stream"), named.get<std::string>("device")};
+  corrections::SensorName out{named.get<std::string>("stream"), named.get<std::string>("device")};
   for (const auto& [key, value] : named.get<TagMap>("tags", TagMap())) {
     if (!value.empty()) out.tags.emplace_back(key, value);
   }
@@ -258,9 +264,10 @@ query::SensorName sensor_in(Body& body, const std::string& member) {
 
 // Gives a sensor the name and the room of its history, unless it has its own. Keeps it from
 // inheriting the retirement.
-Result<void> pass_on_name(const series::Metadata& before, const query::AttachmentRequest& attached,
+Result<void> pass_on_name(const series::Metadata& before,
+                          const corrections::AttachmentRequest& attached,
                           const CorrectionWriter& writer) {
-  const query::SensorName &from = attached.history, &to = attached.sensor;
+  const corrections::SensorName &from = attached.history, &to = attached.sensor;
   const series::Metadata::Sensor old = before.sensor(from.stream, from.device, from.tags),
                                  own = before.sensor(to.stream, to.device, to.tags);
   const series::Metadata::Key key{to.stream, "", to.device, to.tags};
@@ -279,9 +286,9 @@ Result<json> attach_history(query::Reader& reader, const CorrectionWriter& write
                             const http::Request& request) {
   using Fields = std::map<std::string, std::string>;
   Body body(request);
-  query::AttachmentRequest wanted{sensor_in(body, "sensor"), sensor_in(body, "history"),
-                                  body.get<Fields>("fields", Fields()),
-                                  body.get<bool>("whole_stream", false)};
+  corrections::AttachmentRequest wanted{sensor_in(body, "sensor"), sensor_in(body, "history"),
+                                        body.get<Fields>("fields", Fields()),
+                                        body.get<bool>("whole_stream", false)};
   const auto reason = body.get<std::string>("reason", "");
   const bool dry_run = body.get<bool>("dry_run", false);
   body.require(reason.size() <= kReasonBytesMax, "a reason has at most 1,000 bytes");
@@ -290,7 +297,7 @@ Result<json> attach_history(query::Reader& reader, const CorrectionWriter& write
   json rows, answer;
   const auto prepare = [&](bool whole_hours) -> Result<void> {
     wanted.whole_hours = whole_hours;
-    DUNLIN_ASSIGN(const query::Attachment plan, query::plan_attachment(reader, wanted));
+    DUNLIN_ASSIGN(const corrections::Attachment plan, corrections::plan_attachment(reader, wanted));
     rows = json::array();
     answer = {{"id", dry_run ? json() : json(id + ".1")},
               {"first", plan.times.first},
@@ -298,8 +305,8 @@ Result<json> attach_history(query::Reader& reader, const CorrectionWriter& write
               {"fields", plan.fields},
               {"overlap_from", plan.overlap ? json(*plan.overlap) : json()}};
     std::uint64_t deleted = 0;
-    for (const query::CorrectionRequest& each : plan.steps) {
-      DUNLIN_ASSIGN(const query::Preview step, prepare_correction(reader, writer, each));
+    for (const corrections::CorrectionRequest& each : plan.steps) {
+      DUNLIN_ASSIGN(const corrections::Preview step, prepare_correction(reader, writer, each));
       const Correction& made = step.correction;
       if (made.action == Correction::Action::remove) deleted = step.readings;
       // The preview of a stream's rename does not know of the deletion before it.
@@ -370,13 +377,14 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
   series::Corrections settled;
   for (const Correction& step : all) {
     if (!step.belongs_with(*found)) continue;
-    if (const Correction* const later = query::dependent_of(step, all); later && action == "undo") {
+    if (const Correction* const later = corrections::dependent_of(step, all);
+        later && action == "undo") {
       return {Errc::invalid_argument, "the later correction " + later->id + " (" +
                                           later->describe() +
                                           ") selects by what this one has changed; undo that one "
                                           "first, or change it back with a new correction"};
     }
-    if (action == "undo") DUNLIN_TRY(query::check_undo(reader, step.id));
+    if (action == "undo") DUNLIN_TRY(corrections::check_undo(reader, step.id));
     settled.push_back(step);
     rows.push_back({settlement + (step.attaches() ? "." + std::to_string(settled.size()) : ""),
                     action, "[]", step.id, nullptr});
@@ -420,40 +428,24 @@ std::string first_and_more(const std::set<std::string>& names) {
          (names.size() > 1 ? " and " + std::to_string(names.size() - 1) + " more" : "");
 }
 
-}  // namespace
-
-std::string clocks_warning(std::span<const query::Preview> previews) {
-  std::set<std::string> clocks;
-  for (const query::Preview& preview : previews)
-    clocks.insert(preview.wrong_clocks.begin(), preview.wrong_clocks.end());
-  if (clocks.empty()) return "";
-  return "The clock of " + first_and_more(clocks) +
-         " was wrong or cannot be checked now, so this may miss readings that have not arrived "
-         "yet. Check them later.";
-}
-
-Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWriter& writer,
-                                       query::CorrectionRequest request, bool dry_run) {
-  DUNLIN_ASSIGN(query::Preview preview, prepare_correction(reader, writer, std::move(request)));
-  return record_correction(writer, std::move(preview), dry_run);
-}
-
+// Answers a write that the shared tables have `refused`. If the statement names a stream, makes a
+// correction of it.
 http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables::SqlRequest write,
                               http::Response refused) {
   const auto respond = [writer = std::move(writer), write = std::move(write),
                         refused = std::move(refused)](query::Reader& reader) -> http::Response {
-    Result<std::optional<query::CorrectionRequest>> request =
-        query::correction_in_sql(reader, write.sql, write.values);
+    Result<std::optional<corrections::CorrectionRequest>> request =
+        corrections::correction_in_sql(reader, write.sql, write.values);
     if (!request.ok()) return http::problem(request.error());
     if (!*request) return refused;
     (*request)->correction.reason = write.reason;
-    const Result<query::Preview> prepared =
+    const Result<corrections::Preview> prepared =
         prepare_correction(reader, writer, **std::move(request));
     if (!prepared.ok()) return plan_problem(prepared.error());
     const std::string warning = correction_warning(reader, *prepared);
     const Result<MadeCorrection> made = record_correction(writer, *prepared, write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
-    const query::Preview& preview = made->preview;
+    const corrections::Preview& preview = made->preview;
     json answer{{"changed", preview.readings}, {"entry", made->written.entry},
                 {"columns", json::array()},    {"rows", json::array()},
                 {"truncated", false},          {"correction", describe(preview, warning)}};
@@ -471,32 +463,62 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables:
                                   const std::stop_token&) { end_with(out, respond(reader)); });
 }
 
-void add_correction_endpoints(std::vector<feature::Route>& routes,
-                              const std::shared_ptr<Queries>& queries, SharedTables* tables,
-                              node::NodeView& node) {
+void add_correction_endpoints(Context& context) {
   using Handle =
       std::function<Result<json>(query::Reader&, const CorrectionWriter&, const http::Request&)>;
+  Queries& queries = api_of(context).queries();
+  const auto writer_for = [&context](const std::string& user) {
+    return CorrectionWriter{*context.tables(), user, &context.node()};
+  };
   const auto posts = [&](const char* path, const Handle& handle) {
-    const auto handler = [queries, tables, &node, handle](const http::Request& request) {
-      if (tables == nullptr) return Queries::no_tables();
-      return queries->submit(
+    const auto handler = [&queries, writer_for, handle](const http::Request& request) {
+      return queries.submit(
           QueryPool::Kind::other,
-          [handle, writer = CorrectionWriter{*tables, request.user, &node},
-           asked = http::Request{.body = request.body}](query::Reader& reader, http::Deferred& out,
-                                                        const std::stop_token&) {
+          [handle, writer = writer_for(request.user), asked = http::Request{.body = request.body}](
+              query::Reader& reader, http::Deferred& out, const std::stop_token&) {
             const Result<json> answer = handle(reader, writer, asked);
             end_with(out, answer.ok() ? http::Response{.body = json_text(*answer) + "\n"}
                                       : plan_problem(answer.error()));
           });
     };
-    routes.push_back({"POST", path, feature::Permission::write, handler});
+    context.route("POST", path, Permission::write, handler);
   };
   posts("/v1/corrections", post_correction);
   posts("/v1/sensors/attach", attach_history);
   posts("/v1/corrections/undo", std::bind_front(settle_correction, "undo"));
   posts("/v1/corrections/purge", std::bind_front(settle_correction, "purge"));
-  routes.push_back({"GET", "/v1/corrections", feature::Permission::read,
-                    [queries](const http::Request&) { return queries->answer(list_corrections); }});
+  context.route("GET", "/v1/corrections", Permission::read,
+                [&queries](const http::Request&) { return queries.answer(list_corrections); });
+  queries.on_correction([&queries, writer_for](const tables::SqlRequest& write,
+                                               const std::string& user, http::Response refused) {
+    return correct_by_sql(queries, writer_for(user), write, std::move(refused));
+  });
 }
 
-}  // namespace dunlin::api
+}  // namespace
+
+std::string clocks_warning(std::span<const corrections::Preview> previews) {
+  std::set<std::string> clocks;
+  for (const corrections::Preview& preview : previews)
+    clocks.insert(preview.wrong_clocks.begin(), preview.wrong_clocks.end());
+  if (clocks.empty()) return "";
+  return "The clock of " + first_and_more(clocks) +
+         " was wrong or cannot be checked now, so this may miss readings that have not arrived "
+         "yet. Check them later.";
+}
+
+Result<MadeCorrection> make_correction(query::Reader& reader, const CorrectionWriter& writer,
+                                       corrections::CorrectionRequest request, bool dry_run) {
+  DUNLIN_ASSIGN(corrections::Preview preview,
+                prepare_correction(reader, writer, std::move(request)));
+  return record_correction(writer, std::move(preview), dry_run);
+}
+
+Feature corrections_feature(config::Table&) {
+  return {.start = [](Context& context) -> Result<void> {
+    add_correction_endpoints(context);
+    return {};
+  }};
+}
+
+}  // namespace dunlin::gateway

@@ -4,7 +4,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "common/api/auth/join_token_remover.h"
+#include "common/api/auth/guard.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/base/offer.h"
@@ -72,14 +72,14 @@ std::string own_url(const daemon::NodeConfig& config,
 }
 
 // Answers GET /v1/joining with what a new device or writer has to know.
-http::Response joining(const Context& context, const http::Request&) {
+http::Response joining(const Context& context, const api::Guard& guard, const http::Request&) {
   const daemon::NodeConfig& config = context.config();
   char host_name[256] = {};
   ::gethostname(host_name, sizeof host_name - 1);
   const nlohmann::json answer{{"cells", config.database.cells},
                               {"enrols", !config.issuer.empty()},
                               {"http_listen", config.http_listen},
-                              {"anonymous_readings", context.admits_loopback()},
+                              {"anonymous_readings", guard.admits_loopback()},
                               {"host_name", std::string(host_name)}};
   return {.body = answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
 }
@@ -93,7 +93,7 @@ http::Response json_response(const Result<nlohmann::json>& answer) {
 Result<void> start_enrolment(Context& context) {
   const daemon::NodeConfig& config = context.config();
   context.route("GET", "/v1/joining", Permission::read,
-                std::bind_front(joining, std::cref(context)));
+                std::bind_front(joining, std::cref(context), std::cref(api_of(context).guard())));
   DUNLIN_ASSIGN(const auto member, security::load_membership(config.database.data_dir));
   ServerLink* const servers =
       member ? &context.keep(std::make_unique<ServerLink>(context, *member)) : nullptr;
@@ -136,8 +136,6 @@ Result<void> start_enrolment(Context& context) {
     });
   }
   if (config.issuer.empty()) return {};
-  context.keep(std::make_unique<api::JoinTokenRemover>()).remove =
-      std::bind_front(&AuthorityLink::remove_tokens_of, &link);
   context.route("GET", "/install/*", Permission::anybody,
                 std::bind_front(offered_file, offer::folder_beside(config.database.data_dir)));
   return {};

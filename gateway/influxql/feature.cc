@@ -1,17 +1,20 @@
-#include "gateway/influxql/feature.h"
+// Answers InfluxQL at /query (docs/reference/influxql.md).
+#include "gateway/feature.h"
 
 #include <nlohmann/json.hpp>
 
-#include "common/api/write/influx_buckets.h"
 #include "common/api/read/result_stream.h"
-#include "gateway/corrections/endpoints.h"
+#include "common/api/write/influx_buckets.h"
 #include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/http/json_text.h"
 #include "common/http/request_reader.h"
+#include "gateway/corrections/endpoints.h"
 #include "gateway/influxql/deletion.h"
+#include "gateway/influxql/influxql.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
@@ -24,34 +27,11 @@ struct InfluxQuery {
   influxql::Format format;
   std::optional<CorrectionWriter> corrector = {};  // set if a statement needs an operator
   bool lenient = false;                            // see header_suffices()
-  series::RetentionWatch* retention = nullptr;     // null on an agent
+  series::RetentionWatch* retention = nullptr;
 };
-
-// What all requests have in common.
-struct InfluxState {
-  influxql::CreatedDatabases databases;
-  std::optional<series::RetentionWatch> retention;
-  std::once_flag asked;
-  std::string self;  // the node's id
-};
-
-// Returns the client for CreatedDatabases. Anonymous ones count as one, which bounds their number.
-std::string database_creator(const Guard& guard, const http::Request& request) {
-  if (request.client.starts_with("the token ")) return request.client;  // spares a password check
-  const Rights rights = guard.rights_of(request, false);
-  if (rights.token) return rights.client;
-  if (rights.write) return "";
-  return rights.role.empty() ? "anonymous" : rights.client;
-}
-
-http::Response influx_head(int status, bool csv = false) {
-  return {.status = status,
-          .content_type = csv ? "text/csv" : "application/json",
-          .headers = {{"X-Influxdb-Version", "1.8.10"}, {"X-Influxdb-Build", "Dunlin"}}};
-}
 
 http::Response influx_refusal(const Error& error) {
-  http::Response response = influx_head(http::problem(error).status);
+  http::Response response = api::influx_head(http::problem(error).status);
   response.body = influxql::Writer::error_body(error.context);
   return response;
 }
@@ -123,7 +103,7 @@ Result<InfluxQuery> read_influx_query(const http::Request& request) {
   DUNLIN_ASSIGN(query.format.epoch, epoch_unit(value("epoch")));
   const std::string accept = request.header("accept");
   query.format.csv = accept.starts_with("application/csv") || accept.starts_with("text/csv");
-  query.lenient = header_suffices(request);
+  query.lenient = api::header_suffices(request);
   query.format.pretty = value("pretty") == "true";
   if (value("chunked") == "true") {
     const std::size_t rows = number_from<std::size_t>(value("chunk_size")).value_or(0);
@@ -146,7 +126,7 @@ Result<influxql::Deletion> plan_deletion(const influxql::Statement& statement,
 Result<std::string> delete_points(const influxql::Statement& statement, const InfluxQuery& query,
                                   const influxql::Request& request, query::Reader& reader) {
   DUNLIN_ASSIGN(const influxql::Deletion deletion, plan_deletion(statement, request, reader));
-  std::vector<query::Preview> previews;
+  std::vector<corrections::Preview> previews;
   // A statement that fails should delete nothing, so first try all its parts.
   for (const bool trial : {true, false}) {
     if (trial && deletion.corrections.size() == 1) continue;
@@ -205,10 +185,7 @@ Result<std::string> run_change(const influxql::Statement& statement, const Influ
                                influxql::Request& request, query::Reader& reader) {
   using Kind = influxql::Statement::Kind;
   const std::string& database = statement.database;
-  if (query.retention == nullptr && !statement.policy.empty())
-    return influxql::invalid("send changes of retention policies to a gateway");
-  if (query.retention == nullptr ||
-      (statement.policy.empty() && statement.kind != Kind::drop_database))
+  if (statement.policy.empty() && statement.kind != Kind::drop_database)
     return delete_points(statement, query, request, reader);
   DUNLIN_ASSIGN(request.policies, query.retention->get());
   series::RetentionRules rules = *request.policies;
@@ -247,7 +224,7 @@ Result<std::string> run_change(const influxql::Statement& statement, const Influ
 
 void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& assess,
                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
-  const auto deadline = std::chrono::steady_clock::now() + ResultStream::kTimeMax;
+  const auto deadline = std::chrono::steady_clock::now() + api::ResultStream::kTimeMax;
   // JSON has the note of each statement in its result. CSV has only the header.
   std::string notes, late;
   std::size_t announced = 0;  // the findings of the running statement that the header has
@@ -263,8 +240,8 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
       add_note(running->note());
       announced = running->findings();
     }
-    http::Response head = influx_head(200, query.format.csv);
-    add_note_header(head, notes);
+    http::Response head = api::influx_head(200, query.format.csv);
+    api::add_note_header(head, notes);
     out.begin(std::move(head));
     begun = true;
   };
@@ -304,67 +281,94 @@ void answer_influx_query(const InfluxQuery& query, const node::AssessAnswer& ass
     next = end;
   }
   if (!late.empty() && !query.lenient)
-    return out.fail(influx_refusal(late_warning(late)), writer.finish());
+    return out.fail(influx_refusal(api::late_warning(late)), writer.finish());
   if (!begun) begin();
   out.end(writer.finish());
 }
 
-}  // namespace
+// Returns the different texts in the first column of the answer to a SHOW.
+Result<std::vector<std::string>> list_names(influxql::Request request, query::Reader& reader,
+                                            api::InfluxDatabases::List list,
+                                            const std::string& database) {
+  using enum api::InfluxDatabases::List;
+  DUNLIN_ASSIGN(const auto statements, influxql::parse(list == names      ? "SHOW DATABASES"
+                                                       : list == tag_keys ? "SHOW TAG KEYS"
+                                                                          : "SHOW FIELD KEYS"));
+  request.database = database;
+  influxql::Writer writer(influxql::Format{});
+  DUNLIN_TRY(reader.scan(kInfluxQlTimeMax, [&](series::Snapshot& snapshot) -> Result<void> {
+    influxql::run(statements, request, snapshot, writer);
+    return {};
+  }));
+  const nlohmann::json result = parse_json(writer.finish()).at("results").at(0);
+  if (result.contains("error")) return {Errc::backpressure, text_of(result, "error")};
+  std::set<std::string> all;
+  for (const nlohmann::json& series : result.value("series", nlohmann::json::array())) {
+    for (const nlohmann::json& row : series.at("values")) all.insert(row.at(0).get<std::string>());
+  }
+  return std::vector(all.begin(), all.end());
+}
 
-std::vector<feature::Route> influx_query_routes(const feature::Context& context, Guard& guard,
-                                                const std::shared_ptr<Queries>& queries) {
-  const auto shared = std::make_shared<InfluxState>();
-  if (context.config().database.role == Role::gateway)
-    shared->retention.emplace(context.log_path());
-  const auto answer = [queries, shared, &context, &guard](const http::Request& request) {
+// Answers /query, and tells the routes of InfluxDB 2 which databases exist. Thread-safe.
+class InfluxEndpoints {
+ public:
+  explicit InfluxEndpoints(const Context& context) : context_(context) {}
+
+  http::Response answer(const http::Request& request) {
     Result<InfluxQuery> read = read_influx_query(request);
     if (!read.ok()) return influx_refusal(read.error());
     if (std::ranges::any_of(read->statements, &influxql::Statement::changes)) {
       if (request.method != "POST")
         return influx_refusal(
             {Errc::invalid_argument, "send retention policies, DELETE and DROP with POST"});
-      // Ask for the name first: a session that has expired by then is also refused below.
-      const Rights rights = guard.rights_of(request);
-      const std::string user = rights.user;
-      if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
-      if (context.tables() == nullptr)
-        return influx_refusal(
-            {Errc::invalid_argument, "send retention policies, DELETE and DROP to a gateway"});
-      read->corrector.emplace(CorrectionWriter{*context.tables(), user, &context.node()});
+      const api::Rights rights = guard_.rights_of(request);
+      if (auto refused = guard_.check(request, rights, Permission::write)) return *refused;
+      read->corrector.emplace(CorrectionWriter{*context_.tables(), rights.user, &context_.node()});
     }
-    if (shared->retention) {
-      const auto policies = shared->retention->get_policies();
-      if (!policies.ok()) return influx_refusal(policies.error());
-      read->request.policies = *policies;
-      read->retention = &*shared->retention;
-    }
+    const auto policies = retention_.get_policies();
+    if (!policies.ok()) return influx_refusal(policies.error());
+    read->request.policies = *policies;
+    read->retention = &retention_;
     read->request.now = utc_now() * 1000;
-    std::call_once(shared->asked,
-                   [&] { shared->self = context.node().brief_report().self.to_string(); });
-    read->request.self = shared->self;
-    read->request.created = &shared->databases;
-    read->request.client = database_creator(guard, request);
-    return queries->submit(
-        QueryPool::Kind::chart,
-        [shared, &answering = *queries,
-         query = std::make_shared<const InfluxQuery>(*std::move(read))](
+    read->request.self = self_;
+    read->request.created = &created_;
+    read->request.client = api::database_creator(guard_, request);
+    return queries_.submit(
+        api::QueryPool::Kind::chart,
+        [this, query = std::make_shared<const InfluxQuery>(*std::move(read))](
             query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
-          answer_influx_query(*query, answering.begin_assessment(reader), reader, out, stop);
+          answer_influx_query(*query, queries_.begin_assessment(reader), reader, out, stop);
         });
-  };
-  using feature::Permission;
-  std::vector<feature::Route> routes = influx_bucket_routes(
-      queries, [shared, &guard](const http::Request& asked) -> Result<influxql::Request> {
-        influxql::Request request{.created = &shared->databases,
-                                  .client = database_creator(guard, asked)};
-        if (shared->retention) {
-          DUNLIN_ASSIGN(request.policies, shared->retention->get());
-        }
-        return request;
-      });
-  routes.push_back({"GET", "/query", Permission::read_own, answer});
-  routes.push_back({"POST", "/query", Permission::read_own, answer});
-  return routes;
+  }
+
+  Result<api::InfluxDatabases> open(const http::Request& asked, query::Reader& reader) {
+    influxql::Request request{.created = &created_, .client = api::database_creator(guard_, asked)};
+    DUNLIN_ASSIGN(request.policies, retention_.get());
+    return api::InfluxDatabases{std::bind_front(list_names, request, std::ref(reader)),
+                                request.policies, created_, request.client};
+  }
+
+ private:
+  const Context& context_;
+  api::Guard& guard_ = api_of(context_).guard();
+  api::Queries& queries_ = api_of(context_).queries();
+  const std::string self_ = context_.database().node_id();
+  api::CreatedDatabases created_;
+  series::RetentionWatch retention_{context_.log_path()};
+};
+
+}  // namespace
+
+Feature influxql_feature(config::Table&) {
+  return {.start = [](Context& context) -> Result<void> {
+    InfluxEndpoints& endpoints = context.keep(std::make_unique<InfluxEndpoints>(context));
+    for (const char* const method : {"GET", "POST"})
+      context.route(method, "/query", Permission::read_own,
+                    std::bind_front(&InfluxEndpoints::answer, &endpoints));
+    api::add_influx_buckets(context, api_of(context).queries(),
+                            std::bind_front(&InfluxEndpoints::open, &endpoints));
+    return {};
+  }};
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -59,7 +59,7 @@ http::Response answer_configuration(Controller& controller, const http::Request&
 
 void add_configuration_endpoint(Context& context, Controller& controller) {
   context.route("GET", "/v1/configuration", Permission::read,
-                std::bind_front(answer_configuration, std::ref(controller)));
+                std::bind_front(answer_configuration, std::ref(controller)), {"node"});
 }
 
 }  // namespace dunlin::gateway

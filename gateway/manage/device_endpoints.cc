@@ -186,9 +186,9 @@ SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& roll
 }
 
 void add_device_endpoints(Context& context, Controller& controller) {
-  const auto add = [&](const char* path,
+  const auto add = [&](const char* path, const char* parameter,
                        Answer (*make)(const FleetView&, const http::Request&, const Moment&)) {
-    context.route("GET", path, Permission::read, [&controller, make](const http::Request& request) {
+    const auto handler = [&controller, make](const http::Request& request) {
       Answer answer = SqlResult();
       const auto read = [&](const FleetView& view) {
         answer = make(view, request, node::Node::now());
@@ -199,11 +199,12 @@ void add_device_endpoints(Context& context, Controller& controller) {
           make == results_of && controller.read_view(read).ok() && !answer->rows.empty();
       const Result<void> seen = polls ? Result<void>() : controller.read_view(read, true);
       return respond(seen.ok() ? answer : seen.error());
-    });
+    };
+    context.route("GET", path, Permission::read, handler, {parameter});
   };
-  add("/v1/settings", settings_of);
-  add("/v1/results", results_of);
-  add("/v1/rollouts", rollouts_of);
+  add("/v1/settings", "scope", settings_of);
+  add("/v1/results", "id", results_of);
+  add("/v1/rollouts", "id", rollouts_of);
 }
 
 }  // namespace dunlin::gateway

@@ -12,7 +12,9 @@
 #include "common/series/scan/segment_scan.h"
 #include "gateway/manage/configurations.h"
 #include "gateway/manage/device_endpoints.h"
+#include "gateway/manage/fetch_endpoints.h"
 #include "gateway/manage/input_endpoints.h"
+#include "gateway/manage/plan_endpoints.h"
 #include "gateway/manage/releases.h"
 
 namespace dunlin::gateway {
@@ -117,9 +119,8 @@ Feature manage_feature(config::Table&) {
     add_device_endpoints(context, controller);
     add_configuration_endpoint(context, controller);
     const auto& writer = context.keep(std::make_unique<SettingsWriter>(context, controller, own));
-    context.keep(std::make_unique<api::SettingsCheck>()) = {
-        std::bind_front(&SettingsWriter::save, &writer),
-        std::bind_front(&SettingsWriter::check_labels, &writer)};
+    add_plan_endpoints(context, writer);
+    add_fetch_endpoints(context);
     DUNLIN_TRY(add_input_endpoints(context, controller, own, writer));
     watch_metadata(context);
     watch_untimed(context);

@@ -1,6 +1,6 @@
 #include "gateway/manage/fetch_endpoints.h"
 
-#include "gateway/manage/plan_endpoints.h"
+#include "common/api/read/queries.h"
 #include "common/api/request_body.h"
 #include "common/api/status/node_state.h"
 #include "common/base/text.h"
@@ -10,7 +10,7 @@
 #include "common/fleet/micro_devices.h"
 #include "common/series/rollups/withheld.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
@@ -27,7 +27,7 @@ Result<FetchQuestion> fetch_question_of(const http::Request& request) {
   FetchQuestion question{.node = {}, .orders = request.method == "POST", .user = request.user};
   std::string node = request.parameter("node").value_or("");
   if (question.orders) {
-    Body body(request);
+    api::Body body(request);
     node = body.get<std::string>("node");
     question.from = body.get<UtcMicros>("from");
     question.to = body.get<UtcMicros>("to");
@@ -57,12 +57,12 @@ json describe_fetch(const series::FetchEstimate& estimate, const replication::No
           {"reduced_entries", estimate.reduced_entries},
           {"spare_bytes", limited ? json(device.link->spare_bytes) : json()},
           {"exceeds_budget", limited && estimate.bytes > device.link->spare_bytes},
-          {"state", name_of(device.state)},
+          {"state", api::name_of(device.state)},
           {"contact_by_us",
            asleep ? json(std::max(now, device.last_seen + device.silence_max.count())) : json()}};
 }
 
-Result<std::string> order_fetch(const feature::Context& context, const FetchQuestion& question,
+Result<std::string> order_fetch(const Context& context, const FetchQuestion& question,
                                 const series::FetchEstimate& estimate, Duration silence_max) {
   if (estimate.wanted.empty())
     return {Errc::not_found, "the device has no withheld readings in this time that are not here"};
@@ -79,7 +79,7 @@ Result<std::string> order_fetch(const feature::Context& context, const FetchQues
   return command.id;
 }
 
-Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& question,
+Result<json> answer_fetch(const Context& context, const FetchQuestion& question,
                           query::Reader& reader) {
   const node::NodeReport report = context.node().report();
   const auto device =
@@ -107,40 +107,24 @@ Result<json> answer_fetch(const feature::Context& context, const FetchQuestion& 
   return answer;
 }
 
-http::Response mark_free(const feature::Context& context, const http::Request& request) {
-  if (!context.set_link_unmetered)
-    return http::problem(
-        {Errc::not_found, "only an agent has a link that can be marked as unmetered"});
-  Body body(request);
-  const Duration length = body.seconds("seconds", -1, 366 * 24 * 3600);
-  if (const Result<void> checked = body.check(); !checked.ok())
-    return http::problem(checked.error());
-  context.set_link_unmetered(std::chrono::ceil<std::chrono::seconds>(length));
-  return {.status = 204};
-}
-
 }  // namespace
 
-void add_link_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
-                        const std::shared_ptr<Queries>& queries) {
-  const auto fetch = [&context, queries](const http::Request& request) {
+void add_fetch_endpoints(Context& context) {
+  const auto fetch = [&context,
+                      &queries = api_of(context).queries()](const http::Request& request) {
     const Result<FetchQuestion> question = fetch_question_of(request);
     if (!question.ok()) return http::problem(question.error());
-    if (question->orders && context.tables() == nullptr) return Queries::no_tables();
-    return queries->submit(QueryPool::Kind::other,
-                           [&context, asked = *question](query::Reader& reader, http::Deferred& out,
-                                                         const std::stop_token&) {
-                             const Result<json> answer = answer_fetch(context, asked, reader);
-                             if (!answer.ok()) return out.fail(plan_problem(answer.error()));
-                             out.begin({});
-                             out.end(answer->dump() + "\n");
-                           });
+    return queries.submit(api::QueryPool::Kind::other,
+                          [&context, asked = *question](query::Reader& reader, http::Deferred& out,
+                                                        const std::stop_token&) {
+                            const Result<json> answer = answer_fetch(context, asked, reader);
+                            if (!answer.ok()) return out.fail(plan_problem(answer.error()));
+                            out.begin({});
+                            out.end(answer->dump() + "\n");
+                          });
   };
-  routes.push_back({"GET", "/v1/fetch", feature::Permission::read, fetch});
-  routes.push_back({"POST", "/v1/fetch", feature::Permission::write, fetch});
-  routes.push_back(
-      {"POST", "/v1/link/unmetered", feature::Permission::write,
-       [&context](const http::Request& request) { return mark_free(context, request); }});
+  context.route("GET", "/v1/fetch", Permission::read, fetch, {"node", "from", "to"});
+  context.route("POST", "/v1/fetch", Permission::write, fetch);
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -1,13 +1,11 @@
 #pragma once
 
-#include "common/api/read/queries.h"
-#include "common/feature/context.h"
+#include "gateway/feature.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
-// Adds /v1/fetch, which estimates and orders withheld readings, and /v1/link/unmetered
-// (docs/reference/http.md, "Paid links"). `context` must outlive the routes.
-void add_link_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
-                        const std::shared_ptr<Queries>& queries);
+// Adds /v1/fetch, which estimates and orders withheld readings (docs/reference/http.md, "Paid
+// links").
+void add_fetch_endpoints(Context& context);
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

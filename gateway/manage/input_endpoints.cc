@@ -1,6 +1,5 @@
 #include "gateway/manage/input_endpoints.h"
 
-#include "gateway/manage/plan_endpoints.h"
 #include "common/api/request_body.h"
 #include "common/base/json.h"
 #include "common/base/telemetry/log.h"
@@ -8,6 +7,7 @@
 #include "common/fleet/input_settings.h"
 #include "common/fleet/micro_devices.h"
 #include "common/http/deferred.h"
+#include "gateway/feature.h"
 #include "gateway/manage/definition_json.h"
 #include "gateway/manage/device_endpoints.h"
 #include "gateway/manage/live_answers.h"
@@ -24,7 +24,7 @@ constexpr std::size_t kDefinitionBytesMax = 24 * 1024;
 
 template <typename Json>
 http::Response json_response(const Result<Json>& answer) {
-  if (!answer.ok()) return api::plan_problem(answer.error());
+  if (!answer.ok()) return plan_problem(answer.error());
   return {.body = answer->dump(-1, ' ', false, Json::error_handler_t::replace) + "\n"};
 }
 
@@ -365,12 +365,14 @@ Result<void> add_input_endpoints(Context& context, Controller& controller, OwnIn
   DUNLIN_ASSIGN(auto questions, Questions::start(context));
   Self* const self =
       &context.keep(std::make_unique<Self>(context, controller, own, writer, std::move(questions)));
-  const auto add = [&](const char* method, const char* path, Permission needed, auto handle) {
-    context.route(method, path, needed, [self, handle](const http::Request& request) {
+  const auto add = [&](const char* method, const char* path, Permission needed, auto handle,
+                       std::vector<std::string> parameters = {}) {
+    const auto handler = [self, handle](const http::Request& request) {
       return json_response((self->*handle)(request));
-    });
+    };
+    context.route(method, path, needed, handler, std::move(parameters));
   };
-  add("GET", "/v1/inputs/definitions", Permission::read, &Self::definitions);
+  add("GET", "/v1/inputs/definitions", Permission::read, &Self::definitions, {"scope"});
   add("POST", "/v1/inputs/check", Permission::read, &Self::check);
   add("POST", "/v1/inputs", Permission::write, &Self::save);
   add("POST", "/v1/inputs/remove", Permission::write, &Self::remove);
@@ -378,7 +380,8 @@ Result<void> add_input_endpoints(Context& context, Controller& controller, OwnIn
     Result<http::Response> response = self->test(request);
     return response.ok() ? *std::move(response) : http::problem(response.error());
   });
-  context.route("GET", "/v1/system", Permission::read, std::bind_front(&Self::system, self));
+  context.route("GET", "/v1/system", Permission::read, std::bind_front(&Self::system, self),
+                {"node", "log"});
   return {};
 }
 

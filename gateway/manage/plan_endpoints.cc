@@ -4,75 +4,42 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "common/api/fleet/settings_check.h"
+#include "common/api/read/queries.h"
 #include "common/api/request_body.h"
 #include "common/api/status/replaced_nodes.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
-#include "common/fleet/fleet_tables.h"
 #include "common/fleet/input_settings.h"
 #include "common/fleet/link_commands.h"
 #include "common/fleet/micro_devices.h"
 #include "common/inputs/settings_check.h"
 #include "common/query/query.h"
-#include "common/rules/condition.h"
-#include "gateway/rules/formula.h"
-#include "common/rules/query_rule.h"
-#include "common/security/keys.h"
 #include "common/series/corrections/replacements.h"
 #include "common/series/device_labels.h"
-#include "common/tables/access.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
+using api::Body;
+using api::Guard;
+using api::is_name_in_plan;
 using fleet::PlanWriter;
 using nlohmann::json;
 
 constexpr int kDaySeconds = 24 * 3600;
 
-// Returns NAME of a path such as /v1/rules/NAME.
-std::string name_in(const http::Request& request) {
-  return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
-}
-
-json describe_rule(const fleet::Plan::ScopedRule& row) {
-  return {{"condition", row.rule.condition},
-          {"scope", row.scope},
-          {"notify", row.notify},
-          {"switch", row.rule.output}};
-}
-
-// Refuses a request that names only microcontrollers. A wider scope may gain other devices later.
-Result<void> check_supported(const feature::Context& context,
-                             const std::vector<std::string>& scopes, const std::string& wanted) {
-  if (scopes.empty() || !scopes.front().starts_with("device:")) return {};
-  const std::set<std::string> named(scopes.begin(), scopes.end());
-  std::set<std::string> micro;
-  const node::NodeReport report = in_service(context.node().gaps_report(), context.log_path());
-  for (const replication::NodeStatus& each : report.nodes) {
-    for (const std::string& scope : {"device:" + each.name, "device:" + each.node.to_string()}) {
-      if (each.revoked || !named.contains(scope)) continue;
-      if (!is_micro(each)) return {};
-      micro.insert(scope);
-    }
-  }
-  if (micro != named) return {};
-  return {Errc::invalid_argument, fleet::micro_lacks(wanted)};
-}
-
-SettingsCheck::Consent consent_in(Body& body) {
+SettingsWriter::Consent consent_in(Body& body) {
   return {body.get<bool>("force", false), body.get<bool>("confirm", false)};
 }
 
-Result<json> post_settings(const feature::Context& context, const PlanWriter& plan,
-                           const http::Request& request) {
+Result<json> post_settings(const Context& context, const SettingsWriter& writer,
+                           const PlanWriter& plan, const http::Request& request) {
   Body body(request);
   const std::vector<std::string> scopes = body.scopes();
   const json settings = body.take("settings");
-  const SettingsCheck::Consent consent = consent_in(body);
+  const SettingsWriter::Consent consent = consent_in(body);
   body.require(settings.is_object() && !settings.empty(),
                "name a setting, such as input.host.interval");
   DUNLIN_TRY(body.check());
@@ -90,22 +57,17 @@ Result<json> post_settings(const feature::Context& context, const PlanWriter& pl
   }
   if (std::ranges::any_of(changes, [](const auto& each) { return each.second.has_value(); }))
     DUNLIN_TRY(check_supported(context, scopes, "settings"));
-  SettingsCheck::Warnings warnings;
-  if (const SettingsCheck* const check = context.find<SettingsCheck>()) {
-    DUNLIN_ASSIGN(warnings, check->save(plan, scopes, changes, consent));
-  } else {
-    DUNLIN_TRY(plan.set(scopes, changes));
-  }
+  DUNLIN_ASSIGN(const auto warnings, writer.save(plan, scopes, changes, consent));
   return warnings.empty() ? json::object() : json{{"warnings", warnings}};
 }
 
-Result<json> post_labels(const feature::Context& context, const PlanWriter& plan,
-                         const http::Request& request) {
+Result<json> post_labels(const Context& context, const SettingsWriter& writer,
+                         const PlanWriter& plan, const http::Request& request) {
   constexpr std::size_t kLabelsMax = 32;
   Body body(request);
   const auto nodes = body.get<std::set<std::string>>("nodes");
   const auto wanted = body.get<std::map<std::string, bool>>("labels");
-  const SettingsCheck::Consent consent = consent_in(body);
+  const SettingsWriter::Consent consent = consent_in(body);
   body.require(!nodes.empty(), "name a device");
   body.require(!wanted.empty() && wanted.size() <= kLabelsMax, "name 1 to 32 labels");
   for (const auto& [name, attached] : wanted)
@@ -138,11 +100,8 @@ Result<json> post_labels(const feature::Context& context, const PlanWriter& plan
   }
   json answer{{"changed", changed.size()}};
   if (changed.empty()) return answer;
-  if (const SettingsCheck* const check = context.find<SettingsCheck>();
-      check && check->run_for_labels) {
-    DUNLIN_ASSIGN(const SettingsCheck::Warnings warnings, check->run_for_labels(changed, consent));
-    if (!warnings.empty()) answer["warnings"] = warnings;
-  }
+  DUNLIN_ASSIGN(const auto warnings, writer.check_labels(changed, consent));
+  if (!warnings.empty()) answer["warnings"] = warnings;
   DUNLIN_TRY(plan.put_labels(changed));
   return answer;
 }
@@ -185,7 +144,7 @@ void change_metadata(Body& body, series::Metadata::Row& row) {
   change("position", row.position, position, "position is a whole number from 0 to 10000");
 }
 
-Result<json> post_metadata(const feature::Context& context, const PlanWriter& plan,
+Result<json> post_metadata(const Context& context, const PlanWriter& plan,
                            const http::Request& request) {
   using TagMap = std::map<std::string, std::string>;
   Body body(request);
@@ -202,7 +161,7 @@ Result<json> post_metadata(const feature::Context& context, const PlanWriter& pl
                "only a field has a unit, a kind or states");
   body.require(key.field.empty() || !(body.has("room") || body.has("retired")),
                "only a sensor has a room or is retired; leave out the field");
-  key.device = replacements_of(context.log_path()).present_name(key.device);
+  key.device = api::replacements_of(context.log_path()).present_name(key.device);
   static std::mutex mutex;  // two requests may change different members of one row
   const std::lock_guard lock(mutex);
   DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
@@ -216,91 +175,7 @@ Result<json> post_metadata(const feature::Context& context, const PlanWriter& pl
   return json::object();
 }
 
-Result<void> check_query_rule(query::Reader& reader, const fleet::Plan::ScopedRule& row) {
-  if (!row.rule.output.empty())
-    return {Errc::invalid_argument,
-            "only gateways run formulas and queries, so this rule cannot switch an output"};
-  DUNLIN_ASSIGN(const auto rule, rules::QueryRule::parse(row.rule.condition));
-  const auto columns = rules::result_columns(reader, rule.sql);
-  const auto names_device = [](const std::string& column) {
-    return lower(column) == "device" || lower(column) == "node";
-  };
-  if (row.scope == "fleet" || !columns.ok() || std::ranges::any_of(*columns, names_device))
-    return {};
-  return {Errc::invalid_argument,
-          "a scope selects rows by their column device, which this query or view lacks"};
-}
-
-Result<json> put_rule(const feature::Context& context, const PlanWriter& plan,
-                      const http::Request& request) {
-  Body body(request);
-  fleet::Plan::ScopedRule row{
-      {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
-      body.scope(),
-      body.get<std::string>("notify", "")};
-  body.require(is_name_in_plan(row.rule.name),
-               "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
-  DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
-  DUNLIN_ASSIGN(row.rule.condition, rules::condition_to_save(reader, row.rule.condition));
-  if (rules::is_query(row.rule.condition)) DUNLIN_TRY(check_query_rule(reader, row));
-  const Result<rules::Condition> plain = rules::Condition::parse(row.rule.condition);
-  if (plain.ok() && plain->has_limits() && !row.rule.output.empty())
-    return {Errc::invalid_argument,
-            "only gateways take limits from tables, so this rule cannot switch an output; write "
-            "the limit into the condition"};
-  if (!row.rule.output.empty())
-    DUNLIN_TRY(check_supported(context, {row.scope}, "rules that switch an output"));
-  DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
-  return json{{"condition", row.rule.condition},
-              {"replaced", before ? describe_rule(*before) : json()}};
-}
-
-Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
-  DUNLIN_ASSIGN(const fleet::Plan::ScopedRule before, plan.remove_rule(name_in(request)));
-  return json{{"removed", describe_rule(before)}};
-}
-
-// Reads the members that select the series of a silence or an acknowledgement.
-rules::Silence selection_in(Body& body, const series::Replacements& devices) {
-  using TagMap = std::map<std::string, std::string>;
-  rules::Silence silence{.rule = body.get<std::string>("rule"),
-                         .device = devices.present_name(body.get<std::string>("device", ""))};
-  for (const auto& [key, value] : body.get<TagMap>("tags", TagMap())) {
-    body.require(!key.empty() && !value.empty(), "a tag needs a name and a value");
-    silence.tags.emplace_back(key, value);
-  }
-  return silence;
-}
-
-Result<json> post_silence(const feature::Context& context, const PlanWriter& plan,
-                          const http::Request& request) {
-  Body body(request);
-  rules::Silence silence = selection_in(body, replacements_of(context.log_path()));
-  silence.acknowledges = request.path == "/v1/acknowledgements";
-  silence.reason = body.get<std::string>("reason", "");
-  body.require(silence.reason.size() <= 500, "a reason has at most 500 bytes");
-  if (!silence.acknowledges) {
-    silence.until = plan.now + body.seconds("seconds", 0, 366 * kDaySeconds).count();
-    body.require(silence.until > plan.now, "say in \"seconds\" how long the silence lasts");
-  }
-  DUNLIN_TRY(body.check());
-  DUNLIN_TRY(plan.put_silence(silence));
-  return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
-}
-
-Result<json> end_silences(const feature::Context& context, const PlanWriter& plan,
-                          const http::Request& request) {
-  Body body(request);
-  const series::Replacements devices = replacements_of(context.log_path());
-  const rules::Silence selection = selection_in(body, devices);
-  DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const std::size_t ended,
-                plan.end_silences(selection, devices.former_names(selection.device)));
-  return json{{"ended", ended}};
-}
-
-Result<json> post_command(const feature::Context& context, const PlanWriter& plan,
+Result<json> post_command(const Context& context, const PlanWriter& plan,
                           const http::Request& request) {
   Body body(request);
   const std::vector<std::string> scopes = body.scopes();
@@ -315,7 +190,7 @@ Result<json> post_command(const feature::Context& context, const PlanWriter& pla
   return json{{"id", command.id}};
 }
 
-Result<json> post_rollout(const feature::Context& context, const PlanWriter& plan,
+Result<json> post_rollout(const Context& context, const PlanWriter& plan,
                           const http::Request& request) {
   Body body(request);
   const bool dry_run = body.get<bool>("dry_run", false);
@@ -361,16 +236,13 @@ Result<bool> may_have_customer(const node::NodeReport& report, Guard& guard,
   const auto is_other_gateway = [&](const replication::NodeStatus& each) {
     return each.role == Role::gateway && each.node != report.self && !each.revoked;
   };
-  const auto is_limited = [&](const auto& each) { return each.labels.contains(label); };
-  DUNLIN_ASSIGN(const auto accounts, guard.accounts().list());
-  DUNLIN_ASSIGN(const auto tokens, guard.tokens().list());
-  return std::ranges::any_of(accounts, is_limited) || std::ranges::any_of(tokens, is_limited) ||
-         std::ranges::any_of(report.nodes, is_other_gateway);
+  DUNLIN_ASSIGN(const bool here, guard.has_customer(label));
+  return here || std::ranges::any_of(report.nodes, is_other_gateway);
 }
 
 // Returns the labels whose customers would gain readings of the board `from`, if it became one
 // device with the board `with`. That device has the labels and the history of both.
-Result<std::set<std::string>> gaining_labels(const feature::Context& context, Guard& guard,
+Result<std::set<std::string>> gaining_labels(const Context& context, Guard& guard,
                                              const NodeId& from, const NodeId& with) {
   DUNLIN_ASSIGN(const auto devices, series::Replacements::beside(context.log_path()));
   DUNLIN_ASSIGN(series::DeviceLabels labels, series::DeviceLabels::beside(context.log_path()));
@@ -390,8 +262,8 @@ Result<std::set<std::string>> gaining_labels(const feature::Context& context, Gu
   return gaining;
 }
 
-Result<void> check_no_customer_gains(const feature::Context& context, Guard& guard,
-                                     const NodeId& old_node, const NodeId& new_node) {
+Result<void> check_no_customer_gains(const Context& context, Guard& guard, const NodeId& old_node,
+                                     const NodeId& new_node) {
   DUNLIN_ASSIGN(const auto of_new, gaining_labels(context, guard, new_node, old_node));
   DUNLIN_ASSIGN(const auto of_old, gaining_labels(context, guard, old_node, new_node));
   if (of_new.empty() && of_old.empty()) return {};
@@ -410,14 +282,14 @@ Result<void> check_no_customer_gains(const feature::Context& context, Guard& gua
                inputs::kNeedsConfirmation};
 }
 
-Result<json> put_replacement(const feature::Context& context, Guard& guard, const PlanWriter& plan,
+Result<json> put_replacement(const Context& context, Guard& guard, const PlanWriter& plan,
                              const http::Request& request) {
   Body body(request);
   const auto successor = body.get<std::string>("new_node");
   const auto name = body.get<std::string>("name");
   const bool confirmed = body.get<bool>("confirm", false);
   DUNLIN_TRY(body.check());
-  DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in_path(request)));
   DUNLIN_ASSIGN(const NodeId new_node, NodeId::from_string(successor));
   if (old_node == new_node) return {Errc::invalid_argument, "a board cannot replace itself"};
   if (!confirmed) DUNLIN_TRY(check_no_customer_gains(context, guard, old_node, new_node));
@@ -426,7 +298,7 @@ Result<json> put_replacement(const feature::Context& context, Guard& guard, cons
 }
 
 Result<json> delete_replacement(const PlanWriter& plan, const http::Request& request) {
-  DUNLIN_ASSIGN(const NodeId board, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const NodeId board, NodeId::from_string(name_in_path(request)));
   DUNLIN_ASSIGN(const std::string old_node, plan.undo_replacement(board));
   return json{{"old_node", old_node}};
 }
@@ -440,7 +312,7 @@ std::string folded_name(const std::string& name) {
 }
 
 // Checks a name that the node `id` has never had.
-Result<void> check_new_name(const feature::Context& context, const node::NodeReport& report,
+Result<void> check_new_name(const Context& context, const node::NodeReport& report,
                             const series::Replacements& devices, const std::string& id,
                             const std::string& name) {
   if (!is_name_in_plan(name) || std::isalnum(static_cast<unsigned char>(name[0])) == 0)
@@ -474,8 +346,8 @@ Result<void> check_new_name(const feature::Context& context, const node::NodeRep
 }
 
 // Gives a device its own copy of what people have said about a name that it has shared.
-Result<void> copy_metadata(const feature::Context& context, const PlanWriter& plan,
-                           const std::string& from, const std::string& to) {
+Result<void> copy_metadata(const Context& context, const PlanWriter& plan, const std::string& from,
+                           const std::string& to) {
   DUNLIN_ASSIGN(const series::Metadata present, series::Metadata::beside(context.log_path()));
   for (const auto& [key, row] : present.rows()) {
     if (key.device != from) continue;
@@ -486,7 +358,7 @@ Result<void> copy_metadata(const feature::Context& context, const PlanWriter& pl
   return {};
 }
 
-Result<json> post_name(const feature::Context& context, const PlanWriter& plan,
+Result<json> post_name(const Context& context, const PlanWriter& plan,
                        const http::Request& request) {
   Body body(request);
   const auto given = body.get<std::string>("node"), name = body.get<std::string>("name");
@@ -529,62 +401,65 @@ http::Response respond_to_write(const Result<json>& answer) {
 
 }  // namespace
 
-std::string new_id(UtcMicros now) {
-  char id[32];
-  std::snprintf(id, sizeof id, "%011llx%03x", static_cast<unsigned long long>(now / 1000),
-                static_cast<unsigned>(security::random_u64() & 0xfff));
-  return id;
+std::string name_in_path(const http::Request& request) {
+  return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
 }
 
-http::Response plan_problem(Error error) {
-  if (error.reason == tables::kOperatorOnly) {
-    error.context =
-        "this node has no right to manage devices; give it to a gateway with `dunlin device renew "
-        "BUNDLE --manage`, install the new bundle there, and restart it";
+Result<void> check_supported(const Context& context, const std::vector<std::string>& scopes,
+                             const std::string& wanted) {
+  if (scopes.empty() || !scopes.front().starts_with("device:")) return {};
+  const std::set<std::string> named(scopes.begin(), scopes.end());
+  std::set<std::string> micro;
+  const node::NodeReport report = api::in_service(context.node().gaps_report(), context.log_path());
+  for (const replication::NodeStatus& each : report.nodes) {
+    for (const std::string& scope : {"device:" + each.name, "device:" + each.node.to_string()}) {
+      if (each.revoked || !named.contains(scope)) continue;
+      if (!is_micro(each)) return {};
+      micro.insert(scope);
+    }
   }
-  return http::problem(error);
+  if (micro != named) return {};
+  return {Errc::invalid_argument, fleet::micro_lacks(wanted)};
 }
 
-void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
-                        Guard& guard, const std::shared_ptr<Queries>& queries) {
-  SharedTables& tables = *context.tables();
-  const auto writes = [&](const char* method, const char* path, auto handle,
-                          feature::Permission needed = feature::Permission::write) {
-    const auto handler = [&tables, queries, handle](const http::Request& request) {
-      return queries->write([&] {
-        return respond_to_write(handle(PlanWriter{tables, request.user, utc_now()}, request));
-      });
-    };
-    routes.push_back({method, path, needed, handler});
+void add_plan_route(Context& context, const char* method, const char* path, ChangePlan change,
+                    Permission needed) {
+  const auto handler = [&tables = *context.tables(), &queries = api_of(context).queries(),
+                        handle = std::move(change)](const http::Request& request) {
+    return queries.write([&] {
+      return respond_to_write(handle(PlanWriter{tables, request.user, utc_now()}, request));
+    });
   };
-  writes("POST", "/v1/settings", std::bind_front(post_settings, std::cref(context)));
-  writes("POST", "/v1/labels", std::bind_front(post_labels, std::cref(context)));
-  writes("POST", "/v1/metadata", std::bind_front(post_metadata, std::cref(context)));
-  writes("PUT", "/v1/rules/*", std::bind_front(put_rule, std::cref(context)));
-  writes("DELETE", "/v1/rules/*", delete_rule);
-  writes("POST", "/v1/acknowledgements", std::bind_front(post_silence, std::cref(context)));
-  writes("POST", "/v1/silences", std::bind_front(post_silence, std::cref(context)));
-  writes("POST", "/v1/silences/end", std::bind_front(end_silences, std::cref(context)));
-  writes("POST", "/v1/commands", std::bind_front(post_command, std::cref(context)));
-  writes("POST", "/v1/rollouts", std::bind_front(post_rollout, std::cref(context)));
-  writes("POST", "/v1/rollouts/pause", pause_rollout);
-  writes("POST", "/v1/rollouts/resume", pause_rollout);
-  writes("POST", "/v1/rollouts/stop", stop_rollout);
-  writes("POST", "/v1/names", std::bind_front(post_name, std::cref(context)),
-         feature::Permission::admin);
-  writes("PUT", "/v1/replacements/*",
-         std::bind_front(put_replacement, std::cref(context), std::ref(guard)),
-         feature::Permission::admin);
-  writes("DELETE", "/v1/replacements/*", delete_replacement, feature::Permission::admin);
-  const auto reads = [&](const char* path, auto list) {
-    const auto handler = [&tables, queries, list](const http::Request& request) {
-      return queries->answer([&tables, list, id = request.parameter("id").value_or("")](
-                                 query::Reader&) { return list(tables, id); });
+  context.route(method, path, needed, handler);
+}
+
+void add_plan_endpoints(Context& context, const SettingsWriter& settings) {
+  const auto with_context = [&context](auto change, auto... more) {
+    return std::bind_front(change, std::cref(context), more...);
+  };
+  add_plan_route(context, "POST", "/v1/settings", with_context(post_settings, std::cref(settings)));
+  add_plan_route(context, "POST", "/v1/labels", with_context(post_labels, std::cref(settings)));
+  add_plan_route(context, "POST", "/v1/metadata", with_context(post_metadata));
+  add_plan_route(context, "POST", "/v1/commands", with_context(post_command));
+  add_plan_route(context, "POST", "/v1/rollouts", with_context(post_rollout));
+  add_plan_route(context, "POST", "/v1/rollouts/pause", pause_rollout);
+  add_plan_route(context, "POST", "/v1/rollouts/resume", pause_rollout);
+  add_plan_route(context, "POST", "/v1/rollouts/stop", stop_rollout);
+  add_plan_route(context, "POST", "/v1/names", with_context(post_name), Permission::admin);
+  add_plan_route(context, "PUT", "/v1/replacements/*",
+                 with_context(put_replacement, std::ref(api_of(context).guard())),
+                 Permission::admin);
+  add_plan_route(context, "DELETE", "/v1/replacements/*", delete_replacement, Permission::admin);
+  const auto reads = [&context](const char* path, auto list) {
+    const auto handler = [&tables = *context.tables(), &queries = api_of(context).queries(),
+                          list](const http::Request& request) {
+      return queries.answer([&tables, list, id = request.parameter("id").value_or("")](
+                                query::Reader&) { return list(tables, id); });
     };
-    routes.push_back({"GET", path, feature::Permission::read, handler});
+    context.route("GET", path, Permission::read, handler, {"id"});
   };
   reads("/v1/commands", fleet::list_commands);
   reads("/v1/outputs", fleet::list_outputs);
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -1,21 +1,29 @@
 #pragma once
 
-#include "common/api/auth/guard.h"
-#include "common/api/read/queries.h"
-#include "common/feature/context.h"
+#include <nlohmann/json_fwd.hpp>
 
-namespace dunlin::api {
+#include "common/fleet/fleet_tables.h"
+#include "gateway/feature.h"
+#include "gateway/manage/settings_writer.h"
 
-// Adds the endpoints that change settings, labels, rules, commands, rollouts, names and
-// replacements, and those that list commands (docs/reference/http.md, "Management"). They are not a
-// feature of the gateway, because the operator's agent writes the plan, too. `context` must have
-// tables, and outlive the routes.
-void add_plan_endpoints(std::vector<feature::Route>& routes, const feature::Context& context,
-                        Guard& guard, const std::shared_ptr<Queries>& queries);
+namespace dunlin::gateway {
 
-// Returns a new id for a command, rollout or correction. Later ids sort after earlier ones.
-std::string new_id(UtcMicros now);
-// Returns the response to an error of a write to the tables fleet_*.
-http::Response plan_problem(Error error);
+// Adds the endpoints that change settings, labels, metadata, commands, rollouts, names and
+// replacements, and those that list commands (docs/reference/http.md, "Management"). `settings`
+// must outlive the routes.
+void add_plan_endpoints(Context& context, const SettingsWriter& settings);
 
-}  // namespace dunlin::api
+// Adds a route that changes the plan in the name of its client, and answers with JSON.
+using ChangePlan =
+    std::function<Result<nlohmann::json>(const fleet::PlanWriter&, const http::Request&)>;
+void add_plan_route(Context& context, const char* method, const char* path, ChangePlan change,
+                    Permission needed = Permission::write);
+
+// Returns NAME of a path such as /v1/rules/NAME.
+std::string name_in_path(const http::Request& request);
+// Refuses scopes that name only microcontrollers, which lack the `wanted` thing. A wider scope may
+// gain other devices later.
+Result<void> check_supported(const Context& context, const std::vector<std::string>& scopes,
+                             const std::string& wanted);
+
+}  // namespace dunlin::gateway

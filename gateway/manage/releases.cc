@@ -201,11 +201,11 @@ void Releases::attach(Context& context) {
   context.on_event([this](const Event& event) {
     if (event.kind == Event::Kind::schema || event.subject == "fleet_rollouts") reread_rollouts();
   });
-  context.route("POST", "/v1/release", Permission::write, [this](const http::Request& request) {
+  const auto receive = [this](const http::Request& request) {
     const Result<std::string> body = upload(request);
     return body.ok() ? http::Response{.body = *body} : http::problem(body.error());
-  });
-  context.route("GET", "/v1/release", Permission::read, [this](const http::Request& request) {
+  };
+  const auto send = [this](const http::Request& request) {
     const Result<Bytes> part = [&]() -> Result<Bytes> {
       DUNLIN_ASSIGN(const Hash hash, update::hash_from(request.parameter("blob").value_or("")));
       DUNLIN_ASSIGN(const std::uint64_t offset, number_parameter(request, "offset"));
@@ -215,7 +215,9 @@ void Releases::attach(Context& context) {
     if (!part.ok()) return http::problem(part.error());
     return http::Response{.content_type = "application/octet-stream",
                           .body = std::string(as_text(*part))};
-  });
+  };
+  context.route("POST", "/v1/release", Permission::write, receive, {"blob", "size", "offset"});
+  context.route("GET", "/v1/release", Permission::read, send, {"blob", "size", "offset"});
 }
 
 }  // namespace dunlin::gateway

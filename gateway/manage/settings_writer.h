@@ -1,6 +1,5 @@
 #pragma once
 
-#include "common/api/fleet/settings_check.h"
 #include "common/inputs/settings_check.h"
 #include "gateway/feature.h"
 #include "gateway/manage/controller.h"
@@ -13,15 +12,21 @@ namespace dunlin::gateway {
 class SettingsWriter {
  public:
   using Changes = fleet::PlanWriter::Changes;  // these may have readable passwords
-  using Consent = api::SettingsCheck::Consent;
-  using Warnings = api::SettingsCheck::Warnings;
+  using Warnings = std::vector<std::string>;
+  struct Consent {
+    bool force = false;    // save settings that seem to be wrong
+    bool confirm = false;  // skip inputs::check_reachable()
+  };
 
   // The arguments must outlive this object.
   SettingsWriter(const Context& context, Controller& controller, const OwnInputs& own);
 
-  // Implement api::SettingsCheck. A refusal of save() has the payload of errors_payload().
+  // Saves the changes. Returns `invalid_argument`, with the payload of errors_payload(), if no
+  // device of some scope would accept them. Returns a warning if only some would refuse them.
   Result<Warnings> save(const fleet::PlanWriter& plan, const std::vector<std::string>& scopes,
                         const Changes& changes, Consent consent) const;
+  // Checks the settings that devices get by these changes of their labels. Removals alone are never
+  // refused.
   Result<Warnings> check_labels(const std::vector<fleet::Label>& changed, Consent consent) const;
 
   // Returns what is wrong with the changes, unless some device of the scope would accept them.

@@ -1,11 +1,11 @@
 #include "gateway/retention/endpoints.h"
 
-#include "gateway/manage/plan_endpoints.h"
 #include "common/api/request_body.h"
 #include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
+#include "gateway/feature.h"
 #include "gateway/retention/usage.h"
 
 namespace dunlin::gateway::retention {
@@ -58,7 +58,7 @@ class Endpoints {
       return http::problem(Error{Errc::backpressure, "the gateway is counting; try again", "busy"});
     if (request.method != "POST") return respond(list_streams());
     const Result<json> done = change(request);
-    if (!done.ok()) return api::plan_problem(done.error());
+    if (!done.ok()) return plan_problem(done.error());
     return {.body = done->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
   }
 

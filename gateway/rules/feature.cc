@@ -4,6 +4,7 @@
 #include "common/security/bundle.h"
 #include "gateway/rules/channel_endpoints.h"
 #include "gateway/rules/past_episodes.h"
+#include "gateway/rules/rule_endpoints.h"
 
 namespace dunlin::gateway {
 
@@ -30,15 +31,19 @@ Feature rules_feature(config::Table& root) {
         context.route("GET", "/v1/alerts", Permission::read_own,
                       [&alerts, &path = context.log_path()](const http::Request& request) {
                         return respond(alerts.list_series(request, api::scope_of(request, path)));
-                      });
+                      },
+                      {"state", "rule"});
         context.route("GET", "/v1/limits", Permission::read_own,
                       [&alerts, &path = context.log_path()](const http::Request& request) {
                         return respond(alerts.list_limits(request, api::scope_of(request, path)));
-                      });
+                      },
+                      {"node", "stream", "tag.KEY"});
+        add_rule_endpoints(context);
         serve_channels(context, alerts, std::move(store));
         PastEpisodes& past = context.keep(std::make_unique<PastEpisodes>(context));
         context.route("GET", "/v1/episodes", Permission::read,
-                      std::bind_front(&PastEpisodes::answer, &past));
+                      std::bind_front(&PastEpisodes::answer, &past),
+                      {"condition", "rule", "device", "from", "to"});
         return {};
       }};
 }

@@ -5,8 +5,8 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
-#include "gateway/rules/formula.h"
 #include "gateway/rules/backtest.h"
+#include "gateway/rules/formula.h"
 #include "gateway/rules/query_rules.h"
 #include "gateway/rules/wording.h"
 
@@ -158,7 +158,7 @@ PastEpisodes::PastEpisodes(feature::Context& context)
     : data_dir_(context.config().database.data_dir),
       alone_(!context.node().broker().configured),
       controller_(*context.find<Controller>()),
-      queries_(context.log_path(), {}, 0, context.stopping(),
+      queries_(context.log_path(), context.stopping(),
                {.readers_max = 2, .readers_for_charts = 0}) {
   queries_.watch_completeness(context.node(), Role::gateway);
 }

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include "common/api/read/queries.h"
 #include "common/base/config/nearest.h"
 #include "common/base/problem_table.h"
 #include "common/base/time_parser.h"
@@ -89,9 +90,11 @@ Result<void> Sinks::start(Context& context) {
   context.route("GET", "/v1/sinks", Permission::read,
                 [this](const Request&) { return respond(list()); });
   context.route("GET", "/v1/sinks/check", Permission::read,
-                [this](const Request& request) { return respond(check(request)); });
+                [this](const Request& request) { return respond(check(request)); },
+                {"name", "from"});
   context.route("POST", "/v1/sinks/replay", Permission::write,
-                [this](const Request& request) { return respond(replay(request)); });
+                [this](const Request& request) { return respond(replay(request)); },
+                {"name", "from", "again"});
   if (sinks_.empty()) return {};
   context.on_metrics(std::bind_front(&Sinks::add_metrics, this));
   context.on_status(std::bind_front(&Sinks::add_status, this));
@@ -99,7 +102,7 @@ Result<void> Sinks::start(Context& context) {
   for (const std::unique_ptr<Sink>& each : sinks_) {
     Sink* const sink = each.get();
     if (sink->config().output.answers_series) {
-      context.archives.push_back(
+      api_of(context).queries().add_archive(
           {[sink](const std::string& stream) { return sink->config().filter.takes_stream(stream); },
            std::bind_front(&Sink::output_is_older, sink),
            std::bind_front(&Sinks::ask, this, sink)});

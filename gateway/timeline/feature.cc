@@ -174,7 +174,8 @@ Feature timeline_feature(config::Table&) {
                 std::bind_front(&FleetTimeline::add, &timeline);
             context.on_event(std::bind_front(&FleetTimeline::on_event, &timeline));
             context.route("GET", "/v1/timeline", Permission::read,
-                          std::bind_front(&FleetTimeline::answer, &timeline));
+                          std::bind_front(&FleetTimeline::answer, &timeline),
+                          {"limit", "before", "kind", "node", "text"});
             return {};
           },
           .serve =

@@ -7,20 +7,27 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "gateway/users/common_passwords.h"
 #include "common/api/auth/tokens.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/json.h"
 #include "common/base/problem_table.h"
+#include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/security/private_file.h"
+#include "gateway/users/common_passwords.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
-// OWASP recommends N = 2^14, r = 8 and p = 5. An agent does the same work in less memory.
+using api::is_credential_name;
+using api::kSessionPrefix;
+using api::random_secret;
+using api::secret_hash;
+
+// OWASP recommends N = 2^14, r = 8 and p = 5. The hashes of an agent of 0.4.0 take the same work in
+// less memory.
 constexpr std::uint64_t kGatewayCost = 1 << 14, kAgentCost = 1 << 11;
 
 Result<std::string> scrypt_of(const std::string& password, const std::string& salt,
@@ -47,14 +54,29 @@ Result<void> check_role(const std::string& role, const std::set<std::string>& la
 
 }  // namespace
 
+std::string cookie_name(const http::Request& request, const std::string& prefix) {
+  return prefix + to_hex(sha256(as_bytes(request.header("host")))).substr(0, 8);
+}
+
+std::string cookie_of(const http::Request& request, const std::string& prefix) {
+  if (!request.headers.contains("cookie")) return "";
+  const std::string cookies = "; " + request.header("cookie") + ";";
+  const std::string start = "; " + cookie_name(request, prefix) + "=";
+  const std::size_t at = cookies.find(start);
+  if (at == std::string::npos) return "";
+  const std::size_t begin = at + start.size();
+  return cookies.substr(begin, cookies.find(';', begin) - begin);
+}
+
 bool is_same_secret(const std::string& given, const std::string& wanted) {
   return secret_hash(given) == secret_hash(wanted) && !wanted.empty();
 }
 
-Accounts::Accounts(std::string file, Role role)
+Accounts::Accounts(std::string file, const std::string& node_name)
     : file_(std::move(file)),
       code_file_(std::filesystem::path(file_).replace_filename(kSetupCodeFile).string()),
-      cost_(role == Role::gateway ? kGatewayCost : kAgentCost),
+      // One proxy may serve several nodes, below different paths of one host.
+      plain_cookie_("dunlin-" + to_hex(sha256(as_bytes(node_name))).substr(0, 8) + "-"),
       all_(load()) {}
 
 Accounts::~Accounts() {
@@ -118,7 +140,7 @@ Result<Accounts::Password> Accounts::hashed(const std::string& name,
   if (is_common_password(password, name))
     return {Errc::invalid_argument,
             "this password is too easy to guess; use a few unrelated words"};
-  Password made{cost_, random_secret()};
+  Password made{kGatewayCost, random_secret()};
   DUNLIN_ASSIGN(made.hash, scrypt_of(password, made.salt, made.cost));
   return made;
 }
@@ -222,7 +244,7 @@ Result<void> Accounts::replace(const std::string& copy) {
 }
 
 Result<void> Accounts::verify(const std::string& name, const std::string& password) const {
-  Password wanted{cost_, "unknown"};
+  Password wanted{kGatewayCost, "unknown"};
   {
     const std::lock_guard lock(mutex_);
     if (!all_.ok())
@@ -269,6 +291,17 @@ std::optional<Account> Accounts::holder_of(const std::string& session, UtcMicros
     if (found != each.sessions.end() && now < found->second) return each.account;
   }
   return std::nullopt;
+}
+
+std::string Accounts::session_cookie(const http::Request& request) const {
+  return request.tls ? "__Host-dunlin-" : plain_cookie_;
+}
+
+std::string Accounts::session_in(const http::Request& request) const {
+  constexpr std::string_view kScheme = "Bearer ";
+  const std::string header = request.header("authorization");
+  if (header.starts_with(kScheme)) return header.substr(kScheme.size());
+  return cookie_of(request, session_cookie(request));
 }
 
 std::string Accounts::device_cookie(const std::string& name) const {
@@ -327,4 +360,4 @@ std::vector<Problem> Accounts::problems() {
                        {.advice = "Make room on the disk before Dunlin restarts."})};
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -8,41 +8,32 @@
 #include <string>
 #include <vector>
 
+#include "common/api/auth/users.h"
 #include "common/base/problem.h"
 #include "common/base/time.h"
 #include "dunlin/result.h"
-#include "dunlin/role.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
-// A person who may sign in.
-struct Account {
-  std::string name;
-  std::string role;  // "viewer", "operator" or "administrator"
-  UtcMicros created = 0;
-  // A random text that changes at each demotion. The tokens that the person makes depend on it.
-  std::string generation = {};
-  // If there are any, this viewer sees only the devices with one of these labels.
-  std::set<std::string> labels = {};
-};
+using api::Account;
 
-// The accounts and sessions of one node (docs/reference/http.md, "Users"). One file has the
+// The accounts and sessions of one gateway (docs/reference/http.md, "Users"). One file has the
 // scrypt hashes of the passwords, and the SHA-256 of the sessions' random secrets.
 //
-// Thread-safe. Functions with a password take a quarter of a second, and 16 MiB on a gateway or
-// 2 MiB on an agent, so call them through a PasswordQueue. If the disk fails, a change returns that
-// error but holds in memory, and problems() says so. Only add() then changes nothing.
-class Accounts {
+// Thread-safe. Functions with a password take a quarter of a second, and 16 MiB, so call them
+// through a PasswordQueue. If the disk fails, a change returns that error but holds in memory, and
+// problems() says so. Only add() then changes nothing.
+class Accounts final : public api::Users {
  public:
   static constexpr std::size_t kAccountsMax = 200;
   static constexpr std::size_t kSessionsMax = 32;  // of one account; the oldest makes room
   static constexpr UtcMicros kSessionLifetime = 30 * kUtcDay;
-  static constexpr std::string_view kSessionPrefix = "dunlin-session_";
 
   // Loads the file, which may be missing. If it is damaged, no password or session is valid,
-  // changes fail with `corrupt`, and problems() says so.
-  Accounts(std::string file, Role role);
-  ~Accounts();
+  // changes fail with `corrupt`, and problems() says so. `node_name` goes into the name of a
+  // cookie.
+  explicit Accounts(std::string file, const std::string& node_name = "");
+  ~Accounts() override;
 
   // Errors: `invalid_argument` for a bad name, role or password, `exists` and `too_large`.
   Result<void> add(Account account, const std::string& password);
@@ -66,9 +57,13 @@ class Accounts {
   std::string open_session(const std::string& name, UtcMicros now);
   // Restarts the lifetime of a viewer's valid session, so that a wall screen stays signed in.
   // Writes to the disk at most once a day for each session.
-  void extend_session(const Account& holder, const std::string& secret, UtcMicros now);
+  void extend_session(const Account& holder, const std::string& secret, UtcMicros now) override;
   void close_session(const std::string& secret);
-  std::optional<Account> holder_of(const std::string& session, UtcMicros now) const;
+  std::optional<Account> holder_of(const std::string& session, UtcMicros now) const override;
+  // Reads the bearer token, or else the cookie. A session never counts in a URL, which proxies log.
+  std::string session_in(const http::Request& request) const override;
+  // Returns the prefix for cookie_name() of the cookie that holds a session.
+  std::string session_cookie(const http::Request& request) const;
   // Returns the secret by which a browser shows that it has signed in with the present password
   // before; "" for an unknown name. It gives no rights.
   std::string device_cookie(const std::string& name) const;
@@ -78,10 +73,10 @@ class Accounts {
   // a missing or expired code is "".
   Result<std::string> setup_code(UtcMicros now, bool renew);
 
-  std::optional<Account> find(const std::string& name) const;
-  Result<std::vector<Account>> list() const;  // sorted by name
-  bool empty() const;                         // false for a damaged file
-  bool were_used() const;                     // stays true after the last account is removed
+  std::optional<Account> find(const std::string& name) const override;
+  Result<std::vector<Account>> list() const override;
+  bool empty() const;               // false for a damaged file
+  bool were_used() const override;  // stays true after the last account is removed
   // Also tries again to save a change that the disk has refused.
   std::vector<Problem> problems();
 
@@ -104,15 +99,20 @@ class Accounts {
   Result<Password> hashed(const std::string& name, const std::string& password) const;
   Result<void> change(const std::string& name, const std::function<void(Stored&)>& edit);
 
-  const std::string file_, code_file_;
-  const std::uint64_t cost_;
+  const std::string file_, code_file_, plain_cookie_;
   std::mutex change_mutex_;  // held while a change waits for the disk, so that readers need not
   mutable std::mutex mutex_;
   bool used_ = true, unsaved_ = false;
   Result<ByName> all_;
 };
 
+// Returns the name of a cookie for this server. Browsers share cookies among the ports of a host,
+// so each port needs its own name.
+std::string cookie_name(const http::Request& request, const std::string& prefix);
+// Returns the value of that cookie, or "".
+std::string cookie_of(const http::Request& request, const std::string& prefix);
+
 // Compares two secrets in a time that reveals nothing about them. An empty one matches nothing.
 bool is_same_secret(const std::string& given, const std::string& wanted);
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -4,7 +4,7 @@
 
 #include "common/base/text.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
@@ -57,4 +57,4 @@ bool is_common_password(const std::string& password, const std::string& user) {
          (is_common_word(stem, user) && (suffix.size() <= kSuffixBytesMax || is_key_run(suffix)));
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

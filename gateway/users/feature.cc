@@ -1,10 +1,10 @@
-#include "gateway/users/feature.h"
+// Signs people in and out, and manages their accounts (docs/reference/http.md, "Users").
+#include "gateway/feature.h"
 
 #include <nlohmann/json.hpp>
 
-#include "common/api/auth/join_token_remover.h"
-#include "common/api/audit.h"
-#include "common/api/request_body.h"
+#include "common/api/auth/credential_endpoints.h"
+#include "common/base/data_files.h"
 #include "common/base/json.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
@@ -14,17 +14,21 @@
 #include "common/http/json_text.h"
 #include "common/security/bundle.h"
 #include "common/security/certificate.h"
-#include "common/series/device_labels.h"
+#include "gateway/enrolment/authority_link.h"
+#include "gateway/users/accounts.h"
+#include "gateway/users/password_queue.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
+
+using api::Body;
+using api::Rights;
 
 constexpr const char* kDeviceCookie = "dunlin-known-";
 constexpr std::int64_t kCookieSecondsMax = 400 * 86400;  // browsers keep no cookie for longer
 
 bool is_managing_gateway(const DatabaseOptions& database) {
-  if (database.role != Role::gateway) return false;
   const auto membership = security::load_membership(database.data_dir);
   return membership.ok() && (!*membership || (*membership)->certificate.member()->may_manage());
 }
@@ -44,25 +48,23 @@ bool needs_cookie(const http::Request& request) {
   return request.tls || (has_proxy && http::is_from_browser(request));
 }
 
-class AccessEndpoints {
+class UserEndpoints : api::CredentialEndpoints {
  public:
-  using Answer = Result<http::Response>;
-  using Endpoint = Answer (AccessEndpoints::*)(const http::Request&, const Rights&);
+  using Endpoint = Answer (UserEndpoints::*)(const http::Request&, const Rights&);
 
-  AccessEndpoints(const feature::Context& context, Guard& guard,
-                  std::function<void(nlohmann::json&)> add_addresses)
-      : context_(context), guard_(guard), add_addresses_(std::move(add_addresses)) {}
+  UserEndpoints(const Context& context, Accounts& accounts)
+      : CredentialEndpoints(context, api_of(context).guard()), accounts_(accounts) {}
 
   // Checks the rights again, because a client may lose them while its request waits.
-  http::Response call(Endpoint endpoint, feature::Permission needed, const http::Request& request) {
+  http::Response call(Endpoint endpoint, Permission needed, const http::Request& request) {
     const Rights rights = guard_.rights_of(request);
     if (const auto refused = guard_.check(request, rights, needed)) return *refused;
     const Answer answer = (this->*endpoint)(request, rights);
     return answer.ok() ? *answer : http::problem(answer.error());
   }
 
-  PasswordQueue::Client client_of(const http::Request& request, feature::Permission needed) const {
-    if (needed != feature::Permission::anybody) return {request.client, false};
+  PasswordQueue::Client client_of(const http::Request& request, Permission needed) const {
+    if (needed != Permission::anybody) return {request.client, false};
     const std::string name = lower(text_of(parse_json(request.body), "name"));
     if (is_same_secret(cookie_of(request, kDeviceCookie), accounts_.device_cookie(name)))
       return {"a browser of " + name, false};
@@ -79,7 +81,7 @@ class AccessEndpoints {
                            {"may_admin", rights.admin},
                            {"has_users", !accounts_.empty()}};
     if (!rights.labels.empty()) session["labels"] = rights.labels;
-    if (rights.admin) add_addresses_(session);
+    if (rights.admin) add_addresses(session);
     if (rights.admin && check_changeable().ok()) {
       const Result<std::string> code = accounts_.setup_code(utc_now(), true);
       if (code.ok() && !code->empty()) session["setup_code"] = *code;
@@ -206,146 +208,21 @@ class AccessEndpoints {
     return http::Response{.status = 204};
   }
 
-  Answer list_tokens(const http::Request&, const Rights&) {
-    DUNLIN_ASSIGN(const std::vector<AccessToken> all, guard_.tokens().list());
-    nlohmann::json rows = nlohmann::json::array();
-    for (const AccessToken& token : all) {
-      rows.push_back(
-          nlohmann::json::array({token.name, rights_text(token), utc_second_text(token.created),
-                                 token.by, proof_text(token), joined(token.labels, ",")}));
-    }
-    return reply({{"columns", {"name", "rights", "created", "by", "needs", "labels"}},
-                  {"rows", rows},
-                  {"truncated", false}});
-  }
-
-  Answer add_token(const http::Request& request, const Rights& rights) {
-    DUNLIN_TRY(check_changeable());
-    Body body(request);
-    using Texts = std::vector<std::string>;
-    DUNLIN_ASSIGN(const Networks from, Networks::parse(body.get<Texts>("from", Texts())));
-    const std::optional<std::string> password = optional_text(body, "password");
-    const AccessToken token{body.get<std::string>("name"),
-                            body.get<bool>("read", false),
-                            body.get<bool>("write", false),
-                            utc_now(),
-                            rights.certificate,
-                            rights.user,
-                            rights.account ? rights.account->generation : "",
-                            from,
-                            "",
-                            labels_in(body)};
-    const bool sure = body.get<bool>("confirm", false), closes = guard_.would_close_loopback();
-    DUNLIN_TRY(body.check());
-    if (const auto warning = lock_out_warning(sure)) return *warning;
-    DUNLIN_ASSIGN(const std::string secret, guard_.tokens().add(token, password));
-    const AccessToken stored = guard_.tokens().named(token.name).value_or(token);
-    record("token", "added", token.name,
-           rights_text(token) + limit_text(token.labels) +
-               (secret.empty() ? " with " + proof_text(stored) : ""),
-           rights.user);
-    return reply(
-        {{"token", secret}, {"closed_loopback", closes}, {"unused_labels", unused(token.labels)}});
-  }
-
-  Answer revoke_token(const http::Request& request, const Rights& rights) {
-    DUNLIN_TRY(check_changeable());
-    const std::string name = name_in(request);
-    const Result<void> saved = guard_.tokens().revoke(name);
-    guard_.end_revoked_requests();
-    context_.problems().forget_client("the token " + name);
-    DUNLIN_TRY(saved);
-    record("token", "removed", name, "", rights.user);
-    return http::Response{.status = 204};
-  }
-
  private:
-  Result<void> check_changeable() const {
-    return copies_ == nullptr ? Result<void>() : copies_->check_changeable();
-  }
-  static http::Response reply(const nlohmann::json& body) {
-    return {.body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
-  }
-  // Returns NAME of the path /v1/THINGS/NAME.
-  static std::string name_in(const http::Request& request) {
-    return request.path.substr(request.path.find('/', 4) + 1);
-  }
   static bool is_own(const Rights& rights, const std::string& name) {
     return rights.account && rights.account->name == name;
-  }
-  static std::optional<std::string> optional_text(Body& body, const std::string& key) {
-    const nlohmann::json value = body.take(key);
-    if (value.is_string()) return value.get<std::string>();
-    body.require(value.is_null(), "\"" + key + "\" has the wrong type");
-    return std::nullopt;
-  }
-  std::set<std::string> labels_in(Body& body) const {
-    constexpr std::size_t kLabelsMax = 32;
-    const auto labels =
-        body.has("labels") ? body.get<std::set<std::string>>("labels") : std::set<std::string>();
-    body.require(labels.size() <= kLabelsMax && std::ranges::all_of(labels, is_name_in_plan),
-                 "give at most 32 labels, each with 1 to 64 letters, digits, '_', '.' or '-'");
-    body.require(labels.empty() || context_.config().database.role == Role::gateway,
-                 "only a gateway knows the labels of devices");
-    return labels;
-  }
-  // Returns those labels that no device has, which may be mistyped.
-  std::set<std::string> unused(std::set<std::string> labels) const {
-    if (const auto all = series::DeviceLabels::beside(context_.log_path()); all.ok()) {
-      for (const auto& [node, own] : all->by_node) {
-        for (const std::string& label : own) labels.erase(label);
-      }
-    }
-    return labels;
-  }
-  static std::string limit_text(const std::set<std::string>& labels) {
-    return labels.empty() ? "" : " of " + joined(labels);
-  }
-  // Says what a client needs in order to use a token.
-  static std::string proof_text(const AccessToken& token) {
-    std::string text = token.from.empty()   ? "secret"
-                       : token.salt.empty() ? "address"
-                                            : "password and address";
-    for (const std::string& network : token.from.texts()) text += " " + network;
-    return text;
-  }
-  std::string rights_text(const AccessToken& token) const {
-    if ((!token.read && !token.append) || !guard_.has_valid_maker(token)) return "revoked";
-    return !token.append ? "read" : token.read ? "read,write" : "write";
   }
 
   // Logs each failure, so that fail2ban can count them; the PasswordQueue bounds their rate. The
   // log does not get the name, because people type their password there by mistake.
-  http::Response refuse_guess(const http::Request& request, const Denial& why) const {
+  http::Response refuse_guess(const http::Request& request, const api::Denial& why) const {
     telemetry::warn("sign_in_failed", {{"from", sign_in_source(request)}});
     return guard_.refuse(request, why);
   }
 
-  void record(const std::string& kind, const std::string& action, const std::string& name,
-              const std::string& detail, const std::string& by) const {
-    telemetry::info("access_changed",
-                    {{"kind", kind}, {"action", action}, {"name", name}, {"by", by}});
-    record_change(context_,
-                  {.kind = kind, .action = action, .subject = name, .detail = detail, .user = by});
-  }
-
-  std::optional<http::Response> lock_out_warning(bool confirmed) const {
-    const std::vector<std::string> writers = guard_.loopback_writers();
-    if (confirmed || writers.empty() || !guard_.would_close_loopback()) return std::nullopt;
-    std::string names;
-    for (const std::string& writer : writers) names += (names.empty() ? "" : ", ") + writer;
-    http::Response response = http::problem(
-        409, "would_lock_out", http::reason_phrase(409),
-        "the first user or token locks out these writers, which send no token: " + names +
-            ". Give each a token afterwards, from `dunlin token add NAME --write`");
-    nlohmann::json body = parse_json(response.body);
-    body["writers"] = writers;
-    response.body = reply(body).body;
-    return response;
-  }
-
   bool has_session_cookie(const http::Request& request, const Rights& rights) const {
-    return rights.account && cookie_of(request, guard_.session_cookie(request)) == rights.session;
+    return rights.account &&
+           cookie_of(request, accounts_.session_cookie(request)) == rights.session;
   }
 
   // An empty session deletes the cookie. Behind a proxy, only Origin tells whether the browser uses
@@ -356,7 +233,7 @@ class AccessEndpoints {
     const std::int64_t seconds =
         request.tls ? Accounts::kSessionLifetime / 1'000'000 : kCookieSecondsMax;
     response.headers.emplace_back(
-        "Set-Cookie", cookie_name(request, guard_.session_cookie(request)) + "=" + session +
+        "Set-Cookie", cookie_name(request, accounts_.session_cookie(request)) + "=" + session +
                           "; Path=/" + (secure ? "; Secure" : "") +
                           "; HttpOnly; SameSite=Strict; Max-Age=" +
                           std::to_string(session.empty() ? 0 : seconds));
@@ -399,13 +276,12 @@ class AccessEndpoints {
 
   // Ends the requests and the join tokens to which a changed account no longer has the right.
   Result<void> end_lost_rights(const Account& before, const std::string& user) {
-    const JoinTokenRemover* const tokens = context_.find<JoinTokenRemover>();
     guard_.end_revoked_requests();
     const std::optional<Account> after = accounts_.find(before.name);
     if (before.role != "administrator" || (after && after->role == before.role) ||
-        tokens == nullptr)
+        authority_ == nullptr)
       return {};
-    const Result<void> ended = tokens->remove(before.name, user);
+    const Result<void> ended = authority_->remove_tokens_of(before.name, user);
     if (ended.ok()) return {};
     return {Errc::io, before.name +
                           " is no administrator any more, but you must delete that person's join "
@@ -413,48 +289,78 @@ class AccessEndpoints {
                           ended.error().context};
   }
 
-  const feature::Context& context_;
-  Guard& guard_;
-  const std::function<void(nlohmann::json&)> add_addresses_;
-  const feature::ServerCopies* const copies_ = context_.find<feature::ServerCopies>();
-  Accounts& accounts_ = guard_.accounts();
+  void add_addresses(nlohmann::json& session) const {
+    const api::HttpApi::Addresses own = api_.addresses();
+    if (!own.http_url.empty()) session["http_url"] = own.http_url;
+    if (own.https_url.empty()) return;
+    session["https_url"] = own.https_url;
+    session["https_fingerprints"] = own.https_fingerprints;
+  }
+
+  Accounts& accounts_;
+  const api::HttpApi& api_ = api_of(context_);
+  // Only a gateway with an authority has join tokens.
+  AuthorityLink* const authority_ =
+      context_.config().issuer.empty() ? nullptr : context_.find<AuthorityLink>();
   // This node may change settings, rules and readings of the fleet.
   const bool manages_ = is_managing_gateway(context_.config().database);
 };
 
-}  // namespace
-
-std::vector<feature::Route> access_routes(const feature::Context& context, Guard& guard,
-                                          PasswordQueue& queue,
-                                          std::function<void(nlohmann::json&)> add_addresses) {
-  using feature::Permission;
-  using Self = AccessEndpoints;
-  const auto self = std::make_shared<Self>(context, guard, std::move(add_addresses));
+void add_user_routes(Context& context, UserEndpoints& endpoints, PasswordQueue& queue) {
+  using Self = UserEndpoints;
+  Self* const self = &endpoints;
   const auto direct = [&](const char* method, const char* path, Permission needed,
-                          Self::Endpoint endpoint) -> feature::Route {
-    return {method, path, needed, std::bind_front(&Self::call, self, endpoint, needed)};
+                          Self::Endpoint endpoint) {
+    context.route(method, path, needed, std::bind_front(&Self::call, self, endpoint, needed));
   };
   const auto queued = [&](const char* method, const char* path, Permission needed,
-                          Self::Endpoint endpoint) -> feature::Route {
-    return {method, path, needed, [self, endpoint, needed, &queue](const http::Request& request) {
-              if (request.body.size() > 4096)
-                return http::problem({Errc::too_large, "the body may have at most 4096 bytes"});
-              return queue.submit(self->client_of(request, needed),
-                                  std::bind_front(&Self::call, self, endpoint, needed, request));
-            }};
+                          Self::Endpoint endpoint) {
+    context.route(
+        method, path, needed, [self, endpoint, needed, &queue](const http::Request& request) {
+          if (request.body.size() > 4096)
+            return http::problem({Errc::too_large, "the body may have at most 4096 bytes"});
+          return queue.submit(self->client_of(request, needed),
+                              std::bind_front(&Self::call, self, endpoint, needed, request));
+        });
   };
-  return {direct("GET", "/v1/session", Permission::anybody, &Self::describe_session),
-          direct("DELETE", "/v1/session", Permission::anybody, &Self::sign_out),
-          queued("POST", "/v1/sign-in", Permission::anybody, &Self::sign_in),
-          queued("POST", "/v1/setup", Permission::anybody, &Self::set_up),
-          queued("POST", "/v1/password", Permission::read_own, &Self::change_password),
-          direct("GET", "/v1/users", Permission::admin, &Self::list_users),
-          queued("POST", "/v1/users", Permission::admin, &Self::add_user),
-          queued("POST", "/v1/users/*", Permission::admin, &Self::set_user),
-          queued("DELETE", "/v1/users/*", Permission::admin, &Self::remove_user),
-          direct("GET", "/v1/tokens", Permission::admin, &Self::list_tokens),
-          direct("POST", "/v1/tokens", Permission::admin, &Self::add_token),
-          direct("DELETE", "/v1/tokens/*", Permission::admin, &Self::revoke_token)};
+  direct("GET", "/v1/session", Permission::anybody, &Self::describe_session);
+  direct("DELETE", "/v1/session", Permission::anybody, &Self::sign_out);
+  queued("POST", "/v1/sign-in", Permission::anybody, &Self::sign_in);
+  queued("POST", "/v1/setup", Permission::anybody, &Self::set_up);
+  queued("POST", "/v1/password", Permission::read_own, &Self::change_password);
+  direct("GET", "/v1/users", Permission::admin, &Self::list_users);
+  queued("POST", "/v1/users", Permission::admin, &Self::add_user);
+  queued("POST", "/v1/users/*", Permission::admin, &Self::set_user);
+  queued("DELETE", "/v1/users/*", Permission::admin, &Self::remove_user);
 }
 
-}  // namespace dunlin::api
+Result<void> start_users(Context& context) {
+  const DatabaseOptions& database = context.config().database;
+  api::Guard& guard = api_of(context).guard();
+  Accounts& accounts =
+      context.keep(std::make_unique<Accounts>(database.data_dir + "/" + kUsersFile, database.name));
+  guard.recognise(accounts);
+  context.find<feature::ServerCopies>()->items["users"] = {
+      std::bind_front(&Accounts::copy, &accounts), [&accounts, &guard](const std::string& copy) {
+        const Result<void> saved = accounts.replace(copy);
+        guard.end_revoked_requests();
+        return saved;
+      }};
+  UserEndpoints& endpoints = context.keep(std::make_unique<UserEndpoints>(context, accounts));
+  // The queue's thread uses the accounts, the endpoints and earlier features, so it must end first.
+  PasswordQueue& queue = context.keep(std::make_unique<PasswordQueue>());
+  context.on_status([&accounts, &queue](feature::Status& status) {
+    std::ranges::copy(accounts.problems(), std::back_inserter(status.problems));
+    std::ranges::copy(queue.problems(), std::back_inserter(status.problems));
+  });
+  add_user_routes(context, endpoints, queue);
+  return {};
+}
+
+}  // namespace
+
+Feature users_feature(config::Table&) {
+  return {.start = start_users};
+}
+
+}  // namespace dunlin::gateway

@@ -6,7 +6,7 @@
 #include "common/base/wall_clock.h"
 #include "common/http/router.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 namespace {
 
@@ -98,4 +98,4 @@ std::vector<Problem> PasswordQueue::problems() const {
       "The device delays sign-ins after many wrong passwords, the last from " + guesser_ + ".")};
 }
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

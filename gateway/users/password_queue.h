@@ -13,13 +13,14 @@
 #include "common/base/time.h"
 #include "common/http/deferred.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 
 // Runs the requests that hash passwords or change accounts, one at a time, on its own thread.
 //
 // Failures slow a client down, but never lock it out: behind a proxy, a guesser and the owner may
 // be the same client. Strangers also share one rate, because they may have many addresses.
-// docs/reference/http.md, "Users", has the numbers. Thread-safe.
+// docs/reference/http.md, "Users", has the numbers. The destructor waits for the running request,
+// and leaves the others unanswered. Thread-safe.
 class PasswordQueue {
  public:
   static constexpr std::size_t kPerClientMax = 8, kStrangersMax = 24;  // waiting requests
@@ -31,8 +32,6 @@ class PasswordQueue {
   // Returns a deferred response with the result of `work`, or with 429 if too many requests wait.
   // The statuses 401 and 403 count as failures.
   http::Response submit(Client client, std::function<http::Response()> work);
-  // Waits for the running request, and leaves the others unanswered. Submit nothing afterwards.
-  void stop() { thread_ = {}; }
   // Names a client that has been slowed down within the last ten minutes.
   std::vector<Problem> problems() const;
 
@@ -58,4 +57,4 @@ class PasswordQueue {
   std::jthread thread_;  // starts with the first request
 };
 
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -45,7 +45,7 @@ dunlin_fuzz(release DEPS dunlin::update)
 dunlin_fuzz(replica SOURCES ${light_keys} ${light_store}
   DEPS dunlin::replication dunlin::security dunlin::storage)
 dunlin_fuzz(request DEPS dunlin::security OpenSSL::Crypto)
-dunlin_fuzz(rule DEPS dunlin::fleet dunlin::formula dunlin::rule_engine)
+dunlin_fuzz(rule DEPS dunlin::gateway_rules)
 dunlin_fuzz(segment SOURCES ${light_keys} DEPS dunlin::security dunlin::codec)
 dunlin_fuzz(sensor DEPS dunlin::inputs dunlin::replication)
 dunlin_fuzz(preset DEPS dunlin::inputs dunlin::replication)

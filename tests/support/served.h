@@ -11,14 +11,16 @@ namespace dunlin::test {
 struct Served {
   void prepare(node::NodeView& node, const std::string& log_path, SharedTables* tables = nullptr) {
     context.emplace(feature::Context::Parts{node, config, log_path, tables});
+    api = &dunlin::api::HttpApi::attach(*context);
   }
   void start(const std::string& address = "127.0.0.1:0") {
-    api::HttpApi* const api = api::HttpApi::start(*context).value();
-    port = api->listen(address).ok() ? static_cast<std::uint16_t>(api->port()) : 0;
+    port = api->start().ok() && api->listen(address).ok() ? static_cast<std::uint16_t>(api->port())
+                                                          : 0;
   }
 
   daemon::NodeConfig config;
   std::optional<feature::Context> context;
+  dunlin::api::HttpApi* api = nullptr;
   std::uint16_t port = 0;
 };
 

@@ -15,7 +15,7 @@ import jsonschema
 import pytest
 import yaml
 
-from tests.support.rig import ROOT, Node, Rig
+from tests.support.rig import ROOT, Client, Node, Rig
 
 API = yaml.safe_load((ROOT / "docs/reference/openapi.yaml").read_text())
 OPERATIONS = {(method.upper(), path): operation for path, item in API["paths"].items()
@@ -96,6 +96,35 @@ def test_has_exactly_the_documented_routes(node):
     assert found == set(operations(node))
 
 
+def test_an_agent_serves_at_most_35_paths():
+    assert len({path for (_, path), operation in OPERATIONS.items()
+                if "gateway" not in operation["tags"]}) <= 35
+
+
+def test_takes_the_documented_parameters_and_refuses_others(node):
+    for (method, path), operation in operations(node).items():
+        if not path.startswith("/v1/") or (method, path) == ("POST", "/v1/readings"):
+            continue
+        _, refusal = ask(node, method, re.sub(r"\{\w+\}", "x", path) + "?mistyped=1", "")
+        taken = re.fullmatch('unknown parameter "mistyped"; this endpoint takes (.*)', refusal["detail"])
+        assert taken, (method, path, refusal)
+        for each in resolved(API["paths"][path].get("parameters", [])) + operation.get("parameters", []):
+            if each["in"] == "query" and each["schema"].get("type") != "object":
+                assert each["name"] in taken[1].split(", "), (method, path)
+
+
+def test_a_gateway_lists_its_main_endpoints_for_clients_that_may_read(gateway):
+    with Client(gateway.port).open("/") as response:
+        listed = re.findall(r"^(GET|POST) +(/\S*)", response.read().decode(), re.M)
+    assert len(listed) == 14
+    assert {(method, documented_path(path)) for method, path in listed} <= set(OPERATIONS)
+    assert Client(gateway.port, {"Host": "page.example"}).status_of("/") == 421
+    gateway.dunlin("token", "add", "reader", "--read")
+    assert Client(gateway.port).status_of("/") == 401
+    assert Client(gateway.port, {"Accept": "text/html"}).status_of("/") == 200
+    assert Client(gateway.port).status_of("/console.js") == 200
+
+
 def test_answers_the_examples_as_documented(node):
     """Sends each request whose required parts have examples. Writes go first."""
     order = ["POST", "PUT", "PATCH", "GET", "DELETE"]
@@ -105,8 +134,8 @@ def test_answers_the_examples_as_documented(node):
         needed = [each for each in parameters if each.get("required")] + ([content] if content else [])
         if "enrolment" in operation["tags"] or any("example" not in each for each in needed):
             continue
-        if node.role == "agent" and "management" in operation["tags"] and method != "GET":
-            continue  # only the operator's agent may manage
+        if node.role == "agent" and (method, path) == ("GET", "/query"):
+            continue  # an agent knows the example of POST, but no SELECT
         values = {place: {each["name"]: each["example"] for each in parameters
                           if each["in"] == place and "example" in each} for place in ("path", "query")}
         encode = {"application/json": json.dumps, "text/plain": str}.get(kind, urlencode)

@@ -167,6 +167,7 @@ TEST(Architecture, ForeignSqlRunsOnlyInTheSandbox) {
         source.folder == "common/storage" ? fs::path(source.path).filename().string() : "";
     const bool has_foreign_sql = source.folder == "common/tables" ||
                                  source.folder == "common/query" ||
+                                 source.path.starts_with("gateway/corrections/") ||
                                  source.path.starts_with("common/series/corrections/correct");
     for (const std::string& line : source.lines) {
       const auto has = [&line](const std::string& text) { return line.find(text) != line.npos; };

@@ -6,11 +6,9 @@
 #include <set>
 
 #include "common/api/auth/limited_clients.h"
-#include "gateway/console/feature.h"
 #include "common/base/data_files.h"
 #include "common/base/json.h"
 #include "common/base/local_user.h"
-#include "common/base/sha256.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
@@ -48,7 +46,7 @@ bool is_proxied(const http::Request& request) {
 
 bool shows_credential_of_dunlin(const http::Request& request) {
   return std::ranges::any_of(secrets_of(request), [](const std::string& secret) {
-    return secret.starts_with(kTokenPrefix) || secret.starts_with(Accounts::kSessionPrefix);
+    return secret.starts_with(kTokenPrefix) || secret.starts_with(kSessionPrefix);
   });
 }
 
@@ -101,36 +99,6 @@ bool permits(const Rights& rights, feature::Permission needed, const http::Reque
   return false;
 }
 
-// Explains why a client lacks a permission.
-Denial denial_of(const Rights& rights, feature::Permission needed, const http::Request& request,
-                 const std::string& session) {
-  const std::string verb = needed == feature::Permission::append ? "write" : "read";
-  const std::string role = needed == feature::Permission::admin ? "administrator" : "operator";
-  if (!rights.labels.empty())
-    return {403, "not_allowed",
-            rights.client + " may only read the readings and alerts of some devices"};
-  if (!rights.role.empty())
-    return {403, "not_allowed",
-            "this needs an " + role + ", but " + rights.user + " has the role " + rights.role};
-  if (needed >= feature::Permission::write && rights.read)
-    return {403, "not_allowed",
-            "this change needs an " + role +
-                "; sign in, or use the node's socket with `dunlin --config` or `curl --unix-socket "
-                "DATA_DIR/dunlin.sock`"};
-  if (rights.token) return {403, "not_allowed", rights.client + " may not " + verb};
-  if (rights.flaw) return *rights.flaw;
-  if (session.starts_with(Accounts::kSessionPrefix))
-    return {401, "bad_token", "your session has ended; sign in again, as with `dunlin login`"};
-  if (!secrets_of(request).empty())
-    return {401, "bad_token", "the password or token is unknown, or was revoked"};
-  return {401, "no_token",
-          "to " + verb + ", sign in or send a token from `dunlin token add NAME --" + verb + "`" +
-              (request.tls && needed <= feature::Permission::read
-                   ? std::string("; a client certificate needs the server name ") +
-                         security::kGatewayServerName
-                   : "")};
-}
-
 bool is_remote_write(const http::Request& request) {
   return request.headers.contains("x-prometheus-remote-write-version") ||
          request.headers.contains("x-victoriametrics-remote-write-version");
@@ -162,20 +130,6 @@ Denial denial_of_stray(const http::Request& request) {
 
 }  // namespace
 
-std::string cookie_name(const http::Request& request, const std::string& prefix) {
-  return prefix + to_hex(sha256(as_bytes(request.header("host")))).substr(0, 8);
-}
-
-std::string cookie_of(const http::Request& request, const std::string& prefix) {
-  if (!request.headers.contains("cookie")) return "";
-  const std::string cookies = "; " + request.header("cookie") + ";";
-  const std::string start = "; " + cookie_name(request, prefix) + "=";
-  const std::size_t at = cookies.find(start);
-  if (at == std::string::npos) return "";
-  const std::size_t begin = at + start.size();
-  return cookies.substr(begin, cookies.find(';', begin) - begin);
-}
-
 Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::string& folder,
              std::function<void()> on_revoked, const feature::ServerCopies* copies)
     : node_(node),
@@ -185,22 +139,12 @@ Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::
       allow_loopback_(config.http_anonymous_writes ? std::optional(true)
                                                    : config.http_allow_loopback),
       anonymous_writes_(config.http_anonymous_writes),
-      // One proxy may serve several nodes, below different paths of one host.
-      plain_cookie_("dunlin-" + to_hex(sha256(as_bytes(config.database.name))).substr(0, 8) + "-"),
+      is_gateway_(config.database.role == Role::gateway),
       tokens_(folder + "/" + kTokensFile),
-      accounts_(folder + "/" + kUsersFile, config.database.role),
       on_revoked_(std::move(on_revoked)) {}
 
-std::string Guard::session_cookie(const http::Request& request) const {
-  return request.tls ? "__Host-dunlin-" : plain_cookie_;
-}
-
-// A session never counts in a URL, which proxies log.
-std::string Guard::session_of(const http::Request& request) const {
-  constexpr std::string_view kScheme = "Bearer ";
-  const std::string header = request.header("authorization");
-  if (header.starts_with(kScheme)) return header.substr(kScheme.size());
-  return cookie_of(request, session_cookie(request));
+std::optional<Account> Guard::holder_of(const std::string& session) const {
+  return users_ == nullptr ? std::nullopt : users_->holder_of(session, utc_now());
 }
 
 Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
@@ -209,8 +153,8 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
     grant_role("administrator", "user", user_at_host(*request.client_user), rights);
     return rights;
   }
-  const std::string session = session_of(request);
-  rights.account = accounts_.holder_of(session, utc_now());
+  const std::string session = users_ == nullptr ? "" : users_->session_in(request);
+  rights.account = holder_of(session);
   if (rights.account) {
     rights.session = session;
     grant_role(rights.account->role, "user", rights.account->name, rights);
@@ -265,7 +209,8 @@ void Guard::add_loopback(const http::Request& request, Rights& rights) const {
   if (const std::string host = request.header("host"); !http::is_own_host(host, hosts_)) {
     rights.flaw = Denial{421, "wrong_host",
                          "this server does not know the host name " + foreign_text(host, 80) +
-                             "; sign in, send a token, or add the name to hosts in [http]"};
+                             (is_gateway_ ? "; sign in, send a token," : "; send a token,") +
+                             " or add the name to hosts in [http]"};
     return;
   }
   rights.user = "anonymous";
@@ -277,7 +222,7 @@ void Guard::add_loopback(const http::Request& request, Rights& rights) const {
 bool Guard::has_valid_maker(const AccessToken& token, bool ask_node) const {
   if (token.maker) return !ask_node || !node_.revoked(*token.maker);
   if (token.generation.empty()) return true;
-  const std::optional<Account> maker = accounts_.find(token.by);
+  const std::optional<Account> maker = users_ == nullptr ? std::nullopt : users_->find(token.by);
   return maker && maker->generation == token.generation;
 }
 
@@ -294,6 +239,15 @@ std::optional<AccessToken> Guard::token_of(const http::Request& request, const R
     return std::nullopt;
   const std::optional<AccessToken> token = tokens_.of_sensor(request, steady_now());
   return token && has_valid_maker(*token, ask_node) ? token : std::nullopt;
+}
+
+Result<bool> Guard::has_customer(const std::string& label) const {
+  const auto is_limited = [&](const auto& each) { return each.labels.contains(label); };
+  DUNLIN_ASSIGN(const auto tokens, tokens_.list());
+  if (std::ranges::any_of(tokens, is_limited)) return true;
+  if (users_ == nullptr) return false;
+  DUNLIN_ASSIGN(const auto accounts, users_->list());
+  return std::ranges::any_of(accounts, is_limited);
 }
 
 std::vector<std::string> Guard::loopback_writers() const {
@@ -363,15 +317,14 @@ void Guard::watch_certificates(const std::stop_token& stop) {
 }
 
 void Guard::end_revoked_requests() {
-  end_requests([this, now = utc_now()](const Running& each) {
+  end_requests([this](const Running& each) {
     const std::optional<AccessToken> token = tokens_.named(each.token);
-    return (!each.session.empty() && !accounts_.holder_of(each.session, now)) ||
+    return (!each.session.empty() && !holder_of(each.session)) ||
            (!each.token.empty() && !(token && has_valid_maker(*token, false)));
   });
 }
 
 feature::Permission Guard::permission_of(const http::Request& request) const {
-  if (console_file(request) != nullptr) return feature::Permission::anybody;
   const std::lock_guard lock(mutex_);
   const auto found = permissions_.find({request.method, request.path});
   if (found != permissions_.end() && !request.path.ends_with("/*")) return found->second;
@@ -422,16 +375,51 @@ std::optional<http::Response> Guard::refusal(const http::Request& request) {
                needed < feature::Permission::write ? needed : feature::Permission::read);
 }
 
+Denial Guard::denial_of(const Rights& rights, feature::Permission needed,
+                        const http::Request& request) const {
+  const std::string verb = needed == feature::Permission::append ? "write" : "read";
+  const std::string role = needed == feature::Permission::admin ? "administrator" : "operator";
+  if (!rights.labels.empty())
+    return {403, "not_allowed",
+            rights.client + " may only read the readings and alerts of some devices"};
+  if (!rights.role.empty())
+    return {403, "not_allowed",
+            "this needs an " + role + ", but " + rights.user + " has the role " + rights.role};
+  if (needed >= feature::Permission::write && rights.read)
+    return {403, "not_allowed",
+            "this change needs an " + role + (is_gateway_ ? "; sign in, or " : "; ") +
+                "use the node's socket with `dunlin --config` or `curl --unix-socket "
+                "DATA_DIR/dunlin.sock`"};
+  if (rights.token) return {403, "not_allowed", rights.client + " may not " + verb};
+  if (rights.flaw) return *rights.flaw;
+  const std::string send_token = "send a token from `dunlin token add NAME --" + verb + "`";
+  const std::string on_agent =
+      "to " + verb + ", " + send_token + "; only a gateway has users and a console";
+  if (users_ != nullptr && users_->session_in(request).starts_with(kSessionPrefix))
+    return {
+        401, "bad_token",
+        is_gateway_ ? "your session has ended; sign in again, as with `dunlin login`" : on_agent};
+  if (!secrets_of(request).empty())
+    return {401, "bad_token", "the password or token is unknown, or was revoked"};
+  if (!is_gateway_) return {401, "no_token", on_agent};
+  return {401, "no_token",
+          "to " + verb + ", sign in or " + send_token +
+              (request.tls && needed <= feature::Permission::read
+                   ? std::string("; a client certificate needs the server name ") +
+                         security::kGatewayServerName
+                   : "")};
+}
+
 std::optional<http::Response> Guard::check(const http::Request& request, const Rights& rights,
                                            feature::Permission needed) {
   const bool appends = needed == feature::Permission::append;
   if (permits(rights, needed, request)) {
-    if (rights.account) accounts_.extend_session(*rights.account, rights.session, utc_now());
+    if (rights.account) users_->extend_session(*rights.account, rights.session, utc_now());
     if (appends && rights.role.empty() && would_close_loopback())
       loopback_writers_.add(WritingClient(request), {}, utc_now());
     return std::nullopt;
   }
-  Denial denied = denial_of(rights, needed, request, session_of(request));
+  Denial denied = denial_of(rights, needed, request);
   if (!appends) return refuse(request, denied);
   if (denied.status == 401 && tokens_.cannot_check(request))
     denied = {503, "tokens_unavailable", "this node cannot check the password or token just now"};
@@ -530,7 +518,6 @@ std::map<std::string, std::uint64_t> Guard::refused() const {
 std::vector<Problem> Guard::problems() {
   std::vector<Problem> all = refused_writers_.problems(utc_now());
   std::ranges::copy(tokens_.problems(), std::back_inserter(all));
-  std::ranges::copy(accounts_.problems(), std::back_inserter(all));
   return all;
 }
 

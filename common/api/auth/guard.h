@@ -7,9 +7,9 @@
 #include <thread>
 #include <vector>
 
-#include "gateway/users/accounts.h"
 #include "common/api/auth/recent_writers.h"
 #include "common/api/auth/tokens.h"
+#include "common/api/auth/users.h"
 #include "common/base/request_budget.h"
 #include "common/base/telemetry/rate_limit.h"
 #include "common/feature/context.h"
@@ -47,17 +47,19 @@ struct Rights {
 // and logs them once a minute for each reason. Thread-safe.
 class Guard {
  public:
-  // Copies what it needs of `config`. `folder` has the files of tokens and accounts, if any. The
+  // Copies what it needs of `config`. `folder` has the file of the tokens, if any. The
   // guard calls `on_revoked` from any thread, after it has revoked the budgets of running requests.
   // `copies`, if any, must outlive the guard.
   Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::string& folder,
         std::function<void()> on_revoked = {}, const feature::ServerCopies* copies = nullptr);
 
+  // Makes the guard recognise these users. Call it before the first request. They must outlive the
+  // last one.
+  void recognise(Users& users) { users_ = &users; }
+
   // Works out a request's rights; all other functions rely on this one. Without `ask_node` it never
   // blocks, but overlooks revoked certificates.
   Rights rights_of(const http::Request& request, bool ask_node = true) const;
-  // Returns the prefix for cookie_name() of the cookie that holds a session.
-  std::string session_cookie(const http::Request& request) const;
   // Returns whether programs on this machine may read, and write readings, without credentials.
   bool admits_loopback() const { return allow_loopback_.value_or(!has_credentials()); }
   // Returns whether the next account or token ends those rights.
@@ -69,8 +71,6 @@ class Guard {
   void identify(http::Request& request);
   // Ends the running requests whose session or token is no longer valid.
   void end_revoked_requests();
-  // Ends the guard's own calls of `on_revoked`. Call it after the servers have stopped.
-  void stop() { watcher_ = {}; }
 
   // Checks the head of a request over HTTP or HTTPS against the permission of its route. Returns
   // the error response, or nothing if the request may go on.
@@ -84,7 +84,8 @@ class Guard {
   void serve(http::Server& server, const std::vector<feature::Route>& routes);
 
   AccessTokens& tokens() { return tokens_; }
-  Accounts& accounts() { return accounts_; }
+  // Returns whether a user or a token is limited to this label.
+  Result<bool> has_customer(const std::string& label) const;
   // Returns whether the certificate or the administrator that made a token still has that right.
   bool has_valid_maker(const AccessToken& token, bool ask_node = true) const;
 
@@ -96,7 +97,7 @@ class Guard {
   // Returns the number of refused requests and failed handshakes for each reason, such as
   // "revoked".
   std::map<std::string, std::uint64_t> refused() const;
-  // Returns the problems for the status: refused writers, and damaged files.
+  // Returns the problems for the status: refused writers, and a damaged file of tokens.
   std::vector<Problem> problems();
 
  private:
@@ -107,8 +108,11 @@ class Guard {
     std::vector<NodeId> certificates = {};
   };
 
-  bool has_credentials() const { return tokens_.were_used() || accounts_.were_used(); }
-  std::string session_of(const http::Request& request) const;
+  bool has_credentials() const { return tokens_.were_used() || (users_ && users_->were_used()); }
+  std::optional<Account> holder_of(const std::string& session) const;
+  // Explains why a client lacks a permission.
+  Denial denial_of(const Rights& rights, feature::Permission needed,
+                   const http::Request& request) const;
   void add_certificate(const http::Request& request, bool ask_node, Rights& rights) const;
   void add_loopback(const http::Request& request, Rights& rights) const;
   std::optional<AccessToken> token_of(const http::Request& request, const Rights& others,
@@ -127,9 +131,9 @@ class Guard {
   const feature::ServerCopies* const copies_;
   const std::optional<bool> allow_loopback_;
   const bool anonymous_writes_;
-  const std::string plain_cookie_;
+  const bool is_gateway_;
   AccessTokens tokens_;
-  Accounts accounts_;
+  Users* users_ = nullptr;
   RecentWriters refused_writers_, loopback_writers_;
   RateLimit logged_;
   mutable std::mutex mutex_;
@@ -140,11 +144,5 @@ class Guard {
   const std::function<void()> on_revoked_;
   std::jthread watcher_;  // starts with the first request that depends on a certificate
 };
-
-// Returns the name of a cookie for this server. Browsers share cookies among the ports of a host,
-// so each port needs its own name.
-std::string cookie_name(const http::Request& request, const std::string& prefix);
-// Returns the value of that cookie, or "".
-std::string cookie_of(const http::Request& request, const std::string& prefix);
 
 }  // namespace dunlin::api

@@ -1,14 +1,13 @@
 #include "common/api/read/queries.h"
 
 #include "common/api/auth/limited_clients.h"
-#include "gateway/console/series_endpoint.h"
-#include "gateway/corrections/endpoints.h"
+#include "common/api/read/result_stream.h"
 #include "common/base/json.h"
 #include "common/query/export/export.h"
 #include "common/query/inspect.h"
 #include "common/query/sql/samples_table.h"
+#include "common/query/sql/statement.h"
 #include "common/tables/service/sql_json.h"
-#include "common/tables/service/table_endpoints.h"
 
 namespace dunlin::api {
 
@@ -19,35 +18,6 @@ constexpr std::size_t kCurrentReadsMax = 2;
 
 bool wants_originals(const http::Request& request) {
   return request.parameter("original").value_or("false") != "false";
-}
-
-// Returns a request that selects the same devices by their present ids: without the parameters
-// `label`, and with the successor of a replaced board, which a saved panel may still name.
-Result<http::Request> with_present_nodes(http::Request request, query::Reader& reader) {
-  const std::vector<std::string> labels = parameter_values(request, "label");
-  std::vector<std::string> nodes = parameter_values(request, "node");
-  if (labels.empty() && nodes.empty()) return request;
-  series::DeviceLabels chosen;
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
-    for (std::string& node : nodes) {
-      const Result<NodeId> id = NodeId::from_string(node);
-      if (id.ok() && !context.catalog->logs_of(*id).empty())
-        node = context.catalog->logs_of(*id).front().node;
-    }
-    if (!labels.empty()) chosen = context.labels->only({labels.begin(), labels.end()});
-    return Result<void>();
-  }));
-  if (!labels.empty()) {
-    const std::vector<std::string> named = std::exchange(nodes, {});
-    for (const auto& [node, own] : chosen.by_node) {
-      if (named.empty() || std::ranges::count(named, node) > 0) nodes.push_back(node);
-    }
-    // No parameter would select all devices, and no device has this id.
-    if (nodes.empty()) nodes.push_back(NodeId().to_string());
-  }
-  request.query.erase("node");
-  for (const std::string& node : nodes) request.query.emplace("node", node);
-  return request;
 }
 
 // A client that prints rows while they arrive needs their types before them.
@@ -147,8 +117,7 @@ Result<void> Queries::refresh(SharedTables& tables) {
   return refreshed.ok() ? Result<void>() : refreshed.error();
 }
 
-http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables,
-                            node::NodeView* node) {
+http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables) {
   const Result<tables::SqlRequest> sql = tables::read_sql_request(request);
   if (!sql.ok()) return http::problem(sql.error());
   if (sql->writes) {
@@ -158,11 +127,11 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     const Rights rights = guard.rights_of(request);
     const std::string user = rights.user;
     if (auto refused = guard.check(request, rights, feature::Permission::write)) return *refused;
-    if (tables == nullptr) return no_tables();
-    http::Response response =
-        write([&] { return tables::answer_write(*tables, user, *sql, rights.admin); });
-    if (response.status != 400 || !query::may_correct(sql->sql)) return response;
-    return correct_by_sql(*this, {*tables, user, node}, *sql, std::move(response));
+    const auto run = [&] { return tables::answer_write(*tables, user, *sql, rights.admin); };
+    http::Response response = tables == nullptr ? no_tables() : write(run);
+    const bool refused = tables == nullptr || response.status == 400;
+    if (!refused || !correct_ || !query::may_correct(sql->sql)) return response;
+    return correct_(*sql, user, std::move(response));
   }
   if (sql->current && labels_of(request).empty()) {
     if (tables == nullptr) return no_tables();
@@ -216,19 +185,6 @@ http::Response Queries::fields(const http::Request& request) {
   const std::string node = request.parameter("node").value_or("");
   return answer([node](query::Reader& reader) { return query::inspect_streams(reader, node); },
                 QueryPool::Kind::chart);
-}
-
-http::Response Queries::metadata(const http::Request&) {
-  return answer(query::inspect_metadata, QueryPool::Kind::chart);
-}
-
-http::Response Queries::series(const http::Request& request) {
-  return stream(request, QueryPool::Kind::chart,
-                [asked = http::Request{.query = request.query}](query::Reader& reader,
-                                                                ResultStream& out) -> Result<void> {
-                  DUNLIN_ASSIGN(const http::Request selecting, with_present_nodes(asked, reader));
-                  return send_series(selecting, reader, out);
-                });
 }
 
 }  // namespace dunlin::api

@@ -9,32 +9,37 @@
 #include "common/http/message.h"
 #include "common/node/completeness.h"
 #include "common/series/scan/archive.h"
+#include "common/tables/service/table_endpoints.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::api {
 
 class ResultStream;
 
-// Answers queries about readings and tables with deferred responses (docs/reference/http.md, "SQL"
-// and "Series"), and forwards SQL writes to the shared tables. Thread-safe.
+// Answers queries about readings and tables with deferred responses (docs/reference/http.md,
+// "SQL"), and forwards SQL writes to the shared tables. Thread-safe.
 class Queries {
  public:
-  // See feature::Context for `archives` and `agreed_writes_max`. `stop` ends all running queries.
-  explicit Queries(std::string path, series::Archives archives = {},
-                   std::size_t agreed_writes_max = 0, std::stop_token stop = {},
-                   const QueryPool::Options& pool = {})
-      : path_(std::move(path)),
-        agreed_writes_max_(agreed_writes_max),
-        pool_(path_, pool, std::move(stop), std::move(archives)) {}
+  // `stop` ends all running queries.
+  explicit Queries(std::string path, std::stop_token stop = {}, const QueryPool::Options& pool = {})
+      : path_(std::move(path)), pool_(path_, pool, std::move(stop)) {}
+
+  // Features call the next three functions before the first request.
+
+  // Lets queries ask an archive for older readings.
+  void add_archive(series::Archive archive) { pool_.add_archive(std::move(archive)); }
+  // Lets this many further writes wait for etcd. The servers start a thread for each.
+  void allow_agreed_writes(std::size_t count) { agreed_writes_max_ = count; }
+  // Passes on the writes that the tables have refused, and for which query::may_correct() holds.
+  // `correct` returns `refused` unless the statement names a stream. `user` may write.
+  using Correct = std::function<http::Response(const tables::SqlRequest& write,
+                                               const std::string& user, http::Response refused)>;
+  void on_correction(Correct correct) { correct_ = std::move(correct); }
 
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
-  // A write to the table of a stream becomes a correction.
-  http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables,
-                     node::NodeView* node = nullptr);
-  http::Response series(const http::Request& request);
+  http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
   http::Response export_page(const http::Request& request);
   http::Response fields(const http::Request& request);
-  http::Response metadata(const http::Request& request);
   http::Response completeness(const http::Request& request);
   http::Response completeness_snapshot(const http::Request& request);
   // Makes answers say how complete they are. Call it before the first request.
@@ -45,6 +50,9 @@ class Queries {
   using Ask = std::function<Result<query::Table>(query::Reader& reader)>;
   // Answers with a small table as JSON. `ask` runs later, on another thread.
   http::Response answer(Ask ask, QueryPool::Kind kind = QueryPool::Kind::other);
+  using Send = std::function<Result<void>(query::Reader& reader, ResultStream& out)>;
+  // Answers with any number of rows, in the format that the request asks for.
+  http::Response stream(const http::Request& request, QueryPool::Kind kind, Send send);
   // Leaves the whole response to `work`.
   http::Response submit(QueryPool::Kind kind, QueryPool::Work work) {
     return pool_.submit(kind, std::move(work));
@@ -55,15 +63,17 @@ class Queries {
   // Returns the error response for a node on which shared tables are disabled.
   static http::Response no_tables();
   QueryPool::Load load() const { return pool_.load(); }
+  std::size_t agreed_writes_max() const { return agreed_writes_max_; }
+  // Ends all queries, and waits for their threads. Send no request afterwards.
+  void stop() { pool_.stop(); }
 
  private:
-  using Send = std::function<Result<void>(query::Reader& reader, ResultStream& out)>;
-  http::Response stream(const http::Request& request, QueryPool::Kind kind, Send send);
   // Applies all that etcd has decided. Returns `backpressure` if too many requests wait.
   Result<void> refresh(SharedTables& tables);
 
   const std::string path_;
-  const std::size_t agreed_writes_max_;
+  std::size_t agreed_writes_max_ = 0;
+  Correct correct_;
   std::optional<node::MissingReadingsWatch> missing_;
   std::mutex mutex_;
   std::size_t writes_ = 0;     // writes in progress

@@ -35,15 +35,13 @@ bool are_one_customer(const RequestBudget& a, const RequestBudget& b) {
 
 }  // namespace
 
-QueryPool::QueryPool(std::string path, Options options, std::stop_token stop,
-                     series::Archives archives)
-    : archives_(std::move(archives)),
-      path_(std::move(path)),
+QueryPool::QueryPool(std::string path, Options options, std::stop_token stop)
+    : path_(std::move(path)),
       options_(options),
       stop_(std::move(stop)),
       workers_(options.readers_max) {}
 
-QueryPool::~QueryPool() {
+void QueryPool::stop() {
   closing_.request_stop();
   {
     const std::lock_guard lock(mutex_);
@@ -54,6 +52,9 @@ QueryPool::~QueryPool() {
   for (Worker& worker : workers_) {
     if (worker.thread.joinable()) worker.thread.join();
   }
+  // Jobs and readers refer to parts of features, which end before this pool.
+  waiting_.clear();
+  workers_.clear();
 }
 
 http::Response QueryPool::submit(Kind kind, Work work) {

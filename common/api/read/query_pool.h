@@ -45,9 +45,13 @@ class QueryPool {
       std::function<void(query::Reader& reader, http::Deferred& out, const std::stop_token& stop)>;
 
   // `path` is that of log.db. `stop` ends all queries.
-  QueryPool(std::string path, Options options, std::stop_token stop,
-            series::Archives archives = {});
-  ~QueryPool();  // ends all queries, and waits for the threads
+  QueryPool(std::string path, Options options, std::stop_token stop);
+  ~QueryPool() { stop(); }
+
+  // Lets queries ask an archive for older readings. Call it before the first submit().
+  void add_archive(series::Archive archive) { archives_.push_back(std::move(archive)); }
+  // Ends all queries, and waits for the threads. Submit nothing afterwards.
+  void stop();
 
   // Returns a deferred response at once, or `busy` if the client's queue is full. The work runs
   // within the budget of the caller's request, and its Reader is limited to that budget's labels.
@@ -103,7 +107,7 @@ class QueryPool {
   void serve(Worker& worker);
   void run(Worker& worker);
 
-  const series::Archives archives_;
+  series::Archives archives_;
   const std::string path_;
   const Options options_;
   const std::stop_token stop_;

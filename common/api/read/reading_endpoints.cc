@@ -2,16 +2,30 @@
 
 #include <nlohmann/json.hpp>
 
-#include "gateway/console/series_endpoint.h"
 #include "common/base/telemetry/log.h"
 #include "common/query/output/format_table.h"
-#include "common/series/follow/tail.h"
 
 namespace dunlin::api {
 
+std::vector<series::TagCondition> tag_conditions_of(const http::Request& request) {
+  constexpr std::string_view kPrefix = "tag.";
+  std::vector<series::TagCondition> conditions;
+  for (const auto& [name, value] : request.query) {
+    if (!name.starts_with(kPrefix)) continue;
+    const std::string key = name.substr(kPrefix.size());
+    if (conditions.empty() || conditions.back().key != key) conditions.push_back({key, {}});
+    conditions.back().values.push_back(value);
+  }
+  return conditions;
+}
+
 std::vector<feature::Route> ReadingEndpoints::routes() {
   using enum feature::Permission;
-  return {{"GET", "/v1/readings", read, std::bind_front(&ReadingEndpoints::follow, this)}};
+  return {{"GET",
+           "/v1/readings",
+           read,
+           std::bind_front(&ReadingEndpoints::follow, this),
+           {"stream", "tag.KEY"}}};
 }
 
 http::Response ReadingEndpoints::follow(const http::Request& request) {

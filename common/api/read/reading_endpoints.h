@@ -3,6 +3,7 @@
 #include <atomic>
 
 #include "common/feature/context.h"
+#include "common/series/follow/tail.h"
 
 namespace dunlin::api {
 
@@ -22,5 +23,8 @@ class ReadingEndpoints {
   const feature::Context& context_;
   std::atomic<int> followers_ = 0;
 };
+
+// Returns the conditions of a request's parameters tag.KEY=VALUE, one for each key.
+std::vector<series::TagCondition> tag_conditions_of(const http::Request& request);
 
 }  // namespace dunlin::api

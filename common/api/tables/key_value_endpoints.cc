@@ -73,21 +73,22 @@ class KeyValueEndpoints {
 
 }  // namespace
 
-void add_key_values(std::vector<feature::Route>& routes, const std::shared_ptr<Queries>& queries,
-                    SharedTables* tables) {
+void add_key_values(std::vector<feature::Route>& routes, Queries& queries, SharedTables* tables) {
   using enum feature::Permission;
   const std::string path = std::string(kPath) + "*";
   if (tables == nullptr) {
     for (const char* method : {"GET", "PUT", "DELETE"})
-      routes.push_back({method, path, read, [](const auto&) { return Queries::no_tables(); }});
+      routes.push_back(
+          {method, path, read, [](const auto&) { return Queries::no_tables(); }, {"after"}});
     return;
   }
   const auto endpoints = std::make_shared<KeyValueEndpoints>(*tables);
-  const auto change = [queries, endpoints](const http::Request& request) {
+  const auto change = [&queries, endpoints](const http::Request& request) {
     const auto value = request.method == "PUT" ? std::optional(request.body) : std::nullopt;
-    return queries->write([&] { return endpoints->change(request, value); });
+    return queries.write([&] { return endpoints->change(request, value); });
   };
-  routes.push_back({"GET", path, read, std::bind_front(&KeyValueEndpoints::get, endpoints)});
+  routes.push_back(
+      {"GET", path, read, std::bind_front(&KeyValueEndpoints::get, endpoints), {"after"}});
   routes.push_back({"PUT", path, write, change});
   routes.push_back({"DELETE", path, write, change});
 }

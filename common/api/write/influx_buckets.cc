@@ -18,30 +18,29 @@ http::Response version2_reply(const nlohmann::json& body, int status = 200) {
           .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
 }
 
-// A query of Flux that InfluxQL can answer.
+// A query of Flux that asks for the keys in a bucket.
 struct KeysQuery {
-  const char* statement;
+  InfluxDatabases::List list;
   std::string bucket;
 };
 
 // Recognises the two queries with which ioBroker's adapter starts.
 std::optional<KeysQuery> keys_query(const http::Request& request) {
   const std::string flux = text_of(parse_json(request.body), "query");
-  for (const auto& [function, statement] :
-       {std::pair("tagKeys", "SHOW TAG KEYS"), std::pair("fieldKeys", "SHOW FIELD KEYS")}) {
+  for (const auto& [function, list] : {std::pair("tagKeys", InfluxDatabases::List::tag_keys),
+                                       std::pair("fieldKeys", InfluxDatabases::List::field_keys)}) {
     const std::string start =
         std::string("import \"influxdata/influxdb/schema\" schema.") + function + "(bucket: \"";
     const std::size_t end = flux.find_first_of("\"\\", start.size());
     if (flux.starts_with(start) && end != flux.npos && flux.substr(end) == "\")")
-      return KeysQuery{statement, flux.substr(start.size(), end - start.size())};
+      return KeysQuery{list, flux.substr(start.size(), end - start.size())};
   }
   return std::nullopt;
 }
 
-// Shows the databases of InfluxQL as buckets.
+// Shows the databases as buckets.
 struct InfluxBuckets {
-  const influxql::Request& influx;
-  query::Reader& reader;
+  const InfluxDatabases& influx;
 
   static std::string id_for(const std::string& name) {
     return to_hex(sha256(as_bytes(name))).substr(0, 16);
@@ -61,32 +60,13 @@ struct InfluxBuckets {
             {"retentionRules", nlohmann::json::array({rule})}};
   }
 
-  // Returns the different texts in the first column of a statement's answer.
-  Result<std::vector<std::string>> show(const char* statement, const std::string& database) const {
-    DUNLIN_ASSIGN(const auto statements, influxql::parse(statement));
-    influxql::Request request = influx;
-    request.database = database;
-    influxql::Writer writer(influxql::Format{});
-    DUNLIN_TRY(
-        reader.scan(std::chrono::seconds(30), [&](series::Snapshot& snapshot) -> Result<void> {
-          influxql::run(statements, request, snapshot, writer);
-          return {};
-        }));
-    const nlohmann::json result = parse_json(writer.finish()).at("results").at(0);
-    if (result.contains("error")) return {Errc::backpressure, text_of(result, "error")};
-    std::set<std::string> all;
-    for (const nlohmann::json& series : result.value("series", nlohmann::json::array())) {
-      for (const nlohmann::json& row : series.at("values"))
-        all.insert(row.at(0).get<std::string>());
-    }
-    return std::vector(all.begin(), all.end());
+  Result<std::vector<std::string>> names() const {
+    return influx.list(InfluxDatabases::List::names, "");
   }
-
-  Result<std::vector<std::string>> names() const { return show("SHOW DATABASES", ""); }
 
   // Answers in Flux's annotated CSV.
   Result<http::Response> keys(const KeysQuery& query) const {
-    DUNLIN_ASSIGN(const std::vector<std::string> all, show(query.statement, query.bucket));
+    DUNLIN_ASSIGN(const std::vector<std::string> all, influx.list(query.list, query.bucket));
     std::string csv =
         "#datatype,string,long,string\r\n#group,false,false,false\r\n#default,_result,,\r\n"
         ",result,table,_value\r\n";
@@ -133,7 +113,7 @@ struct InfluxBuckets {
     if (all[0].empty()) {
       DUNLIN_ASSIGN(all, names());
     } else {
-      DUNLIN_TRY(influx.created->add(influx.client, all[0]));
+      DUNLIN_TRY(influx.created.add(influx.client, all[0]));
     }
     if (const auto id = request.parameter("id"))
       std::erase_if(all, [&id](const std::string& name) { return id_for(name) != *id; });
@@ -167,7 +147,7 @@ struct InfluxBuckets {
       const nlohmann::json body = parse_json(request.body);
       const std::string name = body.at("name").get<std::string>();
       DUNLIN_TRY(check_unchanged(name, body));
-      DUNLIN_TRY(influx.created->add(influx.client, name));
+      DUNLIN_TRY(influx.created.add(influx.client, name));
       return version2_reply(bucket(name), 201);
     }
     if (request.path == "/api/v2/buckets") return list(request);
@@ -195,9 +175,21 @@ void end_version2(http::Deferred& out, const Result<http::Response>& answer) {
 
 }  // namespace
 
-std::vector<feature::Route> influx_bucket_routes(
-    const std::shared_ptr<Queries>& queries,
-    const std::function<Result<influxql::Request>(const http::Request&)>& prepare) {
+std::string database_creator(const Guard& guard, const http::Request& request) {
+  if (request.client.starts_with("the token ")) return request.client;  // spares a password check
+  const Rights rights = guard.rights_of(request, false);
+  if (rights.token) return rights.client;
+  if (rights.write) return "";
+  return rights.role.empty() ? "anonymous" : rights.client;
+}
+
+http::Response influx_head(int status, bool csv) {
+  return {.status = status,
+          .content_type = csv ? "text/csv" : "application/json",
+          .headers = {{"X-Influxdb-Version", "1.8.10"}, {"X-Influxdb-Build", "Dunlin"}}};
+}
+
+void add_influx_buckets(feature::Context& context, Queries& queries, const OpenDatabases& open) {
   const auto ready = [](const http::Request&) { return version2_reply({{"status", "ready"}}); };
   // There is one organisation, and it has the name that the client expects.
   const auto organisations = [](const http::Request& request) {
@@ -206,15 +198,15 @@ std::vector<feature::Route> influx_bucket_routes(
     return version2_reply(
         {{"links", {{"self", request.path}}}, {"orgs", nlohmann::json::array({only})}});
   };
-  const auto buckets = [queries, prepare](const http::Request& request) {
+  const auto buckets = [&queries, open](const http::Request& request) {
     if (request.body.size() > 4096)
       return http::problem({Errc::too_large, "the body may have at most 4096 bytes"});
-    return queries->submit(
+    return queries.submit(
         QueryPool::Kind::other,
-        [prepare, request](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
-          const Result<influxql::Request> influx = prepare(request);
+        [open, request](query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+          const Result<InfluxDatabases> influx = open(request, reader);
           if (!influx.ok()) return end_version2(out, influx.error());
-          end_version2(out, InfluxBuckets{*influx, reader}.answer(request));
+          end_version2(out, InfluxBuckets{*influx}.answer(request));
         });
   };
   const auto flux = [buckets](const http::Request& request) {
@@ -225,15 +217,15 @@ std::vector<feature::Route> influx_bucket_routes(
     return version2_reply({{"code", "invalid"}, {"message", kWhy}, {"error", kWhy}}, 400);
   };
   using feature::Permission;
-  return {{"GET", "/ready", Permission::anybody, ready},
-          {"GET", "/api/v2/orgs", Permission::read, organisations},
-          {"POST", "/api/v2/query", Permission::read, flux},
-          {"GET", "/api/v2/dbrps", Permission::read, buckets},
-          {"POST", "/api/v2/dbrps", Permission::read, buckets},
-          {"GET", "/api/v2/buckets", Permission::read, buckets},
-          {"POST", "/api/v2/buckets", Permission::read, buckets},
-          {"GET", "/api/v2/buckets/*", Permission::read, buckets},
-          {"PATCH", "/api/v2/buckets/*", Permission::read, buckets}};
+  context.route("GET", "/ready", Permission::anybody, ready);
+  context.route("GET", "/api/v2/orgs", Permission::read, organisations);
+  context.route("POST", "/api/v2/query", Permission::read, flux);
+  context.route("GET", "/api/v2/dbrps", Permission::read, buckets);
+  context.route("POST", "/api/v2/dbrps", Permission::read, buckets);
+  context.route("GET", "/api/v2/buckets", Permission::read, buckets);
+  context.route("POST", "/api/v2/buckets", Permission::read, buckets);
+  context.route("GET", "/api/v2/buckets/*", Permission::read, buckets);
+  context.route("PATCH", "/api/v2/buckets/*", Permission::read, buckets);
 }
 
 }  // namespace dunlin::api

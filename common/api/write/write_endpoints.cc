@@ -155,8 +155,17 @@ std::vector<feature::Route> WriteEndpoints::routes() {
                         {"checks", nlohmann::json::array()},
                         {"version", "1.8.10"}});
   };
-  return {{"POST", "/v1/readings", append, std::bind_front(&WriteEndpoints::post, this)},
-          {"POST", "/v1/imports", append, std::bind_front(&WriteEndpoints::begin_import, this)},
+  // The webhooks of other services add parameters of their own to /v1/readings.
+  return {{"POST",
+           "/v1/readings",
+           append,
+           std::bind_front(&WriteEndpoints::post, this),
+           {feature::kAnyParameter}},
+          {"POST",
+           "/v1/imports",
+           append,
+           std::bind_front(&WriteEndpoints::begin_import, this),
+           {"db", "policy", "force"}},
           {"POST", "/write", append, std::bind_front(&WriteEndpoints::write, this)},
           {"POST", "/api/v2/write", append, std::bind_front(&WriteEndpoints::write, this)},
           {"POST", "/api/v3/write_lp", append, std::bind_front(&WriteEndpoints::write, this)},

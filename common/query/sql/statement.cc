@@ -191,4 +191,18 @@ std::string SqlOutline::table_of(std::size_t at) const {
   return found == aliases.end() ? "" : found->second;
 }
 
+std::size_t corrected_table_place(const std::vector<storage::Word>& words) {
+  using storage::is;
+  std::size_t place = 0;
+  if (is(words, 0, "update")) place = 1;
+  if ((is(words, 0, "delete") && is(words, 1, "from")) ||
+      ((is(words, 0, "drop") || is(words, 0, "alter")) && is(words, 1, "table")))
+    place = is(words, 2, "if") && is(words, 3, "exists") ? 4 : 2;
+  return place < words.size() ? place : 0;
+}
+
+bool may_correct(std::string_view sql) {
+  return corrected_table_place(storage::words_of(sql)) != 0;
+}
+
 }  // namespace dunlin::query

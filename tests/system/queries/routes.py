@@ -14,6 +14,7 @@ ROUTES = ("sql-rows", "sql-samples", "sql-table", "sql-series", "sql-latest", "s
           "sql-literal", "influxql", "influxql-where", "influxql-beside", "influxql-literal",
           "series", "export-files", "export-http", "export-raw-files", "export-raw-http",
           "api-connect", "api-open", "backtest", "running-agent", "running-gateway")
+GATEWAY_ROUTES = ("influxql", "series")  # prefixes of the routes that an agent lacks
 # InfluxQL defines its other functions differently on purpose, or lacks them.
 INFLUXQL_AGGREGATES = ("count", "mean", "min", "max", "sum", "first", "last", "median", "stddev")
 
@@ -277,6 +278,8 @@ def requests(step, fleet, node, state):
     if step.case.described and node is not fleet.gateway and (
             isinstance(step, Sql) or step.text.startswith("auto ")):
         return []
+    if isinstance(step, Sql) and step.text.startswith("DELETE") and node is not fleet.gateway:
+        return []  # only a gateway corrects readings
     if isinstance(step, Query):
         routes = QueryRoutes(step, fleet, node)
         found = routes.aggregate() if step.is_aggregate else getattr(routes, step.function)()
@@ -287,5 +290,6 @@ def requests(step, fleet, node, state):
                          lambda row: (*row[0].values(), *row[1:]))]
     elif isinstance(step, Rule) and node is fleet.gateway:
         found = rule_requests(step, fleet, state)
-    return [request for request in found if not request.route.startswith(tuple(step.excepted))
+    lacking = (*step.excepted, *(() if node is fleet.gateway else GATEWAY_ROUTES))
+    return [request for request in found if not request.route.startswith(lacking)
             and (node.process or request.route == "api-open")]

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from tests.system.queries.cases import Between, Correct, Load, Query, Rule, is_question
 from tests.system.queries.fleet import CLOSING, Fleet, Refused
-from tests.system.queries.routes import ROUTES, Request, requests
+from tests.system.queries.routes import GATEWAY_ROUTES, ROUTES, Request, requests
 from tests.system.queries.times import bucket_at, time_text
 
 PLACES = [(node, state) for state in ("fresh", "compacted", "reopened", "restored")
@@ -181,7 +181,8 @@ class Run:
             return False
         places = [each for each in PLACES
                   if (step in self.final or each[1] in ("fresh", "mixed", "expired-first"))
-                  and (each[1] == "reopened" or route != "api-open")]
+                  and (each[1] == "reopened" or route != "api-open")
+                  and (each[0] == "gateway" or not route.startswith(GATEWAY_ROUTES))]
         if place[1] in EXPIRED and route in ("sql-table", "influxql"):
             return True
         return place == places[number % len(places)] or (

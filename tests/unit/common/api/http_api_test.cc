@@ -118,7 +118,7 @@ TEST_F(HttpApiTest, WritesToTheTables) {
 
 TEST_F(HttpApiTest, RefusesUnknownParameters) {
   for (const char* target :
-       {"/v1/series?stream=air&name=pond", "/v1/fields?tag.a=b", "/v1/lag?node=1"}) {
+       {"/v1/completeness?stream=air&name=pond", "/v1/fields?tag.a=b", "/v1/lag?node=1"}) {
     const auto answer = test::http_get(port(), target);
     EXPECT_EQ(answer->status, 400) << target;
     EXPECT_NE(answer->body.find("unknown parameter"), std::string::npos) << target;
@@ -186,31 +186,14 @@ TEST_F(HttpApiTest, AnswersUnderItsOwnNamesAlone) {
                ? client.Post(path, headers, body_of("SELECT 1"), "application/json")->status
                : client.Get(path, headers)->status;
   };
-  for (const char* path : {"/v1/nodes", "/v1/lag", "/v1/gaps", "/v1/sql", "/metrics", "/"}) {
+  for (const char* path :
+       {"/v1/nodes", "/v1/lag", "/v1/gaps", "/v1/sql", "/metrics", "/v1/fields"}) {
     EXPECT_EQ(status(path, "page.example:80"), 421) << path;
     EXPECT_EQ(status(path, "gate.example.org:80"), 200) << path;
     EXPECT_EQ(status(path, "localhost"), 200) << path;
   }
   const std::string page = client.Get("/metrics")->body;
   EXPECT_NE(page.find("dunlin_http_refused_total{reason=\"wrong_host\"} 6"), std::string::npos);
-}
-
-TEST_F(HttpApiTest, ListsItsEndpoints) {
-  std::istringstream lines(test::http_get(port(), "/")->body);
-  int endpoints = 0;
-  for (std::string line; std::getline(lines, line);) {
-    std::istringstream words(line);
-    std::string method, path;
-    words >> method >> path;
-    if (!path.starts_with('/')) continue;
-    const auto answer = path == "/v1/readings" ? test::http_follow(port(), path, "", "\r\n\r\n")
-                        : method == "GET"      ? test::http_get(port(), path)
-                                               : test::http_post(port(), path, "");
-    EXPECT_NE(answer->status, 405) << line;
-    EXPECT_EQ(answer->body.find("not_found"), std::string::npos) << line;
-    ++endpoints;
-  }
-  EXPECT_EQ(endpoints, 14);
 }
 
 TEST_F(HttpApiTest, ReportsItsResourceUsage) {

@@ -1,16 +1,15 @@
-#include "common/api/read/queries.h"
+#include "gateway/console/series_endpoint.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "gateway/console/series_endpoint.h"
 #include "common/api/status/quota_watch.h"
 #include "tests/support/compaction.h"
 #include "tests/support/eventually.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 namespace {
 
 using nlohmann::json;
@@ -33,7 +32,7 @@ class SeriesEndpoint : public storage::fleet::FleetTest {
   }
   http::Response ask(std::multimap<std::string, std::string> query) {
     if (!query.contains("stream")) query.emplace("stream", "air");
-    return whole(queries_.series({.query = std::move(query)}));
+    return whole(answer_series(queries_, {.query = std::move(query)}));
   }
   static http::Response whole(const http::Response& first) {
     if (!first.deferred) return first;
@@ -65,7 +64,7 @@ class SeriesEndpoint : public storage::fleet::FleetTest {
   }
 
   Origin first_, second_;
-  Queries queries_;
+  api::Queries queries_;
 };
 
 TEST_F(SeriesEndpoint, SummarisesEachDevice) {
@@ -193,16 +192,16 @@ TEST_F(SeriesEndpoint, HasNoRowLimit) {
   third.flush();
   const http::Request request{
       .query = {{"stream", "air"}, {"format", "csv"}, {"bucket", "1s"}, {"node", third.node()}}};
-  const std::string at_once = whole(queries_.series(request)).body;
+  const std::string at_once = whole(answer_series(queries_, request)).body;
   EXPECT_EQ(std::ranges::count(at_once, '\n'), 11'001) << at_once.substr(0, 300);
 
   const auto with_little_memory = [&](query::Reader& reader, http::Deferred& out,
                                       const std::stop_token& stop) {
-    ResultStream result(query::RowWriter::Format::csv, out, stop);
+    api::ResultStream result(query::RowWriter::Format::csv, out, stop);
     result.finish(send_series(request, reader, result, 6'000));
   };
   const std::string in_parts =
-      whole(queries_.submit(QueryPool::Kind::chart, with_little_memory)).body;
+      whole(queries_.submit(api::QueryPool::Kind::chart, with_little_memory)).body;
   EXPECT_TRUE(in_parts == at_once) << in_parts.substr(0, 300);
 }
 
@@ -227,10 +226,10 @@ TEST_F(SeriesEndpoint, ANodeWithTooManyFieldsIsAProblem) {
     second_.define(id, id, wide);
   }
   node::NodeReport report;
-  QuotaWatch(path_).add_to(report);
+  api::QuotaWatch(path_).add_to(report);
   ASSERT_EQ(report.problems.size(), 1U);
   EXPECT_EQ(report.problems[0].node, second_.log().node);
 }
 
 }  // namespace
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

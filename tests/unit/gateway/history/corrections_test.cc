@@ -4,9 +4,9 @@
 
 #include "common/base/random.h"
 #include "common/core/replication/envelope.h"
-#include "gateway/corrections/correction_request.h"
 #include "common/series/follow/tail.h"
 #include "common/storage/log_file.h"
+#include "gateway/corrections/correction_request.h"
 #include "tests/support/compaction.h"
 #include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -69,23 +69,24 @@ class CorrectedReadings : public storage::fleet::FleetTest {
   void expire() { ASSERT_TRUE(test::roll_up_until(*store_).ok()); }
 
   // Makes a correction just after the last entry was written, by that entry's clock.
-  Result<query::Preview> try_correct(const std::string& sql, bool standing = false) {
-    DUNLIN_ASSIGN(auto request, query::correction_in_sql(reader(), sql, {}));
+  Result<corrections::Preview> try_correct(const std::string& sql, bool standing = false) {
+    DUNLIN_ASSIGN(auto request, corrections::correction_in_sql(reader(), sql, {}));
     if (!request) return {Errc::not_found, "not a stream"};
     if (standing) request->correction.action = series::Correction::Action::rename_tag;
     request->correction.time = kStart + (static_cast<std::int64_t>(written_) + 1) * 1000 - skew_;
-    DUNLIN_ASSIGN(query::Preview preview, query::preview_correction(reader(), *request));
+    DUNLIN_ASSIGN(corrections::Preview preview,
+                  corrections::preview_correction(reader(), *request));
     const series::Correction& made = preview.correction;
     DUNLIN_TRY(record(made.action_name(), "[\"" + made.streams.at(0) + "\"]", made.details()));
     return preview;
   }
   std::uint64_t correct(const std::string& sql, bool standing = false) {
-    const Result<query::Preview> made = try_correct(sql, standing);
+    const Result<corrections::Preview> made = try_correct(sql, standing);
     EXPECT_TRUE(made.ok()) << sql << ": " << made.error().message();
     return made.ok() ? made->readings : 0;
   }
   std::string refusal(const std::string& sql) {
-    const Result<query::Preview> made = try_correct(sql);
+    const Result<corrections::Preview> made = try_correct(sql);
     return made.ok() ? "accepted" : made.error().context;
   }
   Result<void> record(std::string_view action, const std::string& streams,
@@ -423,9 +424,10 @@ class RolledUpPoints : public CorrectedReadings {
   }
   void expect_no_entry_can_go(bool in_two_logs) {
     for (const auto& [log, seq] : write_twice(in_two_logs)) {
-      auto request = **query::correction_in_sql(reader(), "DELETE FROM air WHERE time > 0", {});
+      auto request =
+          **corrections::correction_in_sql(reader(), "DELETE FROM air WHERE time > 0", {});
       request.correction.entries[log].insert(Interval{seq, seq});
-      const auto preview = query::preview_correction(reader(), request);
+      const auto preview = corrections::preview_correction(reader(), request);
       ASSERT_FALSE(preview.ok());
       EXPECT_THAT(preview.error().context, HasSubstr("other writes"));
       series::Correction elsewhere;
@@ -482,7 +484,7 @@ TEST_F(RolledUpPoints, CannotLeaveAStreamInWhichTheyReplacedOthers) {
   ASSERT_TRUE(record("rename_stream", R"(["luft"])", R"({"new_name": "air"})").ok());
   expire();
   EXPECT_THAT(warnings(), ElementsAre());
-  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+  EXPECT_FALSE(corrections::check_undo(reader(), "1").ok());
   undo(1);
   EXPECT_THAT(warnings(), ElementsAre(HasSubstr("still follow")));
 }
@@ -505,11 +507,11 @@ TEST_F(RolledUpPoints, CannotReturnAfterTheyWereWrittenAnew) {
   deliver();
   expire();
   correct("DELETE FROM air WHERE room = 'hall'");
-  EXPECT_TRUE(query::check_undo(reader(), "1").ok());
+  EXPECT_TRUE(corrections::check_undo(reader(), "1").ok());
   write({{kMidnight, "hall", 1}});
   deliver();
   expire();
-  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+  EXPECT_FALSE(corrections::check_undo(reader(), "1").ok());
 }
 
 TEST_F(RolledUpPoints, WarnIfAnotherGatewayBringsThemBackAfterTheyWereWrittenAnew) {
@@ -592,9 +594,9 @@ TEST_F(RolledUpPoints, CannotReturnUnderALaterUpdate) {
   correct("DELETE FROM air WHERE room = 'hall'");
   correct("UPDATE air SET a = a + 1");
   EXPECT_THAT(warnings(), ElementsAre());
-  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+  EXPECT_FALSE(corrections::check_undo(reader(), "1").ok());
   undo(2);
-  EXPECT_TRUE(query::check_undo(reader(), "1").ok());
+  EXPECT_TRUE(corrections::check_undo(reader(), "1").ok());
 }
 
 TEST_F(RolledUpPoints, WarnIfAnotherGatewayJoinsThem) {
@@ -761,7 +763,7 @@ TEST_F(CorrectedReadings, AnUndoMustNotChangeWhatALaterCorrectionSelects) {
   deliver();
   const auto dependent = [&](std::size_t of) {
     const series::Corrections all = *series::read_corrections(tables_, "main");
-    const series::Correction* const found = query::dependent_of(all.at(of - 1), all);
+    const series::Correction* const found = corrections::dependent_of(all.at(of - 1), all);
     return found == nullptr ? "none" : found->id;
   };
   correct("UPDATE air SET room = 'lobby' WHERE room = 'hall'", true);
@@ -822,10 +824,10 @@ TEST_F(CorrectedReadings, RollupsThatWereNotCheckedRefuseTheRequest) {
   };
   ASSERT_TRUE(reader().scan(std::chrono::minutes(1), use_up_time).ok());
   EXPECT_FALSE(try_correct("UPDATE air SET a = a * a").value().counted_all);
-  EXPECT_TRUE(query::check_undo(reader(), "1").ok());
+  EXPECT_TRUE(corrections::check_undo(reader(), "1").ok());
   expire();
   EXPECT_THAT(refusal("UPDATE air SET a = a * a"), HasSubstr("too long"));
-  EXPECT_FALSE(query::check_undo(reader(), "1").ok());
+  EXPECT_FALSE(corrections::check_undo(reader(), "1").ok());
   EXPECT_EQ(refusal("DELETE FROM air WHERE time > " + std::to_string(kMidnight + kHour)),
             "accepted");
 }

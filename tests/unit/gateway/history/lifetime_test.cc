@@ -330,9 +330,9 @@ class Lifetime : public testing::TestWithParam<bool> {
     series::Correction checked;
     for (Gateway& gateway : gateways_) {
       query::Reader reader = *query::Reader::open(gateway.path);
-      query::CorrectionRequest request = **query::correction_in_sql(reader, sql, {});
+      corrections::CorrectionRequest request = **corrections::correction_in_sql(reader, sql, {});
       request.correction.time = made.at;
-      const Result<query::Preview> preview = query::preview_correction(reader, request);
+      const Result<corrections::Preview> preview = corrections::preview_correction(reader, request);
       if (!preview.ok()) {
         EXPECT_TRUE(was_bounded_ || first <= raw_until_[sensor.stream])
             << preview.error().message();
@@ -353,7 +353,7 @@ class Lifetime : public testing::TestWithParam<bool> {
         *std::prev(model_.corrections.end(), 1 + below(std::min<std::int64_t>(count, 6)));
     for (Gateway& gateway : gateways_) {
       query::Reader reader = *query::Reader::open(gateway.path);
-      if (made.undone || !query::check_undo(reader, id).ok()) return;
+      if (made.undone || !corrections::check_undo(reader, id).ok()) return;
     }
     counts_["undos"] += 1;
     made.undone = true;

@@ -72,7 +72,7 @@ class InfluxQl : public storage::fleet::FleetTest {
 
   std::optional<storage::fleet::Origin> own_, other_;
   std::uint64_t definitions_ = 0, decoded_ = 0;
-  CreatedDatabases created_;
+  api::CreatedDatabases created_;
   bool flushes_ = true;  // after each write()
 };
 

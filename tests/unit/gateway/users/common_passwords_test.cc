@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 namespace {
 
 TEST(CommonPasswords, AreFoundInTheirUsualVariants) {
@@ -19,4 +19,4 @@ TEST(CommonPasswords, LeaveWordsAndRandomTexts) {
 }
 
 }  // namespace
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

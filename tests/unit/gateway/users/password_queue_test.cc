@@ -5,7 +5,7 @@
 #include "tests/support/eventually.h"
 #include "tests/support/manual_clock.h"
 
-namespace dunlin::api {
+namespace dunlin::gateway {
 namespace {
 
 class PasswordQueueTest : public testing::Test {
@@ -48,4 +48,4 @@ TEST_F(PasswordQueueTest, ManyAddressesShareOneRateThatSparesKnownBrowsers) {
 }
 
 }  // namespace
-}  // namespace dunlin::api
+}  // namespace dunlin::gateway

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "gateway/users/feature.h"
+#include "common/api/auth/credential_endpoints.h"
 #include "common/base/wall_clock.h"
 #include "common/security/certificate.h"
 #include "tests/support/eventually.h"
@@ -118,8 +118,7 @@ TEST_F(GuardTest, OnlyRoutesForAnybodyAreOpen) {
                         {"GET", "/v1/enrol", anybody, {}},
                         {"POST", "/v1/nodes", anybody, {}},
                         {"GET", "/metrics", read, {}}});
-  for (const std::string path : {"/healthz", "/v1/enrol", "/console.js"})
-    EXPECT_EQ(ask(path, {}), "200") << path;
+  for (const std::string path : {"/healthz", "/v1/enrol"}) EXPECT_EQ(ask(path, {}), "200") << path;
   for (const std::string path :
        {"/", "", "/readyz", "/metrics", "/v1/sql", "/v1/nodes", "/healthz/", "//healthz",
         "/HEALTHZ", "/healthz/../v1/sql", "/v1/enrol/../nodes", "/v1/enrolment", "/v1/users",
@@ -251,9 +250,8 @@ TEST_F(GuardTest, ATokenEndsWithTheCertificateThatMadeIt) {
   const daemon::NodeConfig config{};
   const feature::Context context({node_, config, ""});
   Guard first(node_, config, folder.file(""));
-  PasswordQueue queue;
   http::Response made;
-  for (const feature::Route& route : access_routes(context, first, queue, {})) {
+  for (const feature::Route& route : token_routes(context, first)) {
     if (route.method == "POST" && route.path == "/v1/tokens")
       made = route.handler(
           {.body = R"({"name":"door","read":true})", .client_certificate = thief.der()});

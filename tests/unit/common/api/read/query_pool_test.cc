@@ -29,7 +29,7 @@ class QueryStreams : public storage::fleet::FleetTest {
       "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) ";
 
   void serve(const QueryPool::Options& pool = {}, const http::ServerOptions& options = {}) {
-    queries_.emplace(path_, series::Archives(), 0, stop_.get_token(), pool);
+    queries_.emplace(path_, stop_.get_token(), pool);
     server_.emplace(options);
     server_->route("POST", "/v1/sql", [this](const http::Request& request) {
       return queries_->sql(request, guard_, nullptr);

@@ -4,8 +4,6 @@
 
 #include <nlohmann/json.hpp>
 
-#include "gateway/console/event_stream.h"
-#include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 
 namespace dunlin::api {
@@ -173,44 +171,6 @@ TEST_F(FleetStatusTest, AnUpdateListsOnlyNodesThatChanged) {
   EXPECT_EQ(update()["complete"], false);
   report_.nodes.pop_back();
   EXPECT_EQ(update(), status());
-}
-
-class EventStreamTest : public FleetStatusTest {
- protected:
-  static std::string next(const http::Response& client) {
-    std::string text;
-    EXPECT_TRUE(test::eventually([&] { return !(text = client.more(false).value()).empty(); }));
-    return text;
-  }
-  daemon::NodeConfig config_;
-  feature::Context context_{{node_, config_, ""}};
-  EventStream events_{context_, [] {}};
-};
-
-TEST_F(EventStreamTest, SendsTheStatusAndThenChanges) {
-  const http::Response client = events_.open({});
-  EXPECT_THAT(next(client), HasSubstr("\"complete\":true"));
-  events_.readings_stored({}, 42);
-  EXPECT_EQ(next(client), "event: readings\ndata: {\"" + NodeId{}.to_string() + "\":42}\n\n");
-  events_.table_changed("stock");
-  EXPECT_EQ(next(client), "event: tables\ndata: [\"stock\"]\n\n");
-  {
-    const std::lock_guard lock(node_.mutex);
-    add();
-  }
-  EXPECT_THAT(next(client), HasSubstr("\"complete\":false"));
-  EXPECT_EQ(client.more(true), "event: alive\ndata: {}\n\n");
-}
-
-TEST_F(EventStreamTest, AClientThatMissedEventsStartsAgain) {
-  const http::Response slow = events_.open({}), fast = events_.open({});
-  next(slow);
-  next(fast);
-  for (const char letter : {'a', 'b'}) {
-    events_.table_changed(std::string(100'000, letter));
-    EXPECT_TRUE(next(fast).starts_with("event: tables"));
-  }
-  EXPECT_THAT(next(slow), HasSubstr("\"complete\":true"));
 }
 
 }  // namespace

@@ -6,11 +6,11 @@
 
 #include "common/base/wall_clock.h"
 #include "common/core/log/stream_quota.h"
-#include "gateway/corrections/correction_request.h"
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/storage/log_file.h"
+#include "gateway/corrections/correction_request.h"
 #include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -343,7 +343,7 @@ TEST_F(SamplesTableTest, ANameThatFitsTwoStreamsNeedsQuotes) {
   EXPECT_EQ(lines("SELECT v FROM \"stream_k\""), Lines{"1"});
   EXPECT_EQ(lines("SELECT v FROM stream_stream_k"), Lines{"2"});
   Reader reader = Reader::open(path_).value();
-  EXPECT_FALSE(correction_in_sql(reader, "DELETE FROM \"stream_k\"", {}).ok());
+  EXPECT_FALSE(corrections::correction_in_sql(reader, "DELETE FROM \"stream_k\"", {}).ok());
 }
 
 TEST_F(SamplesTableTest, AwkwardNamesGetUniqueColumnsAndTables) {

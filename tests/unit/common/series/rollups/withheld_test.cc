@@ -4,8 +4,8 @@
 
 #include "common/base/random.h"
 #include "common/core/log/summary_stream.h"
-#include "gateway/corrections/correction_request.h"
 #include "common/series/follow/tail.h"
+#include "gateway/corrections/correction_request.h"
 #include "tests/support/compaction.h"
 #include "tests/support/warnings.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
@@ -110,10 +110,11 @@ class WithheldReadings : public storage::fleet::FleetTest {
   }
   void correct(
       const std::string& sql, const std::function<void()>& after_preview = [] {}) {
-    auto request = correction_in_sql(reader_of(), sql, {});
+    auto request = corrections::correction_in_sql(reader_of(), sql, {});
     ASSERT_TRUE(request.ok() && *request) << sql;
     (*request)->correction.time = kStart + kHour;
-    const Result<Preview> preview = preview_correction(reader_of(), **request);
+    const Result<corrections::Preview> preview =
+        corrections::preview_correction(reader_of(), **request);
     ASSERT_TRUE(preview.ok()) << preview.error().message();
     after_preview();
     const Correction& made = preview->correction;
@@ -125,7 +126,8 @@ class WithheldReadings : public storage::fleet::FleetTest {
   }
 
   std::string refusal(const std::string& sql) {
-    const auto preview = preview_correction(reader_of(), **correction_in_sql(reader_of(), sql, {}));
+    const auto preview = corrections::preview_correction(
+        reader_of(), **corrections::correction_in_sql(reader_of(), sql, {}));
     return preview.ok() ? "accepted" : preview.error().context;
   }
 

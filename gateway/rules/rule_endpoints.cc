@@ -1,0 +1,142 @@
+#include "gateway/rules/rule_endpoints.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/api/read/queries.h"
+#include "common/api/request_body.h"
+#include "common/api/status/replaced_nodes.h"
+#include "common/base/text.h"
+#include "common/rules/condition.h"
+#include "common/rules/query_rule.h"
+#include "gateway/manage/plan_endpoints.h"
+#include "gateway/rules/formula.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using api::Body;
+using fleet::PlanWriter;
+using nlohmann::json;
+
+json describe_rule(const fleet::Plan::ScopedRule& row) {
+  return {{"condition", row.rule.condition},
+          {"scope", row.scope},
+          {"notify", row.notify},
+          {"switch", row.rule.output}};
+}
+
+Result<void> check_query_rule(query::Reader& reader, const fleet::Plan::ScopedRule& row) {
+  if (!row.rule.output.empty())
+    return {Errc::invalid_argument,
+            "only gateways run formulas and queries, so this rule cannot switch an output"};
+  DUNLIN_ASSIGN(const auto rule, rules::QueryRule::parse(row.rule.condition));
+  const auto columns = rules::result_columns(reader, rule.sql);
+  const auto names_device = [](const std::string& column) {
+    return lower(column) == "device" || lower(column) == "node";
+  };
+  if (row.scope == "fleet" || !columns.ok() || std::ranges::any_of(*columns, names_device))
+    return {};
+  return {Errc::invalid_argument,
+          "a scope selects rows by their column device, which this query or view lacks"};
+}
+
+Result<json> put_rule(const Context& context, const PlanWriter& plan,
+                      const http::Request& request) {
+  Body body(request);
+  fleet::Plan::ScopedRule row{{name_in_path(request), body.get<std::string>("condition"),
+                               body.get<std::string>("switch", "")},
+                              body.scope(),
+                              body.get<std::string>("notify", "")};
+  body.require(api::is_name_in_plan(row.rule.name),
+               "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context.log_path()));
+  DUNLIN_ASSIGN(row.rule.condition, rules::condition_to_save(reader, row.rule.condition));
+  if (rules::is_query(row.rule.condition)) DUNLIN_TRY(check_query_rule(reader, row));
+  const Result<rules::Condition> plain = rules::Condition::parse(row.rule.condition);
+  if (plain.ok() && plain->has_limits() && !row.rule.output.empty())
+    return {Errc::invalid_argument,
+            "only gateways take limits from tables, so this rule cannot switch an output; write "
+            "the limit into the condition"};
+  if (!row.rule.output.empty())
+    DUNLIN_TRY(check_supported(context, {row.scope}, "rules that switch an output"));
+  DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
+  return json{{"condition", row.rule.condition},
+              {"replaced", before ? describe_rule(*before) : json()}};
+}
+
+Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
+  DUNLIN_ASSIGN(const fleet::Plan::ScopedRule before, plan.remove_rule(name_in_path(request)));
+  return json{{"removed", describe_rule(before)}};
+}
+
+// Reads the members that select the series of a silence or an acknowledgement.
+rules::Silence selection_in(Body& body, const series::Replacements& devices) {
+  using TagMap = std::map<std::string, std::string>;
+  rules::Silence silence{.rule = body.get<std::string>("rule"),
+                         .device = devices.present_name(body.get<std::string>("device", ""))};
+  for (const auto& [key, value] : body.get<TagMap>("tags", TagMap())) {
+    body.require(!key.empty() && !value.empty(), "a tag needs a name and a value");
+    silence.tags.emplace_back(key, value);
+  }
+  return silence;
+}
+
+Result<json> post_silence(const Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
+  Body body(request);
+  rules::Silence silence = selection_in(body, api::replacements_of(context.log_path()));
+  silence.acknowledges = request.path == "/v1/acknowledgements";
+  silence.reason = body.get<std::string>("reason", "");
+  body.require(silence.reason.size() <= 500, "a reason has at most 500 bytes");
+  if (!silence.acknowledges) {
+    silence.until = plan.now + body.seconds("seconds", 0, 366 * 24 * 3600).count();
+    body.require(silence.until > plan.now, "say in \"seconds\" how long the silence lasts");
+  }
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.put_silence(silence));
+  return silence.acknowledges ? json::object() : json{{"expires", silence.until}};
+}
+
+Result<json> end_silences(const Context& context, const PlanWriter& plan,
+                          const http::Request& request) {
+  Body body(request);
+  const series::Replacements devices = api::replacements_of(context.log_path());
+  const rules::Silence selection = selection_in(body, devices);
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const std::size_t ended,
+                plan.end_silences(selection, devices.former_names(selection.device)));
+  return json{{"ended", ended}};
+}
+
+http::Response answer_formula(api::Queries& queries, const http::Request& request) {
+  Body body(request);
+  const auto formula = body.get<std::string>("formula"),
+             zone = body.get<std::string>("timezone", "");
+  if (const Result<void> valid = body.check(); !valid.ok()) return http::problem(valid.error());
+  const auto work = [formula, zone](query::Reader& reader, http::Deferred& out, const auto&) {
+    const Result<rules::Translation> made = rules::translate_formula(reader, formula, zone);
+    if (!made.ok()) return out.fail(http::problem(made.error()));
+    const json answer = made->condition.empty() ? json{{"sql", made->sql}, {"view", made->view}}
+                                                : json{{"condition", made->condition}};
+    out.begin({});
+    out.end(answer.dump(-1, ' ', false, json::error_handler_t::replace) + "\n");
+  };
+  return queries.submit(api::QueryPool::Kind::other, work);
+}
+
+}  // namespace
+
+void add_rule_endpoints(Context& context) {
+  add_plan_route(context, "PUT", "/v1/rules/*", std::bind_front(put_rule, std::cref(context)));
+  add_plan_route(context, "DELETE", "/v1/rules/*", delete_rule);
+  for (const char* const path : {"/v1/silences", "/v1/acknowledgements"})
+    add_plan_route(context, "POST", path, std::bind_front(post_silence, std::cref(context)));
+  add_plan_route(context, "POST", "/v1/silences/end",
+                 std::bind_front(end_silences, std::cref(context)));
+  context.route("POST", "/v1/formula", Permission::read,
+                std::bind_front(answer_formula, std::ref(api_of(context).queries())));
+}
+
+}  // namespace dunlin::gateway

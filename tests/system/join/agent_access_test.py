@@ -1,0 +1,34 @@
+"""Tests what a device says when people ask it for something that only a gateway has."""
+# check: medium
+import pytest
+
+from tests.support.rig import Client, Node, Refused
+
+
+def refusal_of(client, *request):
+    with pytest.raises(Refused) as refused:
+        client.ask(*request)
+    return refused.value.status, str(refused.value)
+
+
+def test_a_device_that_had_users_stays_closed_and_shows_its_server_to_those_with_a_token(rig, server):
+    rig.dunlin("join", server.token, "--name", "pond", "--dir", "joined", "--no-start")
+    pond = Node(rig, "agent", "pond")
+    (rig.folder / "joined/agent").rename(pond.data)
+    (pond.data / "users.json").write_text('{"users": []}')
+    pond.start()
+    url = f"https://127.0.0.1:{server.https_port}"
+    requests = [("/",), ("/v1/sign-in", {"name": "ada"}), ("/query?q=SELECT+1",), ("/v1/corrections",)]
+    for request in [*requests, ("/v1/status",), ("/write?db=home", "air t=1")]:
+        status, text = refusal_of(Client(pond.port), *request)
+        assert status == 401 and "dunlin token add" in text and url not in text
+
+    reader = Client(pond.port, {"Authorization": "Bearer " + pond.dunlin("token", "add", "ada", "--read")})
+    assert reader.status_of("/v1/status") == 200
+    for request in requests:
+        assert url in refusal_of(reader, *request)[1]
+    pond.write("air t=1")
+    for command in (["console"], ["user", "list"], ["rule", "list"], ["reading", "delete", "air"],
+                    ["sql", "DELETE FROM air"]):
+        done = rig.run("dunlin", *command, "--config", pond.config)
+        assert done.returncode != 0 and f"on a gateway, at {url}" in done.stderr, command
