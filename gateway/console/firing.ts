@@ -1,6 +1,6 @@
 // The series for which rules fire or have fired, from GET /v1/alerts.
-import { Field, Refusal, Rows, isTag, records, request, streams } from "./api";
-import { isGateway, listen, now } from "./fleet";
+import { Field, Rows, isTag, records, request, streams } from "./api";
+import { listen, now } from "./fleet";
 import { MINUTE } from "./format";
 import { changesMetadata } from "./metadata";
 import { Tags, parseTags } from "./tags";
@@ -69,7 +69,7 @@ function alertOf(row: Row): Alert {
 }
 
 // Returns the alerts in a state, the newest first. The caller must tell the user if the list is
-// `truncated`. Throws Refusal on an agent.
+// `truncated`.
 export async function listAlerts(state: "firing" | "ended", rule?: string) {
   const query = new URLSearchParams(rule ? { state, rule } : { state });
   const answer = await request<Rows>("GET", `v1/alerts?${query}`);
@@ -79,14 +79,8 @@ export async function listAlerts(state: "firing" | "ended", rule?: string) {
   return Object.assign(rows.map(alertOf), { truncated: answer.truncated });
 }
 
-// Returns up to 10,000 series that fire now. Only gateways know them, so an agent gives none.
-export async function firingSeries(): Promise<Alert[] & { truncated?: boolean }> {
-  if (!isGateway()) return [];
-  return listAlerts("firing").catch((error: Refusal) => {
-    if (error.status === 404) return [];
-    throw error;
-  });
-}
+// Returns up to 10,000 series that fire now.
+export const firingSeries = () => listAlerts("firing");
 
 // Returns the address of a sensor's page. Its charts show `span` milliseconds, until `end` or now.
 export const sensorPage = ({ stream, node, tags }: Pick<Alert, "stream" | "node" | "tags">,

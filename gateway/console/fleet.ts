@@ -49,8 +49,6 @@ export const clockLag = () => (status?.clock_confirmed === false ? Math.max(-clo
 
 // Returns whether this node works without a broker. Pages then avoid the words of a fleet.
 export const isAlone = () => !status.has_broker;
-// Only a gateway has limited users, and it does not show itself to them.
-export const isGateway = () => isLimited() || members.get(status.self)?.role === "gateway";
 
 // Rewords a message of the node for a user with one machine. Leaves commands as they are.
 export const localWords = (text: string) =>

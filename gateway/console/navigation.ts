@@ -1,7 +1,7 @@
 // The list of pages, and the links to them.
 import { isLimited, session } from "./api";
 import { button, h, icon, update } from "./dom";
-import { isAlone, isGateway, status } from "./fleet";
+import { isAlone, status } from "./fleet";
 import { Page } from "./page";
 import { access } from "./pages/access";
 import { addDevice } from "./pages/add_device";
@@ -32,19 +32,19 @@ export const PAGES = new Map<string, Entry>([
   ["/", { title: "Overview", show: overview, icon: "M4 11l8-7 8 7v9h-5v-6H9v6H4z" }],
   ["/sensor", { title: "Sensor", show: sensor, under: "/" }],
   ["/explore", { title: "Explore", show: explore, icon: "M3 15l5-7 5 10 4-12 4 6" }],
-  ["/dashboards", { title: "Dashboards", show: dashboards, offered: isGateway,
+  ["/dashboards", { title: "Dashboards", show: dashboards,
     icon: "M4 4h7v9H4zM4 17h7v3H4zM15 4h5v3h-5zM15 11h5v9h-5z" }],
-  ["/alerts", { title: "Alerts", show: alerts, offered: isGateway,
+  ["/alerts", { title: "Alerts", show: alerts,
     icon: "M4 17h16l-2-3v-4a6 6 0 00-12 0v4zM10 21h4" }],
   ["/devices", { title: "Devices", show: devices,
     icon: "M6 6h12v12H6zM10 10h4v4h-4zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3" }],
   ["/device", { title: "Device", show: device, under: "/devices" }],
   ["/add-device", { title: "Add a device", show: addDevice, under: "/devices" }],
-  ["/rollouts", { title: "Rollouts", show: rollouts, offered: () => isGateway() && !isAlone(),
+  ["/rollouts", { title: "Rollouts", show: rollouts, offered: () => !isAlone(),
     icon: "M12 16V4M7 9l5-5 5 5M4 15v5h16v-5" }],
   ["/sinks", { title: "Sinks", show: sinks, offered: () => status.sinks.length > 0,
     icon: "M5 6c0-4 14-4 14 0s-14 4-14 0v12c0 4 14 4 14 0V6M5 12c0 4 14 4 14 0" }],
-  ["/storage", { title: "Storage", show: storage, offered: isGateway,
+  ["/storage", { title: "Storage", show: storage,
     icon: "M4 4h16v5H4zM6 9v11h12V9M10 13h4" }],
   ["/events", { title: "Events", show: events, icon: "M3 12a9 9 0 1018 0 9 9 0 10-18 0M12 7v5l3 3" }],
   ["/sql", { title: "SQL", show: query, icon: "M5 7l5 5-5 5M13 18h6" }],

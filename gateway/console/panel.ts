@@ -19,7 +19,7 @@ import {
   COLOURS, Drawing, LINES_MAX, Limit, Line, barsDrawing, directionsDrawing, linesDrawing, withLimits,
 } from "./drawing";
 import { askToFetch } from "./fetch";
-import { isGateway, nameOf } from "./fleet";
+import { nameOf } from "./fleet";
 import { HOUR, SECOND, duration, moment, number, symbol } from "./format";
 import { describe, fieldLabel } from "./metadata";
 import { Page } from "./page";
@@ -363,7 +363,7 @@ export class Panel {
 
   private fetchButtons() {
     const nodes = [...new Set(this.parts.flatMap(part => part.series.withheld))];
-    if (!session.may_manage || !isGateway() || nodes.length > 3) return [];
+    if (!session.may_manage || nodes.length > 3) return [];
     return nodes.flatMap(node => [" ",
       button(`Fetch raw readings${nodes.length > 1 ? ` of ${nameOf(node)}` : ""}`,
         () => askToFetch(node, this.window.range))]);

@@ -1,7 +1,7 @@
 // Lists the problems of the status. Each links to the place of its cause.
 import { isLimited } from "./api";
 import { Child, button, foreignProse, h, muted, prose, update } from "./dom";
-import { Problem, ago, isAlone, isGateway, linkTo, members, nameOf, status } from "./fleet";
+import { Problem, ago, isAlone, linkTo, members, nameOf, status } from "./fleet";
 import { number, withLocalTimes } from "./format";
 import "./problems.css";
 
@@ -13,7 +13,6 @@ function placeOf({ code, node }: Problem): [href: string, name: string] {
   if (code === "input_failing") return [`${device}&tab=sensors`, "Sensors"];
   if (code === "quarantine") return ["#/events", "Events"];
   if (code === "cloned" || code === "forked") return [`#/events?node=${node}`, "Events"];
-  if (!isGateway()) return [device, "Device"];
   if (["device_refused", "device_copied", "name_shared"].includes(code)) return ["#/devices", "Devices"];
   if (code === "settings_refused") return [`${device}&tab=settings`, "Settings"];
   if (code.startsWith("rule_")) return ["#/alerts", "Alerts"];

@@ -1,5 +1,5 @@
 // Computed values: the shared views with a column `time`. Charts and rules use them like streams.
-import { Field, Refusal, Rows, isLimited, records, request } from "./api";
+import { Field, Rows, isLimited, records, request } from "./api";
 import { Catalog } from "./chart_query";
 import { listen } from "./fleet";
 import { DAY } from "./format";
@@ -29,10 +29,8 @@ export function streamsReadBy(sql: string, all: Pick<View, "name" | "sql">[]) {
 
 async function listViews() {
   if (isLimited()) return new Map<string, View>();
-  // An agent has no views.
-  const [rows] = await Promise.all([request<Rows>("GET", "v1/views").then(answer => records<Row>(answer),
-    (error: Refusal) => (error.status === 404 ? [] : Promise.reject(error))),
-  loadMetadata()]);
+  const [answer] = await Promise.all([request<Rows>("GET", "v1/views"), loadMetadata()]);
+  const rows = records<Row>(answer);
   return new Map(rows.map(({ name: stream, sql, fields, tags }): [string, View] => {
     const common = { stream, unit: "", computed: true, period: periodOf(commentOf(sql)),
       reads: streamsReadBy(sql, rows) };

@@ -186,11 +186,6 @@ scenario('a reader follows a device that is cut off, and gets no buttons', async
   await pond.say('water level=2.5');
   await shows(table, column('State'), ['Healthy', 'Offline', 'Healthy']);
   await shows(page, '.problems', /offline/);
-  const own = await browser.open(`${pond.url}#/device?id=${pond.id}`);
-  await shows(own, '.sensor-main b', ['2.5']);
-  await shows(own, '.problems', /broker is unreachable/);
-  await shows(own, column('State'), ['OK']);
-  await shows(own, '.device-tabs a, main button', ['Sensors']);
   await pond.link.restore();
   await shows(page, '.sensor-main b', ['2.5']);
 

@@ -65,13 +65,6 @@ scenario('a chart moves live, fills a gap, and shades silent time', async (fleet
   assert.deepEqual(await downloaded(page), rows.map(([time, , name, field, count, ...values]) =>
     [new Date(time / 1000).toJSON(), 'water', name, field, count, 'mean', ...values.slice(0, 3)]));
 
-  const own = await browser.open(`${pond.url}#/explore`);
-  await shows(own, '.legend li', ['pond 60.25']);
-  await shows(own, '.chart-buttons button:visible', ['Open the sensor']);  // nothing that writes
-  await own.getByRole('button', { name: 'Open the sensor' }).click();
-  await shows(own, 'h1', /water|pond/i);
-  await own.locator('.chart canvas, .chart svg').first().waitFor();
-
   await page.locator('.unsettled').waitFor({ state: 'hidden' });
   await pond.stop();
   await page.getByText('pond is silent since').waitFor();

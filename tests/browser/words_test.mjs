@@ -92,13 +92,7 @@ scenario('a fleet with one cell and one class never names them', async (fleet, b
     await reader.page.locator(sign).first().waitFor();
     await reader.read(tab);
   }
-  const own = new Proofreader(await browser.open(pond.url), reader.wrong);
-  for (const [path, sign] of [['', '.sensor'], ['devices', 'td a'], ['alerts', '.placeholder']]) {
-    await own.page.goto(`${pond.url}#/${path}`);
-    await own.page.locator(sign).first().waitFor();
-    await own.read(`the device's own ${path}`);
-  }
-  assert.deepEqual([...reader.found, ...own.found], []);
+  assert.deepEqual([...reader.found], []);
 });
 
 scenario('a device joins with a code, and a program signs in with a token', async (fleet, browser) => {

@@ -4,7 +4,7 @@ import { copyable, field, select } from "../dialog";
 import {
   Child, button, fill, h, heading, muted, placeholder, prose, toggle, update,
 } from "../dom";
-import { isAlone, isGateway, members, nameOf, status } from "../fleet";
+import { isAlone, members, nameOf, status } from "../fleet";
 import { withLocalTimes } from "../format";
 import { Page } from "../page";
 import { addToken, forAdministrators } from "./access";
@@ -179,12 +179,6 @@ export function addDevice(page: Page) {
   }
   if (replaced) return fill(page.root, title, replaceDevice(page, replaced));
   fill(page.root, title);
-  if (!isGateway()) {
-    page.root.append(placeholder("This device cannot add others",
-      isAlone() ? "It only records its own readings."
-        : "Open the console of a gateway to add one."));
-    return;
-  }
   page.task(async () => {
     const joining = await request<Joining>("GET", "v1/joining");
     const add = isAlone() ? addToMachine : addToFleet;

@@ -4,7 +4,7 @@ import { Rows, isLimited, records, request, session } from "../api";
 import { catalog } from "../chart_query";
 import { Child, badge, button, fill, h, heading, muted, placeholder, prose, update } from "../dom";
 import { Alert, chartOf, listAlerts } from "../firing";
-import { ago, isAlone, isGateway } from "../fleet";
+import { ago, isAlone } from "../fleet";
 import { count, duration, moment, number } from "../format";
 import { conditionTitle, isQuery } from "../formula";
 import { Page } from "../page";
@@ -46,10 +46,6 @@ const when = (time: number) => h("span", { class: "muted", title: moment(time) }
 const isHandled = (alert: Alert) => (alert.acknowledgedBy ?? alert.silencedBy) !== undefined;
 
 export function alerts(page: Page) {
-  if (!isGateway()) {
-    return fill(page.root, heading("Alerts"),
-      placeholder("Only a gateway lists alerts", "Open the console of a gateway."));
-  }
   const only = page.params.get("rule") ?? undefined;
   const search = h("input", {
     type: "search", placeholder: "Find an alert", "aria-label": "Find an alert",

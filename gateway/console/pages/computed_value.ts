@@ -4,7 +4,6 @@ import { Field, Refusal, isTag, quoted, send, session, sql, streams } from "../a
 import { Catalog } from "../chart_query";
 import { ask, field, notify } from "../dialog";
 import { button, fill, h, muted, prose } from "../dom";
-import { isGateway } from "../fleet";
 import { count, symbol } from "../format";
 import { Translation, commentOf, formulaOf, periodOf } from "../formula";
 import { loadMetadata } from "../metadata";
@@ -14,7 +13,7 @@ import { sentence } from "./rule_preview";
 import { SqlResult, queryRows } from "./sql_result";
 import { TimeWindow } from "./time_window";
 
-export const mayCompute = () => isGateway() && session.may_write && session.may_manage;
+export const mayCompute = () => session.may_write && session.may_manage;
 
 const valuesOf = (view?: View) => view?.columns.filter(each => !isTag(each)) ?? [];
 const titleOf = (view: View) =>

@@ -3,8 +3,8 @@ import { session, sql } from "../api";
 import { mayBeCorrected } from "../chart_query";
 import { allLabels, changesLabels, loadGroups } from "../device_groups";
 import { ask, field, notify } from "../dialog";
-import { button, fill, h, heading, muted, placeholder, toggle, update } from "../dom";
-import { isGateway, now } from "../fleet";
+import { button, fill, h, muted, placeholder, toggle, update } from "../dom";
+import { now } from "../fleet";
 import { DAY, SECOND, count, moment } from "../format";
 import { usesRange } from "../formula";
 import { Page } from "../page";
@@ -88,10 +88,6 @@ const columnsFor = (amount: number) => Math.min(amount,
   Math.max(1, Math.round(Math.sqrt(amount * innerWidth / innerHeight * 2 / 3))));
 
 export function dashboards(page: Page) {
-  if (!isGateway()) {
-    return fill(page.root, heading("Dashboards"),
-      placeholder("Only a gateway has dashboards", "Open the console of a gateway."));
-  }
   const title = h("h1"), tabs = h("nav", { class: "row tabs", "aria-label": "Dashboards" });
   const actions = h("div", { class: "row" }), times = h("div", { class: "row dashboard-times" });
   const grid = h("div", { class: "dashboard" }), rest = h("section");

@@ -3,7 +3,7 @@ import { request, send, session } from "../api";
 import { hasCells, hasClasses, loadGroups } from "../device_groups";
 import { ask, field, hyphenate, notify } from "../dialog";
 import { Child, badge, button, fill, h, muted, pencil, placeholder, update } from "../dom";
-import { CONDITIONS, Status, isAlone, isGateway, members, nameOf, status } from "../fleet";
+import { CONDITIONS, Status, isAlone, members, nameOf, status } from "../fleet";
 import { SECOND, count, duration, moment, number } from "../format";
 import { Page } from "../page";
 import { problemList } from "../problems";
@@ -92,7 +92,7 @@ function tabsOf(id: string, known: () => Device, system: SystemWatch) {
     ["sensors", visit => [!isMicro(known()) && inputList(visit, known(), system, restarted),
       sensorCards(visit, { node: id, empty: () => placeholder("No readings yet") })]],
   ]);
-  if (isGateway() && takesOrders(members.get(id)!)) {
+  if (takesOrders(members.get(id)!)) {
     tabs.set("settings", visit => deaf() || [settingList(visit, id),
       wholeConfiguration(visit, id, visit.params.get("tab") === "configuration")]);
     tabs.set("commands", visit => deaf() || commandsTab(visit, known(), obeys()));
@@ -177,7 +177,7 @@ export function device(page: Page) {
       : [role !== "agent" && role, hasCells() && cell && `cell ${cell}`];
     document.title = `${nameOf(id)} · Dunlin`;
     update(title, h("h1", {}, nameOf(id)),
-      session.may_admin && isGateway() && condition !== "revoked" &&
+      session.may_admin && condition !== "revoked" &&
         pencil("Rename the device", () => rename(id)),
       badge(condition, CONDITIONS[condition]),
       muted([...about, hasClasses() && known?.class && `class ${known.class}`].filter(Boolean).join(", ")),
@@ -199,8 +199,7 @@ export function device(page: Page) {
     peak = missing && Math.max(peak, missing);
     showTitle();
     showFacts();
-    // An agent records no events, so its notices show here.
-    const own = [...listed, ...isGateway() ? [] : status.notices].filter(problem => problem.node === id);
+    const own = listed.filter(problem => problem.node === id);
     const shown = expanded ? own : own.slice(0, PROBLEMS_AT_FIRST);
     update(problems, problemList(shown, false), shown.length < own.length &&
       button(`Show more (${number(own.length - shown.length)})`, () => {

@@ -1,7 +1,7 @@
 // What the pages about devices share: the rows of GET /v1/devices, and their texts.
 import { Refusal, Rows, records, request, session } from "../api";
 import { badge } from "../dom";
-import { Member, ago, isGateway } from "../fleet";
+import { Member, ago } from "../fleet";
 import { SECOND, bytes, count, duration } from "../format";
 
 // A row of GET /v1/devices. Null means that the answering node does not know the value.
@@ -39,10 +39,10 @@ export async function loadInputs(id: string) {
   }
 }
 
-// Settings and commands reach only agents, and only a gateway knows their state.
+// Settings and commands reach only agents.
 export const takesOrders = (member: Member) =>
   member.role === "agent" && member.condition !== "revoked";
-export const mayOrder = () => session.may_manage && isGateway();
+export const mayOrder = () => session.may_manage;
 
 // Three digits are enough here, and change less often than four.
 export const size = (amount: number) => bytes(+amount.toPrecision(3));

@@ -1,7 +1,7 @@
 // Lists the inputs of a device, each with its state, its count, its last reading and its last error.
 import { request, session, streams } from "../api";
 import { Child, button, h, muted, placeholder, table, update } from "../dom";
-import { ago, isGateway, localWords, members, status } from "../fleet";
+import { ago, localWords, members, status } from "../fleet";
 import { MINUTE, SECOND, number } from "../format";
 import { kindOf } from "../input_kinds";
 import { Page } from "../page";
@@ -41,7 +41,7 @@ export function inputList(
 ) {
   const id = device.node, list = h("div", { class: "stacked device-rows device-inputs" });
   const member = () => members.get(id)!;
-  const managed = isGateway() && (id === status.self || takesOrders(member()) && device.managed !== 0);
+  const managed = id === status.self || takesOrders(member()) && device.managed !== 0;
   const mayEdit = managed && mayOrder(), mayRestart = mayEdit && takesOrders(member());
   let reported: Row[] | undefined, described = true, changed = Date.now();
   let arrived = new Map<string, unknown>();

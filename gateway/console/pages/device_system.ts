@@ -1,7 +1,7 @@
 // Asks a device about itself: its addresses, system, log and connectors, and what its inputs read.
 import { Refusal, request } from "../api";
 import { button, h, muted, prose, update } from "../dom";
-import { ago, isGateway, localWords, members, status } from "../fleet";
+import { ago, localWords, members, status } from "../fleet";
 import { SECOND, duration } from "../format";
 import { Page } from "../page";
 import { Device, isMicro } from "./device_data";
@@ -47,7 +47,7 @@ export class SystemWatch {
 
   private async load() {
     const device = this.device(), withLog = this.log.open;
-    if (!device || isMicro(device) || !isGateway() || !this.supported) return;
+    if (!device || isMicro(device) || !this.supported) return;
     try {
       this.answer = await loadSystem(this.id, withLog);
     } catch (error) {

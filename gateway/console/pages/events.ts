@@ -2,7 +2,7 @@
 import { Rows, records, request, send, session } from "../api";
 import { ask, field, notify, select } from "../dialog";
 import { button, fill, h, heading, muted, placeholder, update } from "../dom";
-import { isAlone, isGateway, members, nameOf } from "../fleet";
+import { isAlone, members, nameOf } from "../fleet";
 import { SECOND, count, number } from "../format";
 import { Page } from "../page";
 import "./events.css";
@@ -72,11 +72,6 @@ export function events(page: Page) {
   page.on("nodes", inspect.soon);
   // Poll as well, because the node sends no event when it refuses the same segment again.
   page.every(5 * SECOND, inspect.soon);
-  if (!isGateway()) {
-    fill(page.root, heading("Events"), parts, placeholder("This device keeps no timeline",
-      isAlone() ? "It only records its readings." : "Open the console of a gateway to see it."));
-    return;
-  }
 
   const wanted = page.params.get("kind") ?? "";
   const offered = FILTERS.filter(([name]) =>

@@ -8,7 +8,7 @@ import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
 import { notify, select } from "../dialog";
 import { button, download, fill, h, heading, placeholder, update } from "../dom";
-import { isGateway, nameOf, now } from "../fleet";
+import { nameOf, now } from "../fleet";
 import { DAY, HOUR, SECOND } from "../format";
 import { loadMetadata, tagLabels } from "../metadata";
 import { Page } from "../page";
@@ -255,8 +255,8 @@ class Explorer {
     if (!this.panels.size) {
       update(this.area, this.known.size
         ? placeholder("This link names nothing that is known here", "Find another field above.")
-        : placeholder("No readings yet", `Every field becomes a chart here. ${isGateway()
-          ? "To begin, choose Add a device under Devices." : "An `[[input]]` reads a sensor."}`));
+        : placeholder("No readings yet",
+          "Every field becomes a chart here. To begin, choose Add a device under Devices."));
     } else if (!same([...former.keys()], [...this.panels.keys()])) {
       fill(this.area, [...this.panels.values()].map(panel => panel.element));
     }

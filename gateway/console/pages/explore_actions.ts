@@ -3,7 +3,7 @@ import { session } from "../api";
 import { axisOf, givenName } from "../chart_sources";
 import { button, h, icon } from "../dom";
 import { sensorPage } from "../firing";
-import { isAlone, isGateway, nameOf } from "../fleet";
+import { isAlone, nameOf } from "../fleet";
 import { Page } from "../page";
 import { Panel, PanelOptions } from "../panel";
 import { editField } from "../sensor_editor";
@@ -82,8 +82,8 @@ export function chartWithActions(page: Page, params: URLSearchParams, window: Ti
   change.hidden = edit.hidden = open.hidden = deletion.hidden = true;
   const panel: Panel = new Panel(page, params, window, { ...extras, onDraw, buttons: [
     onRemove && open,
-    session.may_manage && [isGateway() && edit, deletion, mayCompute() && change, rule],
-    session.may_write && isGateway() && pinning, remove] });
+    session.may_manage && [edit, deletion, mayCompute() && change, rule],
+    session.may_write && pinning, remove] });
   // A view that fails is never drawn, and needs this button most. Explore shows errors of views().
   if (mayCompute()) views().then(all => (change.hidden = !all.has(panel.subject.stream)), () => {});
   return panel;

@@ -2,7 +2,7 @@
 import { Refusal, request, send, session } from "../api";
 import { ask, field, inform, notify } from "../dialog";
 import { button, h, muted, prose, table, update } from "../dom";
-import { isAlone, isGateway, members, nameOf } from "../fleet";
+import { isAlone, members, nameOf } from "../fleet";
 import { SECOND, withLocalTimes } from "../format";
 import { Page } from "../page";
 import { Joining } from "./joining";
@@ -14,17 +14,17 @@ interface Refused {
 
 // Returns whether this node can ask the fleet's authority to admit and revoke devices.
 export const hasAuthority = async () =>
-  isGateway() && (await request<Joining>("GET", "v1/joining")).enrols;
+  (await request<Joining>("GET", "v1/joining")).enrols;
 
 // Before the first user exists, every reader may see how to add a device.
 export const mayAddDevices = () => session.may_admin || !session.has_users;
 
-export const addDeviceLink = (primary = true) => isGateway() && mayAddDevices() &&
+export const addDeviceLink = (primary = true) => mayAddDevices() &&
   h("a", { class: primary ? "button primary" : "button", href: "#/add-device" }, "Add a device");
 
 // Links to the dialog for a new input of the device `id`.
 export const addSensorLink = (id: string, primary = true) =>
-  isGateway() && (session.may_manage || !session.has_users) && h("a",
+  (session.may_manage || !session.has_users) && h("a",
     { class: primary ? "button primary" : "button", href: `#/device?id=${id}&add` }, "Add a sensor");
 
 function revoke(node: string) {
@@ -101,7 +101,7 @@ function copyActions({ node, name, original }: Refused, done: () => void) {
 
 // Lists the devices that tried to get in and were refused. The section is empty without any.
 export function refusedDevices(page: Page) {
-  if (!isGateway() || isAlone()) return;
+  if (isAlone()) return;
   const section = h("section", { class: "stacked" });
   const readmit = ({ node, name }: Refused) => ask({
     title: `Readmit ${name}`, subject: node, action: "Readmit the device",

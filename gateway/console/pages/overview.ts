@@ -1,7 +1,7 @@
 // The Overview page: the overall health, what needs attention, and a card for each sensor.
 import { isLimited } from "../api";
 import { Child, fill, h, icon, muted, placeholder, update } from "../dom";
-import { CONDITIONS, Condition, isAlone, isGateway, members, nameOf, status } from "../fleet";
+import { CONDITIONS, Condition, isAlone, members, nameOf, status } from "../fleet";
 import { SECOND, count, number } from "../format";
 import { Page } from "../page";
 import { ProblemSummary } from "../problems";
@@ -27,7 +27,7 @@ function devicesByState() {
 function headline(tally?: Tally) {
   const { devices, reporting, attention, problems, problems_total } = status;
   const { all = 0, firing = 0, silent = 0 } = tally ?? {};
-  if (isAlone() || isLimited() || !isGateway() || (!devices && all > 0)) {
+  if (isAlone() || isLimited() || (!devices && all > 0)) {
     if (!tally) return "Overview";
     const others = problems.filter(({ code }) => !(firing && code === "rule_firing")).length;
     const troubles = [firing && count(firing, "alarm"), silent && `${number(silent)} silent`,
@@ -55,14 +55,14 @@ function fleetLine(): Child {
 
 function welcome() {
   if (isLimited()) return placeholder("No sensor reports yet", "Each of your sensors gets a card here.");
-  const waits = isAlone() || status.devices > 0 || !isGateway();
+  const waits = isAlone() || status.devices > 0;
   const agents = [...members.values()].filter(takesOrders);
   const owner = isAlone() ? status.self : agents.length === 1 && agents[0].id;
   return h("div", { class: "card placeholder overview-welcome" },
     icon("M2 13h4l3-8 5 15 3-7h5"),
     h("strong", {}, waits ? "Waiting for the first reading" : "Waiting for the first device"),
     muted("Each sensor gets a card here as soon as it reports.",
-      agents.length > 1 && isGateway() && [" To add one, open its device under ",
+      agents.length > 1 && [" To add one, open its device under ",
         h("a", { href: "#/devices" }, "Devices"), "."]),
     h("div", { class: "row" }, owner && addSensorLink(owner), addDeviceLink(!owner)));
 }
@@ -81,7 +81,7 @@ export function overview(page: Page) {
     update(sign, icon(SIGNS[state === "ok" || state === "notice" ? state : "trouble"]));
     update(title, headline(tally));
     update(about, fleetLine());
-    const isOnly = isAlone() || (isGateway() && !isLimited() && members.size === 1);
+    const isOnly = isAlone() || (!isLimited() && members.size === 1);
     update(actions, isOnly && Boolean(tally?.all) && addSensorLink(status.self, false));
     problems.show();
   }

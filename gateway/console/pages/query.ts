@@ -2,7 +2,6 @@
 import { Refusal, Rows, quoted, send, session, streams, tables } from "../api";
 import { ask } from "../dialog";
 import { button, download, fill, h, muted, table, toggle, update } from "../dom";
-import { isGateway } from "../fleet";
 import { DAY, SECOND, count, number, withLocalTimes } from "../format";
 import { usesRange } from "../formula";
 import { Page } from "../page";
@@ -76,7 +75,7 @@ class Result {
     fill(this.controls,
       h("div", { class: "joined" }, choice("Table", false), choice("Chart", true)),
       h("div", { class: "row" },
-        query && session.may_write && isGateway() &&
+        query && session.may_write &&
           button("Pin", () => pin({ kind: this.asChart ? "sql-chart" : "sql", title: "", query })),
         button("Download CSV", () =>
           download(result.truncated ? "query-incomplete" : "query", [result.columns, ...result.rows]))));

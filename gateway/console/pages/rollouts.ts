@@ -3,7 +3,7 @@ import "./rollouts.css";
 import { Rows, records, request, send, session } from "../api";
 import { ask, copyable, notify } from "../dialog";
 import { badge, button, fill, h, heading, muted, placeholder, prose, table, update } from "../dom";
-import { ago, isAlone, isGateway, linkTo } from "../fleet";
+import { ago, isAlone, linkTo } from "../fleet";
 import { SECOND, count, duration, moment, number } from "../format";
 import { Page } from "../page";
 import { inOrder } from "../tags";
@@ -94,9 +94,9 @@ const introduction = () => h("div", { class: "card placeholder rollout-empty" },
   copyable("dunlin rollout start new.img.xz --fleet"));
 
 export function rollouts(page: Page) {
-  if (!isGateway() || isAlone()) {
+  if (isAlone()) {
     return fill(page.root, heading("Rollouts"), placeholder("This machine has no rollouts",
-      isAlone() ? "Rollouts update the devices of a fleet." : "Open the console of a gateway."));
+      "Rollouts update the devices of a fleet."));
   }
   const id = page.params.get("id");
   const [summaryPart, failurePart, devicePart, listPart] =

@@ -4,7 +4,7 @@ import { CHARTS_MAX, mayBeCorrected, optionsOf } from "../chart_query";
 import { labelsOfNode } from "../device_groups";
 import { Child, badge, button, fill, h, muted, pencil, placeholder, table, update } from "../dom";
 import { Alert, listAlerts } from "../firing";
-import { ago, isAlone, isGateway, linkTo, members, nameOf, now, status } from "../fleet";
+import { ago, isAlone, linkTo, members, nameOf, now, status } from "../fleet";
 import { DAY, HOUR, MINUTE, SECOND } from "../format";
 import { kindOf } from "../input_kinds";
 import { valueText } from "../metadata";
@@ -50,12 +50,12 @@ function alertRow({ rule, summary, since, until }: Alert, firing: boolean) {
       time !== undefined && `, ${firing ? "began" : "ended"} ${ago(time)}`));
 }
 
-// Returns the section that names the sensor's input. Only a gateway knows the definitions.
+// Returns the section that names the sensor's input.
 function inputSection(page: Page, node: string, present: () => Sensor | undefined) {
   const section = h("section", { "aria-label": "Input" });
   const load = page.task(async () => {
     const sensor = present(), member = members.get(node);
-    if (!sensor || !member || isLimited() || !isGateway()) return;
+    if (!sensor || !member || isLimited()) return;
     if (member.role === "agent" ? !takesOrders(member) : member.id !== status.self) return;
     const states = await loadInputs(node);
     if (!states) return;
@@ -169,7 +169,6 @@ export function sensor(page: Page) {
   }
 
   async function loadAlerts() {
-    if (!isGateway()) return;
     const own = async (state: "firing" | "ended") => (await listAlerts(state))
       .filter(alert => sensorId(alert.stream, alert.node, alert.tags) === id);
     [firing, ended, ruleLimits] = await Promise.all([own("firing"), own("ended"), loadLimits(address)]);

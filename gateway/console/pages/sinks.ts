@@ -5,7 +5,7 @@ import { select } from "../dialog";
 import {
   Child, badge, button, fill, h, heading, muted, placeholder, prose, table, update,
 } from "../dom";
-import { isAlone, isGateway, linkTo, localWords, now } from "../fleet";
+import { isAlone, linkTo, localWords, now } from "../fleet";
 import { DAY, HOUR, MINUTE, SECOND, count, duration, moment, number } from "../format";
 import { Page } from "../page";
 import { sentence } from "./rule_preview";
@@ -141,9 +141,6 @@ function card(name: string, signal: AbortSignal) {
 export function sinks(page: Page) {
   const list = h("div", { class: "page" }), cards = new Map<string, ReturnType<typeof card>>();
   fill(page.root, heading("Sinks"), list);
-  if (!isGateway()) {
-    return fill(list, placeholder("Only a gateway has sinks", "Open the console of a gateway."));
-  }
   let shown: string | undefined;
   const load = page.task(async () => {
     const all = records<Sink>(await request<Rows>("GET", "v1/sinks"));

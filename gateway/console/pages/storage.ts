@@ -2,7 +2,7 @@
 import { Rows, records, request, send, session } from "../api";
 import { ask, copyable, field, notify } from "../dialog";
 import { Child, button, fill, h, heading, muted, placeholder, table, update } from "../dom";
-import { ago, isAlone, isGateway, status } from "../fleet";
+import { ago, isAlone, status } from "../fleet";
 import { bytes, count, number } from "../format";
 import { Page } from "../page";
 import { restart, saveFile } from "./joining";
@@ -99,10 +99,6 @@ function backupState(state: Backup, changed: () => unknown): Child {
 }
 
 export function storage(page: Page) {
-  if (!isGateway()) {
-    return fill(page.root, heading("Storage"),
-      placeholder("Only a gateway has retention policies", "Open the console of a gateway."));
-  }
   const content = h("div", { class: "page" }), short = shortLists(show);
   let policies: Policy[] = [], streams: Stream[] = [], partial = false, backup: Backup | undefined;
   const loadBackup = page.task(async () => {
