@@ -4,7 +4,7 @@ project(dunlin VERSION 0.5.0 LANGUAGES C CXX
 
 option(DUNLIN_TESTS "Build tests and benchmarks" ON)
 option(DUNLIN_WERROR "Treat warnings as errors" OFF)
-option(DUNLIN_FUZZ "Build the libFuzzer targets; needs clang" OFF)
+option(DUNLIN_FUZZ "Count edges for the libFuzzer targets; needs clang" OFF)
 set(DUNLIN_SANITIZE "" CACHE STRING "Value for -fsanitize=, e.g. address,undefined")
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)

@@ -1,4 +1,4 @@
-# `./check docs` builds the site. The menu comes from docs/README.md.
+# `./check tests/lint/site_test.sh` builds the site. The menu comes from docs/README.md.
 site_name: Dunlin
 site_dir: build/site
 use_directory_urls: false  # so that the site works from a folder

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# Lists all Debian packages that the project needs. ./quickstart and ./check source this file.
+# Lists the Debian packages of the build; each test names its own. ./quickstart and ./check source this file.
 
 # Libraries of the programs and their tests. A sysroot has them for its architecture.
 library_packages=(
@@ -16,15 +16,6 @@ build_packages=(
 quick_packages=(clang mold)
 # Needed to run a fleet on this machine.
 fleet_packages=(mosquitto mosquitto-clients curl jq socat)
-# Programs that tests run. promtool is part of Debian's prometheus.
-test_packages=(openssl faketime mtools zstd fdisk e2fsprogs nats-server prometheus zsh fish groff-base)
-# The engines that ./check engines feeds.
-engine_packages=(
-  postgresql clickhouse-server clickhouse-client zookeeper victoria-metrics prometheus etcd-server
-  etcd-client zstd prometheus-alertmanager
-)
-# Needed by ./check docker in addition.
-docker_packages=(runc iptables slirp4netns mmdebstrap arch-test iproute2 util-linux curl jq)
 # Needed to build for another processor, beside its compiler, and to run the programs in an emulator.
 cross_packages=(mmdebstrap qemu-user-static)
 # Needed to make disk images.

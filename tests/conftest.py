@@ -1,4 +1,6 @@
 """The fixtures of all Python tests. tests/support/rig.py has the classes behind them."""
+import os
+
 import pytest
 
 from tests.support.isolation import isolate
@@ -48,6 +50,21 @@ def server(rig):
 @pytest.hookimpl(trylast=True)  # after -k and -m have chosen
 def pytest_collection_modifyitems(items):
     isolate(items)
+
+
+def pytest_configure(config):
+    config.option.keyword = config.option.keyword or os.environ.get("DUNLIN_TEST_NAME", "")  # ./check -k
+
+
+def pytest_sessionfinish(session, exitstatus):
+    """Tells CTest that the file was skipped, if none of its tests has run."""
+    options, reporter = session.config.option, session.config.pluginmanager.get_plugin("terminalreporter")
+    is_inner = hasattr(session.config, "workerinput") or "DUNLIN_ISOLATED" in os.environ
+    if is_inner or options.collectonly:
+        return
+    none_has_the_name = exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and options.keyword
+    if none_has_the_name or (exitstatus == pytest.ExitCode.OK and not reporter.stats.get("passed")):
+        session.exitstatus = 77
 
 
 @pytest.hookimpl(hookwrapper=True)

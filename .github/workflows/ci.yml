@@ -38,4 +38,4 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: logs-${{ matrix.debian }}
-          path: build/logs/*.log
+          path: build/*/Testing/Temporary/LastTest.log

@@ -19,10 +19,12 @@ foreach(file ${out}/console.js ${out}/console.css
     DEPENDS ${file} VERBATIM)
   list(APPEND lists ${out}/${name}.inc)
 endforeach()
+add_custom_target(console_files DEPENDS ${lists})
 
 dunlin_library(gateway_console
-  SOURCES device_list.cc event_stream.cc feature.cc files.cc series_endpoint.cc ${lists}
+  SOURCES device_list.cc event_stream.cc feature.cc files.cc series_endpoint.cc
   DEPS dunlin::gateway
   PRIVATE_DEPS dunlin::query_views nlohmann_json::nlohmann_json)
+add_dependencies(dunlin_gateway_console console_files)
 # Compiled alone, so that a change of the console takes seconds to build.
 set_source_files_properties(files.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

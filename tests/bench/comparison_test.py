@@ -1,5 +1,5 @@
 """Repeats the comparison of README.md, and leaves its figures and chart in build/comparison."""
-# check: long preset=release targets=dunlin-bench packages=influxdb,victoria-metrics -- -s
+# check: long preset=release targets=shipped,dunlin-bench packages=influxdb,victoria-metrics -- -s
 import subprocess
 import sys
 from xml.etree import ElementTree

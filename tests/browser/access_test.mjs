@@ -1,4 +1,6 @@
 // Tests who gets into the console.
+//
+// check: long packages=caddy,nginx-light,openssl
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import fs from 'node:fs';

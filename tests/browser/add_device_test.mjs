@@ -1,4 +1,6 @@
 // Tests the page "Add a device" by running the commands that it shows.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, downloaded, isAccessible, scenario, shows, signIn } from './browser.mjs';

@@ -1,4 +1,6 @@
 // The pages Alerts, Rollouts and Sinks, and the rule editor.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';

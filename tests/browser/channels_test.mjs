@@ -1,4 +1,6 @@
 // Channels that an administrator adds while the gateway runs.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import fs from 'node:fs';

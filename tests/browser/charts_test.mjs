@@ -1,4 +1,6 @@
 // Tests dates, pinned ranges, names, units and kinds in charts. The steps share one gateway.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';

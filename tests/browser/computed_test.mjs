@@ -1,4 +1,6 @@
 // Computed values, queries with a range of time, and rules that are queries.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';

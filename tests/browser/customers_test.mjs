@@ -1,4 +1,6 @@
 // Tests the console of a viewer who is limited to a label.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { PASSWORD, eventually } from './fleet.mjs';

@@ -1,4 +1,6 @@
 // Tests dashboards, and that an edit survives the end of a session.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows, signIn } from './browser.mjs';
 import { eventually } from './fleet.mjs';

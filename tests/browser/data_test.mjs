@@ -1,4 +1,6 @@
 // Tests the pages about data: SQL and Tables.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, scenario, shows } from './browser.mjs';

@@ -1,4 +1,6 @@
 // Tests the table of devices, and the page of one device.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';

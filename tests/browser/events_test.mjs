@@ -1,4 +1,6 @@
 // Tests the page Events, and the timeline behind it.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { click, isAccessible, scenario, shows } from './browser.mjs';

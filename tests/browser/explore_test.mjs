@@ -1,4 +1,6 @@
 // Tests Explore and its charts.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';

@@ -1,4 +1,6 @@
 // Adds, tests, edits and removes inputs in the dialog "Add a sensor". The user needs no shell.
+//
+// check: long packages=python3
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import http from 'node:http';

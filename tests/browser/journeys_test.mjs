@@ -1,5 +1,7 @@
 // Plays a home user and an operator from start to end, on a desktop and on a phone. Both sign in,
 // and reach every page by its links. The desktop's user activates them with the keyboard.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import http from 'node:http';

@@ -1,5 +1,7 @@
 // Walks the main job with default settings: a server, two devices that join, a Python script as a
 // sensor, an outage, and the readings in a browser that verifies the server's certificate.
+//
+// check: medium packages=python3
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { scenario, shows, signIn } from './browser.mjs';

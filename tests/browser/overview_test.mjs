@@ -1,4 +1,6 @@
 // Tests Overview: the cards of sensors, and the list of problems.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';

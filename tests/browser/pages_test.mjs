@@ -1,4 +1,6 @@
 // Visits every page of a fleet in trouble.
+//
+// check: long
 import { isAccessible, scenario, shows } from './browser.mjs';
 import { pagesOf, trouble, visit } from './scenes.mjs';
 

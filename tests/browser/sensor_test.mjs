@@ -1,4 +1,6 @@
 // Tests the page of a sensor, the names of devices, and the selection by label.
+//
+// check: long
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';

@@ -1,4 +1,6 @@
 // Tests the page Storage.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';

@@ -1,4 +1,6 @@
 // Walks the pages and their dialogs, and fails where a word has a second meaning.
+//
+// check: long
 import assert from 'node:assert/strict';
 import { click, scenario } from './browser.mjs';
 import { eventually } from './fleet.mjs';

@@ -1,5 +1,5 @@
-# libFuzzer targets for the parsers of untrusted input. Only the preset `asan` builds them. Start
-# them with ./run.
+# libFuzzer targets for the parsers of untrusted input. Only the preset `asan` guides them by
+# coverage; fuzz_test.sh starts them.
 add_custom_target(fuzz_targets)
 
 # dunlin_fuzz(NAME DEPS ... [SOURCES ...]): builds the program fuzz-NAME from NAME_fuzz.cc.

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# tests/fuzz/fuzz_test.sh SECONDS [TARGET...]: runs each fuzz target for SECONDS, two at a time. First run
-# `cmake --preset asan && cmake --build --preset asan --target fuzz_targets`. Failing inputs go to
-# build/asan/crashes, and the corpus is in build/asan/corpus.
+# usage: tests/fuzz/fuzz_test.sh SECONDS [TARGET...]
+# Runs each fuzz target for SECONDS, two at a time, after `./check --build tests/fuzz/fuzz_test.sh`.
+# Failing inputs go to build/asan/crashes, and the corpus is in build/asan/corpus.
+#
+# check: long preset=asan targets=fuzz_targets packages=llvm,libclang-rt-dev -- 20
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit 2
 [[ ${1:-} =~ ^[1-9][0-9]*$ ]] || { sed -n 2,4p "${BASH_SOURCE[0]}" >&2; exit 2; }

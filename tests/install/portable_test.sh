@@ -1,20 +1,23 @@
 #!/usr/bin/env bash
-# usage: tests/install/portable_test.sh ARCHITECTURE
+# usage: tests/install/portable_test.sh [ARCHITECTURE]
 # Follows docs/guides/platforms.md on a device that is a chroot with only BusyBox. A name server and the fleet's
-# server run beside it, in namespaces of their own. Needs root, and the files of ./package.
+# server run beside it, in namespaces of their own.
+#
+# check: long root preset=package
+# check:   packages=dnsmasq-base,iproute2,mmdebstrap,procps,qemu-user-static,util-linux
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-[[ $# -gt 0 ]] || { sed -n '2,4s/^# //p' "$0" >&2 && exit 2; }
+if [[ $# -eq 0 ]]; then
+  for each in amd64 arm64 armhf; do "$0" $each; done
+  exit
+fi
+[[ $# -gt 1 ]] || "$root/package" "$1"
 architecture=$1
 source "$root/tests/install/debian/root.sh"
 source "$root/tests/support/shell.sh"
 archive=$(find "$root/build/packages" -name "dunlin-agent_*_$architecture.tar.gz" | grep .) || fail "run ./package $architecture"
 busybox=$debian_cache/busybox-$architecture
 export PATH=$root/build/package/bin:$PATH:/usr/sbin
-if [[ $EUID -ne 0 ]]; then
-  echo "skipped: docs/guides/platforms.md: only root can make a chroot"
-  exit 77
-fi
 
 # The script starts again as the first process of a PID namespace. All other processes end with it.
 if [[ $# -eq 1 ]]; then

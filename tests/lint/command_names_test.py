@@ -2,7 +2,7 @@
 
 It takes the commands from docs/reference/commands.md, so it needs no build.
 """
-# check: short
+# check: short targets=
 import os
 import re
 from pathlib import Path

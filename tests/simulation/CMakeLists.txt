@@ -39,5 +39,5 @@ dunlin_program(dunlin-sim
   DEPS dunlin_scenarios dunlin_micro_scenarios dunlin_scale dunlin_simulation)
 
 dunlin_tests(simulation_tests
-  LABELS simulation
+  CHECK "short DUNLIN_SEEDS=1"
   DEPS dunlin_scenarios dunlin_micro_scenarios dunlin_scale dunlin_simulation dunlin::gateway_manage dunlin::daemon)

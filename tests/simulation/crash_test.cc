@@ -1,4 +1,6 @@
 // Crashes at any moment, failing disks and lost databases. Acknowledged readings must survive.
+//
+// check: medium -- Clones.*
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,4 +1,7 @@
 // New readings arrive quickly, however large the backlog is.
+//
+// check: medium
+// check: long -- LiveFirst.ASlowGateway*
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
 # Breaks the product on purpose, with one patch of mutations/ at a time, and shows that a fixed set of runs
-# of dunlin-sim detects it. Works on a copy in build/mutations. `mutate NAME...` tries only these patches.
-# `mutate --apply` only checks that all patches still apply.
+# of dunlin-sim detects it. Works on a copy in build/mutations. Arguments name the patches to try.
+# `--apply` only checks that all patches still apply.
+#
+# check: short targets= packages=patch -- --apply
+# check: long targets= packages=patch
 set -uo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd) || exit 2
 root=$(cd "$here/../.." && pwd) || exit 2

@@ -1,4 +1,6 @@
 // The fleet converges despite any network fault, and sends few messages when idle.
+//
+// check: long -- Replication.ConvergesOnALossyBus
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

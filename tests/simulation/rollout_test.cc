@@ -1,5 +1,7 @@
 // Rolls an update out to 10,000 modelled devices in virtual time. The gateway's decisions and its
 // report are the real code. The network loses 5 % of all messages, and senders repeat them.
+//
+// check: long
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,4 +1,8 @@
 // Runs every written scenario and a fixed set of random ones, like dunlin-sim.
+//
+// check: medium -- */gateway_gone */gateways_in_turn */tables_after_a_year */tables_bounded
+// check:   */tables_cloned */tables_in_chaos */tables_like_sqlite */tables_restored Clones.*
+// check: long -- */gone_for_good */hostile_gateway */large_fleet
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,3 +1,7 @@
+add_library(dunlin_test_main STATIC test_main.cc)
+target_link_libraries(dunlin_test_main PUBLIC dunlin_options GTest::gmock)
+dunlin_use_precompiled(tests dunlin_test_main)
+
 add_library(dunlin_test_support STATIC bridged_mosquittos.cc http_client.cc mosquitto.cc nats_cluster.cc postgres.cc process.cc)
 target_link_libraries(dunlin_test_support PUBLIC dunlin_options dunlin::base Threads::Threads)
 target_compile_definitions(dunlin_test_support PRIVATE DUNLIN_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")

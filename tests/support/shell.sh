@@ -6,6 +6,11 @@ fail() {
   exit 1
 }
 
+skip() {
+  echo "skipped: $*"
+  exit 77
+}
+
 # until_true COMMAND... repeats the command until it succeeds. After 90 s it fails with the last output.
 until_true() {
   local deadline=$((SECONDS + 90))

@@ -3,7 +3,7 @@
 A reading has no time of its own, but its field `truth` has the true one. The story begins a week
 ago, and a power cut moves the true time on.
 """
-# check: medium targets=test-kernel packages=faketime
+# check: medium targets=shipped,test-kernel packages=faketime
 import csv
 import json
 import subprocess

@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
 # Runs ./quickstart without a terminal. Checks its story, and its console through the printed link.
+#
+# check: medium
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+source tests/support/shell.sh
 work=$(mktemp -d)
 env -u DUNLIN_TRUST_CLOCK ./quickstart --no-install </dev/null &>"$work/output" &
 quickstart=$!
 trap 'kill -CONT $quickstart 2>/dev/null && kill $quickstart; wait; cat "$work/output"; rm -rf "$work"' EXIT
 
-fail() { echo "check failed: $*" >&2 && exit 1; }
 await_line() {
   until grep -q "$1" "$work/output"; do
     kill -0 $quickstart 2>/dev/null || fail "it ended before it said: $1"

@@ -6,7 +6,7 @@ must be right, complete and without a warning. The test lists all false alarms b
 The readings carry the times of the past week, and time passes as it does. So a problem must end
 with its cause, and cannot just grow old.
 """
-# check: medium targets=test-micro,test-kernel packages=python3-paho-mqtt,procps,faketime
+# check: medium targets=shipped,test-micro,test-kernel packages=python3-paho-mqtt,procps,faketime
 import collections
 import csv
 import json

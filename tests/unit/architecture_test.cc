@@ -1,5 +1,7 @@
 // Checks project conventions: allowed includes between folders, and APIs banned from deterministic
 // code. tests/lint/style warns of long files and functions.
+//
+// check: medium -- Architecture.TheCoreIsDeterministic
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -1,7 +1,11 @@
 #!/usr/bin/env bash
 # Builds images for arm64 from cross-built programs, with the usual Dockerfile. Then runs a server
-# and an agent in QEMU's user emulation. Needs root.
+# and an agent in QEMU's user emulation.
+#
+# check: long root targets=
+# check:   packages=arch-test,iproute2,iptables,mmdebstrap,qemu-user-static,runc,slirp4netns,util-linux
 set -euo pipefail
+[[ -n ${DUNLIN_OUTER_NETWORK:-} ]] || packaging/tree arm64
 # shellcheck source=tests/install/docker/engine.sh
 source "$(dirname "${BASH_SOURCE[0]}")/engine.sh"
 # shellcheck disable=SC2034  # engine.sh reads it

@@ -1,5 +1,8 @@
 #!/usr/bin/env bash
-# Runs ./quickstart on a system that seems too old, with and without Docker. Needs root.
+# Runs ./quickstart on a system that seems too old, with and without Docker.
+#
+# check: long root targets=
+# check:   packages=arch-test,iproute2,iptables,mmdebstrap,runc,slirp4netns,util-linux
 set -euo pipefail
 # shellcheck source=tests/install/docker/engine.sh
 source "$(dirname "${BASH_SOURCE[0]}")/engine.sh"

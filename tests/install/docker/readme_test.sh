@@ -1,7 +1,11 @@
 #!/usr/bin/env bash
-# Runs the commands of docker/README.md, section by section, and checks their effects. Needs root.
+# Runs the commands of docker/README.md, section by section, and checks their effects.
 # Takes the files of ./package. With DUNLIN_BINARIES=source, Docker compiles the programs of the images.
+#
+# check: long root preset=package
+# check:   packages=arch-test,iproute2,iptables,mmdebstrap,runc,slirp4netns,util-linux
 set -euo pipefail
+[[ -n ${DUNLIN_OUTER_NETWORK:-} ]] || ./package
 # shellcheck source=tests/install/docker/engine.sh
 source "$(dirname "${BASH_SOURCE[0]}")/engine.sh"
 programs=$root/build/package
@@ -139,7 +143,7 @@ key_is_private() {
 a_certificate_renews_without_a_restart() {
   local round gateway live=$work/live
   mkdir "$live"
-  sed -n '/^```sh check=docker/,/^```$/{ /^```/!p }' ../docs/guides/internet.md >"$work/deploy.sh"
+  sed -n '/^```sh check=tests.install.docker/,/^```$/{ /^```/!p }' ../docs/guides/internet.md >"$work/deploy.sh"
   for round in first renewed; do
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$round \
       -addext subjectAltName=DNS:public.test -out "$live/fullchain.pem" -keyout "$live/privkey.pem" 2>/dev/null

@@ -1,14 +1,20 @@
 #!/usr/bin/env bash
-# usage: tests/install/firmware/cross_test.sh ARCHITECTURE
+# usage: tests/install/firmware/cross_test.sh [ARCHITECTURE]
 # Runs the tests that depend on the processor with the programs of ./package ARCHITECTURE, in QEMU's user
 # emulation. The integration tests and the gateway come from build/release.
+#
+# check: long preset=release targets=shipped,integration_tests
+# check:   packages=faketime,mmdebstrap,mtools,openssl,qemu-user-static,zstd
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
-[[ $# -eq 1 ]] || { sed -n 's/^# *//; 2,4p' "$0" >&2 && exit 2; }
+if [[ $# -eq 0 ]]; then
+  for each in arm64 armhf; do "$0" $each; done
+  exit
+fi
 architecture=$1
 build=$root/build/package-$architecture
 
-# A cross build has only the unit tests that tests/CMakeLists.txt chooses. These do not work in QEMU.
+# A cross build has only the unit tests that tests/register.cmake chooses. These do not work in QEMU.
 units_skipped=(
   "LineUdpTest.CountsDatagramsThatTheKernelDrops=QEMU does not support SO_RXQ_OVFL, the kernel's count"
   "ExecInputTest.AProgramThatIsNotThereIsAnError=QEMU replaces vfork by fork, so the parent does not see that exec failed"
@@ -60,8 +66,8 @@ in_two_shards() {
 
 "$root/packaging/tree" "$architecture"
 cmake "$build" -DDUNLIN_TESTS=ON >/dev/null
-cmake --build "$build" --target test-appender unit_tests
-emulate dunlin-agent dunlin test-appender unit_tests
+cmake --build "$build" --target test-appender core_tests unit_tests
+emulate dunlin-agent dunlin test-appender
 ln -s "$root/build/release/bin/dunlin-gateway" "$work"  # shells of tests look for it beside dunlin
 # The broker runs on this machine's processor, so its configuration must name the native plugin.
 sed -i "1a [ \"\$1 \$2\" != 'fleet init' ] || exec $root/build/release/bin/dunlin \"\$@\"" "$work/dunlin"
@@ -69,7 +75,7 @@ step built
 status=0
 DUNLIN_TEST_PROGRAMS=$work in_two_shards "$root/build/release/bin/integration_tests" "$integration" || status=1
 step "integration tests ran"
-slow=$(grep '^[^#]' "$root/tests/slow.txt" | paste -sd :)
-in_two_shards "$work/unit_tests" "$(without "${units_skipped[@]}"):$slow" || status=1
+GTEST_FILTER=$(without "${units_skipped[@]}") ctest --test-dir "$build" -R '^tests/unit/' -L '^short$' -j 2 \
+  --no-tests=error --no-label-summary --output-on-failure || status=1
 step "unit tests ran"
 exit "$status"

@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # Follows docs/guides/flashing.md with the class qemu-arm64: builds the image with the guide's command, and
 # takes the other steps in a browser.
+#
+# check: long root preset=release after=tests/install/firmware/trees_test.sh
+# check:   packages=chromium,libnss3-tools,npm,qemu-system-arm,u-boot-qemu
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
@@ -11,4 +14,4 @@ commands() {
 
 rm -f build/images/dunlin-*-qemu-arm64.img.xz
 bash -euc "$(commands docs/guides/flashing.md '# Flash a device' | sed s/raspberrypi-/qemu-/)"
-DUNLIN_BIN=$PWD/build/release/bin tests/browser/run flash.mjs "$PWD"/build/images/dunlin-*-qemu-arm64.img.xz
+tests/browser/run flash.mjs "$PWD"/build/images/dunlin-*-qemu-arm64.img.xz

@@ -150,6 +150,7 @@ TEST_P(Update, GoodVersionsAreKeptAfterOneBootEach) {
 }
 
 TEST_P(Update, BrokenAgentsReturnToTheOldVersion) {
+  if (GetParam() != "qemu-arm64") GTEST_SKIP() << "all classes share this code; arm64 tests it";
   // This agent works at first, and then a signal hits it before it has been healthy for 2 s.
   const auto hit_by = [](const std::string& signal) {
     return "echo 'killall -" + signal + " dunlin-agent' >>$probe";
@@ -183,6 +184,7 @@ TEST_P(Update, TheWatchdogEndsABootThatHangs) {
 }
 
 TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
+  if (GetParam() == "qemu-armhf") GTEST_SKIP() << "arm64 tests the same boot loader";
   const char* chosen = std::getenv("DUNLIN_SEED");
   const std::uint64_t seed = chosen == nullptr ? 20261225 : std::strtoull(chosen, nullptr, 10);
   std::printf("DUNLIN_SEED=%llu\n", (unsigned long long)seed);

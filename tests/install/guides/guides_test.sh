@@ -1,17 +1,18 @@
 #!/usr/bin/env bash
-# usage: tests/install/guides/guides_test.sh PACKAGES [PAGE...]
-# Follows README.md and the pages of docs/guides side by side, with the .deb files in the folder PACKAGES.
+# usage: tests/install/guides/guides_test.sh [PAGE...]
+# Follows README.md and the pages of docs/guides side by side, with the Debian packages of ./package.
 # CONTRIBUTING.md says how to write a page.
+#
+# check: long root preset=package
+# check:   packages=systemd,libnss-systemd,sudo,iproute2,procps,make,npm,openssl,tzdata
+# check:   packages=postgresql,clickhouse-server,prometheus,influxdb,influxdb-client,python3-pandas,python3-requests
+# check:   packages=dropbear-bin,openssh-client,openssh-sftp-server,haproxy,certbot,pebble
 set -euo pipefail
-packages=$(realpath "${1:?name the folder with the .deb files}")
-export packages
-shift
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 source tests/support/shell.sh
-if [[ $EUID -ne 0 ]]; then
-  echo "skipped: only root can run machines in namespaces"
-  exit 77
-fi
+[[ $EUID -eq 0 ]] || skip "only root can run machines in namespaces"
+./package
+export packages=$PWD/build/packages
 [[ $# -gt 0 ]] || set -- README.md docs/README.md docs/guides/*.md tests/install/guides/*.md
 
 # These pages need more than installed packages, so other tests run them.

@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
 # Runs the packaged server on Debian 13 in QEMU, because a container has no AppArmor of its own. The profile for
-# mosquitto allows no more than that of Ubuntu 26.04. Needs root, and the files of ./package for amd64.
+# mosquitto allows no more than that of Ubuntu 26.04.
+#
+# check: long root preset=package packages=e2fsprogs,mmdebstrap,qemu-system-x86
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 source tests/support/shell.sh
 source tests/install/debian/root.sh
 export PATH=$PATH:/usr/sbin
+./package
 system=$debian_cache/trixie-apparmor/root
 make_debian trixie "$system" --include=systemd-sysv,dbus,apparmor,linux-image-cloud-amd64,mosquitto,libcurl4t64,libpq5,procps
 work=$(mktemp -d)

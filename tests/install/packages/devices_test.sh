@@ -1,13 +1,24 @@
 #!/usr/bin/env bash
-# usage: tests/install/packages/devices_test.sh [ARCHITECTURE]
+# usage: tests/install/packages/devices_test.sh [ARCHITECTURE...]
 # Runs the packaged server on Debian 13, and adds empty Debian systems with the line of docs/guides/platforms.md.
-# Devices of another architecture run in QEMU's user emulation. Needs root, and the files of ./package.
+# Devices of another architecture run in QEMU's user emulation. The default is this machine's and arm64.
+#
+# check: long root preset=package packages=arch-test,mmdebstrap,qemu-user-static,slirp4netns
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 source tests/support/shell.sh
 source tests/install/debian/root.sh
 # The script starts again beside the server's container, where `inside` runs a command.
-[[ -n ${DUNLIN_CONTAINER:-} ]] || exec tests/install/debian/boot trixie build/packages --beside "$PWD/tests/install/packages/devices_test.sh" "$@"
+if [[ -z ${DUNLIN_CONTAINER:-} ]]; then
+  grep -qx VERSION_CODENAME=bookworm /etc/os-release || skip "packages for both releases are built on Debian 12"
+  [[ $# -gt 0 ]] || set -- "$(dpkg --print-architecture)" arm64
+  ./package
+  for architecture; do
+    ./package "$architecture"
+    tests/install/debian/boot trixie build/packages --beside "$PWD/tests/install/packages/devices_test.sh" "$architecture"
+  done
+  exit
+fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/nothing"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the Debian packages, and runs tests/install/packages/try in an empty container of this release and of Debian 13.
-# Needs root.
+#
+# check: long root preset=package packages=mmdebstrap,slirp4netns
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 source tests/support/shell.sh

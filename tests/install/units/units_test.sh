@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Installs Dunlin without packages, as docs/guides/install.md says, in a container with this machine's files.
-# Runs the systemd units there, with secrets that only root can read. Needs root.
+# Runs the systemd units there, with secrets that only root can read.
+#
+# check: long root preset=release packages=systemd,libnss-systemd
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 source tests/support/shell.sh
-[[ $EUID -eq 0 ]] || { echo "skipped: only root can run a systemd in namespaces" && exit 77; }
 given=$(mktemp -d)
 trap 'rm -rf "$given"' EXIT
 

@@ -342,7 +342,7 @@ def test_a_unit_needs_the_agreement_of_all_sensors(server, ask):
 
 def test_five_lines_of_the_guide(server, air, monkeypatch):
     guide = (ROOT / "docs/guides/analysis.md").read_text()
-    lines = guide.partition("```python check=analyst\n")[2].partition("```")[0]
+    lines = guide.partition("```python check=tests/interop/analyst\n")[2].partition("```")[0]
     assert len(lines.splitlines()) == 5
     token = server.dunlin("token", "add", "analyst", "--read").split()[-1]
     monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(server.dir / "authority/authority.crt"))

@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# Checks the generated dashboards against the types that Grafana publishes: tests/interop/grafana/types_test.sh
-# FOLDER. Works in that folder. Error messages name the line in the dashboard's JSON plus two.
+# Checks the generated dashboards against the types that Grafana publishes.
+# Works in build/grafana. Error messages name the line in the dashboard's JSON plus two.
+#
+# check: long targets= packages=npm
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-to=$1
+to=build/grafana
 mkdir -p "$to"
 cp "$here"/package.json "$here"/package-lock.json "$here"/.npmrc "$here"/types.ts "$to"
 cd "$to"

@@ -387,7 +387,7 @@ def test_deleting_by_device(server):
 @on("without_tokens")
 def test_duckdb_example(server):
     guide = (ROOT / "docs/guides/analysis.md").read_text()
-    example = guide.partition("```sh check=influxdb\n")[2].partition("```")[0]
+    example = guide.partition("```sh check=tests/interop/influxdb\n")[2].partition("```")[0]
     server.write(f"climate,room=hall temperature=20 {JUNE}\nclimate,room=hall temperature=21 {JUNE + 1}\n")
     said = run("bash", "-eo", "pipefail", "-c", example, cwd=server.folder,
                env={**os.environ, "PATH": f"{BIN}:{os.environ['PATH']}", "DUNLIN_URL": server.url})

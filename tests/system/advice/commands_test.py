@@ -1,5 +1,5 @@
 """Checks that tests.txt names a test for each command that the status advises."""
-# check: medium
+# check: medium targets=
 import re
 from collections import Counter
 from pathlib import Path

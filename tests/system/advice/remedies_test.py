@@ -1,6 +1,6 @@
 """Causes problems in real fleets, does what the status advises, and checks that they end."""
 # check: medium packages=faketime,python3-pytest-xdist -- -m "not long" -n 4
-# check: long targets=test-micro packages=faketime,python3-paho-mqtt,python3-pytest-xdist -- -m long -n 4
+# check: long targets=shipped,test-micro packages=faketime,python3-paho-mqtt,python3-pytest-xdist -- -m long -n 4
 import copy
 import json
 import os

@@ -1,6 +1,6 @@
 # Tests with real brokers and real processes. Each scenario has its own file.
 dunlin_tests(integration_tests
-  LABELS integration
+  CHECK "short packages=e2fsprogs,faketime,fish,groff-base,nats-server,openssl,prometheus,zsh,zstd"
   DEPS dunlin::agent dunlin::api dunlin::commands dunlin::image dunlin::shared_tables dunlin_bench_pipe dunlin_test_fleet dunlin_modbus nlohmann_json::nlohmann_json)
 dunlin_program(test-appender SOURCES appender.cc DEPS dunlin::node)
 # Nodes preload these libraries. They leave out the project's options, so they need no sanitizer.

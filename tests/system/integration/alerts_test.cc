@@ -1,4 +1,6 @@
 // Rules about many sensors: conditions, stored values, groups, silences and corrections.
+//
+// check: medium -- AlertsOfOneGateway.Corr*
 #include <gmock/gmock.h>
 
 #include "common/base/wall_clock.h"

@@ -1,5 +1,7 @@
 // Tests a broker outage too long for any in-memory buffer. The agent's log must retain the
 // readings.
+//
+// check: medium -- BrokerAway.ABacklogLarger*
 #include <gtest/gtest.h>
 
 #include "tests/support/eventually.h"

@@ -1,4 +1,7 @@
 // Runs the program `dunlin` in a shell, with a real broker, gateway and agent.
+//
+// check: medium -- CommandLine.Doctor* CommandLine.Import* CommandLine.UsesColours*
+// check:   CommandLine.StatusReportsAnInputWhile*
 #include "tests/support/faketime.h"
 #include "tests/system/integration/shell.h"
 

@@ -1,4 +1,6 @@
 // Corrections through the command line, in a fleet of real programs.
+//
+// check: medium -- Corrections.UndoExactly*
 #include <gmock/gmock.h>
 
 #include <filesystem>

@@ -1,5 +1,7 @@
 // Tests recovery from a damaged database. The node renames the file instead of overwriting it, and
 // salvages all readable segments into their original logs.
+//
+// check: medium -- Of/DamageTest.Unrecoverable*
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -1,5 +1,7 @@
 // A real Prometheus scrapes the gateways of a fleet. Every query of the dashboards must return
 // values.
+//
+// check: medium -- Dashboards.EveryVariable*
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

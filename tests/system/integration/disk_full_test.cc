@@ -1,5 +1,7 @@
 // Tests full disks and tight storage limits. A gateway acknowledges only what it has stored, agents
 // retain their readings, and dropped readings are reported.
+//
+// check: medium -- AgentBound.DropOldest* Bounds/GatewayDiskFullTest.* CrowdedGateway.*
 #include <gtest/gtest.h>
 #include <unistd.h>
 

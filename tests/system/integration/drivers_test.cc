@@ -1,5 +1,7 @@
 // Tests that sensor drivers are isolated from each other. One blocks indefinitely in a read and
 // another fails repeatedly, but the other drivers keep working.
+//
+// check: medium
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <unistd.h>

@@ -1,6 +1,8 @@
 // A fleet member floods the broker with garbage, so the gateway temporarily unsubscribes from its
 // topics. The gateway keeps receiving from a known honest agent, and discovers a new agent within a
 // minute.
+//
+// check: medium
 #include <gtest/gtest.h>
 
 #include <atomic>

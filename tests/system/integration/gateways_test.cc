@@ -1,6 +1,8 @@
 // Tests gateways that serve different cells (groups of agents) and replicate with each other. Each
 // must store the readings of all cells, even as gateways join, leave or go offline. Uses real
 // programs and a mosquitto with ACLs.
+//
+// check: medium -- Gateways.EachGatewayStores* Gateways.FleetContinues* Gateways.LateGateway*
 #include "tests/system/integration/three_gateways.h"
 
 namespace dunlin {

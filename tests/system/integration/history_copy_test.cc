@@ -1,4 +1,6 @@
 // Gateways copy the readings that the signed logs no longer have.
+//
+// check: medium -- HistoryCopy.*
 #include <gmock/gmock.h>
 
 #include <filesystem>

@@ -1,4 +1,6 @@
 // Runs `dunlin reading import` and `dunlin reading export` in a shell, with real programs.
+//
+// check: medium -- ImportCommand.ReadsEverything* ImportCommand.StopsBefore*
 #include "tests/system/integration/shell.h"
 
 namespace dunlin {

@@ -1,5 +1,7 @@
 // Tests changing a running agent's interest, the set of logs that it replicates: those of selected
 // nodes, or of the whole fleet. Uses real programs and a mosquitto with ACLs.
+//
+// check: medium
 #include <gtest/gtest.h>
 #include <signal.h>
 

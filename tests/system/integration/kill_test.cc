@@ -1,5 +1,7 @@
 // Kills agents, gateway and broker with SIGKILL at random moments. No acknowledged reading may be
 // lost or duplicated.
+//
+// check: medium -- Kill.ReadingsSurviveRandomKills
 #include <gtest/gtest.h>
 #include <signal.h>
 

@@ -1,5 +1,7 @@
 // An operator changes settings and runs commands on devices. Uses real programs and a mosquitto
 // with ACLs.
+//
+// check: medium -- Commands.DoNot* Settings.ADeviceReverts*
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -1,5 +1,7 @@
 // A fleet made by `dunlin`. Members connect over TLS with their bundles, and nobody else does. Each
 // member has only the rights that it needs at the broker.
+//
+// check: medium -- Membership.ADeviceRunsNo*
 #include "tests/system/integration/membership.h"
 
 #include <csignal>

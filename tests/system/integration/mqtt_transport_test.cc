@@ -1,3 +1,4 @@
+// check: medium -- */Mqtt311 MqttTransportTls.SparesASilentBroker*
 #include <arpa/inet.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

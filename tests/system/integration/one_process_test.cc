@@ -1,4 +1,6 @@
 // A gateway runs alone, takes readings itself, and later joins a fleet. Uses real programs.
+//
+// check: medium -- OneProcess.ReadsAnMqttInput* OneProcess.RetentionDeletes*
 #include <gmock/gmock.h>
 #include <unistd.h>
 

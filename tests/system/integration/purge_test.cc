@@ -1,4 +1,6 @@
 // A purge frees the room of deleted readings on every gateway, and nothing brings them back.
+//
+// check: medium
 #include <gmock/gmock.h>
 
 #include <filesystem>

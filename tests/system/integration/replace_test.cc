@@ -1,4 +1,6 @@
 // A new board continues a broken one. Uses real programs and mosquitto.
+//
+// check: medium -- Replace.ANewBoard*
 #include <gmock/gmock.h>
 
 #include "common/base/wall_clock.h"

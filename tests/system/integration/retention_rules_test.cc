@@ -1,4 +1,6 @@
 // Rules of retention through the command line and InfluxQL, with real programs.
+//
+// check: medium -- RetentionCommand.AGateway*
 #include <gmock/gmock.h>
 
 #include <filesystem>

@@ -1,5 +1,7 @@
 // Retention deletes old entries by age or by bytes. An agent deletes only what its gateway has
 // acknowledged, and none of these entries count as lost or missing.
+//
+// check: medium -- Retention.Agent* Retention.GatewayDeletesBySize
 #include <gtest/gtest.h>
 
 #include <chrono>

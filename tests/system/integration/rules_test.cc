@@ -1,4 +1,6 @@
 // Rules fire, switch and tell. Uses real programs, mosquitto, and servers for HTTP and SMTP.
+//
+// check: medium -- Rules.A* Rules.GatewaysEvaluate*
 #include <gmock/gmock.h>
 
 #include <filesystem>

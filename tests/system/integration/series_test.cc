@@ -1,4 +1,6 @@
 // Many tagged sensors behind one agent, with real programs. A plain SQLite table has the answers.
+//
+// check: medium -- Series.APacked*
 #include <gtest/gtest.h>
 
 #include "common/base/random.h"

@@ -1,5 +1,7 @@
 // Gateways and an agent write to shared tables offline, reconnect, and converge on the same rows.
 // Uses real programs and a mosquitto with ACLs.
+//
+// check: medium -- SharedTables.AWriteWaitsForGateways*
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

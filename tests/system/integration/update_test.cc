@@ -1,4 +1,6 @@
 // Updates an agent that runs from an archive, with real programs and a mosquitto with ACLs.
+//
+// check: medium
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>

@@ -1,4 +1,6 @@
 // A device on a small budget sends summaries, and the operator fetches its raw readings.
+//
+// check: medium
 #include <gmock/gmock.h>
 
 #include <filesystem>

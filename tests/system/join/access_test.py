@@ -222,8 +222,8 @@ def start_proxies(rig, nginx_lines, caddy_lines):
 
 def test_proxies_as_the_guide_has_them(rig):
     guide = (ROOT / "docs/guides/internet.md").read_text()
-    gate = Node(rig, "gateway", "gate", "http." + re.search(r"```toml check=join\n(.*)", guide)[1]).start()
-    recipes = [re.search(f"```{name} check=join\n(.*?)```", guide, re.S)[1].replace("7380", str(gate.port))
+    gate = Node(rig, "gateway", "gate", "http." + re.search(r"```toml check=tests/system/join\n(.*)", guide)[1]).start()
+    recipes = [re.search(f"```{name} check=tests/system/join\n(.*?)```", guide, re.S)[1].replace("7380", str(gate.port))
                for name in ("nginx", "caddy")]
     ports = start_proxies(rig, *recipes)
     for port in ports:

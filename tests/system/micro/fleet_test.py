@@ -1,5 +1,5 @@
 """Runs agent/micro against `dunlin server`, and checks what the fleet's other features make of it."""
-# check: long targets=test-micro packages=python3-paho-mqtt
+# check: long targets=shipped,test-micro packages=python3-paho-mqtt
 import contextlib
 import csv
 import json

@@ -2,7 +2,7 @@
 
 Both use the same broker and TLS. Neither pays for its first connect or for keep-alives.
 """
-# check: long targets=test-micro packages=faketime,python3-paho-mqtt -- -s
+# check: long targets=shipped,test-micro packages=faketime,python3-paho-mqtt -- -s
 import json
 import math
 import random

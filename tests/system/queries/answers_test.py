@@ -3,8 +3,8 @@
 The chosen tests share their fleets, because most of the time goes into changing the fleets' states.
 So a fixture asks all questions, and each test reports the wrong answers to its file or seed.
 """
-# check: short targets=test-query-api packages=tzdata -- -m "not long"
-# check: long targets=test-query-api packages=tzdata -- -m long
+# check: short targets=shipped,test-query-api packages=tzdata -- -m "not long"
+# check: long targets=shipped,test-query-api packages=tzdata -- -m long
 import os
 from pathlib import Path
 

@@ -1,5 +1,5 @@
 """Shows the effect of the settings that no test of a feature covers."""
-# check: medium targets=test-gpio-chip packages=openssl
+# check: medium targets=shipped,test-gpio-chip packages=openssl
 import base64
 import contextlib
 import json

@@ -3,7 +3,7 @@
 # Breaks the product with one patch of mutations/ at a time, and shows that the short soak finds it.
 # The first line of a patch is a pattern for the failure. Arguments choose patches by name.
 # It works on an overlay that leaves the checkout as it is.
-# check: long root preset=release targets=dunlin-updater packages=postgresql,clickhouse-server,python3-influxdb,faketime,iproute2,util-linux,patch
+# check: long root preset=release targets=shipped,dunlin-updater packages=postgresql,clickhouse-server,python3-influxdb,faketime,iproute2,util-linux,patch
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 

@@ -6,8 +6,8 @@ DUNLIN_SEED      replays the faults of a seed
 DUNLIN_MINUTES   lets the long test begin rounds for so long, instead of 15 minutes
 DUNLIN_HOLD=1    keeps a failed fleet running, for nsenter
 """
-# check: medium root targets=dunlin-updater packages=postgresql,clickhouse-server,python3-influxdb,faketime,iproute2,util-linux -- -s -m "not long"
-# check: long root preset=release targets=dunlin-updater packages=postgresql,clickhouse-server,python3-influxdb,faketime,iproute2,util-linux -- -s -m long
+# check: medium root targets=shipped,dunlin-updater packages=postgresql,clickhouse-server,python3-influxdb,faketime,iproute2,util-linux -- -s -m "not long"
+# check: long root preset=release targets=shipped,dunlin-updater packages=postgresql,clickhouse-server,python3-influxdb,faketime,iproute2,util-linux -- -s -m long
 import contextlib
 import os
 import pathlib

@@ -1,4 +1,4 @@
-dunlin_tests(micro_tests LABELS unit PROCESSES 4 DEPS dunlin_micro_client dunlin::replication dunlin::security)
+dunlin_tests(micro_tests CHECK short DEPS dunlin_micro_client dunlin::replication dunlin::security)
 if(TARGET micro_tests)
   target_sources(micro_tests PRIVATE ${PROJECT_SOURCE_DIR}/tests/support/micro/fast_signature.cc)
   target_link_options(micro_tests PRIVATE -Wl,--wrap=psa_hash_setup)  # for hash_failure_test.cc

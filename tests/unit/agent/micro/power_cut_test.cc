@@ -1,5 +1,7 @@
 // Cuts the power at random bytes of programs and erases. DUNLIN_MICRO_CUTS sets the number of cuts,
 // and DUNLIN_MICRO_SEED the first seed. Each seed is the life of one device.
+//
+// check: long DUNLIN_MICRO_CUTS=100000
 #include "tests/unit/agent/micro/rig.h"
 
 namespace dunlin::test {

@@ -1,3 +1,4 @@
+// check: medium -- NodeTest.MutesNobodyInAVeryLargeCell
 #include "common/node/node.h"
 
 #include <gtest/gtest.h>

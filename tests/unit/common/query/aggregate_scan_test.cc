@@ -1,5 +1,7 @@
 // Each function that depends on the order of readings must agree with a plain implementation, on
 // random series with late readings, however these are split into logs, segments and chunks.
+//
+// check: medium -- Seeds/*/[2-9]
 #include "common/query/aggregate_scan.h"
 
 #include <gmock/gmock.h>

@@ -1,3 +1,4 @@
+// check: medium -- Seeds/*/[2-9]
 #include <gmock/gmock.h>
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// check: medium -- *EveryFlippedBit*
 #include "common/security/certificate.h"
 
 #include <gtest/gtest.h>

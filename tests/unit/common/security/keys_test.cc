@@ -1,3 +1,4 @@
+// check: medium -- *EveryFlippedBit*
 #include "common/security/keys.h"
 #include "common/base/owned.h"
 

@@ -1,3 +1,4 @@
+// check: medium -- QuarantineTest.EvictsTheOldestItemOfTheLargestSender
 #include "common/storage/quarantine.h"
 
 #include <cstring>

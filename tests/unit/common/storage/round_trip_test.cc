@@ -1,5 +1,7 @@
 // Stores random control entries, such as stream definitions. The store must reopen and read them
 // all back.
+//
+// check: medium
 #include "common/core/log/chain.h"
 #include "common/query/query.h"
 #include "common/storage/log_store.h"

@@ -1,5 +1,7 @@
 // Random tagged readings go into a gateway's store and into a plain SQLite table. Random questions
 // must get equal answers before, during and after packing, and after a crash at any step of it.
+//
+// check: medium -- Seeds/*/[2-9]
 #include <gmock/gmock.h>
 
 #include <cmath>

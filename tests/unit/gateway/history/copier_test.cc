@@ -1,3 +1,4 @@
+// check: medium -- CopierTest.ANewGateway*
 #include "gateway/history/copier.h"
 
 #include <gmock/gmock.h>

@@ -1,5 +1,7 @@
 // Random readings and corrections go into a gateway's store, and into an ordinary table of SQLite.
 // Both must give the same answers while the readings are late, fresh, packed, and summarised.
+//
+// check: medium -- Seeds/*/[2-9]
 #include <gmock/gmock.h>
 
 #include "common/base/random.h"

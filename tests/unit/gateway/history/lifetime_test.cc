@@ -1,10 +1,13 @@
 // Ten years of gateways in virtual time, against a model that keeps every write. Each answer is
 // right, or has a warning that covers the difference and that something in its past justifies.
-// DUNLIN_LIFETIME_SEED draws another life.
+// Each run draws a new seed, which DUNLIN_LIFETIME_SEED repeats.
+//
+// check: long
 #include <gmock/gmock.h>
 
 #include <filesystem>
 #include <fstream>
+#include <random>
 
 #include "gateway/corrections/correction_request.h"
 #include "gateway/history/copier.h"
@@ -101,7 +104,8 @@ class Lifetime : public testing::TestWithParam<bool> {
   static bool is_fleet() { return GetParam(); }
   static std::uint64_t seed() {
     const char* const given = std::getenv("DUNLIN_LIFETIME_SEED");
-    return given != nullptr ? std::stoull(given) : 1;
+    static const std::uint64_t drawn = std::random_device()() % 32768;
+    return given != nullptr ? std::stoull(given) : drawn;
   }
   static void must(const auto& result, int line = __builtin_LINE()) {
     EXPECT_TRUE(result.ok()) << "line " << line << ": " << result.error().message();
@@ -543,8 +547,6 @@ class Lifetime : public testing::TestWithParam<bool> {
 };
 
 TEST_P(Lifetime, EachAnswerIsRightOrNamesWhatItLacks) {
-  if (is_fleet() && std::getenv("DUNLIN_LIFETIME_SEED") == nullptr)
-    GTEST_SKIP() << "./check lifetime runs the fleet";
   for (Device& device : devices_) boot(device);
   for (int i = 0; i < (is_fleet() ? 2 : 1); ++i) add_gateway();
   for (int step = 1; step <= kSteps && !HasFailure(); ++step) {

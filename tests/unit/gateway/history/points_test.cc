@@ -1,5 +1,7 @@
 // Random points go into a gateway's store, and into a map that applies InfluxDB's rule. Both must
 // give the same answers while the points are in the head, packed, and reduced to summaries.
+//
+// check: medium -- Seeds/*/[2-9]
 #include <gmock/gmock.h>
 
 #include <cmath>

@@ -1,3 +1,4 @@
+// check: medium -- *EveryFlippedBit*
 #include "common/core/codec/log_state_codec.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// check: medium -- SegmentCodec.NoFlippedBit*
 #include "common/core/codec/segment_codec.h"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// check: medium -- PeerTableTest.IsBounded
 #include "common/core/replication/replica.h"
 
 #include "common/core/log/limits.h"

@@ -1,5 +1,7 @@
 // Round-trips random messages. Truncated encodings must be rejected, and a flipped bit must be
 // rejected or decode to a different message.
+//
+// check: medium
 #include "common/core/replication/envelope.h"
 #include "tests/support/generators.h"
 

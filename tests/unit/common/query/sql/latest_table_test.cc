@@ -1,3 +1,4 @@
+// check: medium -- Seeds/*/[2-9]
 #include "common/query/sql/latest_table.h"
 
 #include <gtest/gtest.h>

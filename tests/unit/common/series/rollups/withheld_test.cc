@@ -1,3 +1,4 @@
+// check: medium -- Seeds/*/[2-9]
 #include "common/series/rollups/withheld.h"
 
 #include <gmock/gmock.h>

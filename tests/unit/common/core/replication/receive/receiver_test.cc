@@ -1,3 +1,4 @@
+// check: medium -- ReceiverTest.ADeviceThatLosesItsDatabase*
 #include "common/core/replication/receive/receiver.h"
 
 #include "tests/support/vectors/samples.h"
