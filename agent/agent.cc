@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "agent/http/endpoints.h"
 #include "agent/manage/commands.h"
 #include "agent/manage/input_reports.h"
 #include "agent/manage/questions.h"
@@ -13,7 +14,6 @@
 #include "agent/manage/schema_reports.h"
 #include "agent/manage/settings.h"
 #include "agent/manage/updates.h"
-#include "agent/module.h"
 #include "agent/rules/rules.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
@@ -23,6 +23,7 @@
 #include "common/inputs/sampler.h"
 #include "common/inputs/trial.h"
 #include "common/node/node.h"
+#include "common/tables/service/table_service.h"
 
 namespace dunlin::agent {
 
@@ -53,24 +54,23 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   std::stop_source session = device.session();
   const std::stop_callback on_stop(stop, [&] { session.request_stop(); });
   std::unique_ptr<SharedTables> tables;
-  if (config.database.tables) {
-    DUNLIN_ASSIGN(tables, load_tables(device.node(), config));
-  }
+  if (config.database.tables)
+    tables = tables::TableService::start(device.node(), config.database.data_dir);
   feature::Context context({device.node(), config, database.path(), tables.get(), &database});
   schema_reports.attach(context);
   attach_inputs(context, device.node(), device.sampler(), session.get_token());
   context.set_link_unmetered = std::bind_front(&Database::set_link_unmetered, &database);
   api::HttpApi* http = nullptr;
-  const auto load_http = [&]() -> Result<void> {
+  const auto start_api = [&]() -> Result<void> {
     if (http) return {};
-    DUNLIN_ASSIGN(http, load_http_api(context));
+    DUNLIN_ASSIGN(http, start_http_api(context));
     return {};
   };
   bool logged = false;
   // If the HTTP port is taken, the agent keeps recording readings and tries the port again later.
   const auto start_http = [&] {
     if (config.http_listen.empty() || (http && http->port() != 0)) return;
-    Result<void> started = load_http();
+    Result<void> started = start_api();
     if (started.ok()) started = http->listen(config.http_listen);
     if (started.ok()) {
       if (logged) telemetry::info("http_started", {{"http_port", http->port()}});
@@ -85,7 +85,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
     }
   };
   const auto answer_commands = [&](FileDescriptor listener) -> Result<void> {
-    DUNLIN_TRY(load_http());
+    DUNLIN_TRY(start_api());
     http->answer_commands(std::move(listener));
     return {};
   };

@@ -12,7 +12,6 @@
 #include "common/daemon/program.h"
 #include "common/feature/server_copies.h"
 #include "common/inputs/attach.h"
-#include "common/inputs/http/http.h"
 #include "common/inputs/sampler.h"
 #include "common/inputs/trial.h"
 #include "common/node/node.h"
@@ -179,7 +178,6 @@ int main(int argc, char** argv) {
   // Let the threads share one heap for each core. With glibc's default of eight for each core,
   // each thread has its own, and no other thread can use what it has freed.
   mallopt(M_ARENA_MAX, static_cast<int>(std::max(2U, std::thread::hardware_concurrency())));
-  inputs::open_http_port = http::open_sensor_port;
   inputs::RunningInputs running;
   const daemon::Program program{"dunlin-gateway", Role::gateway,
                                 std::bind_front(gateway::configure, std::ref(running)),

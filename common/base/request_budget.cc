@@ -33,9 +33,6 @@ struct BudgetAccount {
 };
 
 thread_local RequestBudget::Scope* budget_scope = nullptr;
-RequestBudget::Scope*& own_budget_scope() {
-  return budget_scope;
-}
 
 // A charged block ends with the id of its budget, mixed with its address. So other blocks need no
 // header. A chance match could only make an account too low.
@@ -49,10 +46,8 @@ BlockMark* mark_of_block(void* block, std::size_t size) {
   return reinterpret_cast<BlockMark*>(static_cast<char*>(block) + size - sizeof(BlockMark));
 }
 
-}  // namespace
-
-struct RequestBudget::Shared {
-  Scope*& (*scope)() = nullptr;  // set when a module shares this state
+// The state that all requests of the process share.
+struct Budgets {
   std::atomic<std::uint32_t> open, opened, accounts_used;
   std::atomic<std::ptrdiff_t> node_bytes;
   std::mutex disk_mutex;
@@ -63,15 +58,7 @@ struct RequestBudget::Shared {
   BudgetAccount& account(std::uint32_t id) { return accounts[id % kAccounts]; }
   std::span<BudgetAccount> used() { return {accounts.data(), accounts_used.load()}; }
 };
-
-namespace {
-
-constinit RequestBudget::Shared own_budgets{};
-constinit RequestBudget::Shared* budgets = &own_budgets;
-
-RequestBudget::Scope*& running_scope() {
-  return budgets == &own_budgets ? budget_scope : budgets->scope();
-}
+constinit Budgets budgets{};
 
 std::shared_ptr<RequestBudget> running_or_new_budget() {
   std::shared_ptr<RequestBudget> budget = RequestBudget::running();
@@ -88,37 +75,28 @@ std::chrono::nanoseconds thread_processor_time() {
   return std::chrono::seconds(used.tv_sec) + std::chrono::nanoseconds(used.tv_nsec);
 }
 
-RequestBudget::Shared* RequestBudget::shared() {
-  if (budgets->scope == nullptr) budgets->scope = own_budget_scope;
-  return budgets;
-}
-
-void RequestBudget::use(Shared* of_program) {
-  budgets = of_program;
-}
-
 void RequestBudget::set_machine_memory(std::uint64_t bytes) {
-  budgets->node_bytes =
+  budgets.node_bytes =
       static_cast<std::ptrdiff_t>(std::min<std::uint64_t>(bytes / 8 * 3, kNodeBytesMax));
 }
 
 std::int64_t RequestBudget::memory_of_all() {
-  return std::int64_t{budgets->node_bytes} * 3 / 2;
+  return std::int64_t{budgets.node_bytes} * 3 / 2;
 }
 
 RequestBudget::RequestBudget(Options options) : options_(std::move(options)) {
-  const std::uint32_t round = 1 + budgets->opened++ % (kBudgetIds / kAccounts - 1);
+  const std::uint32_t round = 1 + budgets.opened++ % (kBudgetIds / kAccounts - 1);
   for (std::uint32_t index = 0; index < kAccounts; ++index) {
-    BudgetAccount& account = budgets->accounts[index];
+    BudgetAccount& account = budgets.accounts[index];
     std::uint32_t seen = account.id;
     if (seen != 0 || !account.id.compare_exchange_strong(seen, round * kAccounts + index)) continue;
     id_ = account.id;
     account.memory = account.file_steps = 0;
     account.upload = options_.upload;
     account.client = std::hash<std::string>()(options_.client);
-    while (seen <= index && !budgets->accounts_used.compare_exchange_weak(seen, index + 1)) {
+    while (seen <= index && !budgets.accounts_used.compare_exchange_weak(seen, index + 1)) {
     }
-    budgets->open += 1;
+    budgets.open += 1;
     return;
   }
   failure_ = Failure::shared_memory;
@@ -126,22 +104,22 @@ RequestBudget::RequestBudget(Options options) : options_(std::move(options)) {
 
 RequestBudget::~RequestBudget() {
   if (id_ == 0) return;
-  BudgetAccount& account = budgets->account(id_);
+  BudgetAccount& account = budgets.account(id_);
   account.memory = account.file_steps = 0;
   account.id = 0;
-  budgets->open -= 1;
+  budgets.open -= 1;
 }
 
 RequestBudget::Failure RequestBudget::memory_failure() const {
-  const BudgetAccount& own = budgets->account(id_);
+  const BudgetAccount& own = budgets.account(id_);
   if (own.memory < kSettledBytes) return Failure::none;
   std::int64_t of_client = 0, of_all = 0;
-  for (const BudgetAccount& each : budgets->used()) {
+  for (const BudgetAccount& each : budgets.used()) {
     if (each.upload != options_.upload) continue;
     of_all += each.memory;
     if (each.client == own.client) of_client += each.memory;
   }
-  const std::ptrdiff_t known = budgets->node_bytes, divisor = options_.upload ? 2 : 1;
+  const std::ptrdiff_t known = budgets.node_bytes, divisor = options_.upload ? 2 : 1;
   const std::ptrdiff_t all_max = (known > 0 ? known : kNodeBytesMax) / divisor;
   const std::ptrdiff_t share =
       options_.trusted ? all_max : std::min(kClientBytesMax / divisor, all_max / 4 * 3);
@@ -190,7 +168,7 @@ Result<void> RequestBudget::state() {
 
 RequestBudget::Scope::Scope(std::shared_ptr<RequestBudget> budget)
     : budget_(std::move(budget)),
-      outer_(std::exchange(running_scope(), budget_ != nullptr ? this : nullptr)) {
+      outer_(std::exchange(budget_scope, budget_ != nullptr ? this : nullptr)) {
   settle();
 }
 
@@ -200,10 +178,10 @@ RequestBudget::Scope::Scope() : Scope(running_or_new_budget()) {
 
 RequestBudget::Scope::~Scope() {
   settle();
-  running_scope() = outer_;
+  budget_scope = outer_;
   // Each thread has its own heap, and would keep as much as its largest request has needed.
   if (budget_ != nullptr && (outer_ == nullptr || outer_->budget_ != budget_) &&
-      budgets->account(budget_->id_).was_large.exchange(false))
+      budgets.account(budget_->id_).was_large.exchange(false))
     ::malloc_trim(0);
 }
 
@@ -215,7 +193,7 @@ void RequestBudget::Scope::add(std::ptrdiff_t bytes) {
 void RequestBudget::Scope::settle() {
   if (budget_ == nullptr || budget_->id_ == 0) return;
   constexpr std::ptrdiff_t kLargeBytes = 16 << 20;
-  BudgetAccount& account = budgets->account(budget_->id_);
+  BudgetAccount& account = budgets.account(budget_->id_);
   if ((account.memory += unsettled_) > kLargeBytes && unsettled_ >= kSettledBytes)
     account.was_large = true;
   unsettled_ = 0;
@@ -223,13 +201,13 @@ void RequestBudget::Scope::settle() {
 }
 
 std::shared_ptr<RequestBudget> RequestBudget::running() {
-  const Scope* const scope = running_scope();
+  const Scope* const scope = budget_scope;
   return scope != nullptr ? scope->budget_ : nullptr;
 }
 
 bool RequestBudget::exhausted() {
   constexpr unsigned kChecksPerClock = 1024;  // reading the clock is a system call
-  Scope* const scope = running_scope();
+  Scope* const scope = budget_scope;
   if (scope == nullptr) return false;
   RequestBudget& budget = *scope->budget_;
   if (std::exchange(scope->over_, false)) budget.fail(budget.memory_failure());
@@ -246,17 +224,17 @@ Result<void> RequestBudget::check() {
 }
 
 Result<void> RequestBudget::outcome() {
-  const Scope* const scope = running_scope();
+  const Scope* const scope = budget_scope;
   return scope != nullptr ? scope->budget_->state() : Result<void>();
 }
 
 void RequestBudget::progress() {
-  for (Scope* scope = running_scope(); scope != nullptr; scope = scope->outer_)
+  for (Scope* scope = budget_scope; scope != nullptr; scope = scope->outer_)
     scope->time_began_.reset();
 }
 
 void* RequestBudget::allocate(std::size_t bytes) {
-  Scope* const scope = running_scope();
+  Scope* const scope = budget_scope;
   if (scope == nullptr || bytes > SIZE_MAX / 2) return std::malloc(bytes);
   // With `volatile`, the compiler does not take the requested size for the size of the block.
   void* volatile const block = std::malloc(bytes + sizeof(BlockMark));
@@ -268,14 +246,14 @@ void* RequestBudget::allocate(std::size_t bytes) {
 }
 
 void RequestBudget::release(void* block) {
-  const bool may_be_charged = budgets->open.load(std::memory_order_relaxed) > 0;
+  const bool may_be_charged = budgets.open.load(std::memory_order_relaxed) > 0;
   const std::size_t size = may_be_charged ? ::malloc_usable_size(block) : 0;
   if (size >= sizeof(BlockMark)) {
     volatile BlockMark* const mark = mark_of_block(block, size);
     if (const std::uint64_t id = mark->value ^ mask_of_block(block); id > 0 && id < kBudgetIds) {
       mark->value = 0;
-      Scope* const scope = running_scope();
-      BudgetAccount& account = budgets->account(static_cast<std::uint32_t>(id));
+      Scope* const scope = budget_scope;
+      BudgetAccount& account = budgets.account(static_cast<std::uint32_t>(id));
       if (scope != nullptr && scope->budget_->id_ == id) {
         scope->add(-static_cast<std::ptrdiff_t>(size));
       } else if (account.id == id) {
@@ -290,7 +268,7 @@ void RequestBudget::release(void* block) {
 // and the next overdraft lets it roll back.
 bool RequestBudget::allows_sql(std::size_t bytes) {
   constexpr std::size_t kOverdraftBytes = 2 << 20;
-  Scope* const scope = running_scope();
+  Scope* const scope = budget_scope;
   if (scope == nullptr || !scope->foreign_sql_ || !exhausted()) return true;
   scope->overdrawn_ += bytes;
   if (scope->overdrawn_ <= kOverdraftBytes) return true;
@@ -301,9 +279,9 @@ bool RequestBudget::allows_sql(std::size_t bytes) {
 void RequestBudget::keep_free(const std::string& path, std::uint64_t bytes) {
   struct stat status {};
   if (::stat(path.c_str(), &status) != 0) return;
-  const std::lock_guard lock(budgets->disk_mutex);
-  budgets->kept_device = status.st_dev;
-  budgets->kept_bytes = bytes;
+  const std::lock_guard lock(budgets.disk_mutex);
+  budgets.kept_device = status.st_dev;
+  budgets.kept_bytes = bytes;
 }
 
 bool RequestBudget::disk_has(const std::string& path, std::uint64_t bytes) {
@@ -312,27 +290,27 @@ bool RequestBudget::disk_has(const std::string& path, std::uint64_t bytes) {
   if (::statfs(path.c_str(), &disk) != 0 || disk.f_blocks == 0 ||
       ::stat(path.c_str(), &status) != 0)
     return true;
-  const std::lock_guard lock(budgets->disk_mutex);
-  const std::uint64_t kept = status.st_dev == budgets->kept_device ? budgets->kept_bytes : 0;
+  const std::lock_guard lock(budgets.disk_mutex);
+  const std::uint64_t kept = status.st_dev == budgets.kept_device ? budgets.kept_bytes : 0;
   return bytes + kept <= disk.f_bavail * static_cast<std::uint64_t>(disk.f_bsize);
 }
 
 // A client may hold as much as it leaves to the others, which is half of the room.
 bool RequestBudget::File::grow(std::int64_t size, const std::string& folder) {
-  Scope* const scope = running_scope();
+  Scope* const scope = budget_scope;
   const std::uint32_t id = scope != nullptr ? scope->budget_->id_ : 0;
   if (id != id_) close();
   const auto more = static_cast<std::ptrdiff_t>(size / kStepBytes) - steps_;
   steps_ += more;
   id_ = id;
   if (id == 0) return true;
-  BudgetAccount& own = budgets->account(id);
+  BudgetAccount& own = budgets.account(id);
   own.file_steps += more;
   struct statfs disk {};
   in_memory_ = ::statfs(folder.c_str(), &disk) == 0 && disk.f_type == TMPFS_MAGIC;
   if (in_memory_) scope->add(more * std::ptrdiff_t{kStepBytes});
   std::int64_t held = 0;
-  for (const BudgetAccount& each : budgets->used()) {
+  for (const BudgetAccount& each : budgets.used()) {
     if (each.client == own.client) held += each.file_steps * kStepBytes;
   }
   if (!disk_has(folder, static_cast<std::uint64_t>(held))) scope->budget_->fail(Failure::disk);
@@ -340,7 +318,7 @@ bool RequestBudget::File::grow(std::int64_t size, const std::string& folder) {
 }
 
 void RequestBudget::File::close() {
-  if (BudgetAccount& account = budgets->account(id_); id_ != 0 && account.id == id_) {
+  if (BudgetAccount& account = budgets.account(id_); id_ != 0 && account.id == id_) {
     account.file_steps -= steps_;
     if (in_memory_) account.memory -= steps_ * std::ptrdiff_t{kStepBytes};
   }

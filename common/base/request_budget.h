@@ -117,11 +117,6 @@ class RequestBudget {
   // Returns the limit of all requests together, or 0 before set_machine_memory().
   static std::int64_t memory_of_all();
 
-  // A module has its own copy of this class, and must use the program's state in place of its own.
-  struct Shared;
-  static Shared* shared();
-  static void use(Shared* of_program);
-
  private:
   enum class Failure { none, memory, shared_memory, disk, time, revoked };
   Failure memory_failure() const;

@@ -23,8 +23,8 @@ struct PostedReadings {
   std::string token = {};  // the name of the client's access token, whose quota they take
 };
 
-// Stores the readings that clients post in the node's own log. This is an interface because the
-// loadable module of an agent has no code of the node. Thread-safe.
+// Stores the readings that clients post in the node's own log. Tests and fuzzers implement it
+// without a node. Thread-safe.
 class Appender {
  public:
   virtual ~Appender() = default;

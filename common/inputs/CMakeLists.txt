@@ -40,7 +40,7 @@ dunlin_library(inputs
     answers.cc attach.cc backlogs.cc chips.cc delivered_inputs.cc logins.cc machine.cc
     reading_text.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
-  PRIVATE_DEPS dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
+  PRIVATE_DEPS dunlin::http dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
 # The HTTP API uses this part without the drivers.
 dunlin_library(input_streams
   SOURCES repeated_hour.cc streams.cc

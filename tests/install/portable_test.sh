@@ -111,7 +111,7 @@ END
   shows "exec inputs inherit no library path" has at_gateway "stream_child WHERE variables = 0"
 }
 
-use_modules() {
+use_tables_and_socket() {
   at_gateway "CREATE TABLE places(name TEXT PRIMARY KEY)" >tables.log
   at_gateway "INSERT INTO places VALUES ('gate')" >>tables.log
   shows "a table reaches the agent" has at_agent places
@@ -146,7 +146,7 @@ make_device
 boot
 follow_the_page
 move_and_reboot
-use_modules
+use_tables_and_socket
 restart
 update
 renew

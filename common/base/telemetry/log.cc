@@ -12,7 +12,6 @@
 #include <cmath>
 #include <mutex>
 
-#include "common/base/telemetry/log_modules.h"
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
 #include "dunlin/bytes.h"
@@ -28,8 +27,6 @@ constexpr std::chrono::milliseconds kTimeout(100);  // how long to wait for a sl
 
 std::atomic<Format> current_format{Format::logfmt};
 std::atomic<int> output{STDERR_FILENO};
-std::mutex configuring;
-ConfigureModule configure_module = nullptr;  // guarded by `configuring`
 
 // The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
 std::mutex writing;
@@ -187,21 +184,11 @@ std::optional<Format> format_from(std::string_view name) {
   return std::nullopt;
 }
 
-void keep_configured(ConfigureModule configure) {
-  const std::lock_guard lock(configuring);
-  configure_module = configure;
-  configure(detail::level, current_format);
-}
-
 void set_level(Level level) {
-  const std::lock_guard lock(configuring);
   detail::level = level;
-  if (configure_module != nullptr) configure_module(level, current_format);
 }
 void set_format(Format format) {
-  const std::lock_guard lock(configuring);
   current_format = format;
-  if (configure_module != nullptr) configure_module(detail::level, format);
 }
 void set_output(int fd) {
   output = fd;

@@ -1,8 +1,7 @@
-#include "common/inputs/http/http.h"
-
 #include "common/base/host_port.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
+#include "common/http/sensor_port.h"
 #include "common/inputs/intake.h"
 #include "common/inputs/recent_messages.h"
 
@@ -27,7 +26,6 @@ class HttpInput final : public Input {
       : port_(std::move(port)), format_(std::move(format)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
-    if (open_http_port == nullptr) return {Errc::unsupported, "this program has no HTTP server"};
     SelfDefiningStreams streams;
     http::SensorPort port = port_;
     port.take = [&](const std::string& sender, std::string_view message) {
@@ -36,7 +34,7 @@ class HttpInput final : public Input {
     port.refused = [&](const std::string& why) {
       sink.report(port_.listen, {Errc::malformed, why});
     };
-    const Result<std::shared_ptr<void>> server = open_http_port(port);
+    const Result<std::shared_ptr<void>> server = http::open_sensor_port(port);
     if (!server.ok()) {
       DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
       if (home.trial && server.error().reason == http::kAddressInUse)

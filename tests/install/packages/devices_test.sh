@@ -51,7 +51,6 @@ is_refused() {
   said "$1"
   echo "ok: a device stays unchanged after: $1"
 }
-# The agent loads a module for this.
 serves_requests='dunlin reading append air temperature=21.5'
 
 # No device can resolve the server's name, so the line must try its address.

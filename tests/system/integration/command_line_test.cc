@@ -392,16 +392,6 @@ TEST_F(CommandLine, RefusesAConfigurationThatAnybodyCouldHavePlanted) {
   }
 }
 
-TEST_F(CommandLine, AnAgentRefusesTheModuleOfAnotherVersion) {
-  agent_.stop();
-  sh(R"sh(mkdir -p bin lib/dunlin; cp "$0/dunlin-agent" bin; version=$(dunlin --version | cut -d ' ' -f 2)
-      perl -pe "s/\Q$version/${version//[0-9]/9}/g" <"$0/../lib/dunlin/dunlin-agent.so" >lib/dunlin/dunlin-agent.so)sh");
-  const auto old = ChildProcess::start({.program = folder_.file("bin/dunlin-agent"),
-                                        .args = {"run", "--config", agent_.config()},
-                                        .output_file = folder_.file("old.log")});
-  EXPECT_TRUE(prints("cat old.log", "does not match the version.*restart the agent"));
-}
-
 TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
   const std::string port = std::to_string(test::free_port());
   agent_.configure([&](Member::Options& options) {

@@ -282,12 +282,11 @@ TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
   EXPECT_TRUE(eventually([&] { return stored() == said; })) << stored() << " of " << said;
 }
 
-TEST(Settings, TheLogChangesWithoutAReconnectAlsoInModules) {
+TEST(Settings, TheLogChangesWithoutAReconnect) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
   const Member& pump = fleet.add_agent("pump");
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_EQ(pump.dunlin({"device", "list"}).code, 0);  // loads the module
   ASSERT_TRUE(desk.does({"setting", "set", "pump", "log.format=logfmt"}));
   ASSERT_TRUE(desk.sees({"setting", "diff", "pump"}, "logfmt,logfmt,device:pump,applied"));
   EXPECT_EQ(pump.dunlin({"token", "add", "reader", "--read"}).code, 0);

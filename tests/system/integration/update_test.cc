@@ -53,7 +53,7 @@ class SideBySide : public ::testing::Test {
         host::run({{"sh", "-ec", R"(
 mkdir -p "$0/dunlin/bin" && cd "$0/dunlin" && mkdir -p a/bin a/libexec a/lib/dunlin
 cp "$1/dunlin-agent" bin && ln -s a current && cp "$3" a/libexec/dunlin-agent
-cp "$2/dunlin-agent" "$2/dunlin-updater" "$2"/../lib/dunlin/dunlin-agent.so a/lib/dunlin
+cp "$2/dunlin-agent" "$2/dunlin-updater" a/lib/dunlin
 strip a/lib/dunlin/* && echo "$0" >>a/lib/dunlin/dunlin-agent
 cp "$1/start" a/bin/dunlin-updater && cp "$1/start" a/bin/dunlin-agent
 sed -i "1a $4 #" a/bin/dunlin-agent

@@ -35,7 +35,6 @@ std::string points(std::int64_t first, std::int64_t count) {
 }
 const std::string kSeconds = "/write?db=home&precision=s";
 
-// The agent serves HTTP from a module, which must charge the budgets of the program.
 TEST(Write, ShortRequestsThatExpandExceedTheirBudget) {
   DUNLIN_FLEET(fleet);
   const Member* const members[] = {&fleet.add_agent("mast"), &fleet.add_gateway()};

@@ -86,7 +86,7 @@ def all_freezers_thaw_and_each_is_reported_once(server, model):
 
 
 def agents_stay_within_8_mb(rig):
-    """They have TLS, a setting and a rule. They have even loaded their module."""
+    """They have TLS, a setting and a rule, and have answered requests."""
     for shop in SHOPS[len(WITH_TABLES):]:
         status = Path(f"/proc/{rig.running[shop].pid}/status").read_text()
         expect("dunlin-agent" in status and int(re.search(r"RssAnon:\s*(\d+)", status)[1]) * 1024 <= 8e6, status)

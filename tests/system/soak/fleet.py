@@ -161,8 +161,7 @@ class Fleet:
                  "a/bin/dunlin-agent": scripts / "start",
                  "a/bin/dunlin-updater": scripts / "start",
                  "a/libexec/dunlin-agent": next(word for word in mapped if "/ld-linux" in word)}
-        for file in [self.programs / "dunlin-agent", self.programs / "dunlin-updater",
-                     *self.programs.glob("../lib/dunlin/*.so")]:
+        for file in [self.programs / "dunlin-agent", self.programs / "dunlin-updater"]:
             files[f"a/lib/dunlin/{file.name}"] = file
         for path, source in files.items():
             (top / path).parent.mkdir(parents=True, exist_ok=True)

@@ -1,5 +1,3 @@
-#include "common/inputs/http/http.h"
-
 #include <gtest/gtest.h>
 
 #include "tests/support/eventually.h"
@@ -11,7 +9,6 @@ namespace dunlin::inputs {
 namespace {
 
 TEST(HttpInput, ASenderLearnsOfARefusalAndItsRetryIsStored) {
-  open_http_port = http::open_sensor_port;
   const std::uint16_t port = test::free_port();
   test::FakeSink sink;
   const std::string settings =
