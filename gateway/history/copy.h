@@ -92,40 +92,61 @@ class Transfer {
  private:
   struct Decoded;
   struct HeldHours;
-  using Neighbours = std::vector<std::pair<SeriesInfo, ChunkInfo>>;
+  struct Neighbour;
+  using Neighbours = std::vector<Neighbour>;
+  // Pages fit together only while these numbers stay the same.
+  struct Versions {
+    std::uint64_t peer_generation = 0;
+    std::uint64_t own_rollbacks = 0;
+    bool operator==(const Versions&) const = default;
+  };
 
+  Result<void> check_page(const RecordPage& page, const Versions& versions) const;
   Result<void> begin(Job& job);
-  Result<void> check_branch(Job& job, const RecordPage::Range& theirs, Seq shared);
+  Result<void> finish(Job& job);
+
   Result<void> take_range(Job& job, const RecordPage::Range& given);
+  Result<void> check_branch(Job& job, const RecordPage::Range& theirs, Seq shared);
+
   Result<void> take_chunk(Job& job, RecordPage::Chunk chunk);
+  Result<void> check_series(const ChunkRecord& record) const;
   Result<Decoded> decode(const ChunkRecord& record) const;
   Result<Neighbours> neighbours(Job& job, const ChunkRecord& record) const;
   Result<TimeSpan> erased_times(Job& job, const ChunkRecord& record) const;
+  Result<void> store(Job& job, ChunkRecord record);
+
   Result<void> take_readings(Job& job, const ChunkRecord& record, bool is_new);
+  bool is_requested(const storage::ChunkMeta& reading, const std::string& tags) const;
+  static bool rollup_may_count(const Neighbours& stored, const storage::ChunkMeta& reading,
+                               const std::string& tags);
+
+  Result<void> merge_rollup(Job& job, RecordPage::Chunk chunk);
+  IntervalSet entries_counted_by(const ChunkRecord& rollups) const;
   Result<HeldHours> held_hours(Job& job, const ChunkRecord& record, const Neighbours& stored) const;
   Result<std::set<UtcMicros>> find_holes(const RecordPage::Chunk& chunk, const HeldHours& held);
   Result<void> clear_holes(Job& job, const ChunkRecord& record, const Neighbours& stored,
                            const HeldHours& held, const std::set<UtcMicros>& holes);
-  Result<void> merge_rollup(Job& job, RecordPage::Chunk chunk);
-  Result<void> store(Job& job, ChunkRecord record);
-  Gap gap_for(const ChunkRecord& record, TimeSpan times) const;
-  void leave_out(const ChunkRecord& record, TimeSpan times);
+  Result<std::vector<ChunkRecord>> without_hours(const ChunkRecord& own,
+                                                 const std::set<UtcMicros>& hours,
+                                                 const ChunkRecord& theirs) const;
+
   void take_gap(Gap gap);
-  Result<void> finish(Job& job);
+  Gap gap_for(const ChunkRecord& record, TimeSpan times) const;
+  void note_incomplete(const ChunkRecord& record, TimeSpan times);
+  void leave_out(const ChunkRecord& record, TimeSpan times);
 
   NodeId peer_;
   FetchRecords fetch_;
-  std::optional<Gap> gap_;
-  // The peer's generation and our rollbacks at the first page.
-  std::optional<std::pair<std::uint64_t, std::uint64_t>> began_;
-  IntervalSet fresh_;      // no chunk had readings of these entries before this transfer
-  TimeSpan times_;         // of the ranges and chunks that it has stored
-  std::vector<Gap> gaps_;  // the peer's, and the hours that stay incomplete
+  std::optional<Gap> gap_;         // the gap to fill; nothing if we copy whole entries
+  std::optional<Versions> began_;  // as of the first page
+  IntervalSet fresh_;              // no chunk had readings of these entries before this transfer
+  TimeSpan stored_times_;          // of the ranges and chunks that it has stored
+  std::vector<Gap> gaps_;          // the peer's, and the hours that stay incomplete
   std::map<storage::SeriesKey, Gap> left_out_;  // what might have counted twice
   // These members hold during take().
   const Catalog::Log* log_ = nullptr;
   LocalLog local_;
-  IntervalSet theirs_;
+  IntervalSet peer_entries_;  // the entries that the peer's history has whole
 };
 
 }  // namespace dunlin::gateway::history
