@@ -1,83 +1,149 @@
+// Fills and sums the columns that a SeriesCursor delivers. Every query passes each of its values
+// through these functions, so they have fast paths for runs of integers and decimals.
+//
+// A ValueColumn has one element of `types_` and one of `bits_` for each row:
+//
+//   types_           bits_
+//   below kInteger   the mantissa of a decimal; the type is its number of places
+//   kInteger         the integer
+//   kBoolean         0 or 1
+//   kReal            the bits of the double
+//   kText            the offset in `texts_` (upper 32 bits) and the length (lower 32 bits)
+//   kMissing         unused
 #include "common/series/batch.h"
 
-#include <algorithm>
 #include <cstring>
 
 #include "common/series/warnings/long_integers.h"
 
 namespace dunlin::series {
 
+namespace {
+
+std::string_view text_or_empty(const Datum& value) {
+  return value.kind == Datum::Kind::text ? value.text() : std::string_view();
+}
+
+// Returns the end of the run of equal types that starts at `begin`. It is at most `end`.
+std::size_t end_of_run(const std::uint8_t* types, std::size_t begin, std::size_t end) {
+  // Usually all types are the same. Then each equals its successor, which one memcmp() can test.
+  std::size_t next = begin + 1;
+  if (std::memcmp(types + begin, types + next, end - next) == 0) return end;
+  while (next < end && types[next] == types[begin]) ++next;
+  return next;
+}
+
+// Returns whether a field's mantissas may stand for integers that a double would round. With more
+// than three decimals, such a long integer is stored as text.
+bool may_have_long_integers(const Field& declared) {
+  return declared.type == FieldType::decimal && declared.decimals <= 3;
+}
+
+bool has_long_integer(std::span<const std::int64_t> mantissas) {
+  for (const std::int64_t mantissa : mantissas) {
+    if (is_long_integer(mantissa)) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
 void Rollup::keep_texts() {
-  const auto text_of = [](const Datum& end) {
-    return end.kind == Datum::Kind::text ? end.text() : std::string_view();
-  };
-  texts = std::make_shared<const std::string>(std::string(text_of(first)).append(text_of(last)));
+  // Both texts share one string, with the first one in front.
+  std::string both(text_or_empty(first));
+  both += text_or_empty(last);
+  texts = std::make_shared<const std::string>(std::move(both));
   if (first.kind == Datum::Kind::text) first.data = texts->data();
   if (last.kind == Datum::Kind::text) last.data = texts->data() + first.size;
 }
 
 void ValueColumn::add_to(Totals& totals, std::size_t begin, std::size_t end) const {
-  for (std::size_t next = begin + 1; begin < end; begin = next++) {
-    const std::uint8_t type = types_[begin];
-    if (type > kBoolean) {
-      totals.add((*this)[begin]);
+  std::size_t row = begin;
+  while (row < end) {
+    const std::uint8_t type = types_[row];
+    const bool is_mantissa = type <= kBoolean;
+    if (!is_mantissa) {
+      totals.add((*this)[row]);
+      ++row;
       continue;
     }
-    const std::uint8_t* const types = types_.data();
-    if (std::memcmp(types + begin, types + next, end - next) == 0) next = end;  // all are the same
-    while (next < end && types[next] == type) ++next;
-    totals.add(std::span(bits_).subspan(begin, next - begin), type < kInteger ? type : 0);
+    // Totals sums mantissas exactly, and takes a whole run in one call. Integers and booleans are
+    // mantissas without places.
+    const std::size_t run_end = end_of_run(types_.data(), row, end);
+    const std::uint8_t places = type < kInteger ? type : 0;
+    totals.add(std::span(bits_).subspan(row, run_end - row), places);
+    row = run_end;
   }
 }
 
 void ValueColumn::append(const Datum& value) {
+  // This table follows the order of Datum::Kind.
   constexpr Type kTypeOfKind[] = {kMissing, kBoolean, kText, kInteger, kReal};
   const Type type = kTypeOfKind[static_cast<std::size_t>(value.kind)];
   types_.push_back(type);
-  bits_.push_back(type == kReal   ? std::bit_cast<std::int64_t>(value.real)
-                  : type == kText ? std::int64_t{std::ssize(texts_)} << 32 | value.size
-                                  : value.integer);
-  if (type == kText) texts_ += value.text();
+  if (type == kReal) {
+    bits_.push_back(std::bit_cast<std::int64_t>(value.real));
+  } else if (type == kText) {
+    // An offset stays valid when `texts_` grows, whereas a pointer would not.
+    const std::int64_t offset = std::ssize(texts_);
+    bits_.push_back(offset << 32 | value.size);
+    texts_ += value.text();
+  } else {
+    bits_.push_back(value.integer);
+  }
 }
 
 ValueColumn::Appended ValueColumn::append(const FieldColumn& cells, const Field& declared,
                                           bool numeric, std::size_t begin, std::size_t end) {
-  const std::uint8_t of_integers =
-      declared.type == FieldType::decimal ? declared.decimals : std::uint8_t{kInteger};
-  // With more decimals, a long integer is stored as text.
-  const bool may_be_long = declared.type == FieldType::decimal && declared.decimals <= 3;
-  const auto is_long = [](std::int64_t mantissa) { return is_long_integer(mantissa); };
-  const std::int64_t* const integers = cells.cells().integers.data();
-  if (cells.cells().only == CellTag::integer && end - begin > 1 &&
-      !(may_be_long && std::any_of(integers + begin, integers + end, is_long))) {
-    bits_.insert(bits_.end(), integers + begin, integers + end);
-    types_.resize(bits_.size(), of_integers);
-    return {.values = true};
+  // In a decimal field, an integer cell is a mantissa. It can be copied as it is, unless it stands
+  // for a long integer. That must become kInteger, because readers get decimals as doubles.
+  const bool is_decimal = declared.type == FieldType::decimal;
+  const std::uint8_t integer_type = is_decimal ? declared.decimals : std::uint8_t{kInteger};
+  const bool may_be_long = may_have_long_integers(declared);
+
+  // Copy a column of nothing but integers at once.
+  if (cells.cells().only == CellTag::integer && end - begin > 1) {
+    const std::span integers(cells.cells().integers.data() + begin, end - begin);
+    if (!may_be_long || !has_long_integer(integers)) {
+      bits_.insert(bits_.end(), integers.data(), integers.data() + integers.size());
+      types_.resize(bits_.size(), integer_type);
+      return {.values = true};
+    }
   }
+
   Appended found;
   for (std::size_t row = begin; row < end; ++row) {
-    if (cells.tag(row) == CellTag::integer &&
-        !(may_be_long && is_long(cells.integer(row)) &&
-          exact_meaning_of(cells, row, declared, numeric).kind == Datum::Kind::integer)) {
+    const CellTag tag = cells.tag(row);
+    bool keeps_bits = tag == CellTag::integer;
+    if (keeps_bits && may_be_long && is_long_integer(cells.integer(row))) {
+      const Datum exact = exact_meaning_of(cells, row, declared, numeric);
+      keeps_bits = exact.kind != Datum::Kind::integer;
+    }
+    if (keeps_bits) {
       bits_.push_back(cells.integer(row));
-      types_.push_back(of_integers);
+      types_.push_back(integer_type);
     } else {
       append(exact_meaning_of(cells, row, declared, numeric));
     }
-    found.values = found.values || types_.back() != kMissing;
-    found.words = found.words || (types_.back() == kMissing && cells.tag(row) == CellTag::text);
+
+    if (types_.back() != kMissing) {
+      found.values = true;
+    } else if (tag == CellTag::text) {
+      found.words = true;  // in a numeric field, a text that spells no number is missing
+    }
   }
   return found;
 }
 
 void ValueColumn::append(const ValueColumn& other, std::span<const std::uint32_t> rows) {
+  // An exact reserve() at each call would defeat the geometric growth of the vectors.
   if (bits_.empty()) {
     bits_.reserve(rows.size());
     types_.reserve(rows.size());
   }
   for (const std::uint32_t row : rows) {
     if (other.types_[row] == kText) {
-      append(other[row]);
+      append(other[row]);  // its bits refer to the texts of `other`
       continue;
     }
     bits_.push_back(other.bits_[row]);
@@ -102,7 +168,7 @@ void ValueColumn::clear() {
 }
 
 std::size_t Batch::end_of_series(std::size_t row) const {
-  if (from.empty()) return size();
+  if (from.empty()) return size();  // all readings are of `series`
   const std::uint32_t same = from[row].series;
   while (row < size() && from[row].series == same) ++row;
   return row;
@@ -117,6 +183,7 @@ void Batch::append(const Batch& other, std::span<const std::uint32_t> rows) {
 }
 
 void Batch::keep(std::span<const std::uint32_t> rows) {
+  // `rows` may be in any order, so moving them in place could overwrite a row that is still needed.
   Batch kept{.fields = std::vector<ValueColumn>(fields.size()),
              .rollups = std::move(rollups),
              .series = series};
@@ -128,7 +195,7 @@ void Batch::keep(std::span<const std::uint32_t> rows) {
 
 void Batch::clear() {
   rollups.clear();
-  if (times.empty()) return;
+  if (times.empty()) return;  // without readings, the columns are empty already
   times.clear();
   from.clear();
   for (ValueColumn& field : fields) field.clear();
