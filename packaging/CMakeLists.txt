@@ -2,10 +2,10 @@
 # the static libraries. exports.map hides all but the public API, and the linker drops unused code.
 add_library(libdunlin SHARED)
 add_library(dunlin::dunlin ALIAS libdunlin)
-foreach(part base client node replication shared_tables table_reading transport)
+foreach(part base client node replication shared_tables transport)
   target_sources(libdunlin PRIVATE $<TARGET_OBJECTS:dunlin_${part}>)
 endforeach()
-target_link_libraries(libdunlin PRIVATE dunlin::shared_tables)
+target_link_libraries(libdunlin PRIVATE dunlin::client)
 set(exports ${CMAKE_CURRENT_SOURCE_DIR}/exports.map)
 target_link_options(libdunlin PRIVATE -Wl,--version-script=${exports})
 target_compile_features(libdunlin INTERFACE cxx_std_20)

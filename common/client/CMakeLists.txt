@@ -1,6 +1,6 @@
 dunlin_library(client
   SOURCES lateness.cc node_client.cc remote_tables.cc transport.cc
-  DEPS dunlin::http dunlin::node dunlin::table_reading nlohmann_json::nlohmann_json)
+  DEPS dunlin::shared_tables nlohmann_json::nlohmann_json)
 dunlin_library(remote_node
   SOURCES remote_node.cc
   DEPS dunlin::client

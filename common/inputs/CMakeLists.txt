@@ -41,7 +41,7 @@ dunlin_library(inputs
     reading_text.cc settings_check.cc steps.cc sysfs.cc trial.cc ${drivers}
   DEPS dunlin::input_streams dunlin::daemon dunlin::fleet Threads::Threads
   PRIVATE_DEPS dunlin::http dunlin::update OpenSSL::SSL nlohmann_json::nlohmann_json)
-# The HTTP API uses this part without the drivers.
+# Each reading passes this part, also one from the HTTP API.
 dunlin_library(input_streams
   SOURCES repeated_hour.cc streams.cc
   DEPS dunlin::formats dunlin::log)

@@ -1,4 +1,4 @@
-# These are two libraries, so that an agent needs no zlib.
+# These are two libraries, so that libdunlin needs no zlib.
 dunlin_library(format_table
   SOURCES format_table.cc
   DEPS dunlin::base
