@@ -5,7 +5,7 @@ target_compile_options(dunlin_micro PRIVATE -O2)
 
 add_subdirectory(updater)
 dunlin_library(agent
-  SOURCES
+  COLD
     agent.cc agent_config.cc
     http/endpoints.cc http/former_users.cc http/influx_writers.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc

@@ -1,5 +1,5 @@
 dunlin_library(fleet
-  SOURCES
+  COLD
     alert_report.cc desired_state.cc fleet_tables.cc input_settings.cc input_states.cc
     link_commands.cc plan.cc problems.cc question.cc report.cc rollout.cc
   DEPS dunlin::codec dunlin::config dunlin::rules dunlin::security dunlin::storage

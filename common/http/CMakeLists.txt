@@ -1,5 +1,7 @@
 dunlin_library(http
-  SOURCES client_address.cc connection.cc deferred.cc exchange.cc host.cc message.cc
-    request_reader.cc router.cc sensor_port.cc server.cc tls.cc waiting.cc
+  SOURCES
+    connection.cc deferred.cc exchange.cc message.cc request_reader.cc router.cc server.cc
+    waiting.cc
+  COLD client_address.cc host.cc sensor_port.cc tls.cc
   DEPS dunlin::base
   PRIVATE_DEPS dunlin::telemetry OpenSSL::SSL Threads::Threads nlohmann_json::nlohmann_json)

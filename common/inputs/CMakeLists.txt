@@ -33,7 +33,7 @@ file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/common/inputs/presets.inc
   CONTENT "@presets@" @ONLY)
 
 dunlin_library(inputs
-  SOURCES
+  COLD
     cleaned_input.cc database_gate.cc deadband.cc intake.cc mixed_fields.cc reading_filter.cc
     recent_messages.cc registry.cc sampler.cc schedule.cc sensors.cc serial_port.cc silent_series.cc
     field_map.cc name_pattern.cc presets.cc unit_conversion.cc waiter.cc

@@ -1,9 +1,12 @@
 dunlin_library(storage CORE
   SOURCES
-    anchors.cc arrivals.cc branch.cc compaction.cc compactor.cc file_version.cc forget.cc forks.cc load.cc log_file.cc log_store.cc meta.cc
-    open.cc history.cc history_records.cc quarantine.cc table_snapshots.cc rollbacks.cc row_values.cc salvage.cc schema.cc scrub.cc set_aside.cc
-    presence.cc sources.cc sql_words.cc sqlite.cc regexp.cc sandbox.cc slow_functions.cc views.cc
-    backup.cc page_checksums.cc page_file.cc remains.cc repair.cc salvage_history.cc unused_definitions.cc expired.cc
+    arrivals.cc compaction.cc compactor.cc history.cc history_records.cc log_store.cc
+    page_checksums.cc page_file.cc regexp.cc row_values.cc slow_functions.cc sqlite.cc
+  COLD
+    anchors.cc backup.cc branch.cc expired.cc file_version.cc forget.cc forks.cc load.cc log_file.cc
+    meta.cc open.cc presence.cc quarantine.cc remains.cc repair.cc rollbacks.cc salvage.cc
+    salvage_history.cc sandbox.cc schema.cc scrub.cc set_aside.cc sources.cc sql_words.cc
+    table_snapshots.cc unused_definitions.cc views.cc
   DEPS dunlin::codec SQLite::SQLite3
   PRIVATE_DEPS dunlin_re2)
 

@@ -35,14 +35,14 @@ http::Response influxdb_error(const Error& error) {
   return influxdb_error(http::problem(error).status, error.context);
 }
 
-std::string text_of(const PostedBody::Refusal& refusal) {
+std::string refusal_text(const PostedBody::Refusal& refusal) {
   return (refusal.line > 0 ? "line " + std::to_string(refusal.line) + ", " : "") + refusal.error;
 }
 
 http::Response influxdb_refusal(const PostedBody::Counts& counts) {
   // Telegraf drops a batch after these words, and would repeat it for ever after others.
   std::string text = "partial write: unable to parse ";
-  for (const PostedBody::Refusal& refusal : counts.errors) text += text_of(refusal) + "; ";
+  for (const PostedBody::Refusal& refusal : counts.errors) text += refusal_text(refusal) + "; ";
   return influxdb_error(400, text + "dropped=" + std::to_string(counts.refused));
 }
 
@@ -285,7 +285,7 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
     refused_ += counts.refused;
     last_refusal_ =
         "A client from " + sender.client.text() +
-        " has sent lines that cannot be stored: " + text_of(counts.errors.front()) +
+        " has sent lines that cannot be stored: " + refusal_text(counts.errors.front()) +
         (counts.refused_all ? ". With accept_partial=false, it has lost the other lines too." : "");
     refused_all_ = counts.refused_all;
     refusals_.add(steady_now().time_since_epoch());

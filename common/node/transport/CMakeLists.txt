@@ -1,5 +1,5 @@
 dunlin_library(transport
-  SOURCES
+  COLD
     registry.cc
     topic_filter.cc
     mqtt/broker_role.cc
