@@ -12,6 +12,7 @@
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/base/json.h"
+#include "common/client/remote_node.h"
 #include "common/daemon/node_config.h"
 #include "common/http/json_text.h"
 #include "common/node/local_socket.h"
@@ -22,6 +23,7 @@ namespace dunlin::cli {
 namespace {
 
 constexpr std::string_view kStateFolder = "/var/lib/";
+constexpr const char* kUsualGateway = "http://127.0.0.1:7380";
 
 bool may_exist(const std::string& path) {
   return ::access(path.c_str(), F_OK) == 0 || errno == EACCES;
@@ -39,6 +41,14 @@ Result<std::vector<Target>> at_url(const std::string& given) {
     if (stored.url == url && target.credentials.empty()) target.credentials = stored.credentials;
   }
   return std::vector{target};
+}
+
+bool is_listening(const std::string& url) {
+  Result<client::RemoteNode> node =
+      client::RemoteNode::open({.url = url, .deadline = steady_now() + std::chrono::seconds(2)});
+  client::Answer answer;
+  const Result<void> sent = node.ok() ? node->send({"GET", "/ping"}, answer, {}) : node.error();
+  return sent.ok() || sent.error().reason != client::kNotRunning;
 }
 
 Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
@@ -72,7 +82,13 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
   std::stable_partition(found.begin(), found.end(),
                         [](const Target& each) { return may_exist(each.data_dir); });
   if (!found.empty()) return found;
-  if (only != Role::agent) return at_url("http://127.0.0.1:7380");
+  if (only == Role::gateway) {
+    // An agent says where its gateway is. But a gateway in a container beside it comes first.
+    const Result<std::vector<Target>> agent = on_this_machine(Role::agent);
+    if (agent.ok() && may_exist(agent->front().data_dir) && !is_listening(kUsualGateway))
+      return agent;
+  }
+  if (only != Role::agent) return at_url(kUsualGateway);
   return {Errc::not_found,
           "this command needs an agent or a gateway on this machine, but finds none; start "
           "`dunlin-gateway`, or name a configuration with --config"};

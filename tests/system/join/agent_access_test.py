@@ -32,3 +32,16 @@ def test_a_device_that_had_users_stays_closed_and_shows_its_server_to_those_with
                     ["sql", "DELETE FROM air"]):
         done = rig.run("dunlin", *command, "--config", pond.config)
         assert done.returncode != 0 and f"on a gateway, at {url}" in done.stderr, command
+
+
+@pytest.mark.isolated
+def test_commands_for_a_gateway_find_the_agent_of_this_machine_which_names_its_server(rig, server):
+    rig.dunlin("join", server.token, "--name", "pond", "--dir", "joined", "--no-start")
+    pond = Node(rig, "agent", "pond")
+    (rig.folder / "joined/agent").rename(pond.data)
+    pond.start()
+    (rig.folder / "agent.toml").write_text(pond.config.read_text())
+    for command in (["rule", "list"], ["setting", "show", "pond"], ["label", "list"], ["sink", "list"]):
+        done = rig.run("dunlin", *command)
+        assert done.returncode != 0, command
+        assert f"on a gateway, at https://127.0.0.1:{server.https_port}" in done.stderr, command
