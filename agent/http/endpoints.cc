@@ -22,7 +22,8 @@ std::string way_to_gateway(const std::string& data_dir) {
     const std::vector<std::string> urls = (*membership)->addresses.gateway_urls();
     if (!urls.empty()) return "on a gateway, at " + urls.front();
   }
-  return "on a gateway, which runs `dunlin-gateway`";
+  return "on a gateway, which runs `dunlin-gateway`; on a machine without a fleet, it can take over "
+         "this agent's data directory";
 }
 
 // Returns whether a table's name, in lower case, stands for a stream.
@@ -61,8 +62,8 @@ Result<api::HttpApi*> start_http_api(feature::Context& context) {
   const std::string& data_dir = context.config().database.data_dir;
   const WayToGateway way = std::bind_front(way_to_gateway, data_dir);
   api::HttpApi& api = api::HttpApi::attach(context, [way] {
-    return "this agent is not a gateway; console, users, InfluxQL, formulas, corrections and the "
-           "fleet's plan are " +
+    return "this agent is not a gateway, but it has /v1/status and /metrics; console, users, "
+           "InfluxQL, formulas, corrections and the management of devices are " +
            way();
   });
   FormerUsers& users = context.keep(std::make_unique<FormerUsers>(data_dir + "/" + kUsersFile));

@@ -212,8 +212,8 @@ void add_influx_buckets(feature::Context& context, Queries& queries, const OpenD
   const auto flux = [buckets](const http::Request& request) {
     if (keys_query(request)) return buckets(request);
     constexpr const char* kWhy =
-        "Dunlin has no Flux; send InfluxQL to /query, or SQL to /v1/sql. In Grafana, choose the "
-        "query language InfluxQL";
+        "Dunlin has no Flux; send InfluxQL to /query of a gateway, or SQL to /v1/sql. In Grafana, "
+        "choose the query language InfluxQL";
     return version2_reply({{"code", "invalid"}, {"message", kWhy}, {"error", kWhy}}, 400);
   };
   using feature::Permission;
