@@ -1,7 +1,7 @@
 #pragma once
 
-#include "gateway/influxql/influxql.h"
 #include "common/series/corrections/correction.h"
+#include "gateway/influxql/influxql.h"
 
 namespace dunlin::influxql {
 

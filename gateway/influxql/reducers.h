@@ -3,8 +3,8 @@
 #include <deque>
 #include <unordered_set>
 
-#include "gateway/influxql/plan.h"
 #include "common/series/batch.h"
+#include "gateway/influxql/plan.h"
 
 namespace dunlin::influxql {
 

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "gateway/influxql/reducers.h"
 #include "common/series/batch.h"
+#include "gateway/influxql/reducers.h"
 
 // What InfluxQL makes of the rollups that retention has left (docs/reference/influxql.md, "After
 // retention"). Rollup::field is a slot of the pass.

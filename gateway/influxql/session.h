@@ -1,8 +1,8 @@
 #pragma once
 
 #include "common/base/request_budget.h"
-#include "gateway/influxql/influxql.h"
 #include "common/query/inspect.h"
+#include "gateway/influxql/influxql.h"
 
 namespace dunlin::influxql {
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "common/base/time_zone.h"
-#include "gateway/influxql/pattern.h"
 #include "common/series/datum.h"
+#include "gateway/influxql/pattern.h"
 
 // InfluxQL, the query language of InfluxDB 1 (docs/reference/influxql.md). Times and durations are
 // nanoseconds in this folder.

@@ -9,9 +9,9 @@
 #include "common/query/sql/samples_table.h"
 #include "common/query/sql/statement.h"
 #include "common/query/views.h"
-#include "gateway/rules/formula_parser.h"
 #include "common/rules/query_rule.h"
 #include "common/series/snapshot.h"
+#include "gateway/rules/formula_parser.h"
 
 namespace dunlin::rules {
 

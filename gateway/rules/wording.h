@@ -6,8 +6,8 @@
 
 #include "common/rules/alert_state.h"
 #include "common/rules/condition.h"
-#include "gateway/rules/formula_parser.h"
 #include "common/series/metadata.h"
+#include "gateway/rules/formula_parser.h"
 
 namespace dunlin::gateway {
 

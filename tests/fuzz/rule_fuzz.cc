@@ -1,8 +1,8 @@
 // Parses the condition of a rule, a saved engine, and a device's report of its alert state.
 #include "common/fleet/alert_report.h"
 #include "common/rules/engine.h"
-#include "gateway/rules/formula_parser.h"
 #include "common/rules/query_rule.h"
+#include "gateway/rules/formula_parser.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {
