@@ -50,7 +50,9 @@ std::string FormerUsers::session_in(const http::Request& request) const {
 void FormerUsers::add_problem(feature::Status& status) const {
   if (all_.ok()) return;
   status.problems.push_back(make_problem(
-      "file_damaged", "Tokens that people made are invalid: " + all_.error().context + "."));
+      "file_damaged", "Tokens that people made are invalid: " + all_.error().context + ".",
+      {.advice = "Restore the file from a backup, or write {\"users\": []} into it. Then restart "
+                 "Dunlin. Without the file, programs on this machine would need no token."}));
 }
 
 }  // namespace dunlin::agent

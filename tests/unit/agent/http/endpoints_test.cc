@@ -92,6 +92,15 @@ TEST_F(AgentEndpoints, StayClosedIfTheAgentHadUsers) {
   }
 }
 
+TEST_F(AgentEndpoints, DoNotAdviseToDeleteTheFileThatKeepsThemClosed) {
+  std::ofstream(data_file("users.json")) << "damaged";
+  start();
+  const auto problems = context_->status().problems;
+  const auto damaged = std::ranges::find(problems, "file_damaged", &Problem::code);
+  ASSERT_NE(damaged, problems.end());
+  EXPECT_THAT(damaged->advice, HasSubstr(R"(write {"users": []} into it)"));
+}
+
 TEST_F(AgentEndpoints, TakeTheTokensOfFormerUsersUnlessTheseHadLostTheirRights) {
   std::ofstream(data_file("users.json"))
       << R"({"users": [{"name": "ada", "role": "administrator", "generation": "2"}]})";
