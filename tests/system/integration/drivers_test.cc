@@ -21,11 +21,11 @@ using test::Member;
 
 constexpr const char* kThermometer = "bus/w1/devices/28-00000a/w1_slave";
 
-std::string inputs(const test::SysTree& sys, const std::string& modbus) {
-  const std::string root = "sys = \"" + sys.root() + "\"\n";
+std::string inputs(const test::SysTree& tree, const std::string& modbus) {
+  const std::string root = "sys = \"" + tree.root() + "\"\n";
   const std::string often = "interval = \"50ms\"\n";
   return "[[input]]\ntype = \"w1\"\n" + often + root + "[[input]]\ntype = \"serial\"\nport = \"" +
-         sys.path("ttyUSB0") + "\"\n" + "[[input]]\ntype = \"hwmon\"\n" + often + root +
+         tree.path("ttyUSB0") + "\"\n" + "[[input]]\ntype = \"hwmon\"\n" + often + root +
          "[[input]]\ntype = \"iio\"\n" + often + root +
          "[[input]]\ntype = \"exec\"\nformat = \"number\"\nstream = \"soil\"\n" + often +
          "command = [\"echo\", \"12.5\"]\nfield = \"moisture:decimal(1):%\"\n" +

@@ -82,15 +82,15 @@ TEST(SensorInput, ReportsWhenItWaitsForSensors) {
 }
 
 TEST(SensorInput, ReadsAHangingSensorOnceItAnswers) {
-  test::SysTree sys;
-  sys.make_pipe("pipe");
+  test::SysTree tree;
+  tree.make_pipe("pipe");
   test::FakeSink sink;
   std::atomic<int> looks = 0;
   test::InputRun run(sink, make_sensor_input({"s", "there", 1ms}, [&](Sensors& sensors) {
-                       if (++looks == 1) sensors.add_attribute("x", sys.path("pipe"), {"V", 3});
+                       if (++looks == 1) sensors.add_attribute("x", tree.path("pipe"), {"V", 3});
                      }));
   ASSERT_TRUE(test::eventually([&] { return looks == 1; }));
-  const FileDescriptor answer(::open(sys.path("pipe").c_str(), O_WRONLY | O_CLOEXEC));
+  const FileDescriptor answer(::open(tree.path("pipe").c_str(), O_WRONLY | O_CLOEXEC));
   ASSERT_EQ(::write(answer.get(), "12\n", 3), 3);
   EXPECT_TRUE(test::eventually([&] { return sink.rows() >= 1; }));
   EXPECT_EQ(sink.lines().front(), "s 1700000000000000 x=12");
