@@ -1,10 +1,13 @@
 """The fixtures of all Python tests. tests/support/rig.py has the classes behind them."""
 import os
+import re
 
 import pytest
 
 from tests.support.isolation import isolate
 from tests.support.rig import Node, Rig, Server
+
+WANTED_NAME = os.environ.get("DUNLIN_TEST_NAME", "")  # a regular expression, from `./check -k`
 
 
 @pytest.fixture
@@ -49,11 +52,8 @@ def server(rig):
 
 @pytest.hookimpl(trylast=True)  # after -k and -m have chosen
 def pytest_collection_modifyitems(items):
+    items[:] = [each for each in items if re.search(WANTED_NAME, each.name, re.IGNORECASE)]
     isolate(items)
-
-
-def pytest_configure(config):
-    config.option.keyword = config.option.keyword or os.environ.get("DUNLIN_TEST_NAME", "")  # ./check -k
 
 
 def pytest_sessionfinish(session, exitstatus):
@@ -62,7 +62,7 @@ def pytest_sessionfinish(session, exitstatus):
     is_inner = hasattr(session.config, "workerinput") or "DUNLIN_ISOLATED" in os.environ
     if is_inner or options.collectonly:
         return
-    none_has_the_name = exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and options.keyword
+    none_has_the_name = exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and WANTED_NAME
     if none_has_the_name or (exitstatus == pytest.ExitCode.OK and not reporter.stats.get("passed")):
         session.exitstatus = 77
 

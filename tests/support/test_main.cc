@@ -6,11 +6,11 @@
 #include <fnmatch.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <regex.h>
 
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
-#include <cstring>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -57,6 +57,18 @@ bool matches(const std::string& name, const Names& patterns) {
   });
 }
 
+// Returns whether the name fits the regular expression of `./check -k`, if there is one.
+bool is_wanted(const std::string& name) {
+  const char* const wanted = std::getenv("DUNLIN_TEST_NAME");
+  if (wanted == nullptr) return true;
+  regex_t pattern;
+  if (::regcomp(&pattern, wanted, REG_EXTENDED | REG_ICASE | REG_NOSUB) != 0)
+    refuse("DUNLIN_TEST_NAME is no regular expression");
+  const bool found = ::regexec(&pattern, name.c_str(), 0, nullptr, 0) == 0;
+  ::regfree(&pattern);
+  return found;
+}
+
 // Returns the tests that the options choose. A pattern without a test is a mistake in the file's
 // `check:` line, which would silently move tests to another length.
 Names choose(const std::string& path, const Names& only, const Names& except) {
@@ -82,11 +94,10 @@ int main(int argc, char** argv) {
   const Names files = values_of("--file=", arguments);
   if (files.empty()) return RUN_ALL_TESTS();
 
-  const char* const wanted = std::getenv("DUNLIN_TEST_NAME");  // from `./check -k TEXT`
   std::string filter;
   for (const std::string& name :
        choose(files[0], values_of("--only=", arguments), values_of("--except=", arguments))) {
-    if (wanted == nullptr || ::strcasestr(name.c_str(), wanted) != nullptr) filter += name + ":";
+    if (is_wanted(name)) filter += name + ":";
   }
   if (filter.empty()) return kSkipped;
   // Keep the exclusions of GTEST_FILTER, which follow its minus sign.

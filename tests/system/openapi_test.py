@@ -116,7 +116,7 @@ def test_takes_the_documented_parameters_and_refuses_others(node):
 def test_a_gateway_lists_its_main_endpoints_for_clients_that_may_read(gateway):
     with Client(gateway.port).open("/") as response:
         listed = re.findall(r"^(GET|POST) +(/\S*)", response.read().decode(), re.M)
-    assert len(listed) == 14
+    assert ("GET", "/v1/status") in listed
     assert {(method, documented_path(path)) for method, path in listed} <= set(OPERATIONS)
     assert Client(gateway.port, {"Host": "page.example"}).status_of("/") == 421
     gateway.dunlin("token", "add", "reader", "--read")

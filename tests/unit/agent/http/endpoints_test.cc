@@ -74,7 +74,7 @@ TEST_F(AgentEndpoints, SayWhereToFindWhatOnlyAGatewayHas) {
   EXPECT_THAT(sql("DELETE FROM stock"), HasSubstr("no_tables"));
 }
 
-TEST_F(AgentEndpoints, StayClosedIfTheAgentHadUsers) {
+TEST_F(AgentEndpoints, AnAgentThatHadUsersStaysClosed) {
   start();
   EXPECT_EQ(client().Get("/v1/nodes")->status, 200);
   for (const char* text : {R"({"users": []})", "damaged"}) {
