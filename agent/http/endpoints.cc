@@ -22,9 +22,8 @@ std::string way_to_gateway(const std::string& data_dir) {
     const std::vector<std::string> urls = (*membership)->addresses.gateway_urls();
     if (!urls.empty()) return "on a gateway, at " + urls.front();
   }
-  return "on a gateway, which runs `dunlin-gateway`; on a machine without a fleet, it can take "
-         "over "
-         "this agent's data directory";
+  return "on a gateway, which runs `dunlin-gateway`; on a machine without a fleet, "
+         "it can take over this agent's data directory";
 }
 
 // Returns whether a table's name, in lower case, stands for a stream.

@@ -8,6 +8,7 @@ namespace dunlin::agent {
 // The users that an agent of 0.4.0 has left in its data directory. Nobody can sign in. But the
 // agent stays closed to local programs without a token. A token that a user has made stays valid,
 // unless that user had been removed or demoted. Thread-safe.
+// This class is needed for as long as data of 0.4.0 must open.
 class FormerUsers final : public api::Users {
  public:
   // Reads the file, which may be missing. If it is damaged, the tokens of all users are invalid.
