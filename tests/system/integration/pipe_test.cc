@@ -66,6 +66,9 @@ class PipeTest : public testing::Test {
     sink.out = sink_lines_.file();
 
     auto sink_end = std::async(std::launch::async, [&] { return pipe_sink_main(sink); });
+    // The sink's first line says that it has subscribed. If it missed the first message, the source
+    // would repeat all readings at once after a pause, and no kill could come between them.
+    EXPECT_TRUE(test::eventually([&] { return std::ftell(sink.out) > 0; }));
     EXPECT_EQ(pipe_source_main(source), 0);
     EXPECT_EQ(sink_end.get(), 0);
     wire_bytes_ = (*counter)->bytes_to_target();
