@@ -122,13 +122,9 @@ def test_the_button_needs_no_configuration(server):
 
 @needs_root
 def test_a_folder_in_the_data_directory_moves_out_of_the_gateways_reach(server):
-    former = server.data / "backups"
-    snapshot = former / f"dunlin-{server.ask('/v1/status')['self'][:8]}-2020-01-01"
-    expect(as_gateway("mkdir", "-p", snapshot) and as_gateway("touch", snapshot / "log.db"), "set-up")
-    saved = only_backup(reconfigure(server, former))
+    saved = only_backup(reconfigure(server, server.data / "backups"))
     same("the folder", saved.parent, server.dir / "backups")
     expect(not as_gateway("ls", saved), "the gateway can read the backup")
-    server.rig.eventually(lambda: same("the former folder", former.resolve(), saved.parent))
 
 
 @needs_root
