@@ -154,9 +154,13 @@ class CrowdedGateway : public testing::Test {
                                  awk '{ print "old v=\"" $0 "\" " NR }' >old.lp)");
     new_file_ = fleet.folder().write("new.lp", "new v=1 1700000000000000000\n");
     gateway_->dunlin({"reading", "import", fleet.folder().file("old.lp"), "--precision", "s"});
+    // The log keeps the readings, too, until other gateways have them. Truncating it after fill()
+    // would make room again.
     ASSERT_TRUE(test::after_replication([&] {
       return gateway_->sql_integer("SELECT sum(bytes) FROM history_index") > 3'900'000 &&
-             gateway_->metric("dunlin_compaction_pending") == 0;
+             gateway_->metric("dunlin_compaction_pending") == 0 &&
+             std::filesystem::file_size(data_ + "/log.db") < 5'500'000 &&
+             gateway_->sql_integer("SELECT sum(length(body)) FROM segments") < 500'000;
     }));
   }
   bool records() const {
