@@ -81,13 +81,13 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
   // user never starts the program.
   std::stable_partition(found.begin(), found.end(),
                         [](const Target& each) { return may_exist(each.data_dir); });
-  if (!found.empty()) return found;
-  if (only == Role::gateway) {
+  if (only == Role::gateway && (found.empty() || !may_exist(found.front().data_dir))) {
     // An agent says where its gateway is. But a gateway in a container beside it comes first.
     const Result<std::vector<Target>> agent = on_this_machine(Role::agent);
     if (agent.ok() && may_exist(agent->front().data_dir) && !is_listening(kUsualGateway))
       return agent;
   }
+  if (!found.empty()) return found;
   if (only != Role::agent) return at_url(kUsualGateway);
   return {Errc::not_found,
           "this command needs an agent or a gateway on this machine, but finds none; start "

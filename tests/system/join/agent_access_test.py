@@ -35,12 +35,15 @@ def test_a_device_that_had_users_stays_closed_and_shows_its_server_to_those_with
 
 
 @pytest.mark.isolated
-def test_commands_for_a_gateway_find_the_agent_of_this_machine_which_names_its_server(rig, server):
+@pytest.mark.parametrize("unused_gateway", [False, True])
+def test_commands_for_a_gateway_find_the_agent_of_this_machine_which_names_its_server(rig, server, unused_gateway):
     rig.dunlin("join", server.token, "--name", "pond", "--dir", "joined", "--no-start")
     pond = Node(rig, "agent", "pond")
     (rig.folder / "joined/agent").rename(pond.data)
     pond.start()
     (rig.folder / "agent.toml").write_text(pond.config.read_text())
+    if unused_gateway:  # its package is installed, but it has never run
+        (rig.folder / "gateway.toml").write_text('[node]\ndata_dir = "unused"\n')
     for command in (["rule", "list"], ["setting", "show", "pond"], ["label", "list"], ["sink", "list"]):
         done = rig.run("dunlin", *command)
         assert done.returncode != 0, command
