@@ -355,7 +355,9 @@ class Joining {
     if (node.has("cells") && node.texts("cells") != cells) set("node.cells", cells);
     const std::vector<std::string> urls = root.table("broker").text_or_texts("url");
     const std::string& broker = membership.addresses.broker;
-    if (std::ranges::any_of(urls, [](const auto& url) { return !url.starts_with("mqtts://"); })) {
+    if (std::ranges::any_of(urls, [](const auto& url) {
+          return !url.starts_with("mqtts://") && !url.starts_with("wss://");
+        })) {
       set("broker.url", broker);
     } else if (!urls.empty() && urls.front() != broker) {
       say("[broker] url stays in force. Remove it to use the fleet's broker, " + broker + ".");

@@ -11,7 +11,10 @@
 
 namespace dunlin::daemon {
 
-void read_broker_access(config::Table& table, TransportOptions& options) {
+void read_broker_access(config::Table& table, TransportOptions& options, bool of_node) {
+  if (!of_node && (options.url.starts_with("ws://") || options.url.starts_with("wss://")))
+    table.add_error("url",
+                    "should begin with mqtt:// or mqtts://; only [broker] takes a WebSocket");
   options.username = table.text("username", options.username);
   const std::string password_file = table.path("password_file");
   if (!password_file.empty()) {
@@ -36,10 +39,12 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
     const Result<void> read = check_authorities(options.ca_file);
     if (!read.ok()) table.add_error("ca_file", read.error().context);
   }
-  const auto is_plain = [](const std::string& url) { return url.starts_with("mqtt://"); };
+  const auto is_plain = [](const std::string& url) {
+    return url.starts_with("mqtt://") || url.starts_with("ws://");
+  };
   for (const char* const key : {"ca_file", "cert_file"}) {
     if (is_plain(options.url) && std::ranges::all_of(options.more_urls, is_plain) && table.has(key))
-      table.add_error(key, "has no effect with mqtt://; use mqtts://");
+      table.add_error(key, "has no effect with mqtt:// or ws://; use mqtts:// or wss://");
   }
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
   if (!table.has("protocol")) options.protocol = MqttTransport::kAnyProtocol;

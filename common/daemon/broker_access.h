@@ -11,7 +11,9 @@ namespace dunlin::daemon {
 // Parses the connection settings of a [broker] section or an MQTT input: username, password_file,
 // ca_file, cert_file, key_file and protocol. Absent keys leave `options` unchanged. Reports missing
 // or unusable files as errors in `table`. Supports systemd credentials (security/private_file.h).
-void read_broker_access(config::Table& table, TransportOptions& options);
+// Refuses a WebSocket unless the broker is the node's own, because all WebSockets of a process
+// share one buffer in Paho.
+void read_broker_access(config::Table& table, TransportOptions& options, bool of_node = false);
 
 // Like Transport::publish(), but waits while the window of unacknowledged messages is full. That of
 // mosquitto has only 20. Returns `timeout` if there is no room in time, or after `stop`.

@@ -29,8 +29,9 @@ void take(ByteView input) {
     DUNLIN_CHECK(!name.ok() || name->size() <= 128);
   }
   if (const auto url = BrokerUrl::parse(first); url.ok()) {
-    const auto again = BrokerUrl::parse((url->tls ? "mqtts://" : "mqtt://") + url->address());
-    DUNLIN_CHECK(again.ok() && again->address() == url->address());
+    const auto again =
+        BrokerUrl::parse((url->path.empty() ? "mqtt://" : "ws://") + url->address() + url->path);
+    DUNLIN_CHECK(again.ok() && again->address() == url->address() && again->path == url->path);
   }
   if (const auto spec = formats::parse_field_spec(first); spec.ok()) {
     formats::NamedValue value;

@@ -35,7 +35,9 @@ class TransportEvents {
 };
 
 struct TransportOptions {
-  std::string url{};  // the scheme selects the adapter: mqtt or mqtts
+  // The scheme selects the adapter: mqtt, mqtts, ws or wss. Use at most one WebSocket in a process,
+  // because Paho has one buffer for all of them.
+  std::string url{};
   // Failover brokers. To connect, the transport tries all URLs in turn, and begins with the one
   // that has worked last.
   std::vector<std::string> more_urls{};

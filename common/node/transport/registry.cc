@@ -16,8 +16,11 @@ struct Registry {
 // Returns the transport factories by URL scheme. Built-in transports are listed here instead of
 // registering themselves, because the linker drops unreferenced objects from a static library.
 Registry& registry() {
-  static Registry instance{
-      .mutex = {}, .factories = {{"mqtt", MqttTransport::make}, {"mqtts", MqttTransport::make}}};
+  static Registry instance{.mutex = {},
+                           .factories = {{"mqtt", MqttTransport::make},
+                                         {"mqtts", MqttTransport::make},
+                                         {"ws", MqttTransport::make},
+                                         {"wss", MqttTransport::make}}};
   return instance;
 }
 

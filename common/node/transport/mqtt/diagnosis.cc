@@ -95,7 +95,7 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
     SSL_set1_host(session.get(), host.c_str());
     SSL_set_tlsext_host_name(session.get(), host.c_str());
   }
-  if (is_for_fleet_broker(options)) {
+  if (url.path.empty() && is_for_fleet_broker(options)) {
     const std::string list = static_cast<char>(kMqttAlpn.size()) + std::string(kMqttAlpn);
     SSL_set_alpn_protos(session.get(), as_bytes(list).data(), static_cast<unsigned>(list.size()));
   }
@@ -149,6 +149,8 @@ Error explain_failure(const BrokerUrl& url, const TransportOptions& options, Lin
                       "the port accepts connections, but does not speak MQTT; it may need mqtts://",
                       kProtocolRefused};
   meter.release();
+  if (!url.path.empty() && cause.reason == kProtocolRefused)
+    cause.context = "the port accepts connections, but has no WebSocket for MQTT at " + url.path;
   if (proxy) cause.context += " (through the proxy " + proxy->address() + ")";
   return at_broker(cause);
 }

@@ -209,9 +209,8 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
   std::optional<BrokerRoleCheck> role;
   if (url_.tls) role.emplace(peer_port());
   initialise_paho();
-  client_ =
-      std::make_unique<mqtt::async_client>((url_.tls ? "ssl://" : "tcp://") + url_.address(),
-                                           options_.client_id, mqtt::create_options(protocol_));
+  client_ = std::make_unique<mqtt::async_client>(url_.for_paho(), options_.client_id,
+                                                 mqtt::create_options(protocol_));
   client_->set_callback(*this);
   if (protocol_ == 5) {
     // After the broker's DISCONNECT, Paho may close the socket without calling connection_lost().
@@ -383,7 +382,8 @@ mqtt::connect_options MqttSession::connect_options(const Will& will,
       tls.set_key_store(options_.cert_file);
       tls.set_private_key(options_.key_file);
     }
-    if (is_for_fleet_broker(options_)) tls.set_alpn_protos({std::string(kMqttAlpn)});
+    if (url_.path.empty() && is_for_fleet_broker(options_))
+      tls.set_alpn_protos({std::string(kMqttAlpn)});
     options.set_ssl(std::move(tls));
   }
   return options;

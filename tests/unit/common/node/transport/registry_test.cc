@@ -14,8 +14,8 @@ Result<std::unique_ptr<Transport>> make(const std::string& url, int protocol = 5
 }
 
 TEST(Registry, MakesTheBuiltInTransports) {
-  for (const char* url :
-       {"mqtt://localhost", "mqtt://[::1]:1883", "mqtts://broker.example:8883/"}) {
+  for (const char* url : {"mqtt://localhost", "mqtt://[::1]:1883", "mqtts://broker.example:8883/",
+                          "ws://localhost", "wss://broker.example:8084/a/b"}) {
     const auto transport = make(url);
     ASSERT_TRUE(transport.ok()) << url << ": " << transport.error().message();
     EXPECT_NE(transport.value(), nullptr);
@@ -32,7 +32,8 @@ TEST(Registry, NamesTheSchemesItKnows) {
 TEST(Registry, RefusesUrlsThatMakeNoSense) {
   for (const char* url :
        {"", "localhost:1883", "mqtt://", "mqtt://host:0", "mqtt://host:70000", "mqtt://host:x",
-        "mqtt://host:", "mqtt://[::1", "mqtt://user:secret@host", "mqtt://host/path"}) {
+        "mqtt://host:", "mqtt://[::1", "mqtt://user:secret@host", "mqtt://host/path",
+        "wss://host/mqtt?token=secret", "ws://host/a:b", "ws:///mqtt"}) {
     const auto transport = make(url);
     ASSERT_FALSE(transport.ok()) << url;
     EXPECT_EQ(transport.error().code, Errc::invalid_argument) << url;
