@@ -42,7 +42,10 @@ AgentConfig read_agent_config(config::Table& root, const std::string& data_dir) 
   read_programs(root, out);
   read_outputs(root, out);
   config::Table manage = root.table("manage");
-  out.managed = manage.boolean("enabled", true);
+  // Whoever has the key of a group may write its data, but must not command its machines.
+  out.managed = manage.boolean("enabled", !root.has("group"));
+  if (out.managed && root.has("group"))
+    manage.add_error("enabled", "cannot be true in a group, from which a peer takes no orders");
   out.device_class = manage.text("class");
   if (!out.device_class.empty() && !node::is_topic_level(out.device_class))
     manage.add_error("class", "should have 1 to 64 letters, digits, '_', '.' or '-'");

@@ -24,6 +24,7 @@ constexpr std::pair<const char*, const char*> kNouns[] = {
     {"rule", "Watch readings, send alerts and switch outputs"},
     {"sink", "Check the sinks, which copy readings to other systems"},
     {"fleet", "Show lag and gaps, and manage the fleet's authority"},
+    {"group", "Make a group of peers, which need no server"},
     {"device", "Manage the devices and other members of the fleet"},
     {"input", "Add and test the inputs that read sensors, or remove them"},
     {"label", "Group devices for settings, rules, commands and rollouts"},
@@ -99,7 +100,7 @@ std::unique_ptr<CLI::App> make_parser(Command& chosen) {
                          add_fleet_commands,      add_device_commands,     add_enrol_commands,
                          add_user_commands,       add_token_commands,      add_image_commands,
                          add_backup_commands,     add_quarantine_commands, add_context_commands,
-                         add_input_commands,      add_shell_commands})
+                         add_input_commands,      add_group_commands,      add_shell_commands})
     add(*app, chosen);
   return app;
 }

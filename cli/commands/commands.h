@@ -44,6 +44,7 @@ void add_correction_commands(CLI::App& app, Command& chosen);
 void add_retention_commands(CLI::App& app, Command& chosen);
 void add_import_command(CLI::App& app, Command& chosen);
 void add_key_value_commands(CLI::App& app, Command& chosen);
+void add_group_commands(CLI::App& app, Command& chosen);
 void add_input_commands(CLI::App& app, Command& chosen);
 void add_settings_commands(CLI::App& app, Command& chosen);
 void add_run_commands(CLI::App& app, Command& chosen);

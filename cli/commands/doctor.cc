@@ -116,6 +116,7 @@ class Examination {
     say("configuration", "ok", "The file has no errors.");
     config_ = std::move(read.config);
     alone_ = config_->database.broker_url.empty();
+    in_group_ = !config_->database.group.key.empty();
   }
 
   Result<void> ask_node() {
@@ -130,6 +131,8 @@ class Examination {
     DUNLIN_ASSIGN(const json nodes, client->ask("/v1/nodes" + only));
     self_ = nodes.at("nodes").at(0);
     alone_ = !fleet.value("has_broker", true);
+    in_group_ = fleet.contains("group");
+    if (in_group_) links_ = fleet.at("group").at("links");
     connected_ = client->ask("/readyz").ok() || problems_.contains("store_not_writable");
     DUNLIN_ASSIGN(const std::vector<StatusRow> known, nodes_in_status(fleet));
     for (const StatusRow& each : known)
@@ -160,8 +163,15 @@ class Examination {
             : "Run `" + program + " run --config " + node_.config + "`.");
   }
 
+  void check_group() {
+    if (say_problem("group", "cloned") || say_problem("group", "peer_unreachable")) return;
+    if (self_.is_null()) return say("group", "skipped", "This check needs a running peer.");
+    say("group", "ok", "The peer has links with " + count_of(links_, "other") + ".");
+  }
+
   void check_broker() {
     if (say_problem("broker", "broker_not_connected")) return;
+    if (in_group_) return check_group();
     if (alone_) return say("broker", "ok", "The gateway runs without a broker.");
     const json link = self_.is_object() ? self_.value("link", json()) : json();
     if (!has_gateway_ && link.is_object() && link.value("sleeps", false))
@@ -261,7 +271,8 @@ class Examination {
       valid = (*stored)->certificate.validity();
     if (config_ && config_->bundle) valid = config_->bundle->membership.certificate.validity();
     if (valid.until == 0 && alone_)
-      return say("certificate", "ok", "The gateway needs none without a broker.");
+      return say("certificate", "ok",
+                 in_group_ ? "A peer needs none." : "The gateway needs none without a broker.");
     if (valid.until == 0)
       return say("certificate", "warning",
                  "The node has none, so anyone who reaches the broker can join.",
@@ -282,8 +293,10 @@ class Examination {
 
   const Target& node_;
   Findings& findings_;
-  std::optional<daemon::NodeConfig> config_;   // set if the file is valid
-  bool alone_ = false;                         // the node has no broker
+  std::optional<daemon::NodeConfig> config_;  // set if the file is valid
+  bool alone_ = false;                        // the node has no broker
+  bool in_group_ = false;
+  std::int64_t links_ = 0;                     // with other peers of its group
   json self_;                                  // the running node's entry in /v1/nodes
   std::multimap<std::string, json> problems_;  // problems not printed yet, by code
   json notices_;

@@ -100,6 +100,7 @@ dunlin rollout list 1a1f2c3d4e5f60
 dunlin rollout pause 1a1f2c3d4e5f60
 dunlin rollout resume 1a1f2c3d4e5f60
 dunlin rollout stop 1a1f2c3d4e5f60
+dunlin group create group.key
 dunlin server
 dunlin server --host fleet.example.org --dir /srv/dunlin
 dunlin server --join TOKEN --host second.example.org

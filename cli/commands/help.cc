@@ -25,8 +25,8 @@ struct Section {
 const std::vector<Section> kOverview = {{"Basics",
                                          {{"server", "Run the fleet's server"},
                                           {"join", "Join a fleet"},
+                                          {"group", "Sync without a server"},
                                           {"status", "Show what needs attention"},
-                                          {"doctor", "Check this machine"},
                                           {"console", "Link to the web console"},
                                           {"sql", "Query or change data"}}},
                                         {"Data",
@@ -48,12 +48,12 @@ const std::vector<Section> kOverview = {{"Basics",
                                           {"rollout", "Update devices"},
                                           {"image", "Build disk images"}}},
                                         {"Administration",
-                                         {{"user", "Manage who may sign in"},
+                                         {{"doctor", "Check this machine"},
+                                          {"user", "Manage who may sign in"},
                                           {"token", "Give programs access"},
                                           {"login", "Sign in at a gateway"},
                                           {"node", "Maintain the local node"},
-                                          {"context", "Choose a gateway"},
-                                          {"snapshot", "Save or restore an agent"}}}};
+                                          {"context", "Choose a gateway"}}}};
 
 // First words that users try, and that resemble no name of the command that they mean.
 const std::map<std::string, std::string> kMeantBy = {
@@ -158,7 +158,7 @@ std::string overview_text() {
     }
   }
   return text +
-         "\n`dunlin COMMAND --help` tells more. Also: logout, completion, manual, --version.\n";
+         "\nEach command takes --help. Also: snapshot, logout, completion, manual, --version.\n";
 }
 
 // Suggests commands for a `word` that names no subcommand. It may be a verb without its noun.

@@ -352,7 +352,7 @@ class ImportTarget {
     if (status.ok()) {
       DUNLIN_ASSIGN(const std::vector<StatusRow> nodes, nodes_in_status(*status));
       for (const StatusRow& each : nodes) {
-        is_agent_ = is_agent_ || (each.node == node_id_ && each.role == "agent");
+        is_agent_ = is_agent_ || (each.node == node_id_ && each.role != "gateway");
         devices_.insert(each.node);
         devices_.insert(each.name);
       }

@@ -15,11 +15,10 @@ namespace dunlin::cli {
 
 namespace {
 
-// Parses "gateways=N" and returns N, or 0 if the text has another form.
-std::size_t gateways_in(std::string_view wait) {
-  constexpr std::string_view kWord = "gateways=";
-  if (!wait.starts_with(kWord)) return 0;
-  return number_from<std::size_t>(wait.substr(kWord.size())).value_or(0);
+// Parses "gateways=N" or "peers=N" and returns N, or 0 if the text has another form.
+std::size_t holders_in(std::string_view wait) {
+  if (!wait.starts_with("gateways=") && !wait.starts_with("peers=")) return 0;
+  return number_from<std::size_t>(wait.substr(wait.find('=') + 1)).value_or(0);
 }
 
 }  // namespace
@@ -100,9 +99,9 @@ NodeCommand& NodeCommand::with_original() {
 
 NodeCommand& NodeCommand::with_wait() {
   app->add_option("--wait", arguments->wait,
-                  "With gateways=N, wait until N gateways store the write")
+                  "With gateways=N, wait until N gateways store the write. In a group, use peers=N")
       ->check([](const std::string& text) -> std::string {
-        return gateways_in(text) > 0 ? "" : "write it like gateways=2";
+        return holders_in(text) > 0 ? "" : "write it like gateways=2 or peers=1";
       });
   app->add_option("--timeout", arguments->timeout,
                   "Wait at most this long for the gateways (default: 30s)")
@@ -127,9 +126,11 @@ Result<std::string> text_or_input(const NodeArguments& args) {
 Result<void> wait_if_requested(const NodeArguments& args, SharedTables& tables,
                                const SharedTables::Written& written) {
   DUNLIN_ASSIGN(const Duration timeout, parse_duration(args.timeout));
-  report_progress("waiting for gateways");
-  return tables.wait_for_gateways(written, gateways_in(args.wait),
-                                  std::chrono::ceil<std::chrono::milliseconds>(timeout));
+  const bool peers = args.wait.starts_with("peers=");
+  report_progress(peers ? "waiting for peers" : "waiting for gateways");
+  const auto wait = peers ? &SharedTables::wait_for_peers : &SharedTables::wait_for_gateways;
+  return (tables.*wait)(written, holders_in(args.wait),
+                        std::chrono::ceil<std::chrono::milliseconds>(timeout));
 }
 
 }  // namespace dunlin::cli

@@ -92,7 +92,12 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const s
       if (each.at("revoked") == true) continue;
       const bool named = each.at("node") == name || is_called(each, name);
       const std::string shown = each.at("node") == name ? name : each.value("name", name);
-      if (named && each.at("role") == "gateway") gateways.push_back({shown, each.at("node")});
+      const bool is_peer = each.at("role") == "peer";
+      if (named && (is_peer || each.at("role") == "gateway")) {
+        gateways.push_back({shown, each.at("node")});
+        hint = is_peer ? "; that is a peer, which takes no settings or commands from its group"
+                       : "; that is a gateway, and this command is only for agents";
+      }
       if (each.at("role") != "agent") continue;
       if (each.at("cell") == name) hint = "; for the cell, write --cell " + name;
       known.push_back(each.at("name"));
@@ -100,7 +105,6 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const s
     }
     if (or_gateways && found.size() == before)
       found.insert(found.end(), gateways.begin(), gateways.end());
-    if (!gateways.empty()) hint = "; that is a gateway, and this command is only for agents";
     if (found.size() == before)
       return {Errc::not_found, args.node.describe() + " knows no device \"" + name + "\"" +
                                    (hint.empty() ? config::did_you_mean(name, known) : hint)};

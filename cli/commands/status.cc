@@ -64,9 +64,10 @@ Result<int> print_status(const NodeArguments& args) {
   }
   std::string text = headline_of(status) + "\n";
   json shown = status.at("problems");
-  // This notice explains why times are off and sinks wait, and how to end that.
+  // These notices explain why times are off, sinks wait or nothing arrives, and how to end that.
   for (const json& notice : status.value("notices", json::array())) {
-    if (notice.at("code") == "clock_unconfirmed") shown.push_back(notice);
+    if (notice.at("code") == "clock_unconfirmed" || notice.at("code") == "no_peers")
+      shown.push_back(notice);
   }
   for (const json& problem : shown) {
     const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
@@ -93,6 +94,9 @@ Result<int> print_status(const NodeArguments& args) {
       text += "\nThe " + query::printable(each.role) + " \"" + query::printable(each.name) +
               "\" answered.\n";
   }
+  if (const json group = status.value("group", json::object()); group.value("port", 0) != 0)
+    text += "It has links with " + count_of(group.at("links").get<std::int64_t>(), "peer") +
+            ", and accepts more on port " + group.at("port").dump() + ".\n";
   std::fputs(text.c_str(), stdout);
   return kOk;
 }

@@ -95,7 +95,7 @@ class Serving final : public HttpApi {
     });
     offer_tokens_to_servers();
     const DatabaseOptions& database = config_.database;
-    if (database.role == Role::gateway || database.interest != InterestScope::own ||
+    if (database.role != Role::agent || database.interest != InterestScope::own ||
         !database.follows.empty())
       queries_.watch_completeness(context_.node(), database.role);
     RequestBudget::keep_free(context_.log_path(), database.disk_free_min);

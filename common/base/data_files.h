@@ -11,6 +11,7 @@ inline constexpr char kTokensFile[] = "tokens.json";
 inline constexpr char kUsersFile[] = "users.json";
 inline constexpr char kSetupCodeFile[] = "setup.code";
 inline constexpr char kRecoveringFile[] = "recovering";  // see feature::ServerCopies
+inline constexpr char kPeerFile[] = "peer";              // see node/group/close_mark.h
 inline constexpr char kCommandSocket[] = "dunlin.sock";
 inline constexpr char kHealthSocket[] = "health.sock";
 inline constexpr char kSinkProgressFile[] = "progress.db";  // in the folder of each sink

@@ -61,6 +61,11 @@ inline constexpr ProblemKind kRows[] = {
      "A slow link catches up by itself. Otherwise check the broker, and the device's quota.",
      "Keep the device connected until it has caught up. A gap that remains closes only from "
      "another gateway or a newer backup. See `dunlin fleet gaps`."},
+    {"no_gateway", warning,
+     "Start a gateway for this fleet and cell. Devices that should need none can be peers in a "
+     "group instead."},
+    {"peer_unreachable", warning,
+     "Check that the peer runs with the same key, and that its firewall admits that TCP port."},
     {"not_acknowledged", warning,
      "Check that a gateway serves this cell and that this device is not revoked. Then check the "
      "rights and size limits of the broker.",
@@ -176,6 +181,9 @@ inline constexpr ProblemKind kRows[] = {
     {"clock_unconfirmed", notice,
      "Let the gateway reach a time server, set its clock, or fit a clock battery. If its clock is "
      "always right, start it with the environment variable DUNLIN_TRUST_CLOCK=1."},
+    {"no_peers", notice,
+     "Start another peer with the same key. On one network, firewalls must admit TCP and UDP on "
+     "port 7382. Name a peer of another network with `--peer`, or `peers` in [group]."},
     {"sensor_silent", notice,
      "If that is unusual, check the sensor, and press Test on the tab Sensors of the device."},
     {"no_effect", notice, "Compare the names with those of `dunlin stream list`."},

@@ -36,7 +36,7 @@ std::uint64_t count_in(const json& answer, const char* name) {
 
 Event event_in(const json& line) {
   Event event{Event::Kind::error, text_of(line, "subject"), text_of(line, "detail")};
-  for (int kind = 0; kind < static_cast<int>(Event::Kind::error); ++kind) {
+  for (int kind = 0; kind <= static_cast<int>(Event::Kind::cut); ++kind) {
     if (to_string(static_cast<Event::Kind>(kind)) == text_of(line, "kind"))
       event.kind = static_cast<Event::Kind>(kind);
   }

@@ -17,6 +17,7 @@
 #include "common/core/log/limits.h"
 #include "common/core/replication/messages.h"
 #include "common/daemon/broker_access.h"
+#include "common/node/group/mesh.h"
 #include "common/node/topics.h"
 #include "common/node/transport/mqtt/broker_url.h"
 #include "common/security/board.h"
@@ -207,12 +208,14 @@ void read_broker(config::Table broker, NodeConfig& out) {
     if (!url.ok()) {
       broker.add_error("url", url.error().context);
     } else if (!url->tls && !out.member_files.certificate.empty()) {
-      broker.add_error("url", "should begin with mqtts://, because a member of a fleet uses TLS");
+      broker.add_error(
+          "url", "should begin with mqtts:// or wss://, because a member of a fleet uses TLS");
     } else if (url->is_exposed() && !options.transport.plain) {
-      broker.add_error("url", "is not encrypted; use mqtts://, or allow it with plain = true");
+      broker.add_error("url",
+                       "is not encrypted; use mqtts:// or wss://, or allow it with plain = true");
     }
   }
-  read_broker_access(broker, options.transport);
+  read_broker_access(broker, options.transport, /*of_node=*/true);
   // A node tries no second version, because each handshake may cost bytes of a paid link.
   if (!broker.has("protocol")) options.transport.protocol = 5;
   options.transport.qos_max = static_cast<int>(broker.integer("qos", 1, 0, 1));
@@ -221,6 +224,44 @@ void read_broker(config::Table broker, NodeConfig& out) {
   if (broker.has("keep_alive") &&
       (keep_alive < std::chrono::seconds(5) || keep_alive > std::chrono::hours(18)))
     broker.add_error("keep_alive", "should be from 5s to 18h");
+}
+
+// Reads [group], and refuses what only a fleet has.
+void read_group(config::Table& root, NodeConfig& out) {
+  DatabaseOptions& options = out.database;
+  config::Table table = root.table("group");
+  options.group.listen = table.text("listen");
+  options.group.peers = table.text_or_texts("peers");
+  if (options.role == Role::agent) {
+    options.role = Role::peer;
+    options.tables = true;
+  }
+  const bool named = !table.required_text("key_file").empty();
+  const Result<std::string> key =
+      security::read_private_file(security::find_private_file(table.path("key_file")));
+  if (key.ok()) options.group.key = *key;
+  if (named && !table.is_foreign()) {
+    const Result<void> valid = key.ok() ? group::Mesh::check({.key = *key}) : key.error();
+    if (!valid.ok()) table.add_error("key_file", valid.error().context);
+  }
+  const std::string sound_key = make_group_key();
+  if (const auto valid = group::Mesh::check({sound_key, options.group.listen, {}}); !valid.ok())
+    table.add_error("listen", valid.error().context);
+  if (const auto valid = group::Mesh::check({sound_key, {}, options.group.peers}); !valid.ok())
+    table.add_error("peers", valid.error().context);
+
+  const std::string why = "is for a fleet, but [group] makes this node a peer; it cannot be both";
+  // The packaged file has an empty [broker].
+  for (const char* const section : {"broker", "link", "archive", "authority"}) {
+    if (root.has(section) && !root.table(section).keys().empty()) root.add_error(section, why);
+  }
+  if (root.has("follow")) root.add_error("follow", why);
+  config::Table node = root.table("node");
+  for (const char* const name : {"fleet", "cell", "cells", "interest", "bundle"}) {
+    if (node.has(name)) node.add_error(name, why);
+  }
+  if (!out.member_files.certificate.empty())
+    node.add_error("data_dir", "has joined a fleet, so a peer needs another one");
 }
 
 // Reads a size with this unit of time, such as "5MB/month". Returns 0 if the key is absent.
@@ -314,6 +355,8 @@ void read_readings(config::Table& http, NodeConfig& out) {
 }
 
 Overflow read_overflow(config::Table& table, Role role, Overflow standard) {
+  if (role == Role::peer && table.has("overflow"))
+    table.add_error("overflow", "is only for agents; a peer drops the oldest readings");
   if (role == Role::gateway && table.has("overflow"))
     table.add_error("overflow",
                     "is only for agents; a gateway with a full disk refuses new readings");
@@ -335,6 +378,10 @@ void read_track(config::Table& track, Role role, TrackOptions& out) {
   out.urgent = track.boolean("urgent", out.urgent);
   if (role == Role::gateway && track.has("urgent"))
     track.add_error("urgent", "has no effect on a gateway, which has no [link]");
+  for (const char* const key : {"max_bytes", "max_age", "urgent"}) {
+    if (role == Role::peer && track.has(key))
+      track.add_error(key, "is not for a peer, whose only limit is max_bytes in [storage]");
+  }
 }
 
 // Reads all [[track]]. Of two sections with one name, the later one replaces single keys.
@@ -443,8 +490,11 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   DatabaseOptions& options = out.database;
   options.role = role;
   read_node(root, role, out);
-  if (role == Role::agent || root.has("broker") || !out.member_files.certificate.empty())
+  if (root.has("group")) {
+    read_group(root, out);
+  } else if (role == Role::agent || root.has("broker") || !out.member_files.certificate.empty()) {
     read_broker(root.table("broker"), out);
+  }
 
   config::Table storage = root.table("storage");
   options.bytes_max = storage.size("max_bytes", options.size_limit());
@@ -455,11 +505,11 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   options.table_quota = storage.size("table_quota", options.table_quota);
   if (options.table_quota < (64 << 10) || options.table_quota > (std::uint64_t{1} << 40))
     storage.add_error("table_quota", "must be between 64KiB and 1024GiB");
-  read_tracks(root, read_overflow(storage, role, Overflow::drop_oldest), options);
+  read_tracks(root, read_overflow(storage, options.role, Overflow::drop_oldest), options);
   read_stream_tracks(root, options);
 
-  if (role == Role::agent) read_archive(root.table("archive"), options);
-  if (role == Role::agent) read_link(root.table("link"), options);
+  if (options.role == Role::agent) read_archive(root.table("archive"), options);
+  if (options.role == Role::agent) read_link(root.table("link"), options);
 
   config::Table http = root.table("http");
   out.http_listen = http.text("listen", role == Role::gateway ? "127.0.0.1:7380" : "");

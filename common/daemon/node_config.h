@@ -47,8 +47,8 @@ struct NodeConfig {
   std::stop_token reloading, reload_refused;
 };
 
-// Parses [node] [broker] [storage] [http] [https] [authority] [log] [[stream]] [[track]]. Records
-// errors in the config::Document of `root`; the result is valid only if there are none.
+// Parses [node] [broker] [group] [storage] [http] [https] [authority] [log] [[stream]] [[track]].
+// Records errors in the config::Document of `root`; the result is valid only if there are none.
 NodeConfig read_node_config(config::Table& root, Role role);
 
 // Returns the configuration files that programs try without --config, in this order: the one in the

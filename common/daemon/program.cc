@@ -32,6 +32,7 @@
 #include "common/query/output/format_table.h"
 #include "common/query/sql/statement.h"
 #include "common/security/board.h"
+#include "common/security/private_file.h"
 #include "common/storage/file_version.h"
 #include "dunlin/tables.h"
 
@@ -115,7 +116,7 @@ sigset_t block_signals() {
 // Installs the bundle, and gives a copy of an agent its own key.
 Result<void> prepare_identity(const NodeConfig& config) {
   const std::string& data_dir = config.database.data_dir;
-  const bool agent = config.database.role == Role::agent;
+  const bool agent = config.database.role != Role::gateway;
   const security::BoardStart start{.configured_name = config.configured_name,
                                    .name = config.database.name,
                                    .bundle = config.bundle ? &*config.bundle : nullptr};
@@ -284,6 +285,53 @@ class TestCommand {
   CLI::Option* given_ = nullptr;
 };
 
+// The command `peer`, which needs no configuration file. It passes its arguments on as overrides in
+// the environment, so that they also hold after a reload.
+class PeerCommand {
+ public:
+  explicit PeerCommand(CLI::App& command) {
+    command.add_option("folder", folder_, "Folder for the data; it is created if necessary")
+        ->required();
+    command.add_option("--key", key_file_, "File with the group's key, from `dunlin group create`")
+        ->required();
+    command.add_option("--port", port_, "TCP port for links (default: 7382, or any free one)")
+        ->check(CLI::Range(1, 65535));
+    command.add_option("--peer", peers_, "HOST:PORT of a peer on another network")
+        ->allow_extra_args(false);
+    command.add_option("--name", name_, "Name of this peer (default: the host's name)");
+  }
+
+  // Returns the path of the configuration in the folder, and writes one if it is missing.
+  Result<std::string> prepare(Role role) const {
+    const std::string path = folder_ + "/" + default_config_paths(role).front();
+    std::error_code error;
+    std::filesystem::create_directories(folder_, error);
+    if (error) return {Errc::io, "cannot create " + folder_ + ": " + error.message()};
+    const Result<void> written = security::create_private_file(
+        path,
+        "# This peer's settings. Add an [[input]] for each sensor, and start it again.\n"
+        "[node]\ndata_dir = \".\"\n\n[[input]]\ntype = \"host\"\n");
+    if (!written.ok() && written.error().code != Errc::exists) return written.error();
+    std::string peers;
+    for (const std::string& each : peers_) peers += (peers.empty() ? "" : ",") + each;
+    const std::pair<const char*, std::string> overrides[] = {
+        {"DUNLIN_NODE__DATA_DIR", folder_},
+        {"DUNLIN_GROUP__KEY_FILE", key_file_},
+        {"DUNLIN_GROUP__LISTEN", port_ == 0 ? "" : ":" + std::to_string(port_)},
+        {"DUNLIN_GROUP__PEERS", peers},
+        {"DUNLIN_NODE__NAME", name_}};
+    for (const auto& [variable, value] : overrides) {
+      if (!value.empty()) ::setenv(variable, value.c_str(), 1);
+    }
+    return path;
+  }
+
+ private:
+  std::string folder_, key_file_, name_;
+  int port_ = 0;
+  std::vector<std::string> peers_;
+};
+
 // Formats the number of rejected readings and the state of the broker connection.
 std::string describe(const Health& health) {
   const std::string refused = health.readings_refused > 0
@@ -433,6 +481,9 @@ int run_program(const Program& program, int argc, char** argv) {
       "run",
       "Run in the foreground until SIGINT or SIGTERM. SIGHUP reads the configuration again; "
       "SIGUSR1 logs everything, and SIGUSR2 returns to the configured level");
+  CLI::App* peer_command = app.add_subcommand(
+      "peer", "Run as a peer of a group, which shares tables and readings without a server");
+  PeerCommand peer(*peer_command);
   CLI::App* check_command = with_config("check", "Report all errors of the configuration");
   CLI::App* test_command = with_config(
       "test",
@@ -471,14 +522,15 @@ int run_program(const Program& program, int argc, char** argv) {
   if (attach_command->parsed()) security::publish_board_serial();
   // Docker reserves the exit code 2 of a health check.
   const int unusable = health_command->parsed() ? kFailure : kUsage;
-  const Result<std::string> found = find_config(program.role, path);
+  const Result<std::string> found =
+      peer_command->parsed() ? peer.prepare(program.role) : find_config(program.role, path);
   if (!found.ok()) return fail(found.error(), unusable);
   // A gateway without a file looks for one again at each reload.
   path = *found;
   if (check_command->parsed()) return check_start(program, path);
   if (test_command->parsed()) return test.run(program, path);
   if (attach_command->parsed()) return program.attach({path, boot}, print_escaped);
-  if (run_command->parsed() || app.get_subcommands().empty()) {
+  if (run_command->parsed() || peer_command->parsed() || app.get_subcommands().empty()) {
     const int code = run(program, path);
     return code == Program::kRestart ? restart(argv) : code;
   }

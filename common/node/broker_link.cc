@@ -4,6 +4,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/wall_clock.h"
 
 namespace dunlin::node {
 
@@ -18,7 +19,7 @@ void BrokerLink::up() {
   telemetry::info("broker_connected");
   state_.connected = true;
   state_.resting = false;
-  state_.connects += 1;
+  if (state_.connects++ == 0) state_.first_connected = steady_now();
   state_.reason.clear();
   attempts_ = 0;
   told_at_.reset();

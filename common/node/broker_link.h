@@ -20,6 +20,8 @@ struct BrokerState {
   bool configured = true;      // false: the node runs without a broker
   bool resting = false;        // an agent with a schedule has no connection, and nothing has failed
 
+  Instant first_connected{};  // when the first connection since startup began
+
   bool missing() const { return configured && !connected && !resting; }
 };
 

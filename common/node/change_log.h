@@ -3,7 +3,7 @@
 #include <stop_token>
 
 #include "common/base/problem.h"
-#include "common/core/log/entry.h"
+#include "common/core/replication/io.h"
 #include "common/core/replication/receive/table_log_quota.h"
 #include "dunlin/tables.h"
 
@@ -18,11 +18,11 @@ class ChangeLog {
   virtual LogId tables_log() = 0;
   virtual bool is_gateway() const = 0;
   virtual replication::TableLogLimits table_limits() const = 0;
-  // Appends a change to `log` and returns its sequence number once it is durable. Calls must not
-  // overlap. Nothing was appended if the error is `revoked` (`log` is no longer current),
+  // Appends a change to its log and returns its sequence number once it is durable. Calls must not
+  // overlap. Nothing was appended if the error is `revoked` (the log is no longer current),
   // `storage_full` or `too_large`. After `closed` (shutdown or cancellation) the outcome is
   // unknown.
-  virtual Result<Seq> change(const LogId& log, TableOp op, const std::stop_token& stop) = 0;
+  virtual Result<Seq> change(replication::Change change, const std::stop_token& stop) = 0;
   // Returns how many gateways are known to store an entry that this node wrote. Includes this node
   // if it is a gateway.
   virtual std::size_t gateways_holding(const SharedTables::Written& written) = 0;

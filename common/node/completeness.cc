@@ -15,7 +15,7 @@ namespace {
 
 using GapKind = MissingReadings::Gap::Kind;
 constexpr UtcMicros kEver = MissingReadings::kEver, kOpen = MissingReadings::kOpen;
-constexpr const char* kGapKinds[] = {"behind", "silent", "lost", "scheduled"};
+constexpr const char* kGapKinds[] = {"behind", "silent", "lost", "scheduled", "cut"};
 constexpr std::size_t kListedOfKind = 20, kNamedOfKind = 3;
 
 bool is_touched(const MissingReadings::Gap& gap, const series::ReadSet& read_set) {
@@ -101,7 +101,8 @@ std::optional<UtcMicros> Completeness::may_change_from() const {
   std::optional<UtcMicros> from;
   if (!doubt_.empty()) from = kEver;
   for (const Gap& gap : gaps_) {
-    if (gap.kind != GapKind::lost) from = std::min(from.value_or(kOpen), gap.after);
+    if (gap.kind != GapKind::lost && gap.kind != GapKind::cut)
+      from = std::min(from.value_or(kOpen), gap.after);
   }
   return from;
 }
@@ -110,6 +111,10 @@ std::string Completeness::describe(const Gap& gap) const {
   const bool bounded = gap.after != kEver;
   const std::string after = bounded ? utc_second_text(gap.after) : "";
   if (gap.kind == GapKind::scheduled) return gap.name + " sends on a schedule.";
+  if (gap.kind == GapKind::cut)
+    return "The size limit has cut the readings of " + gap.name +
+           (bounded ? " between " + after + " and " : " before ") + utc_second_text(gap.before) +
+           ".";
   if (gap.kind != GapKind::lost)
     return gap.name + " is " + kGapKinds[static_cast<std::size_t>(gap.kind)] +
            (bounded ? " since " + after : "") + ".";
@@ -128,14 +133,16 @@ std::string Completeness::lateness() const {
   if (!gaps_.empty())
     say("The answer is complete for " + std::to_string(devices_ - affected_) + " of " +
         count_of(devices_, "device") + ".");
-  for (const GapKind kind : {GapKind::behind, GapKind::silent, GapKind::lost, GapKind::scheduled}) {
+  for (const GapKind kind :
+       {GapKind::behind, GapKind::silent, GapKind::lost, GapKind::scheduled, GapKind::cut}) {
     std::size_t count = 0;
     for (const Gap& gap : gaps_) {
       if (gap.kind == kind && ++count <= kNamedOfKind) say(describe(gap));
     }
     if (count <= kNamedOfKind) continue;
     const std::size_t more = count - kNamedOfKind;
-    say(kind == GapKind::lost ? count_of(more, "more device") + " lost readings."
+    say(kind == GapKind::lost  ? count_of(more, "more device") + " lost readings."
+        : kind == GapKind::cut ? "It has also cut those of " + count_of(more, "more device") + "."
         : kind == GapKind::scheduled
             ? count_of(more, "more device has", "more devices have") + " a schedule."
             : count_of(more, "more device is", "more devices are") + " " +

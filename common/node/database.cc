@@ -21,6 +21,8 @@
 #include "common/base/version.h"
 #include "common/core/log/limits.h"
 #include "common/node/assessed_reader.h"
+#include "common/node/group/close_mark.h"
+#include "common/node/group/mesh.h"
 #include "common/node/interest.h"
 #include "common/node/new_rows.h"
 #include "common/node/node.h"
@@ -176,6 +178,36 @@ Result<void> check_link(const DatabaseOptions& options) {
   return {};
 }
 
+// Returns whether the node is in a group. Refuses the options that only a fleet has.
+Result<bool> check_group(const DatabaseOptions& options) {
+  const GroupOptions& group = options.group;
+  const auto refuse = [](const std::string& why) { return Error{Errc::invalid_argument, why}; };
+  if (!group.key.empty()) DUNLIN_TRY(group::Mesh::check(group));
+  if (group.key.empty() && (!group.listen.empty() || !group.peers.empty()))
+    return refuse("a peer needs the key of its group to listen or to call peers");
+  const bool wanted = !group.key.empty() || options.role == Role::peer;
+  if (!wanted && !group::is_peer_folder(options.data_dir)) return false;
+
+  const bool joined = ::access(security::certificate_file(options.data_dir).c_str(), F_OK) == 0;
+  const DatabaseOptions usual;
+  if (joined || !options.broker_url.empty() || options.fleet != usual.fleet ||
+      options.cells != usual.cells)
+    return refuse("a node is in a group or in a fleet, never both; " + options.data_dir +
+                  (joined    ? " has joined a fleet, so give the peer another data_dir"
+                   : !wanted ? " belongs to a group, so give it the group's key, or use another"
+                             : " gets the key of a group, so leave out broker, fleet and cell"));
+  if (options.interest != usual.interest || !options.follows.empty() ||
+      !options.archive_gateways.empty() || options.link.catch_up_bytes_per_second > 0)
+    return refuse("a peer keeps and sends everything, so it takes no interest, archive or link");
+  const auto has_limit = [](const TrackOptions& track) {
+    return track.bytes_max > 0 || track.age_max.count() > 0 ||
+           track.overflow != Overflow::drop_oldest;
+  };
+  if (options.role != Role::gateway && std::ranges::any_of(options.tracks, has_limit))
+    return refuse("a peer drops the oldest readings at its size limit, and has no other limits");
+  return true;
+}
+
 Result<void> make_data_dir(const std::string& path) {
   std::error_code error;
   std::filesystem::create_directories(path, error);
@@ -323,6 +355,11 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
     node.disk.retain_bytes = bound;
     return;
   }
+  if (options.role == Role::peer) {
+    node.disk.drop_below = options.disk_free_min;
+    node.disk.retain_bytes = bound;
+    return;
+  }
   node.replica.origin.storage_bytes_max = bound;
   node.replica.origin.disk_free_min = options.disk_free_min;
   // Once all logs together exceed half of the storage limit, the agent deletes the oldest segments
@@ -346,7 +383,7 @@ void adopt_membership(DatabaseOptions& options) {
     options.broker_url = urls.front();
     options.transport.more_urls.assign(urls.begin() + 1, urls.end());
   }
-  if (!options.broker_url.starts_with("mqtts://")) return;
+  if (const auto url = BrokerUrl::parse(options.broker_url); !url.ok() || !url->tls) return;
   TransportOptions& transport = options.transport;
   if (transport.ca_file.empty()) transport.ca_file = security::authority_file(options.data_dir);
   if (!transport.cert_file.empty()) return;
@@ -420,6 +457,15 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
   return make_transport(std::move(transport));
 }
 
+// Creates the links of a group. Returns null for a peer that runs without its key.
+Result<std::unique_ptr<Transport>> link_with_group(const DatabaseOptions& options,
+                                                   const NodeId& self, node::NodeOptions& node) {
+  if (options.group.key.empty()) return std::unique_ptr<Transport>();
+  DUNLIN_ASSIGN(auto mesh, group::Mesh::make(options.group, options.fleet, self));
+  node.group_state = std::bind_front(&group::Mesh::state, mesh.get());
+  return std::unique_ptr<Transport>(std::move(mesh));
+}
+
 Result<void> check_cells(const StreamSchema& schema, const Rows& rows) {
   if (rows.complete() && rows.fields() == schema.fields.size()) return {};
   return {Errc::invalid_argument, "each row of the stream " + schema.name + " needs " +
@@ -436,6 +482,7 @@ struct Database::Impl {
   std::string data_dir, path;
   std::unique_ptr<node::Node> node;
   std::optional<node::MissingReadingsWatch> missing;
+  bool in_group = false;
 };
 
 std::uint64_t DatabaseOptions::size_limit() const {
@@ -452,10 +499,15 @@ std::uint64_t DatabaseOptions::size_limit() const {
 Database::Database(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Database::~Database() {
   close();
+  // Only now have the readers of this program closed log.db, and the last one may change it.
+  impl_->missing.reset();
+  if (impl_->in_group && impl_->node->owns_epoch()) group::write_close_mark(impl_->data_dir);
 }
 
 Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_TRY(check_names(options));
+  DUNLIN_ASSIGN(const bool in_group, check_group(options));
+  if (in_group && options.role == Role::agent) options.role = Role::peer;
   DUNLIN_TRY(check_link(options));
   if (!options.on_progress) options.on_progress = [] {};
   options.on_progress();
@@ -477,14 +529,24 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   impl->data_dir = options.data_dir;
   impl->path = log_file_in(options.data_dir);
   const NodeId self = impl->key->node();
+  impl->in_group = in_group;
+  DUNLIN_ASSIGN(const bool untouched,
+                in_group ? group::take_close_mark(options.data_dir) : Result<bool>(false));
 
   storage::LogStore::Options file = file_options(options, impl->path);
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
-  for (const auto& former : board.formers) node.replica.former_nodes.insert(former.node);
+  if (in_group) {
+    // The logs of a copied card's original are those of just another peer.
+    node.replica.set_group(options.role);
+    node.replica.origin.untouched = untouched;
+  } else {
+    for (const auto& former : board.formers) node.replica.former_nodes.insert(former.node);
+  }
   DUNLIN_TRY(join_fleet(options, self, board, *impl->verifier, file, node));
   storage::LogStore::free_room(impl->path);
-  const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
+  const bool agent = options.role == Role::agent;
+  const std::string interest = agent ? apply_interest(options, self, file, node) : std::string();
   std::optional<storage::LogStore::Salvage> salvage;
   DUNLIN_ASSIGN(storage::LogStore store,
                 storage::LogStore::open(file, self, *impl->verifier, &salvage));
@@ -493,7 +555,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   if (const Result<void> stored = store_former_certificates(impl->path, board); !stored.ok())
     telemetry::warn("former_key", {{"error", stored.error().message()}});
   std::vector<Problem> stranded;
-  if (!gateway) {
+  if (agent) {
     DUNLIN_ASSIGN(const storage::Contents contents, store.load());
     stranded = report_former_keys(contents, self, node.replica);
   }
@@ -514,7 +576,9 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
     // The request for approval needs the modem, and reports if there is no connection.
     if (options.transport.power_on) (void)options.transport.power_on();
   }
-  DUNLIN_ASSIGN(std::unique_ptr<Transport> transport, connect(options, self, node.broker_exposed));
+  DUNLIN_ASSIGN(std::unique_ptr<Transport> transport,
+                in_group ? link_with_group(options, self, node)
+                         : connect(options, self, node.broker_exposed));
   std::unique_ptr<Verifier> ahead;
   if (gateway && std::thread::hardware_concurrency() > 1) ahead = security::make_openssl_verifier();
   DUNLIN_ASSIGN(impl->node,
@@ -575,6 +639,7 @@ Result<void> Database::flush(std::chrono::milliseconds timeout) {
 }
 
 Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
+  if (impl_->in_group) return {Errc::invalid_argument, "a peer waits with wait_for_peers()"};
   const auto deadline = std::chrono::steady_clock::now() + timeout;
   DUNLIN_TRY(flush(timeout));
   // Ask again at growing intervals, because the bus may lose a request or its answer.
@@ -598,6 +663,20 @@ Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
                   ? "no gateway has all readings yet; check that one serves this fleet and cell"
                   : "no gateway has all readings yet; check broker_url and the broker"};
     std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+}
+
+Result<void> Database::wait_for_peers(std::size_t peers, std::chrono::milliseconds timeout) {
+  if (!impl_->in_group) return {Errc::invalid_argument, "this node is in no group"};
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  DUNLIN_TRY(flush(timeout));
+  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(10))) {
+    const std::size_t holding = impl_->node->peers_up_to_date();
+    if (holding >= peers) return {};
+    if (std::chrono::steady_clock::now() >= deadline)
+      return {Errc::timeout, "the data is stored here and replicates later; " +
+                                 std::to_string(holding) + " of " + std::to_string(peers) +
+                                 " other peers have it"};
   }
 }
 

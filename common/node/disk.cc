@@ -70,6 +70,21 @@ std::uint64_t excess_of(std::uint64_t bytes, std::uint64_t bound) {
   return bytes > bound ? std::max(bytes - bound, bound / kRetireShare) : 0;
 }
 
+std::uint64_t excess_of_peer(const replication::StorageUsed& used, const DiskOptions& options) {
+  const std::uint64_t above =
+      options.retain_bytes > 0 ? excess_of(used.bytes, options.retain_bytes) : 0;
+  // Deleting does not shrink the file, but new entries use its free pages.
+  const std::uint64_t room = used.room(options.drop_below);
+  return std::max(above, room < options.check_bytes ? 2 * options.check_bytes - room : 0);
+}
+
+// Without a confirmed clock, we cannot tell whether a stamp lies in the future.
+Hlc latest_credible_stamp() {
+  const Moment now = process_clock::now();
+  return now.confirmed() ? Hlc::of(static_cast<std::uint64_t>(now.utc + kUtcDay) / 1000, 0)
+                         : Hlc{~std::uint64_t{0}};
+}
+
 // Returns the total bytes that this process has written to storage, according to /proc/self/io.
 std::uint64_t bytes_written() {
   std::ifstream file("/proc/self/io");
@@ -278,7 +293,7 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
     }
   }
   if (changes.epoch) next_epoch_ = changes.epoch;
-  if (options_.role == Role::gateway) {
+  if (options_.role != Role::agent) {
     // A gateway that waits for its clock tells no device the time, but its charts must go on.
     const Moment now = process_clock::now();
     store_->set_arrival(!now.synchronised() && now.plausible() ? std::optional(now.utc)
@@ -476,7 +491,7 @@ void Disk::compact() {
 
 // Applies retention: asks the replica to delete expired segments. If none have expired and a size
 // limit is exceeded, selects the segments that arrived first instead.
-void Disk::retire(std::uint64_t used) {
+void Disk::retire(const replication::StorageUsed& used) {
   std::vector<OldSegment> due;
   const auto add = [&](Result<std::vector<OldSegment>> found) {
     if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
@@ -487,9 +502,15 @@ void Disk::retire(std::uint64_t used) {
     reply_(Retire{std::exchange(due, {}), reason});
     return true;
   };
-  add(store_->obsolete_segments(options_.role));
+  add(store_->obsolete_segments(options_.has_broker ? options_.role : Role::peer));
   ask(Retire::Reason::compacted);
   if (options_.role == Role::gateway) return;  // its readings expire in its history
+  if (options_.role == Role::peer) {
+    add(store_->overtaken());
+    if (const std::uint64_t excess = excess_of_peer(used, options_); excess > 0)
+      add(store_->first_written(excess, latest_credible_stamp()));
+    return void(ask(Retire::Reason::bytes));
+  }
   for (const LogId& id : store_->logs()) {
     const auto age = options_.retain_age.find(id.track);
     if (age != options_.retain_age.end()) add(store_->held_for(id, age->second));
@@ -497,7 +518,7 @@ void Disk::retire(std::uint64_t used) {
   const bool aged = ask(Retire::Reason::age);
   if (options_.retain_bytes > 0) {
     add(store_->overtaken());
-    const std::uint64_t excess = excess_of(used, options_.retain_bytes);
+    const std::uint64_t excess = excess_of(used.bytes, options_.retain_bytes);
     if (!aged && excess > 0) add(store_->first_arrived(excess));
   }
   ask(Retire::Reason::bytes);
@@ -571,14 +592,17 @@ void Disk::check_space(bool force) {
   if (!used.ok()) return telemetry::warn("disk_not_measured", {{"error", used.error().message()}});
   const std::vector<LogId> logs = store_->logs();
   logs_ = logs.size();
+  if (options_.role != Role::gateway) used->own_tables = 0;
   for (const LogId& id : logs) {
     if (id.node != options_.node && holds_tables(id.track))
       used->tables[id.node] += store_->log_bytes(id);
+    if (id.node == options_.node && holds_tables(id.track) && used->own_tables)
+      *used->own_tables += store_->log_bytes(id);
     const bool own = id.node == options_.node || options_.former_nodes.contains(id.node);
     if (own && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
   }
   reply_(*used);
-  retire(used->bytes);
+  retire(*used);
   reconsider();
 }
 

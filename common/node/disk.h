@@ -31,8 +31,12 @@ struct DiskOptions {
   Role role = Role::agent;
   // For gateways: the database stops growing when the free disk space falls to this many bytes.
   std::uint64_t free_min = 0;
-  // The size limit of the database (0 = none), and the age limits of some tracks. Only an agent's
-  // Disk deletes by them. A gateway's compactor does that, and its Disk stalls writes meanwhile.
+  // For peers: with less free space, new readings take the place of the oldest ones.
+  std::uint64_t drop_below = 0;
+  // For agents: a gateway has to acknowledge changes of tables before a snapshot may replace them.
+  bool has_broker = true;
+  // The size limit of the database (0 = none), and the age limits of some tracks. A gateway's Disk
+  // does not delete by them. Its compactor does that, and the Disk stalls writes meanwhile.
   std::uint64_t retain_bytes = 0;
   std::map<Track, Duration> retain_age;
   std::uint64_t check_bytes = 512 * 1024;  // bytes written between two checks of the space
@@ -87,7 +91,7 @@ class Disk {
   void check_space(bool force);
   void compact();
   void run_task();
-  void retire(std::uint64_t used);
+  void retire(const replication::StorageUsed& used);
   void reconsider();
 
   DiskOptions options_;

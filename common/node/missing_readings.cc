@@ -30,7 +30,7 @@ constexpr Duration kDatedAhead = std::chrono::seconds(2);
 
 bool hears_other_gateway(const NodeReport& report) {
   return std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
-    return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
+    return node.role != Role::agent && node.state == PeerState::up && node.node != report.self;
   });
 }
 
@@ -43,15 +43,16 @@ std::string doubt_of_gateway(const NodeReport& report, Duration uptime) {
   const bool compared = std::ranges::any_of(report.stats.traffic, [](const auto& item) {
     return item.first.received && item.first.message == "digest";
   });
-  if (!compared && uptime < kFirstDigestWithin && hears_other_gateway(report))
-    return "This gateway has just started, and has not compared its logs with another gateway.";
-  return "";
+  if (compared || uptime >= kFirstDigestWithin || !hears_other_gateway(report)) return "";
+  return report.group
+             ? "This peer has just started, and has not compared its logs with another peer."
+             : "This gateway has just started, and has not compared its logs with another gateway.";
 }
 
 // Names a gateway of whose changes to the tables this node lacks some. They may be corrections.
 std::string doubt_of_corrections(const NodeReport& report) {
   for (const NodeStatus& node : report.nodes) {
-    if (node.role != Role::gateway || node.revoked) continue;
+    if (node.role == Role::agent || node.revoked) continue;
     for (const LogStatus& log : node.logs) {
       if (log.log.track == kTablesTrack && !log.missing.empty())
         return "Changes of tables from " + (node.name.empty() ? node.node.to_string() : node.name) +
@@ -150,7 +151,7 @@ std::shared_ptr<const MissingReadings> MissingReadingsWatch::get() {
   const NodeReport report = node_.report();
   MissingReadings state;
   state.stopped = report.nodes.empty();
-  if (role_ == Role::gateway) state.doubt = doubt_of_gateway(report, began - started_);
+  if (role_ != Role::agent) state.doubt = doubt_of_gateway(report, began - started_);
   if (state.doubt.empty()) state.doubt = doubt_of_corrections(report);
   if (const Result<void> added = add_gaps(report, state.gaps); !added.ok())
     state.doubt = "The device cannot tell which readings it lacks: " + added.error().context + ".";
@@ -203,9 +204,10 @@ Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vecto
     DUNLIN_ASSIGN(revoked, storage::read_revocations(*db_));
   }
   for (const NodeStatus& node : report.nodes) {
-    if (node.node == report.self || node.authority) continue;
     std::vector<Gap> found;
-    if (!node.revoked) DUNLIN_TRY(add_awaited(node, report.now.utc, found));
+    DUNLIN_TRY(add_cut(node, report.now.utc, found));
+    if (found.empty() && (node.node == report.self || node.authority)) continue;
+    if (is_awaited(node, report)) DUNLIN_TRY(add_awaited(node, report.now.utc, found));
     if (const auto revoke = revoked.find(node.node); revoke != revoked.end()) {
       for (const auto& [log, entries] : valid_but_missing(node, revoke->second)) {
         DUNLIN_ASSIGN(Gap gap, gap_of(log, {*entries.first(), *entries.last()}, report.now.utc));
@@ -213,7 +215,7 @@ Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vecto
         found.push_back(std::move(gap));
       }
     }
-    DUNLIN_TRY(add_lost(node, report.now.utc, found));
+    if (node.node != report.self) DUNLIN_TRY(add_lost(node, report.now.utc, found));
     if (found.empty()) continue;
     if (!replaced) {
       Result<series::Replacements> read = series::Replacements::beside(path_);
@@ -225,7 +227,8 @@ Result<void> MissingReadingsWatch::add_gaps(const NodeReport& report, std::vecto
       gap.node = replaced->present(id);
       gap.name = replaced->name_of(gap.node, node.name.empty() ? id : node.name);
       const bool arrives = gap.kind == Gap::Kind::behind && !is_away(node);
-      if (gap.node == id || node.revoked || arrives || gap.kind == Gap::Kind::lost)
+      if (gap.node == id || node.revoked || arrives || gap.kind == Gap::Kind::lost ||
+          gap.kind == Gap::Kind::cut)
         gaps.push_back(std::move(gap));
     }
   }
@@ -339,6 +342,36 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
       gaps.push_back(std::move(gap));
     }
   }
+  return {};
+}
+
+Result<void> MissingReadingsWatch::add_cut(const NodeStatus& node, UtcMicros now,
+                                           std::vector<Gap>& gaps) {
+  bool whole_log = false;
+  for (const LogStatus& log : node.logs) {
+    for (const Interval& entries : log.cut.intervals()) {
+      Result<Gap> gap = log.held_entries == 0 ? Gap() : gap_of(log.log, entries, now);
+      if (!gap.ok()) return gap.error();
+      gap->kind = Gap::Kind::cut;
+      if (gap->before != MissingReadings::kOpen) {
+        gaps.push_back(*std::move(gap));
+      } else {
+        whole_log = true;
+      }
+    }
+  }
+  if (!whole_log) return {};
+  // Nothing follows the cut in that log. But the oldest readings go first, so the cut ends before
+  // the node's other logs begin. Without any, it ends when the node was last seen.
+  Gap gap{.kind = Gap::Kind::cut, .node = {}, .name = {}};
+  for (const LogStatus& log : node.logs) {
+    if (is_kept_whole(log.log.track) || log.held_entries == 0) continue;
+    DUNLIN_ASSIGN(const Gap start, gap_of(log.log, {0, 0}, now));
+    gap.before = std::min(gap.before, start.before);
+  }
+  gap.any_stream = gap.before == MissingReadings::kOpen;
+  if (gap.any_stream) gap.before = at_most(node.last_seen, now);
+  gaps.push_back(std::move(gap));
   return {};
 }
 

@@ -24,6 +24,7 @@ struct MissingReadings {
       silent,     // we do not hear the device, so it may have entries that we do not know of
       lost,       // the device has dropped entries, which will never arrive
       scheduled,  // the device sends on a schedule, and its next send is not overdue
+      cut,        // in a group: a size limit has dropped the entries, here or at our neighbours
     };
     Kind kind = Kind::behind;
     std::string node, name;  // as queries show them, so those of the successor of a replaced board
@@ -68,6 +69,7 @@ class MissingReadingsWatch {
   Result<void> add_awaited(const replication::NodeStatus& node, UtcMicros now,
                            std::vector<Gap>& gaps);
   Result<void> add_lost(const replication::NodeStatus& node, UtcMicros now, std::vector<Gap>& gaps);
+  Result<void> add_cut(const replication::NodeStatus& node, UtcMicros now, std::vector<Gap>& gaps);
   Result<std::vector<LostRange>> read_lost(const LogId& log, UtcMicros& declared);
   // Returns the times around some entries of a log in a gap of the kind `behind`.
   // The entry before them was written by the time `written`.

@@ -66,6 +66,8 @@ std::string_view notice_name(Notice::Kind kind) {
       return "entries_lost";
     case Notice::Kind::reduced:
       return "readings_reduced_to_summaries";
+    case Notice::Kind::cut:
+      return "readings_cut";
     case Notice::Kind::labels_dropped:
       return "labels_dropped";
     case Notice::Kind::peer_up:
@@ -89,6 +91,8 @@ std::optional<Event> event_for(const Notice& notice) {
       return Event{Event::Kind::peer_down, notice.node.to_string(), notice.detail};
     case Notice::Kind::caught_up:
       return Event{Event::Kind::caught_up, notice.node.to_string()};
+    case Notice::Kind::cut:
+      return Event{Event::Kind::cut, notice.node.to_string(), notice.detail};
     case Notice::Kind::storage_failed:
       return Event{Event::Kind::error, "", notice.detail};
     default:
@@ -124,7 +128,8 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore
   options.replica.origin.hardware_clock = boot.hardware_clock;
   DUNLIN_ASSIGN(options.replica.origin.boot, store.note_boot(boot.key));
   options.disk.node = signer.node();
-  options.disk.role = options.replica.role;
+  options.disk.role = options.replica.in_group.value_or(options.replica.role);
+  options.disk.has_broker = options.replica.origin.has_broker;
   options.disk.former_nodes = options.replica.former_nodes;
   const auto quotas = options.disk.quotas = std::make_shared<Quotas>();
   if (options.replica.role == Role::gateway) {
@@ -275,9 +280,9 @@ void Node::set_failing(std::vector<std::string> types) {
   });
 }
 
-// Passes an agent's most urgent problems on to its gateways.
+// Passes the most urgent problems on to an agent's gateways, or to a peer's neighbours.
 void Node::report_problems() {
-  if (options_.replica.role != Role::agent) return;
+  if (role() == Role::gateway) return;
   post([this](const Moment& now) {
     std::vector<Problem> all = problems_.all();
     std::ranges::stable_sort(all, {}, &Problem::severity);
@@ -331,7 +336,7 @@ LogId Node::tables_log() {
       .value_or(LogId{});
 }
 
-Result<Seq> Node::change(const LogId& log, TableOp op, const std::stop_token& stop) {
+Result<Seq> Node::change(Change change, const std::stop_token& stop) {
   // Check for a full disk before appending the table change. Once the change is in the log, we can
   // no longer withdraw it and report a failure. On a gateway, it may use min_free_bytes.
   constexpr std::uint64_t kMarginBytes = 1 << 20;
@@ -348,13 +353,12 @@ Result<Seq> Node::change(const LogId& log, TableOp op, const std::stop_token& st
   {
     std::unique_lock lock(mutex_);
     if (closing_) return {Errc::closed, "the node is stopping"};
-    run_or_post(std::move(lock),
-                [this, result, change = Change{log, std::move(op)}](const Moment& now) {
-                  const Result<void> taken = replica_.step(now, change);
-                  if (taken.ok()) change_ = result;
-                  if (!taken.ok()) result->set_value(taken.error());
-                  carry_out(now);
-                });
+    run_or_post(std::move(lock), [this, result, change = std::move(change)](const Moment& now) {
+      const Result<void> taken = replica_.step(now, change);
+      if (taken.ok()) change_ = result;
+      if (!taken.ok()) result->set_value(taken.error());
+      carry_out(now);
+    });
   }
   while (done.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
     if (stop.stop_requested())
@@ -372,6 +376,10 @@ std::size_t Node::gateways_holding(const SharedTables::Written& written) {
   const LogId log{replica_.self(), Epoch{written.epoch}, track};
   return ask([&](const Moment&) { return replica_.gateways_holding(log, written.entry); })
       .value_or(0);
+}
+
+std::size_t Node::peers_up_to_date() {
+  return ask([&](const Moment&) { return replica_.peers_up_to_date(); }).value_or(0);
 }
 
 bool Node::delivered(Track track) {
@@ -463,6 +471,8 @@ NodeReport Node::report_after(const Moment& now, const NodeId* after, std::size_
                   .problems = problems_.all(),
                   .awaits_ack = replica_.awaits_ack(),
                   .round_runs = replica_.round_runs()};
+  if (options_.replica.in_group)
+    part.group = options_.group_state ? options_.group_state() : group::State();
   const std::lock_guard lock(mutex_);
   part.messages_waiting = mailbox_.messages() + bulk_.messages();
   part.messages_waiting_bytes = mailbox_.bytes() + bulk_.bytes();
@@ -499,7 +509,7 @@ NodeReport Node::report(Logs logs) {
 
 void Node::on_connected() {
   post([this](const Moment& now) {
-    link_.up();
+    if (!options_.replica.in_group) link_.up();
     step(now, LinkUp{});
     leave_backbone();
     publish_servers();

@@ -36,6 +36,8 @@ struct NodeOptions {
   // message that announced this to the gateways.
   bool left_backbone = false;
   std::optional<KnownServers> servers = {};  // set in a fleet that has a server
+  // In a group: returns the state of the transport's links. Empty for a peer that runs alone.
+  std::function<group::State()> group_state = {};
   replication::ReplicaOptions replica;
   DiskOptions disk;
   // Capacity of the incoming message queue. Requested backlog has a second queue of half this size.
@@ -88,8 +90,12 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   ControlChannel& control_channel() { return control_channel_; }
 
   LogId tables_log() override;
-  Result<Seq> change(const LogId& log, TableOp op, const std::stop_token& stop) override;
+  Result<Seq> change(replication::Change change, const std::stop_token& stop) override;
   std::size_t gateways_holding(const SharedTables::Written& written) override;
+  // See Replica::peers_up_to_date(). Blocks on the event loop.
+  std::size_t peers_up_to_date();
+  Role role() const { return options_.replica.in_group.value_or(options_.replica.role); }
+  // Returns whether the node replicates as a gateway does, which a peer does too.
   bool is_gateway() const override { return options_.replica.role == Role::gateway; }
   replication::TableLogLimits table_limits() const override;
   Result<bool> import_segment(Bytes segment, Bytes certificate) override;
@@ -116,6 +122,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
 
   // Flushes, disconnects from the broker and stops. Idempotent.
   void stop();
+  // See Replica::owns_epoch(). Call it after stop().
+  bool owns_epoch() const { return replica_.owns_epoch(); }
 
   // Returns the time of this process's nodes (process_clock.h).
   static Moment now();
@@ -197,7 +205,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   replication::Ticket last_ticket_ = 0;     // guarded by mutex_
   replication::Ticket durable_ticket_ = 0;  // guarded by mutex_
 
-  BrokerLink link_{transport_ != nullptr};
+  BrokerLink link_{transport_ != nullptr && !options_.replica.in_group};
   ProblemList problems_{[this] { report_problems(); }};
   std::atomic<std::uint64_t> messages_dropped_{0};
   // The messages in both directions with typical headers, for a transport that cannot count.

@@ -6,6 +6,7 @@
 #include "common/base/problem.h"
 #include "common/core/replication/replica.h"
 #include "common/node/broker_link.h"
+#include "common/node/group/state.h"
 
 namespace dunlin::node {
 
@@ -39,9 +40,13 @@ struct NodeReport {
   std::uint64_t messages_waiting = 0;
   std::uint64_t messages_waiting_bytes = 0;
   DiskState disk;
-  std::vector<Problem> problems = {};  // the contents of the node's ProblemList
-  bool awaits_ack = true;              // false while readings wait by design, see Replica
-  bool round_runs = false;             // an agent may be about to write summaries
+  std::vector<Problem> problems = {};      // the contents of the node's ProblemList
+  bool awaits_ack = true;                  // false while readings wait by design, see Replica
+  bool round_runs = false;                 // an agent may be about to write summaries
+  std::optional<group::State> group = {};  // set in a group, which has no broker
+
+  // Returns whether this node would hear others, so that their silence means something.
+  bool listens() const { return broker.connected || (group && group->port != 0); }
 };
 
 // Returns the pause between two routine passes over all nodes. It grows with the fleet, so that

@@ -151,7 +151,7 @@ Result<void> LogStore::prepare() {
                           " ORDER BY first"));
   DUNLIN_TRY(prepare_into(select_first_arrived_,
                           "SELECT s.log, length(s.body) FROM segments s CROSS JOIN logs l"
-                          " ON l.id = s.log WHERE l.track NOT IN (0, 2)"
+                          " ON l.id = s.log WHERE l.track NOT IN (0, 2, 3)"
                           " ORDER BY s.id"));
   DUNLIN_TRY(prepare_into(delete_boot_spans_, "DELETE FROM boot_spans WHERE segment = ?1"));
   DUNLIN_TRY(prepare_into(delete_one_, "DELETE FROM segments WHERE id = ?1"));
@@ -753,10 +753,47 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min)
     total += loaded(select_first_arrived_.integer(1));
   }
   select_first_arrived_.reset();
+  return collect_shares(shares);
+}
+
+// Merges the logs by the stamps of their oldest segments, because stamps grow within each log.
+Result<std::vector<OldSegment>> LogStore::first_written(std::uint64_t bytes_min, Hlc latest) {
+  struct Next {
+    std::int64_t row;
+    Seq last;
+    std::uint64_t bytes;
+  };
+  std::multimap<Hlc, Next> oldest;
+  const auto add = [&](std::int64_t row, Seq from) -> Result<void> {
+    DUNLIN_ASSIGN(const bool found, select_oldest_.with(row, earliest_with(from), from).step());
+    if (!found) return {};
+    Next next{row, loaded(select_oldest_.integer(1)), select_oldest_.blob(4).size()};
+    const Result<std::vector<Entry>> entries = entries_of(select_oldest_.blob(4));
+    select_oldest_.reset();
+    if (!entries.ok()) return entries.error();
+    oldest.emplace(entries->back().hlc <= latest ? entries->back().hlc : Hlc{}, next);
+    return {};
+  };
+  for (const auto& [log, row] : rows_) {
+    if (!is_kept_whole(log.track) && row.segments > 0) DUNLIN_TRY(add(row.id, 1));
+  }
+  std::map<std::int64_t, std::uint64_t> shares;
+  for (std::uint64_t total = 0; total < bytes_min && !oldest.empty();) {
+    const Next next = oldest.extract(oldest.begin()).mapped();
+    shares[next.row] += next.bytes;
+    total += next.bytes;
+    DUNLIN_TRY(add(next.row, next.last + 1));
+  }
+  return collect_shares(shares);
+}
+
+// Returns so many bytes from the start of each log, whose row id is the key.
+Result<std::vector<OldSegment>> LogStore::collect_shares(
+    const std::map<std::int64_t, std::uint64_t>& bytes) {
   std::vector<OldSegment> found;
   for (const auto& [log, row] : rows_) {
-    const auto share = shares.find(row.id);
-    if (share == shares.end()) continue;
+    const auto share = bytes.find(row.id);
+    if (share == bytes.end()) continue;
     DUNLIN_ASSIGN(std::vector<OldSegment> old, collect_oldest(row, {.bytes_min = share->second}));
     std::move(old.begin(), old.end(), std::back_inserter(found));
   }

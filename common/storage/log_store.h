@@ -89,8 +89,11 @@ class LogStore {
 
   // Returns the earliest-arrived segments, until they add up to `bytes_min` bytes.
   Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min);
+  // Like first_arrived(), but returns the segments that their authors have written first. Stamps
+  // after `latest` count as the oldest, so that one wrong clock cannot displace all other readings.
+  Result<std::vector<OldSegment>> first_written(std::uint64_t bytes_min, Hlc latest);
   // Returns some segments of other nodes that arrived after newer entries of their log had already
-  // been deleted. Both functions search the logs with readings.
+  // been deleted. These functions search the logs with readings.
   Result<std::vector<OldSegment>> overtaken();
   // Returns the ranges of logged table changes that a later snapshot has made obsolete, so that
   // they can be deleted. The ranges may include entries that never arrived. On an agent, its own
@@ -177,6 +180,8 @@ class LogStore {
     Seq from = 1, to = ~Seq{0};
   };
   Result<std::vector<OldSegment>> collect_oldest(const LogRow& row, const Oldest& what);
+  Result<std::vector<OldSegment>> collect_shares(
+      const std::map<std::int64_t, std::uint64_t>& bytes);
   Result<void> write_row(const LogRow& row);
   void adopt(LogRow row);
   Result<void> replace(const Compactor::Replacement& replacement, LogRow& row);

@@ -1648,6 +1648,7 @@ components:
         reporting: {type: integer}
         attention: {type: integer}
         clock_confirmed: {type: boolean}
+        group: {type: object, properties: {port: {type: integer}, links: {type: integer}}}
         problems_total: {type: integer}
         problems: &problems
           type: array
@@ -1672,7 +1673,7 @@ components:
         node: {type: string}
         name: {type: string}
         cell: {type: string}
-        role: {type: string, enum: [agent, gateway, authority]}
+        role: {type: string, enum: [agent, gateway, peer, authority]}
         state: {type: string, nullable: true, description: "up, asleep, remote, stale or down"}
         last_seen_us: {type: integer, format: int64}
         revoked: {type: boolean}

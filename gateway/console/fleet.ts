@@ -22,7 +22,8 @@ export interface Sink {
 }
 export interface Status {
   self: string; time_us: number; devices: number; reporting: number; attention: number;
-  has_broker: boolean; problems: Problem[]; problems_total: number; notices: Problem[];
+  has_broker: boolean; group?: { port: number; links: number };
+  problems: Problem[]; problems_total: number; notices: Problem[];
   clock_confirmed: boolean; sinks: Sink[];
   storage?: {
     limit: "disk" | "max_bytes"; days_left: number | null;
@@ -48,7 +49,9 @@ export const now = () => Date.now() + clockOffset;
 export const clockLag = () => (status?.clock_confirmed === false ? Math.max(-clockOffset, 0) : 0);
 
 // Returns whether this node works without a broker. Pages then avoid the words of a fleet.
-export const isAlone = () => !status.has_broker;
+export const isAlone = () => !status.has_broker && !status.group;
+// Only a fleet has devices that join and take orders. The peers of a group do neither.
+export const isInFleet = () => status.has_broker;
 
 // Rewords a message of the node for a user with one machine. Leaves commands as they are.
 export const localWords = (text: string) =>

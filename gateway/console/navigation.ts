@@ -1,7 +1,7 @@
 // The list of pages, and the links to them.
 import { isLimited, session } from "./api";
 import { button, h, icon, update } from "./dom";
-import { isAlone, status } from "./fleet";
+import { isInFleet, status } from "./fleet";
 import { Page } from "./page";
 import { access } from "./pages/access";
 import { addDevice } from "./pages/add_device";
@@ -40,7 +40,7 @@ export const PAGES = new Map<string, Entry>([
     icon: "M6 6h12v12H6zM10 10h4v4h-4zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3" }],
   ["/device", { title: "Device", show: device, under: "/devices" }],
   ["/add-device", { title: "Add a device", show: addDevice, under: "/devices" }],
-  ["/rollouts", { title: "Rollouts", show: rollouts, offered: () => !isAlone(),
+  ["/rollouts", { title: "Rollouts", show: rollouts, offered: () => isInFleet(),
     icon: "M12 16V4M7 9l5-5 5 5M4 15v5h16v-5" }],
   ["/sinks", { title: "Sinks", show: sinks, offered: () => status.sinks.length > 0,
     icon: "M5 6c0-4 14-4 14 0s-14 4-14 0v12c0 4 14 4 14 0V6M5 12c0 4 14 4 14 0" }],

@@ -316,7 +316,7 @@ void Controller::read_nodes(const Moment& now) {
   for (const replication::NodeStatus& status : report.nodes) {
     // A `missing` rule must see this gateway even before the first reading of its inputs.
     const bool measures = status.is_device() || (status.node == report.self && has_own_inputs_());
-    if (status.role == Role::gateway && !status.revoked &&
+    if (status.role != Role::agent && !status.revoked &&
         (measures || continues_another(status.node)))
       describe(status, view_.gateways[status.node]);
     if (status.role == Role::agent && !status.authority && !status.revoked) {

@@ -22,8 +22,9 @@ struct FleetView {
   series::Replacements replacements;
   std::shared_ptr<const series::Corrections> corrections =
       std::make_shared<const series::Corrections>();
-  std::map<NodeId, fleet::Device> devices;             // all agents that are not revoked
-  std::map<NodeId, fleet::Device> gateways;            // those with readings or inputs, for rules
+  std::map<NodeId, fleet::Device> devices;  // all agents that are not revoked
+  // The gateways and peers with readings or inputs. They take no orders, but rules watch them.
+  std::map<NodeId, fleet::Device> gateways;
   std::map<std::string, fleet::RolloutStep> rollouts;  // by id
   std::map<NodeId, std::string> unsent;                // why a desired state cannot be published
 

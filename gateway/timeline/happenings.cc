@@ -78,7 +78,7 @@ HappeningRecorder::Problems HappeningRecorder::look_at_nodes(const node::NodeRep
     if (is_new && !self)
       store_.add({.kind = "device", .action = "appeared", .node = id, .detail = node.cell});
     if (node.revoked) continue;
-    if (!self && !report.broker.connected) continue;
+    if (!self && !report.listens()) continue;
     const bool offline = !self && api::is_away(node);
     if (!self) note_presence(node, offline);
     if (!offline) problems[node.node] = api::problems_of(node, false, report);

@@ -11,6 +11,7 @@
 
 #include "common/query/query.h"
 #include "dunlin/result.h"
+#include "tests/support/assert_ok.h"
 #include "tests/support/http_client.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/process.h"
@@ -198,9 +199,3 @@ class Fleet {
   }                                                                                     \
   ASSERT_TRUE(fleet##_broker.ok()) << fleet##_broker.error().message();                 \
   ::dunlin::test::Fleet fleet(std::move(fleet##_broker).value())
-
-#define DUNLIN_ASSERT_OK(expression)                          \
-  do {                                                        \
-    const auto asserted = (expression);                       \
-    ASSERT_TRUE(asserted.ok()) << asserted.error().message(); \
-  } while (false)

@@ -1,8 +1,6 @@
 add_subdirectory(agent/micro)
 add_subdirectory(common/core)
 
-# Verifies our certificates as a microcontroller does.
-find_library(MBEDX509_LIBRARY NAMES libmbedx509.a mbedx509 REQUIRED)
 dunlin_tests(unit_tests
   CHECK "short packages=fdisk,mtools,openssl,prometheus,tzdata,xz-utils,zstd"
-  DEPS dunlin::agent dunlin::api dunlin::export dunlin::gateway_backup dunlin::gateway_console dunlin::gateway_influxql dunlin::gateway_users dunlin::server dunlin::gateway_sinks dunlin::gateway_enrolment dunlin::gateway_timeline dunlin::grafana dunlin::node_client dunlin::image dunlin::import dunlin::updater dunlin::shared_tables dunlin_httplib ${MBEDX509_LIBRARY} dunlin_mbedcrypto dunlin_modbus nlohmann_json::nlohmann_json dunlin_simulation rapidcheck rapidcheck_gtest)
+  DEPS dunlin::agent dunlin::api dunlin::export dunlin::gateway_backup dunlin::gateway_console dunlin::gateway_influxql dunlin::gateway_users dunlin::server dunlin::gateway_sinks dunlin::gateway_enrolment dunlin::gateway_timeline dunlin::grafana dunlin::node_client dunlin::image dunlin::import dunlin::updater dunlin::shared_tables dunlin_httplib dunlin_mbedtls dunlin_modbus nlohmann_json::nlohmann_json dunlin_simulation rapidcheck rapidcheck_gtest)

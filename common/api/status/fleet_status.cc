@@ -133,7 +133,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     if (node.node == report.self) {
       add(own_problems(report));
       if (node.role == Role::gateway) add(incomplete_revocations(report));
-      if (node.role == Role::gateway) add(shared_names(report));
+      if (node.role != Role::agent) add(shared_names(report));
     }
     if (!node.revoked) add(problems_of(node, offline, report));
     if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)
@@ -165,6 +165,9 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
                {"problems_total", total},
                {"problems", most_urgent(std::move(all))},
                {"notices", most_urgent(std::move(notices))}};
+  if (report.group)
+    summary["group"] = {{"port", limited ? 0 : report.group->port},
+                        {"links", limited ? 0 : report.group->links}};
   for (const auto& [name, text] : features.members) {
     if (!limited) summary[name] = parse_json(text);
   }

@@ -93,7 +93,7 @@ void add_agents(MetricsPage& page, const std::vector<Awaited>& nodes) {
   // The zero for an unknown cell overrules a gateway that has yet to learn the cells of its agents.
   std::map<std::string, Count> cells{{"", Count{0, 0}}};
   for (const Awaited& node : nodes) {
-    if (node.status->role != Role::agent) continue;
+    if (node.status->role == Role::gateway) continue;
     Count& count = cells[node.status->cell];
     ++(is_away(*node.status) ? count.away : count.reporting);
   }
@@ -236,6 +236,13 @@ void add_traffic(MetricsPage& page, const node::NodeReport& report) {
     page.gauge("dunlin_broker_connected",
                "1 while connected to the broker, or between the sends of a schedule.")
         .add(!report.broker.missing());
+  if (report.group) {
+    page.gauge("dunlin_group_links", "Peers of the group with which this one has a direct link.")
+        .add(report.group->links);
+    auto& linked = page.counter("dunlin_group_bytes_total", "Bytes on these links, by direction.");
+    linked.add(report.group->bytes_sent, {{"direction", "sent"}});
+    linked.add(report.group->bytes_received, {{"direction", "received"}});
+  }
   page.counter("dunlin_broker_failures_total",
                "Connections to the broker that ended and attempts that failed, by reason.")
       .add_all("reason", report.broker.failures);

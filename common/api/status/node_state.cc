@@ -11,7 +11,7 @@ using replication::NodeStatus;
 using replication::PeerState;
 
 std::string_view name_of(Role role) {
-  return role == Role::gateway ? "gateway" : "agent";
+  return role == Role::gateway ? "gateway" : role == Role::peer ? "peer" : "agent";
 }
 std::string_view name_of(PeerState state) {
   switch (state) {

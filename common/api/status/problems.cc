@@ -218,6 +218,41 @@ Problem unconfirmed_clock(const Moment& now) {
       {.advice = "Set the clock of the gateway, or let it reach a time server."});
 }
 
+void check_group(const node::NodeReport& report, Problems& out) {
+  const group::State& group = *report.group;
+  if (group.cloned)
+    out.push_back(make_problem(
+        "cloned",
+        "Another running peer has a copy of this one's data directory, so they cannot link.",
+        {.advice = "Stop the copy, delete its node.key, and start it again. It keeps its data."}));
+  // One address is enough to find the group, so the others may be away.
+  for (const std::string& text : group.unreachable) {
+    const bool has_other_key = text.ends_with(group::kOtherKey);
+    out.push_back(
+        notice_unless(group.links == 0 || has_other_key,
+                      make_problem("peer_unreachable", "Cannot link with " + text + ".")));
+  }
+  if (group.port != 0 && group.links == 0 && group.unreachable.empty())
+    out.push_back(make_notice("no_peers", "This peer has no link with another one."));
+  const auto has_cut = [](const NodeStatus& node) {
+    return std::ranges::any_of(node.logs, [](const auto& log) { return !log.cut.empty(); });
+  };
+  if (std::ranges::any_of(report.nodes, has_cut))
+    out.push_back(make_notice("lost", "A size limit has cut the oldest readings of the group."));
+}
+
+// Agents exchange nothing without a gateway, so one that has met none must not look healthy.
+bool has_never_met_gateway(const node::NodeReport& report) {
+  constexpr Duration kPatience = std::chrono::minutes(1);
+  if (!report.broker.connected || report.now.mono < report.broker.first_connected + kPatience)
+    return false;
+  return std::ranges::none_of(report.nodes, [&](const NodeStatus& node) {
+    const auto is_acked = [](const auto& log) { return log.acked_entries > 0; };
+    return node.role == Role::gateway ||
+           (node.node == report.self && std::ranges::any_of(node.logs, is_acked));
+  });
+}
+
 }  // namespace
 
 Problems own_problems(const node::NodeReport& report) {
@@ -227,7 +262,7 @@ Problems own_problems(const node::NodeReport& report) {
         make_problem("store_not_writable",
                      "New readings are refused, because the disk is full, read-only or broken."));
   const auto is_this_gateway = [&](const NodeStatus& node) {
-    return node.node == report.self && node.role == Role::gateway;
+    return node.node == report.self && node.role != Role::agent;
   };
   if (!report.now.confirmed() && std::ranges::any_of(report.nodes, is_this_gateway))
     out.push_back(unconfirmed_clock(report.now));
@@ -239,7 +274,12 @@ Problems own_problems(const node::NodeReport& report) {
         "broker_not_connected", "The broker accepts the connection, but delivers no messages.",
         {.advice = "Check this gateway's rights in the access list, and reload the broker."}));
   const auto awaited = [&](const NodeStatus& node) { return is_awaited(node, report); };
-  if (!report.broker.configured && std::ranges::any_of(report.nodes, awaited))
+  if (has_never_met_gateway(report))
+    out.push_back(make_problem("no_gateway",
+                               "The device reaches its broker, but has never met a gateway, which "
+                               "would take its readings and changes of tables."));
+  if (report.group) check_group(report, out);
+  if (!report.broker.configured && !report.group && std::ranges::any_of(report.nodes, awaited))
     out.push_back(make_problem(
         "bad_configuration",
         "The device has logs of other devices, but no broker, so it hears none of them.",
@@ -258,6 +298,11 @@ Problems problems_of(const NodeStatus& node, bool offline, const node::NodeRepor
   // own_problems() reports the lost connection instead.
   if (offline && report.broker.connected)
     out.push_back(make_problem("offline", "The device is offline.", {.since = node.last_seen}));
+  // Laptops and scripts come and go, so an absent peer needs no attention.
+  if (offline && report.group && report.listens())
+    out.push_back(make_notice("offline",
+                              "Neither this peer nor its neighbours have a link with it.",
+                              {.since = node.last_seen}));
   if (!offline) {
     check_running(node, report, out);
     if (node.node != report.self) {

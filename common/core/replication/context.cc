@@ -79,7 +79,9 @@ Vector limited_vector(LogTable& table, const NodeId& origin, std::size_t bytes_m
 }  // namespace
 
 bool Context::receives(const LogId& log) const {
+  if (!shares(log)) return false;
   if (log.node != self()) return true;
+  if (in_group) return log.epoch != epoch;  // a peer may continue its epoch after a restart
   // A gateway may fetch its own logs back from peers. This is safe, because it starts new logs
   // before its first write after a restart, and never appends to the old ones.
   if (role == Role::gateway) return holds_tables(log.track) || log.epoch != epoch;
@@ -92,7 +94,7 @@ bool Context::receives(const LogId& log) const {
 
 bool Context::has_room_for(const LogId& log) const {
   if (log.node == self()) return true;
-  if (!holds_tables(log.track)) return quota.admits(log.node);
+  if (!holds_tables(log.track)) return in_group || quota.admits(log.node);
   if (table_logs.exceeded_by(log.node, members)) return false;
   // Other tables must not stop the management of the fleet, in which devices have no say.
   if (log.track == kManagementTrack)

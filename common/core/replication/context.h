@@ -58,6 +58,7 @@ struct Context {
   Members members;
   Peers peers;
   Role role = Role::agent;
+  bool in_group = false;  // see ReplicaOptions::set_group()
   Epoch epoch = {};
   LogTable table = {};
   Stats stats = {};
@@ -84,6 +85,9 @@ struct Context {
   bool delivers(const LogId& log) const {
     return log.node == self() || former_nodes.contains(log.node);
   }
+  // Returns whether other nodes may have the log. Each member of a group keeps the tables that
+  // manage a fleet to itself, so that nobody else can give it settings or commands.
+  bool shares(const LogId& log) const { return !in_group || log.track != kManagementTrack; }
   Token next_token() { return ++last_token; }
 
   // Returns the node's name: from its certificate in a fleet with an authority, else from its log.

@@ -52,6 +52,7 @@ struct Append {
 struct Change {
   LogId log;
   TableOp op;
+  bool of_snapshot = false;  // the snapshot will replace earlier changes, and so free room
 };
 struct Flush {};  // turns all buffered readings into log entries now
 struct LinkUp {};
@@ -91,6 +92,9 @@ struct StorageUsed {
   std::uint64_t written = 0;           // bytes that this process has written to disks
   std::map<LogId, std::uint64_t> own;  // size of each data log that this node has written
   std::map<NodeId, std::uint64_t> tables = {};  // size of each other node's changes of tables
+  // The size of this node's changes. A gateway leaves it out, because it must always be able to
+  // write the rules and deletions that make room.
+  std::optional<std::uint64_t> own_tables = {};
 
   // Returns how many more bytes the database can store while `left` bytes of the file system stay
   // free. Includes the unused space inside the database file.
@@ -192,6 +196,7 @@ struct Notice {
     former_backlog_settled,  // no such entry waits; may come without the notice above
     lost,
     reduced,
+    cut,             // a peer has dropped the oldest readings at its size limit
     labels_dropped,  // the detail is the name of the stream
     peer_up,
     peer_down,

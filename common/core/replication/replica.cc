@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/text.h"
 #include "common/core/replication/peers/micro_peer.h"
 #include "common/core/replication/repair/former_logs.h"
 
@@ -24,7 +25,8 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
                nonce,
                Members(options_.admission),
                Peers(signer.node(), options_.cells, context_.members),
-               options_.role},
+               options_.role,
+               options_.in_group.has_value()},
       uplink_(context_, options_.uplink),
       origin_(context_, uplink_, options_.origin),
       branch_repair_(context_, origin_, uplink_),
@@ -127,7 +129,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
   } else if (const auto* used = std::get_if<StorageUsed>(&input)) {
     context_.storage = {used->bytes, used->disk_free, used->written};
     uplink_.on_disk_measured(now, used->disk_free);
-    context_.table_logs.measured(used->tables);
+    context_.table_logs.measured(used->tables, used->own_tables);
     origin_.on_storage_used(*used);
   } else if (const auto* retire = std::get_if<Retire>(&input)) {
     on_retire(now, *retire);
@@ -163,11 +165,17 @@ void Replica::after_step(const Moment& now) {
   for (const NodeId& node : context_.members.take_revoked()) expel(now, node);
 
   const Uplink::News news = uplink_.take_news();
-  if (news.acks) origin_.on_acks_changed(now);
+  // A peer deletes nothing because of an Ack, so it need not store them.
+  if (news.acks && !context_.in_group) origin_.on_acks_changed(now);
   if (news.acks) uplink_.forget_delivered();
   if (!news.written.empty()) {
     context_.schedule.paced ? pacer_.on_written(now, news.written)
                             : forwarder_.written(news.written);
+  }
+  if (context_.in_group && !news.written.empty()) anti_entropy_.on_written(now);
+  if (news.restored && origin_.owns_epoch()) {
+    origin_.begin_epoch(now);
+    anti_entropy_.compare_soon(now);  // we now accept the other entries of the former epoch
   }
   if (news.round_due) pacer_.on_gateway_up();
 
@@ -183,6 +191,7 @@ void Replica::after_step(const Moment& now) {
   // Let these components continue their pending work; their order does not matter. Any results that
   // they produce are passed on after the replica's next input.
   branch_repair_.tick(now);
+  anti_entropy_.relay(now, receiver_.take_news());
   anti_entropy_.tick(now);
   subscriber_.tick(now);
   origin_.check_clock(now);
@@ -246,6 +255,12 @@ void Replica::on_retire(const Moment& now, const Retire& retire) {
     const LogId& log = old.release.log;
     const bool inherited = context_.former_nodes.contains(log.node) && !is_kept_whole(log.track);
     (context_.receives(log) && !inherited ? foreign.segments : own).push_back(old);
+  }
+  if (context_.in_group && retire.reason == Retire::Reason::bytes) {
+    std::uint64_t readings = 0;
+    for (const OldSegment& old : retire.segments) readings += old.readings;
+    context_.notice(Notice::Kind::cut, self(),
+                    "dropped the oldest " + count_of(readings, "reading") + " to make room");
   }
   origin_.on_retire(now, own);
   if (!foreign.segments.empty()) receiver_.on_retire(std::move(foreign));

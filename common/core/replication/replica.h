@@ -23,7 +23,7 @@ namespace dunlin::replication {
 // The defaults suit no role fully: set `uplink.pushes` only on agents, and `receiver.archives` only
 // on gateways.
 struct ReplicaOptions {
-  Role role = Role::agent;
+  Role role = Role::agent;  // agent or gateway; set_group() makes a peer
   // The cells (groups of nodes that share MQTT topics) to join. An agent belongs to the first one,
   // and a gateway serves all. The cell named kBackboneName links the gateways with each other.
   std::vector<std::string> cells{"default"};
@@ -39,6 +39,19 @@ struct ReplicaOptions {
   LinkOptions link = {};                       // for agents
   // For a copy of an agent: the nodes that wrote to this database under earlier keys.
   std::set<NodeId> former_nodes = {};
+  // Set in a group, to the role that the status shows: `gateway` with history, and else `peer`.
+  std::optional<Role> in_group = {};
+
+  // Makes the node a member of a group (docs/internals/groups.md). All members replicate as
+  // gateways do in the backbone. But each hears only its neighbours, and none is an archive.
+  void set_group(Role shown) {
+    in_group = shown;
+    role = Role::gateway;
+    cells = {std::string(kBackboneName)};
+    interest = {};
+    uplink.pushes = false;
+    receiver.archives = true;
+  }
 };
 
 // The persistent state from which a replica starts.
@@ -117,8 +130,12 @@ class Replica {
     return origin_.admits(stream, may_be_new);
   }
   // Returns how many gateways are known to store an entry that this node wrote. A gateway includes
-  // itself.
+  // itself. In a group, counts the other peers.
   std::size_t gateways_holding(const LogId& log, Seq seq) const;
+  // Returns how many other peers of a group have acknowledged all logs of the present epoch.
+  std::size_t peers_up_to_date() const;
+  // Returns whether the next start may continue the present epoch, if nothing changes the database.
+  bool owns_epoch() const { return origin_.owns_epoch(); }
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
   bool delivered(Track track) const;
   // Returns the public key of a peer that is up, else null.
@@ -161,6 +178,7 @@ class Replica {
   Result<void> greet(const Moment& now, const Received& received, const Hello& hello, bool fresh);
   void heard(const Moment& now, const Received& received, Nonce instance);
   void on_peer_up(const Moment& now, const NodeId& node, CellIndex cell);
+  void introduce_self(const Moment& now, const NodeId& neighbour);
   void on_peer_down(const Moment& now, const NodeId& node);
   void meet(const Moment& now, const NodeId& node, CellIndex cell);
   void expel(const Moment& now, const NodeId& node);

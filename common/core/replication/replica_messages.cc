@@ -63,7 +63,7 @@ void report_former_backlog(Context& c, bool late) {
 }
 
 // Returns whether the protocol allows this type of message on this class of topic.
-bool belongs_on(TopicClass topic, const Message& message) {
+bool belongs_on(TopicClass topic, const Message& message, bool in_group) {
   if (std::holds_alternative<UnknownMessage>(message)) return topic != TopicClass::authority;
   switch (topic) {
     case TopicClass::hello:
@@ -79,7 +79,7 @@ bool belongs_on(TopicClass topic, const Message& message) {
     case TopicClass::bulk:
       return std::holds_alternative<Segments>(message);
     case TopicClass::inbox:
-      return !std::holds_alternative<Roster>(message) &&
+      return (in_group || !std::holds_alternative<Roster>(message)) &&
              !std::holds_alternative<Continuation>(message);
   }
   return false;
@@ -148,7 +148,7 @@ Result<void> Replica::on_received(const Moment& now, const Received& received) {
 
 Result<void> Replica::dispatch(const Moment& now, const Received& received,
                                const Envelope& envelope) {
-  if (!belongs_on(received.topic, envelope.message))
+  if (!belongs_on(received.topic, envelope.message, context_.in_group))
     return {Errc::malformed, "the message came on the wrong topic"};
   const NodeId& sender = received.topic_node;
   const Message& message = envelope.message;
@@ -298,7 +298,11 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       meet(now, sender, received.cell);
       // The Digest message has two uses. With all-zero hashes, it is the gateway's list of the logs
       // that match our subscription. Otherwise it asks us to compare logs.
-      if (received.topic == TopicClass::inbox && digest.roots == DigestPair{}) {
+      const bool lists = received.topic == TopicClass::inbox && digest.roots == DigestPair{};
+      // A peer that has no logs yet has these hashes, too.
+      if (lists && context_.in_group && !digest.leaves.empty() && !digest.leaves[0].logs.empty())
+        return anti_entropy_.on_relayed(now, sender, digest);
+      if (lists && !context_.in_group) {
         offer(sender, subscriber_.on_answer(now, sender, digest));
         return {};
       }
@@ -524,7 +528,7 @@ Result<void> Replica::on_continuation(const Moment& now, const Received& receive
 Result<void> Replica::on_follow(const Moment& now, const Received& received, const Follow& follow) {
   const NodeId& agent = received.topic_node;
   DUNLIN_TRY(context_.members.check(agent));
-  if (options_.role != Role::gateway) return {};
+  if (options_.role != Role::gateway || context_.in_group) return {};
   const PeerRecord* const peer = context_.peers.find(agent);
   const bool only_tables = std::ranges::all_of(follow.follows, is_for_tables);
   if (peer == nullptr || !peer->up || !(only_tables || context_.peers.keeps_others(agent)))
@@ -634,6 +638,7 @@ void Replica::offer_former_logs(const Moment& now) {
 // Returns whether this node is configured to replicate the log.
 bool Replica::wants(const LogId& log) const {
   const Interest& interest = options_.interest;
+  if (!context_.shares(log)) return false;
   if (options_.role == Role::gateway || interest.scope == Interest::Scope::fleet) return true;
   return (interest.keeps_cell() && !context_.peers.is_gateway(log.node)) ||
          subscriber_.follows(log);
@@ -658,7 +663,7 @@ bool Replica::takes(const Received& received, const LogId& log) const {
 // all logs if its certificate allows that.
 bool Replica::may_have(const NodeId& requester, const LogId& log) const {
   const Peers& peers = context_.peers;
-  if (log.node == self() && !uplink_.may_serve(log)) return false;
+  if (!context_.shares(log) || (log.node == self() && !uplink_.may_serve(log))) return false;
   if (peers.is_gateway(requester) || log.node == requester) return true;
   // Every node of the fleet may fetch table changes, except those that manage the fleet. It may
   // also fetch their author's metadata log, which holds the key to verify them.

@@ -322,6 +322,9 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
       const Result<void> claimed = receiver_.on_claim(now, log, head.head);
       if (!claimed.ok()) result = claimed;
     }
+    // The Ack tells a peer what we have from others, and whether its database is an old copy.
+    if (context_.in_group && !hello.heads.empty())
+      receiver_.acknowledge_epoch(now, hello.node, hello.heads.front().epoch);
     PeerRecord& peer = *context_.peers.find(hello.node);
     if (result.ok() && !gateway && !received.retained && !hello.heads.empty() &&
         peer.contact == Duration{}) {
@@ -330,7 +333,8 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
     }
   }
   // The gateway counts us as down until it hears us on its new connection.
-  if (has_connected && !fresh && !context_.schedule.paced) uplink_.say_soon(now);
+  if (has_connected && !fresh && !context_.schedule.paced && !context_.in_group)
+    uplink_.say_soon(now);
   if (!fresh || !context_.link_up) return result;
   if (gateway && !received.retained) uplink_.report_after_next_push();  // it has missed our Hello
   if (gateway) {
@@ -390,14 +394,25 @@ void Replica::on_peer_up(const Moment& now, const NodeId& node, CellIndex cell) 
     offer_former_logs(now);
   }
   if (!keeps_others()) return;
+  if (context_.in_group) introduce_self(now, node);
   fetcher_.on_peer_up(now, node);
   if (!gateway) answer_origin(node);
   if (context_.peers.keeps_others(node)) meet(now, node, cell);
 }
 
+// Tells only the new neighbour, because a broadcast by each of n peers would take n * n messages.
+void Replica::introduce_self(const Moment& now, const NodeId& neighbour) {
+  send_hello(now, TopicClass::inbox, neighbour, 0);
+  presence_tracker_.tell_neighbour(now, neighbour);
+  uplink_.send_health(now, neighbour);
+}
+
 void Replica::on_peer_down(const Moment& now, const NodeId& node) {
   fetcher_.on_peer_down(node);
-  if (context_.peers.set_down(node)) forwarder_.on_gateway_down(now);
+  if (!context_.peers.set_down(node)) return;
+  forwarder_.on_gateway_down(now);
+  // The last pushes of that peer may have reached only our neighbours.
+  if (context_.in_group) anti_entropy_.compare_soon(now);
 }
 
 // Records that a peer is in `cell` (a group of nodes). If the peer stores that group's logs, starts

@@ -31,7 +31,8 @@ std::vector<std::pair<Seq, Hash>> entries_before_gaps(const LogState& state, std
   return entries;
 }
 
-LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bool own, Role role) {
+LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bool own,
+                    const ReplicaOptions& options) {
   const LogState& state = log.state;
   LogStatus status{.log = id, .missing = {}, .behind_since = {}};
   status.head = log.known_head(now.mono - kClaimLifetime);
@@ -61,7 +62,9 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
     status.missing.erase(log.let_go());
     status.missing_entries = status.missing.count();
     absent.erase(status.missing);
-    if (role == Role::gateway && !is_kept_whole(id.track)) {
+    if (options.in_group && !is_kept_whole(id.track)) {
+      status.cut = std::move(absent);
+    } else if (options.role == Role::gateway && !is_kept_whole(id.track)) {
       status.gone = std::move(absent);
     } else {
       status.released_entries = absent.count();
@@ -69,6 +72,12 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
     status.complete = status.missing.empty() ? status.head : *status.missing.first() - 1;
     if (!status.missing.empty()) status.behind_since = log.heard_of(status.complete + 1);
   }
+  // The released entries of a gateway are in its history.
+  if (options.in_group == Role::peer && !is_kept_whole(id.track)) {
+    status.cut.insert(state.released());
+    status.cut.erase(state.held());
+  }
+  status.released_entries += status.cut.count();
   // Lost entries of track 0 are anchors that no reading needs any more.
   if (!state.lost().empty() && id.track != kControlTrack) {
     IntervalSet lost = state.lost();
@@ -129,12 +138,35 @@ bool Replica::delivered(Track track) const {
 std::size_t Replica::gateways_holding(const LogId& log, Seq seq) const {
   const AckLedger& acks = uplink_.ledger();
   if (!acks.rolled_back(log, seq))
-    return acks.holders(log, {seq, seq}) + (options_.role == Role::gateway ? 1 : 0);
+    return acks.holders(log, {seq, seq}) +
+           (options_.role == Role::gateway && !options_.in_group ? 1 : 0);
   // The repair of a fork has moved the entry to a new log, and we do not know its new sequence
   // number. So count the gateways that have acknowledged all of the new log.
   const LogRecord* const present = context_.table.find({self(), epoch(), log.track});
   if (present == nullptr || present->state.head() == 0) return 0;
   return acks.holders(present->state.id(), {1, present->state.head()});
+}
+
+std::size_t Replica::peers_up_to_date() const {
+  const auto has_all = [&](const NodeId& peer) {
+    for (auto it = context_.table.logs.lower_bound({self(), epoch(), kControlTrack});
+         it != context_.table.logs.end() && it->first.node == self() && it->first.epoch == epoch();
+         ++it) {
+      const Seq head = it->second.state.head();
+      if (head == 0 || !context_.shares(it->first)) continue;
+      // A peer need not have what we have dropped, or replaced by a snapshot.
+      const IntervalSet held = it->second.state.held();
+      const auto is_acked = [&](Interval each) {
+        return uplink_.ledger().has_acked(peer, it->first, each);
+      };
+      if (!std::ranges::all_of(held.intervals(), is_acked)) return false;
+    }
+    return true;
+  };
+  const auto counts = [&](const auto& peer) { return has_all(peer.first); };
+  return owns_epoch()
+             ? static_cast<std::size_t>(std::ranges::count_if(context_.peers.all(), counts))
+             : 0;
 }
 
 std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
@@ -176,6 +208,11 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
     } else {
       presence_tracker_.describe(now, status);
     }
+    // Other gateways of a group are ordinary peers to us, because we share no plan with them.
+    if (options_.in_group) {
+      status.role = node == self() ? *options_.in_group : Role::peer;
+      status.cell.clear();
+    }
     const NodeId* const authority = context_.members.authority();
     status.authority = authority != nullptr && node == *authority;
     status.revoked = context_.members.revoked(node);
@@ -198,7 +235,7 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
     std::size_t further_gaps = kFurtherGapsMax;
     for (; log != context_.table.logs.end() && log->first.node == node; ++log) {
       const bool awaits_acks = node == self() && options_.role == Role::agent;
-      status.logs.push_back(status_of(now, log->first, log->second, awaits_acks, options_.role));
+      status.logs.push_back(status_of(now, log->first, log->second, awaits_acks, options_));
       status.logs.back().complete_until = log->second.complete_until(complete_until);
       status.logs.back().before_gaps = entries_before_gaps(log->second.state, further_gaps);
       status.logs.back().forked = context_.table.forked.contains(log->first);

@@ -38,6 +38,9 @@ struct LogStatus {
   // Those of `lost_entries` that a gateway had acknowledged, and that no node has any more.
   // `lost_readings` leaves them out, because nobody knows their number of readings.
   IntervalSet gone = {};
+  // In a group: entries with readings that this peer has dropped at its size limit, or that it
+  // lacks and a neighbour has dropped.
+  IntervalSet cut = {};
   std::optional<Instant> behind_since;  // when we learned of the oldest entry that we lack
   // All entries that were written before this time are here; 0: unknown. The lag counts from it.
   UtcMicros complete_until = 0;
@@ -92,7 +95,7 @@ struct NodeStatus {
   // The class in the node's certificate, which may be "". Nothing in a fleet without certificates.
   std::optional<std::string> certified_class = {};
 
-  // Returns whether the node takes readings: it is an agent, or a gateway that has had some.
+  // Returns whether the node takes readings: it is an agent, or another node that has had some.
   bool is_device() const;
 };
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "dunlin/group.h"
 #include "dunlin/interest.h"
 #include "dunlin/link.h"
 #include "dunlin/overflow.h"
@@ -54,9 +55,13 @@ struct DatabaseOptions {
   // For agents: which other nodes' logs to replicate. open() deletes logs outside this scope.
   InterestScope interest = InterestScope::own;
   std::vector<FollowOptions> follows{};
-  bool tables = false;  // for agents: also keep the changes of the replicated tables
-  Role role = Role::agent;
-  std::string data_dir{};    // folder for node.key (0600), log.db and lock; created if absent
+  bool tables = false;      // for agents: also keep the changes of the replicated tables
+  Role role = Role::agent;  // with a key in `group`, an agent becomes a peer
+  std::string data_dir{};   // folder for node.key (0600), log.db and lock; created if absent
+  // A peer keeps all tables and readings of its group, and drops the oldest readings at
+  // `bytes_max`. It has no broker, fleet, cells, link, follows or limits of single tracks. Its
+  // folder stays that of a peer, so without the key it runs alone.
+  GroupOptions group{};
   std::string broker_url{};  // "" = the broker of a joined folder, or else no replication
   // Whether the node uses any server in the list of a joined folder, in place of `broker_url`.
   // open() sets this if `broker_url` is empty.
@@ -94,7 +99,7 @@ struct DatabaseOptions {
 };
 
 // A replicated log of readings in one folder. open() starts the node, which stores the log and
-// replicates it through the broker in the background. Thread-safe.
+// replicates it in the background, through a broker or with its group. Thread-safe.
 //
 //   auto db = dunlin::Database::open({.name = "greenhouse-7", .data_dir = "/var/lib/greenhouse"});
 //   dunlin::StreamSchema air{"air", {{"temperature", dunlin::FieldType::decimal, "Cel", 2}}};
@@ -144,6 +149,11 @@ class Database {
   // and replicate later.
   // It does not wait for the schedule of `link`. Of withheld readings, it waits for the summaries.
   Result<void> wait_for_gateway(std::chrono::milliseconds timeout);
+  // Flushes, and waits until this many other peers of the group have all that this one has written
+  // since it opened the database: readings and changes of tables. Call it before a short program
+  // ends. After `timeout`, the data stays here and replicates later. Returns `invalid_argument`
+  // outside a group.
+  Result<void> wait_for_peers(std::size_t peers, std::chrono::milliseconds timeout);
   // Marks the link as unmetered for `length` from now, such as Wi-Fi in a depot; zero ends it. The
   // agent then sends everything at once, withheld readings included, and counts no bytes.
   void set_link_unmetered(std::chrono::seconds length);

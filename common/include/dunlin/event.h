@@ -12,15 +12,16 @@ struct Event {
   // because their values are part of the local socket protocol.
   enum class Kind {
     peer_up,    // the id of a node that became reachable
-    peer_down,  // the id of a node that disconnected from the broker
-    // This agent now has all table changes that a gateway held when the two connected. The subject
-    // is the gateway's id.
+    peer_down,  // the id of a node whose connection has ended
+    // This node now has all table changes that a gateway, or another peer of its group, held when
+    // the two connected. The subject is the id of that node.
     caught_up,
     change,    // a table whose rows changed; SharedTables::watch() returns the rows
     conflict,  // a table in which two writes conflicted; the table `conflicts` has both values
     refused,   // the id of a node whose write this node rejected
     schema,    // the id of a node that added a table, a column or an index
     error,     // no subject: the disk or the broker failed, or events were dropped
+    cut,       // the id of this peer, which has dropped the oldest readings at its size limit
   };
   Kind kind = Kind::error;
   std::string subject;
@@ -31,8 +32,8 @@ struct Event {
 using OnEvent = std::function<void(const Event&)>;
 
 inline std::string_view to_string(Event::Kind kind) {
-  constexpr std::string_view kNames[] = {"peer_up",  "peer_down", "caught_up", "change",
-                                         "conflict", "refused",   "schema",    "error"};
+  constexpr std::string_view kNames[] = {"peer_up", "peer_down", "caught_up", "change", "conflict",
+                                         "refused", "schema",    "error",     "cut"};
   const auto index = static_cast<std::size_t>(kind);
   return index < std::size(kNames) ? kNames[index] : "unknown";
 }

@@ -35,7 +35,7 @@ class SharedTables {
  public:
   // Opens the shared tables of a Database that runs in this process. Call it once per database, and
   // destroy the result before the database closes. Returns `invalid_argument` for an agent without
-  // DatabaseOptions::tables.
+  // DatabaseOptions::tables. Peers and gateways always have tables.
   static Result<std::unique_ptr<SharedTables>> open(Database& database);
   // Connects to an agent or gateway on this machine and acts with that node's permissions. The
   // caller needs access to its data directory. While that program is stopped, reading works and all
@@ -77,11 +77,15 @@ class SharedTables {
                                        const SqlValues& values, bool administers = true);
 
   // Returns how many gateways have acknowledged a write, including this node if it is a gateway.
+  // In a group, returns how many other peers have.
   virtual Result<std::size_t> gateways_holding(const Written& written) = 0;
   // Waits until the given number of gateways store a write, which takes about a second. After
   // `timeout` the write remains committed and replicates later, so do not repeat it.
   Result<void> wait_for_gateways(const Written& written, std::size_t gateways,
                                  std::chrono::milliseconds timeout);
+  // Does the same for other peers of a group, which takes about a tenth of a second.
+  Result<void> wait_for_peers(const Written& written, std::size_t peers,
+                              std::chrono::milliseconds timeout);
 
   // Returns the highest number of the migrations that this node has applied; 0 without any.
   Result<std::int64_t> schema_version();

@@ -14,8 +14,8 @@ Result<std::unique_ptr<SharedTables>> SharedTables::open(Database& database) {
     return {Errc::invalid_argument, "an agent keeps tables only with DatabaseOptions::tables"};
   const std::string data_dir = std::filesystem::path(database.path()).parent_path();
   std::unique_ptr<tables::TableService> service = tables::TableService::start(node, data_dir);
-  const auto missing = std::make_shared<node::MissingReadingsWatch>(
-      node, database.path(), node.is_gateway() ? Role::gateway : Role::agent);
+  const auto missing =
+      std::make_shared<node::MissingReadingsWatch>(node, database.path(), node.role());
   const auto reader = std::make_shared<node::AssessedReader>(
       data_dir, [missing, data_dir] { return node::local_lateness(*missing, data_dir); });
   service->set_query(std::bind_front(&node::AssessedReader::query, reader));

@@ -38,6 +38,23 @@ Result<SqlResult> read_builtin(SharedTables& tables, const std::string& sql,
           " [tables] in its configuration"};
 }
 
+Result<void> wait_for_holders(SharedTables& tables, const SharedTables::Written& written,
+                              std::size_t wanted, const std::string& holders,
+                              std::chrono::milliseconds timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  const std::string counts = "the write is stored here and replicates later, so do not repeat it; ";
+  while (written.entry > 0 && wanted > 0) {
+    const Result<std::size_t> holding = tables.gateways_holding(written);
+    if (!holding.ok()) return {holding.error().code, counts + holding.error().context};
+    if (*holding >= wanted) break;
+    if (std::chrono::steady_clock::now() >= deadline)
+      return {Errc::timeout, counts + std::to_string(*holding) + " of " + std::to_string(wanted) +
+                                 " " + holders + " have it"};
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+  return {};
+}
+
 }  // namespace
 
 // Two locks, so that a long query does not delay the change feed.
@@ -81,18 +98,12 @@ Result<RowEvents> SharedTables::watch(const std::string& table, const std::strin
 
 Result<void> SharedTables::wait_for_gateways(const Written& written, std::size_t gateways,
                                              std::chrono::milliseconds timeout) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  const std::string counts = "the write is stored here and replicates later, so do not repeat it; ";
-  while (written.entry > 0 && gateways > 0) {
-    const Result<std::size_t> holding = gateways_holding(written);
-    if (!holding.ok()) return {holding.error().code, counts + holding.error().context};
-    if (*holding >= gateways) break;
-    if (std::chrono::steady_clock::now() >= deadline)
-      return {Errc::timeout, counts + std::to_string(*holding) + " of " + std::to_string(gateways) +
-                                 " gateways have it"};
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-  }
-  return {};
+  return wait_for_holders(*this, written, gateways, "gateways", timeout);
+}
+
+Result<void> SharedTables::wait_for_peers(const Written& written, std::size_t peers,
+                                          std::chrono::milliseconds timeout) {
+  return wait_for_holders(*this, written, peers, "other peers", timeout);
 }
 
 Result<std::int64_t> SharedTables::schema_version() {

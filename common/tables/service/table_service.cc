@@ -55,6 +55,7 @@ std::unique_ptr<TableService> TableService::start(node::ChangeLog& log, const st
   log.on_event([s = service.get()](const Event& event) { s->on_node_event(event); });
   service->thread_ =
       std::jthread([s = service.get()](const std::stop_token& stop) { s->run(stop); });
+  service->version_.wait(0);  // the first round opens tables.db, so the caller can read at once
   return service;
 }
 
@@ -172,7 +173,7 @@ void TableService::run(const std::stop_token& stop) {
   next_rescan_ = steady_now() + kRescanEvery;
   while (!stop.stop_requested()) {
     const Result<bool> more = apply();
-    version_ += 1;
+    if (version_++ == 0) version_.notify_all();
     if (!more.ok() || !*more) note_problems(more);
     if (!more.ok()) {
       warn("tables_behind", more.error());
@@ -280,7 +281,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
       return outcome;
     }
     if (!written->op) return Outcome{{.returned = written->returned}};
-    const Result<Seq> entry = append(*written, stop);
+    const Result<Seq> entry = append(*written, /*of_snapshot=*/false, stop);
     if (entry.ok()) {
       if (feed_->tables().defined()) rescan();  // changes of others may wait for these definitions
       return Outcome{{written->rows, *entry, feed_->self().epoch.value, written->track.value,
@@ -297,7 +298,7 @@ bool TableService::compact(const std::stop_token& stop) {
   if (!wrote_) return false;
   const auto step = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const tables::Written written, feed_->tables().compact({}));
-    if (written.op) DUNLIN_TRY(append(written, stop));
+    if (written.op) DUNLIN_TRY(append(written, /*of_snapshot=*/true, stop));
     return {};
   }();
   if (!step.ok() && step.error().code == Errc::revoked) {
@@ -311,9 +312,10 @@ bool TableService::compact(const std::stop_token& stop) {
 
 // Appends a change durably to this node's log, then commits the open transaction of tables.db.
 // Rolls the transaction back if the append fails.
-Result<Seq> TableService::append(const tables::Written& written, const std::stop_token& stop) {
+Result<Seq> TableService::append(const tables::Written& written, bool of_snapshot,
+                                 const std::stop_token& stop) {
   const LogId log{feed_->self().node, feed_->self().epoch, written.track};
-  const Result<Seq> entry = log_.change(log, *written.op, stop);
+  const Result<Seq> entry = log_.change({log, *written.op, of_snapshot}, stop);
   if (!entry.ok()) {
     feed_->tables().roll_back();
     return entry;

@@ -76,7 +76,7 @@ class TableService final : public SharedTables {
   bool compact(const std::stop_token& stop);
   void rescan();
   void note_problems(const Result<bool>& applied);
-  Result<Seq> append(const tables::Written& written, const std::stop_token& stop);
+  Result<Seq> append(const tables::Written& written, bool of_snapshot, const std::stop_token& stop);
 
   node::ChangeLog& log_;
   Query query_;

@@ -4,7 +4,7 @@ import { copyable, field, select } from "../dialog";
 import {
   Child, button, fill, h, heading, muted, placeholder, prose, toggle, update,
 } from "../dom";
-import { isAlone, members, nameOf, status } from "../fleet";
+import { isInFleet, members, nameOf, status } from "../fleet";
 import { withLocalTimes } from "../format";
 import { Page } from "../page";
 import { addToken, forAdministrators } from "./access";
@@ -181,7 +181,7 @@ export function addDevice(page: Page) {
   fill(page.root, title);
   page.task(async () => {
     const joining = await request<Joining>("GET", "v1/joining");
-    const add = isAlone() ? addToMachine : addToFleet;
+    const add = isInFleet() ? addToFleet : addToMachine;
     fill(page.root, title, add(page, joining));
   });
 }

@@ -2,7 +2,7 @@
 import { hasCells } from "../device_groups";
 import { Child, badge, button, fill, h, heading, muted, placeholder, toggle, update } from "../dom";
 import {
-  CONDITIONS, Condition, Member, isAlone, linkTo, members, nameOf, status,
+  CONDITIONS, Condition, Member, isAlone, isInFleet, linkTo, members, nameOf, status,
 } from "../fleet";
 import { SECOND, number } from "../format";
 import { Page } from "../page";
@@ -67,7 +67,7 @@ function compare(a: Key, b: Key, sign: number) {
 class DeviceTable {
   private readonly columns = [...COLUMNS].filter(([name, column]) =>
     (!column.fleetOnly || !isAlone()) && (name !== "cell" || hasCells()));
-  private readonly selects = mayOrder() && !isAlone();
+  private readonly selects = mayOrder() && isInFleet();
   private readonly search = h("input", { type: "search", placeholder: "Find a device",
     "aria-label": "Find a device", oninput: () => this.filter() });
   private readonly cell = h("select", { "aria-label": "Cell", onchange: () => this.filter() });

@@ -2,7 +2,7 @@
 import { Refusal, request, send, session } from "../api";
 import { ask, confirmingPost, field, hyphenate, inform, notify, select } from "../dialog";
 import { Child, button, fill, h, muted, prose, update } from "../dom";
-import { isAlone, members, nameOf } from "../fleet";
+import { isInFleet, members, nameOf } from "../fleet";
 import { SECOND, count } from "../format";
 import { Definition, KEYS, KINDS, Kind, keysOf, kindOf } from "../input_kinds";
 import { setRetired } from "../sensor_editor";
@@ -433,7 +433,7 @@ export function restoreInput(id: string, name: string, saved: () => unknown) {
   ask({
     title: `Restore ${name}`, action: "Restore the input", secret: true,
     body: h("p", {}, `This discards what was changed here for ${nameOf(id)}. The input runs again ` +
-      (isAlone() ? "as its file defines it." : "as the device's file or a wider scope defines it.")),
+      (!isInFleet() ? "as its file defines it." : "as the device's file or a wider scope defines it.")),
     submit: async () => {
       await dropOverride([`device:${id}`], name);
       notify(`${name} is restored.`);
@@ -444,4 +444,4 @@ export function restoreInput(id: string, name: string, saved: () => unknown) {
 
 // Says who has defined an input. Returns "" for the device itself, and for a lone machine.
 export const originOf = (defined: Defined) => (defined.overrides ? "Changed here"
-  : !defined.scope || isOwn(defined) || isAlone() ? "" : scopeText(defined.scope));
+  : !defined.scope || isOwn(defined) || !isInFleet() ? "" : scopeText(defined.scope));

@@ -2,7 +2,7 @@
 import { Refusal, request, send, session } from "../api";
 import { ask, field, inform, notify } from "../dialog";
 import { button, h, muted, prose, table, update } from "../dom";
-import { isAlone, members, nameOf } from "../fleet";
+import { isInFleet, members, nameOf } from "../fleet";
 import { SECOND, withLocalTimes } from "../format";
 import { Page } from "../page";
 import { Joining } from "./joining";
@@ -101,7 +101,7 @@ function copyActions({ node, name, original }: Refused, done: () => void) {
 
 // Lists the devices that tried to get in and were refused. The section is empty without any.
 export function refusedDevices(page: Page) {
-  if (isAlone()) return;
+  if (!isInFleet()) return;
   const section = h("section", { class: "stacked" });
   const readmit = ({ node, name }: Refused) => ask({
     title: `Readmit ${name}`, subject: node, action: "Readmit the device",

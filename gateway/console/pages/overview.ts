@@ -1,7 +1,7 @@
 // The Overview page: the overall health, what needs attention, and a card for each sensor.
 import { isLimited } from "../api";
 import { Child, fill, h, icon, muted, placeholder, update } from "../dom";
-import { CONDITIONS, Condition, isAlone, members, nameOf, status } from "../fleet";
+import { CONDITIONS, Condition, isAlone, isInFleet, members, nameOf, status } from "../fleet";
 import { SECOND, count, number } from "../format";
 import { Page } from "../page";
 import { ProblemSummary } from "../problems";
@@ -55,9 +55,9 @@ function fleetLine(): Child {
 
 function welcome() {
   if (isLimited()) return placeholder("No sensor reports yet", "Each of your sensors gets a card here.");
-  const waits = isAlone() || status.devices > 0;
+  const waits = !isInFleet() || status.devices > 0;
   const agents = [...members.values()].filter(takesOrders);
-  const owner = isAlone() ? status.self : agents.length === 1 && agents[0].id;
+  const owner = !isInFleet() ? status.self : agents.length === 1 && agents[0].id;
   return h("div", { class: "card placeholder overview-welcome" },
     icon("M2 13h4l3-8 5 15 3-7h5"),
     h("strong", {}, waits ? "Waiting for the first reading" : "Waiting for the first device"),

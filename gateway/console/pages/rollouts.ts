@@ -3,7 +3,7 @@ import "./rollouts.css";
 import { Rows, records, request, send, session } from "../api";
 import { ask, copyable, notify } from "../dialog";
 import { badge, button, fill, h, heading, muted, placeholder, prose, table, update } from "../dom";
-import { ago, isAlone, linkTo } from "../fleet";
+import { ago, isInFleet, linkTo } from "../fleet";
 import { SECOND, count, duration, moment, number } from "../format";
 import { Page } from "../page";
 import { inOrder } from "../tags";
@@ -94,7 +94,7 @@ const introduction = () => h("div", { class: "card placeholder rollout-empty" },
   copyable("dunlin rollout start new.img.xz --fleet"));
 
 export function rollouts(page: Page) {
-  if (isAlone()) {
+  if (!isInFleet()) {
     return fill(page.root, heading("Rollouts"), placeholder("This machine has no rollouts",
       "Rollouts update the devices of a fleet."));
   }

@@ -304,7 +304,7 @@ Result<void> keep_name(const ServerPaths& paths, const Installation& to, const f
 
 // The group `dunlin` may have had another id on the old machine.
 void restore_group(const fs::path& settings) {
-  const group* const dunlin = ::getgrnam("dunlin");
+  const ::group* const dunlin = ::getgrnam("dunlin");
   std::error_code error;
   for (fs::recursive_directory_iterator each(settings, error), end; each != end;
        each.increment(error)) {

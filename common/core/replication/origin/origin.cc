@@ -42,6 +42,9 @@ constexpr Backoff kWriteRetry{seconds(1), seconds(30)};
 // After losing its database, a node closes the old logs that only gateways still store. It closes
 // at most this many, because peers accept only a limited number of logs from one node.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
+// A peer begins at most this many epochs as a precaution. A board that boots every few minutes
+// would otherwise reach the limit on logs within weeks.
+constexpr std::ptrdiff_t kPeerEpochsMax = 1000;
 
 Hash hash_of_schema(const StreamSchema& schema) {
   return sha256(encode_entry({0, {}, {Define{0, 0, schema}}}));
@@ -176,8 +179,15 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   const auto has_readings = [](const OwnTrack& own) {
     return !holds_tables(own.policy.track) && own.next_seq > 1;
   };
-  if (c_.role == Role::gateway && std::ranges::any_of(tracks_, has_readings))
+  if (c_.in_group) {
+    const auto [first, last] = c_.table.of(c_.self());
+    const auto is_control = [](const auto& log) { return log.first.track == kControlTrack; };
+    perhaps_copied_ = false;
+    epoch_wanted_ = control_.next_seq > 1 && !options_.untouched &&
+                    std::count_if(first, last, is_control) < kPeerEpochsMax;
+  } else if (c_.role == Role::gateway && std::ranges::any_of(tracks_, has_readings)) {
     epoch_wanted_ = std::exchange(perhaps_copied_, false);
+  }
   for (const Define& define : streams) {
     const bool unused = define.schema.fields.empty();
     if (!unused && !define.schema.name.starts_with(kSummaryPrefix) &&
@@ -533,10 +543,19 @@ Result<void> Origin::change(const Moment& now, const Change& change) {
                     });
   if (write_failed_ || full)
     return {Errc::storage_full, "the disk has no room for changes of the tables"};
+  // An offline agent cannot free what its snapshot replaces, because no gateway has acknowledged
+  // it.
+  const bool frees = change.of_snapshot && (!awaits_acks() || !c_.peers.gateways().empty());
+  if (c_.table_logs.refuses_own() && !frees)
+    return {Errc::storage_full,
+            std::string("changes of tables take half of the size limit, and the rest is for "
+                        "readings; raise max_bytes") +
+                (awaits_acks() ? ", or wait until a gateway has the changes" : "")};
   OwnTrack& track = owner_of(change.log);
   if (change.log != track.log || !holds_tables(track.log.track))
     return {Errc::revoked, "the log " + change.log.to_string() + " has ended with its epoch"};
   cut_entry(now, track, {change.op});
+  c_.table_logs.add_own(change.op.cbor.size());
   change_ = Changed{track.log, track.next_seq - 1};
   epoch_wanted_ = std::exchange(perhaps_copied_, false) || epoch_wanted_;
   start_write(now);

@@ -71,6 +71,10 @@ class Origin {
   // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
   // the new logs.
   void begin_epoch(const Moment& now);
+  // Returns whether the present epoch is durable, and no other database can have continued it.
+  bool owns_epoch() const {
+    return !perhaps_copied_ && !epoch_wanted_ && !fresh_epoch_ && !(write_ && write_->epoch);
+  }
   // Returns the newest lineage that an own log has got since the start.
   std::optional<Lineage> run_in(const LogId& log) const;
   // Returns the last entry of a log from before the start; kSeqMax if none has followed.
@@ -102,6 +106,9 @@ class Origin {
   std::optional<Instant> next_deadline() const;
 
  private:
+  // Returns whether the node keeps replaced changes of tables until a gateway acknowledges them.
+  bool awaits_acks() const { return c_.role == Role::agent && options_.has_broker; }
+
   struct OwnTrack {
     TrackPolicy policy;
     LogId log;

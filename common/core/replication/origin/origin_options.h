@@ -41,6 +41,8 @@ struct OriginOptions {
   // Appends must wait while more than this many uncompressed bytes are not yet on disk.
   std::size_t unwritten_bytes_max = 64 * 1024;
   bool has_broker = true;  // without one, a node that knows no other node is alone with its logs
+  // In a group: the database is exactly as this node has closed it, so it is no restored copy.
+  bool untouched = false;
   // The streams that end with imported readings. They cannot be silent before a live reading.
   std::set<std::string> imported_streams = {};
 };

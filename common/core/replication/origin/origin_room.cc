@@ -204,7 +204,8 @@ void Origin::on_retire(const Moment& now, const std::vector<OldSegment>& segment
     const LogRecord* log = c_.table.find(old.release.log);
     if (log == nullptr) continue;
     // Nobody acknowledges a gateway's readings, because the gateway is their archive.
-    if (c_.role == Role::gateway || log->state.acked().contains(old.release.interval))
+    const bool replaced = holds_tables(old.release.log.track) && !awaits_acks();
+    if (c_.role == Role::gateway || replaced || log->state.acked().contains(old.release.interval))
       (void)let_go(old);
   }
   start_write(now);

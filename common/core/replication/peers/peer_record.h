@@ -47,6 +47,9 @@ struct DigestState {
   std::map<CellIndex, Difference> differences = {};
   // The groups of nodes whose logs we compare again once the peer has sent us new entries.
   std::set<CellIndex> walked = {};
+  // In a group: how far we have caught up with the peer's tables since it came up.
+  enum class CatchUp : std::uint8_t { comparing, fetching, done } catch_up = CatchUp::comparing;
+  bool truncated = false;  // a message of the running comparison had no room for all differences
 };
 
 struct PresenceRecord : Presence {

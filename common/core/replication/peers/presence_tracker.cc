@@ -284,6 +284,7 @@ Reach PresenceTracker::reach_of(Verdict verdict) {
 // Every gateway tells of the nodes that are away, so that the knowledge outlives any one gateway.
 bool PresenceTracker::is_worth_telling(const Presence& presence, PeerState state) const {
   if (state == PeerState::down || state == PeerState::stale) return true;
+  if (c_.in_group) return state == PeerState::up;  // neighbours relay the entries of all others
   const std::optional<CellIndex> cell = served_cell(presence);
   if (!cell || presence.role == Role::gateway) return false;
   return presence.contact > Duration{} || c_.peers.any_beyond(*cell);
@@ -297,6 +298,12 @@ void PresenceTracker::tell_soon(const Moment& now, const NodeId& node) {
 
 void PresenceTracker::tell_all(const Moment& now) {
   if (c_.role != Role::gateway) return;
+  // The links of a group are reliable, and each begins with tell_neighbour().
+  if (c_.in_group) {
+    if (std::exchange(tell_all_after_, kIdleReport.max) == Duration{})
+      c_.timers[Timer::check_presence] = tell_all_at_ = now.mono + kIdleReport.max;
+    return;
+  }
   tell_all_after_ = {};
   // A gateway that knows no other one has just published its Hello, which says enough for now.
   tell_all_at_ = now.mono + (c_.peers.gateways().empty() ? kIdleReport.first : Duration{});
@@ -305,7 +312,7 @@ void PresenceTracker::tell_all(const Moment& now) {
 
 void PresenceTracker::check(const Moment& now) {
   c_.timers[Timer::check_presence].reset();
-  if (!c_.link_up) return;
+  if (!c_.link_up) return void(tell_all_after_ = {});
   const bool all = now.mono >= tell_all_at_;
   if (all) {
     tell_all_after_ = kIdleReport.after(tell_all_after_);
@@ -323,6 +330,41 @@ void PresenceTracker::check(const Moment& now) {
   }
 }
 
+// Returns what a Roster says of a node, or nothing if we do not pass that node on.
+std::optional<Roster::Item> PresenceTracker::item_of(const Moment& now, const NodeId& node) {
+  const auto found = c_.peers.presence.find(node);
+  if (found == c_.peers.presence.end() || node == c_.self() || c_.members.revoked(node) ||
+      c_.members.is_authority(node))
+    return std::nullopt;
+  // Do not pass on a node of which we have only another gateway's word.
+  if (!c_.table.nodes.contains(node) && c_.peers.find(node) == nullptr) return std::nullopt;
+  const Verdict verdict = judge(now, node, found->second);
+  Presence presence = with_lag(node, found->second);
+  // A node that is in touch says its capabilities itself. The gateways of other cells must know a
+  // microcontroller too, to count its losses.
+  if ((verdict.state == PeerState::up || verdict.state == PeerState::asleep) &&
+      !says_micro(presence.speaks.get()))
+    presence.speaks = {};
+  return Roster::Item{node, reach_of(verdict), std::move(presence)};
+}
+
+void PresenceTracker::tell_neighbour(const Moment& now, const NodeId& neighbour) {
+  Roster roster;
+  std::size_t bytes = 0;
+  const auto send = [&] {
+    c_.send(TopicClass::inbox, neighbour, Lane::live, std::exchange(roster, {}));
+    bytes = 0;
+  };
+  for (const auto& [node, record] : c_.peers.presence) {
+    std::optional<Roster::Item> item = item_of(now, node);
+    if (!item) continue;
+    bytes += sizeof node + encode_presence(item->presence).size();
+    roster.nodes.push_back(*std::move(item));
+    if (bytes >= kRosterBytes || roster.nodes.size() == kRosterNodesMax) send();
+  }
+  send();
+}
+
 void PresenceTracker::send_roster(const Moment& now) {
   c_.timers[Timer::roster].reset();
   if (!c_.link_up) return to_tell_.clear();
@@ -330,25 +372,15 @@ void PresenceTracker::send_roster(const Moment& now) {
   std::size_t bytes = 0;
   while (!to_tell_.empty() && bytes < kRosterBytes && roster.nodes.size() < kRosterNodesMax) {
     const NodeId node = to_tell_.extract(to_tell_.begin()).value();
-    const auto found = c_.peers.presence.find(node);
-    if (found == c_.peers.presence.end() || node == c_.self() || c_.members.revoked(node) ||
-        c_.members.is_authority(node))
-      continue;
-    // Do not pass on a node of which we have only another gateway's word.
-    if (!c_.table.nodes.contains(node) && c_.peers.find(node) == nullptr) continue;
-    PresenceRecord& record = found->second;
-    const Verdict verdict = judge(now, node, record);
-    const bool withdraws = record.told != Reach::none && verdict.state != PeerState::up;
-    record.told = reach_of(verdict);
-    if (!withdraws && !is_worth_telling(record, verdict.state)) continue;
-    Presence presence = with_lag(node, record);
-    // A node that is in touch says its capabilities itself. The gateways of other cells must know a
-    // microcontroller too, to count its losses.
-    if ((verdict.state == PeerState::up || verdict.state == PeerState::asleep) &&
-        !says_micro(presence.speaks.get()))
-      presence.speaks = {};
-    bytes += sizeof node + encode_presence(presence).size();
-    roster.nodes.push_back({node, record.told, std::move(presence)});
+    std::optional<Roster::Item> item = item_of(now, node);
+    if (!item) continue;
+    PresenceRecord& record = c_.peers.presence.at(node);
+    const PeerState state = judge(now, node, record).state;
+    const bool withdraws = record.told != Reach::none && state != PeerState::up;
+    record.told = item->reach;
+    if (!withdraws && !is_worth_telling(record, state)) continue;
+    bytes += sizeof node + encode_presence(item->presence).size();
+    roster.nodes.push_back(*std::move(item));
   }
   if (!to_tell_.empty()) c_.timers[Timer::roster] = now.mono + kRosterSpacing;
   if (!std::exchange(owes_roster_, false) && roster.nodes.empty()) return;

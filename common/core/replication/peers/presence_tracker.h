@@ -36,6 +36,8 @@ class PresenceTracker {
   void on_backlog(const Moment& now, const Backlog& backlog);
   // Tells the other gateways of all nodes, because one of them or we have just connected.
   void tell_all(const Moment& now);
+  // In a group: sends the whole list to a new neighbour.
+  void tell_neighbour(const Moment& now, const NodeId& neighbour);
 
   // Writes all records that have changed.
   void save(const Moment& now);
@@ -62,6 +64,7 @@ class PresenceTracker {
   void tell_soon(const Moment& now, const NodeId& node);
   void save_soon(const Moment& now, const NodeId& node);
   void check(const Moment& now);
+  std::optional<Roster::Item> item_of(const Moment& now, const NodeId& node);
   void send_roster(const Moment& now);
   void write(const Moment& now);
 

@@ -4,8 +4,9 @@
 
 namespace dunlin::replication {
 
-void AckSchedule::durable(const NodeId& origin, std::size_t bytes, Instant now) {
-  Due& due = due_.try_emplace(origin, Due{now + kDelay}).first->second;
+void AckSchedule::durable(const NodeId& origin, std::size_t bytes, Instant now, Duration delay) {
+  Due& due = due_.try_emplace(origin, Due{now + delay}).first->second;
+  due.at = std::min(due.at, now + delay);
   due.bytes += bytes;
   if (due.bytes >= kBytes) due.at = std::min(due.at, now);
   timers_.pull_forward(Timer::ack, due.at);

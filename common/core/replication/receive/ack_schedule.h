@@ -22,7 +22,7 @@ class AckSchedule {
 
   // Schedules an Ack to the node `origin`. `bytes` is the size of its newly committed segments, or
   // 0 if the node merely requested an Ack.
-  void durable(const NodeId& origin, std::size_t bytes, Instant now);
+  void durable(const NodeId& origin, std::size_t bytes, Instant now, Duration delay = kDelay);
   std::vector<NodeId> take_due(Instant now);
 
  private:

@@ -31,6 +31,17 @@ constexpr std::size_t kListedMax = 8;
 constexpr std::size_t kCountedMax = 64;
 // The maximum number of gaps that a message lists for one log.
 constexpr std::size_t kListedGapsMax = 64;
+// A peer compares when it has written nothing for this long. That is longer than the usual flush
+// interval, so sensors cause no comparisons; their next push reveals a gap anyway.
+constexpr Duration kQuietAfter = seconds(10);
+// A peer collects new entries for this long before it offers them.
+constexpr Duration kOfferDelay = std::chrono::milliseconds(20);
+constexpr std::size_t kOfferedLogsMax = 64;  // in one message
+
+// Returns whether the sender of a Digest expects an answer to it.
+bool asks(const Digest& digest) {
+  return !digest.places.empty() || !std::ranges::all_of(digest.leaves, &Digest::Leaf::last);
+}
 
 std::size_t size_of(const Digest& digest) {
   std::size_t bytes = 64 + digest.places.size() * 170;
@@ -63,7 +74,7 @@ void AntiEntropy::keep(CellIndex cell) {
 bool AntiEntropy::belongs(CellIndex cell, const LogId& log) const {
   // Never compare the log of the certificate authority, because AuthorityRelay distributes that
   // log.
-  if (c_.members.is_authority(log.node)) return false;
+  if (c_.members.is_authority(log.node) || !c_.shares(log)) return false;
   if (cell == c_.peers.backbone() || only_cell_) return true;
   if (log.track == kManagementTrack && c_.members.is_gateway(log.node)) return false;
   if (log.node == c_.self()) return role_ == Role::agent;
@@ -90,6 +101,13 @@ void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex
   if (scope == scopes_.end() || !c_.peers.add_replica(node, cell)) return;
   std::unique_ptr<DigestState>& state = c_.peers.find(node)->digests;
   if (!state) state = std::make_unique<DigestState>();
+  if (c_.in_group) {
+    if (c_.peers.replicas(cell).size() == 1) rest(now, scope->second, false);
+    refresh();
+    // One side is enough, because a comparison finds what either side lacks.
+    if (c_.self() < node) send(now, cell, &node, {scope->second.trie.roots(), {}, {}});
+    return;
+  }
   // Compare logs soon, because the peer or this node may have missed entries while they were apart.
   // The random delay keeps all nodes from sending their hashes at the same moment.
   const bool gateways = role_ == Role::gateway && c_.peers.is_gateway(node);
@@ -138,7 +156,9 @@ void AntiEntropy::say(const Moment& now, CellIndex cell, Scope& scope) {
 void AntiEntropy::send(const Moment& now, CellIndex cell, const NodeId* to, Digest digest) {
   if (!c_.link_up) return;
   if (to != nullptr) {
-    if (state_of(*to).budget.take(now.mono, static_cast<std::int64_t>(size_of(digest))))
+    // The budget protects a shared broker and paid links, which a group does not have.
+    if (c_.in_group ||
+        state_of(*to).budget.take(now.mono, static_cast<std::int64_t>(size_of(digest))))
       c_.send_in(cell, TopicClass::inbox, *to, Lane::live,
                  {c_.nonce, ++c_.last_counter, std::move(digest)});
     return;
@@ -165,6 +185,7 @@ Digest::Log AntiEntropy::log_of(const LogId& log) const {
   const LogState& state = c_.table.find(log)->state;
   IntervalSet gone = state.released();
   gone.insert(state.lost());
+  if (c_.in_group && !is_kept_whole(log.track)) gone.insert(c_.table.find(log)->let_go());
   gone.erase(state.held());
   Digest::Log out{counted(log)};
   out.floor = std::min(gone.prefix(), out.item.head) + 1;
@@ -215,7 +236,17 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   refresh();
   const DigestPair roots = scope.trie.roots();
   const bool bare = digest.places.empty() && digest.leaves.empty();
-  const bool to_all = received.topic == TopicClass::gossip;
+  const bool to_all = received.topic == TopicClass::gossip && !c_.in_group;
+  const auto end_comparison = [&] {
+    DigestState& state = state_of(peer);
+    if (!c_.in_group || state.catch_up != DigestState::CatchUp::comparing) return;
+    if (std::exchange(state.truncated, false) && digest.roots != roots) return;
+    state.catch_up = DigestState::CatchUp::fetching;
+    catching_up_.insert(peer);
+  };
+  // The first comparison of a link ends with a message that asks nothing, so both sides know it.
+  const bool is_first = c_.in_group && state_of(peer).catch_up == DigestState::CatchUp::comparing;
+  const Digest::Leaf nothing_more{{}, true, {}};
   // The peer has the same gaps as we have, so no walk may ever list these logs.
   if (digest.roots.missing == roots.missing) {
     for (const LogId& log : fetcher_.logs_with_deleted()) {
@@ -228,6 +259,9 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
     c_.stats.vectors_equal += 1;
     // The peer's hashes equal ours, so cancel our pending reply, which would only repeat them.
     leave_answer(scope);
+    if (is_first && (bare || asks(digest)))
+      send(now, received.cell, &peer, {roots, {}, {nothing_more}});
+    end_comparison();
     if (!to_all || !bare) return {};
     if (roots.missing == Digest16{}) {
       rest(now, scope, roots == scope.said);
@@ -243,7 +277,7 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   DigestState::Difference& difference = state_of(peer).differences[received.cell];
   if (difference.ours != roots || difference.theirs != digest.roots)
     difference = {roots, digest.roots};
-  if (bare && to_all) difference.looks += 1;
+  if (bare && received.topic == TopicClass::gossip) difference.looks += 1;
   if (difference.looks <= kLooksMax) {
     scope.period = kDigestPeriod.first;
     scope.due = std::min(scope.due, now.mono + 3 * kDigestPeriod.first / 2);
@@ -266,6 +300,10 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   } else {
     walk(now, scope, peer, digest, reply);
   }
+  if (is_first && asks(digest) && reply.places.empty() && reply.leaves.empty())
+    reply.leaves.push_back(nothing_more);
+  if (!has_room(digest) || !has_room(reply)) state_of(peer).truncated = true;
+  if (!asks(reply)) end_comparison();
   if (!reply.places.empty() || !reply.leaves.empty())
     send(now, received.cell, &peer, std::move(reply));
   return {};
@@ -331,6 +369,67 @@ void AntiEntropy::compare(const Moment& now, const Scope& scope, const NodeId& p
   if (!answer.logs.empty() && has_room(out)) out.leaves.push_back(std::move(answer));
 }
 
+// ---- groups ----
+
+void AntiEntropy::compare_soon(const Moment& now) {
+  for (auto& [cell, scope] : scopes_)
+    scope.due = std::min(scope.due, now.mono + Duration(c_.random.below(kDigestRetry.count())));
+}
+
+void AntiEntropy::on_written(const Moment& now) {
+  quiet_at_ = now.mono + kQuietAfter;
+}
+
+void AntiEntropy::relay(const Moment& now, std::map<LogId, NodeId> news) {
+  if (news.empty()) return;
+  news.merge(to_offer_);
+  to_offer_ = std::move(news);
+  if (!offer_at_) offer_at_ = now.mono + kOfferDelay;
+}
+
+// An offer is much smaller than the entries, and a neighbour with several offers fetches only once.
+void AntiEntropy::send_offers(const Moment& now) {
+  const std::map<LogId, NodeId> news = std::exchange(to_offer_, {});
+  for (const NodeId& neighbour : c_.peers.replicas(0)) {
+    const auto& roster = c_.peers.find(neighbour)->roster;
+    Digest::Leaf leaf{{}, true, {}};
+    const auto send_leaf = [&] {
+      if (!leaf.logs.empty()) send(now, 0, &neighbour, {{}, {}, {leaf}});
+      leaf.logs.clear();
+    };
+    for (const auto& [log, sender] : news) {
+      // The author itself may lack entries, after a restore.
+      const auto listed = roster.find(log.node);
+      const bool hears_author =
+          listed != roster.end() && listed->second.reach != Roster::Reach::none;
+      if (neighbour == sender || hears_author) continue;
+      leaf.logs.push_back(log_of(log));
+      if (leaf.logs.size() == kOfferedLogsMax) send_leaf();
+    }
+    send_leaf();
+  }
+}
+
+Result<void> AntiEntropy::on_relayed(const Moment& now, const NodeId& neighbour,
+                                     const Digest& offer) {
+  for (const Digest::Leaf& leaf : offer.leaves) {
+    for (const Digest::Log& log : leaf.logs) fetcher_.on_offer(now, neighbour, log);
+  }
+  return {};
+}
+
+void AntiEntropy::report_caught_up() {
+  std::erase_if(catching_up_, [&](const NodeId& peer) {
+    if (!c_.peers.replicas(0).contains(peer) ||
+        state_of(peer).catch_up != DigestState::CatchUp::fetching)
+      return true;
+    if (fetcher_.awaits_tables_from(peer)) return false;
+    state_of(peer).catch_up = DigestState::CatchUp::done;
+    c_.notice(Notice::Kind::caught_up, peer, "");
+    return true;
+  });
+}
+
 // ---- timers ----
 
 void AntiEntropy::tick(const Moment& now) {
@@ -345,9 +444,18 @@ void AntiEntropy::tick(const Moment& now) {
       send(now, cell, &peer, {scope.trie.roots(), {}, {}});
     }
   }
+  report_caught_up();
 }
 
 void AntiEntropy::on_deadline(const Moment& now) {
+  if (offer_at_ && *offer_at_ <= now.mono) {
+    offer_at_.reset();
+    send_offers(now);
+  }
+  if (quiet_at_ && *quiet_at_ <= now.mono) {
+    quiet_at_.reset();
+    compare_soon(now);
+  }
   for (auto& [cell, scope] : scopes_) {
     if (c_.peers.replicas(cell).empty()) continue;
     const bool due = scope.due <= now.mono;
@@ -364,7 +472,8 @@ void AntiEntropy::on_deadline(const Moment& now) {
 }
 
 std::optional<Instant> AntiEntropy::next_deadline() const {
-  std::optional<Instant> next;
+  std::optional<Instant> next = offer_at_;
+  if (quiet_at_) next = std::min(next.value_or(*quiet_at_), *quiet_at_);
   for (const auto& [cell, scope] : scopes_) {
     if (c_.peers.replicas(cell).empty()) continue;
     next = std::min(next.value_or(scope.due), scope.due);

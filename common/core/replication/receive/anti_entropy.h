@@ -16,6 +16,9 @@ namespace dunlin::replication {
 // message, and a replica with different hashes replies after a random delay. The two descend the
 // trie, one level per message, to find the logs that differ. The Fetcher then requests the missing
 // entries. See "Digests" in replication.md.
+//
+// The peers of a group do not all hear each other. So each pair of neighbours compares on its own,
+// and a peer offers new entries to the neighbours that do not hear their author.
 class AntiEntropy {
  public:
   // Set `only_cell` on an agent that stores only the logs of its own group of nodes. The agent then
@@ -34,6 +37,18 @@ class AntiEntropy {
   // Compares logs again with peers that have just sent new entries, because they may have more.
   void tick(const Moment& now);
   void on_deadline(const Moment& now);
+
+  // ---- only in a group ----
+  // Compares with all neighbours within a second.
+  void compare_soon(const Moment& now);
+  // Compares once this peer has stopped writing, because a full queue may have dropped a push.
+  void on_written(const Moment& now);
+  // Offers the logs in `news` to the neighbours that may lack their newest entries. Each log comes
+  // with the peer that has sent these entries.
+  void relay(const Moment& now, std::map<LogId, NodeId> news);
+  // Handles such an offer.
+  Result<void> on_relayed(const Moment& now, const NodeId& neighbour, const Digest& offer);
+
   std::optional<Instant> next_deadline() const;
   // Describes a log for comparison with a peer: its newest entry, its gaps and its first retained
   // entry.
@@ -82,6 +97,8 @@ class AntiEntropy {
   // Returns a log's newest entry and gaps, without entries that a revocation has made invalid. The
   // newest entry is 0 if no entry is valid.
   Vector::Item counted(const LogId& log) const;
+  void send_offers(const Moment& now);
+  void report_caught_up();
   DigestState& state_of(const NodeId& replica) { return *c_.peers.find(replica)->digests; }
 
   Context& c_;
@@ -92,6 +109,10 @@ class AntiEntropy {
   AnswerTimer timer_;
   // Our last broadcast. The broker delivers it back to us, which measures the round-trip time.
   std::optional<Echo> echo_;
+  std::optional<Instant> quiet_at_;  // see on_written()
+  std::map<LogId, NodeId> to_offer_;
+  std::optional<Instant> offer_at_;
+  std::set<NodeId> catching_up_;  // the neighbours in the state CatchUp::fetching
 };
 
 }  // namespace dunlin::replication

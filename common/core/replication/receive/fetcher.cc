@@ -116,7 +116,13 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   IntervalSet gone = offered.deleted;
   if (offered.floor > 1) gone.insert({1, offered.floor - 1});
   // A gateway copies truncated readings from history, and lags until it has them.
-  const bool copied = c_.role == Role::gateway && !is_kept_whole(item.log.track);
+  const bool copied = c_.role == Role::gateway && !c_.in_group && !is_kept_whole(item.log.track);
+  // A peer may never meet the author, so the lag of its log counts from a neighbour's word.
+  if (c_.in_group && item.head > 0 && !c_.table.forked.contains(item.log) &&
+      c_.table.check_room(now.mono, {item.log}, options_.logs_max).ok()) {
+    LogRecord& log = c_.table.log(item.log);
+    log.claim(std::max(item.head, log.known_head(now.mono - kClaimLifetime)), now.mono);
+  }
   if (!copied && !gone.empty() && c_.peers.gateways().contains(peer) &&
       c_.table.find(item.log) != nullptr)
     c_.table.log(item.log).say_let_go(gone);
@@ -128,7 +134,17 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   if (offer.held.empty()) return void(offers.erase(item.log));
   if (!offers.contains(item.log) && offers.size() == kOffersMax) return;
   offers[item.log] = std::move(offer);
-  schedule(now, peer, kOfferGrace, true);
+  schedule(now, peer, c_.in_group ? kGapGrace : kOfferGrace, true);
+}
+
+bool Fetcher::awaits_tables_from(const NodeId& peer) {
+  const FetchState* const source = state_of(peer);
+  return source != nullptr && std::ranges::any_of(source->offers, [&](const auto& offer) {
+           const LogRecord* const log = c_.table.find(offer.first);
+           return holds_tables(offer.first.track) &&
+                  (!wanted_of_offer(offer.first, offer.second).empty() ||
+                   (log != nullptr && !log->writing().empty()));
+         });
 }
 
 void Fetcher::on_relayed(const Moment& now, const NodeId& gateway, const LogId& log, Seq last) {

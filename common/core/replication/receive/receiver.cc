@@ -16,6 +16,8 @@ namespace dunlin::replication {
 namespace {
 
 constexpr std::size_t kQuarantineLimitsMax = 1024;
+// A peer acknowledges changes of tables after this time, because their writer may be waiting.
+constexpr Duration kPeerAckDelay = std::chrono::milliseconds(50);
 
 // Returns an upper bound of the memory that a segment takes until it is durable. For metadata
 // segments we also keep the decoded entries, which take up to 16 times their encoded size.
@@ -66,7 +68,7 @@ bool is_ready_for_ack(Context& c, const NodeId& origin) {
 // and the readings of many tokens.
 void charge_device(Context& c, const SegmentRecord& segment) {
   const NodeId& node = segment.info.log.node;
-  if (!c.quota.charge || holds_tables(segment.info.log.track) || node == c.self() ||
+  if (!c.quota.charge || c.in_group || holds_tables(segment.info.log.track) || node == c.self() ||
       c.members.is_authority(node) || c.members.is_gateway(node) || c.peers.is_gateway(node))
     return;
   std::uint64_t bytes = segment.bytes->size();
@@ -518,6 +520,9 @@ bool Receiver::on_write_finished(const Moment& now, const WriteFinished& finishe
   }
   if (done.imported) c_.outputs.push_back(imported(finished));
   forwarder_.stored(now, news, done.cell, done.lane);
+  if (c_.in_group) {
+    for (const SegmentRecord& segment : news) news_[segment.info.log] = done.from;
+  }
   for (const auto& [origin, durable] : origins) {
     c_.check_complete(origin);
     if (!done.quiet) acknowledge(now, done.from, origin, durable);
@@ -644,6 +649,11 @@ void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& 
   const PeerRecord* const peer = c_.peers.find(origin);
   const bool in_reach = (peer != nullptr && peer->up) || from == origin;
   if (!options_.archives || !in_reach || c_.members.is_authority(origin)) return;
+  if (c_.in_group) {
+    unacked_[origin].insert(durable.logs.begin(), durable.logs.end());
+    const bool tables = std::ranges::any_of(durable.logs, holds_tables, &LogId::track);
+    return ack_schedule_.durable(origin, 0, now.mono, tables ? kPeerAckDelay : AckSchedule::kDelay);
+  }
   // Acknowledge another gateway's table changes too, because the program that made them may be
   // waiting for that.
   if (c_.peers.gateways().contains(origin)) {
@@ -674,11 +684,24 @@ void Receiver::acknowledge_offer(const Moment& now, const NodeId& agent, std::se
   sign_soon(now, agent);
 }
 
+void Receiver::acknowledge_epoch(const Moment& now, const NodeId& origin, Epoch epoch) {
+  const auto [begin, end] = c_.table.of(origin);
+  for (auto it = begin; it != end; ++it) {
+    if (it->first.epoch == epoch) unacked_[origin].insert(it->first);
+  }
+  ack_schedule_.durable(origin, 0, now.mono, kPeerAckDelay);
+}
+
 void Receiver::sign_acks(const Moment& now) {
   for (const NodeId& origin : ack_schedule_.take_due(now.mono)) {
-    const auto offered = offered_.extract(origin);
+    const auto offered = offered_.extract(origin), unacked = unacked_.extract(origin);
     PeerRecord* const peer = c_.peers.find(origin);
     if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns
+    // Each write of a group causes an Ack from every peer, so these name only the changed logs.
+    if (c_.in_group) {
+      if (!unacked.empty()) send_ack(c_, origin, c_.vector_of(origin, &unacked.mapped()).logs);
+      continue;
+    }
     if (is_ready_for_ack(c_, origin)) peer->report->link->wants_ack = false;
     // A short Ack must name an epoch. The node's next report tells us which.
     if (max_message_of(c_.peers, origin) &&

@@ -52,6 +52,10 @@ class Receiver {
   void acknowledge_offer(const Moment& now, const NodeId& agent, std::set<LogId> logs);
   // Signs and sends the acknowledgements that are due.
   void sign_acks(const Moment& now);
+  // In a group: acknowledges soon all logs that we have of this epoch of a neighbour.
+  void acknowledge_epoch(const Moment& now, const NodeId& origin, Epoch epoch);
+  // In a group: returns the logs that have got entries since the last call, each with their sender.
+  std::map<LogId, NodeId> take_news() { return std::exchange(news_, {}); }
 
  private:
   // Received segments and related records that go to storage in one Write.
@@ -118,6 +122,8 @@ class Receiver {
   Fetcher& fetcher_;
   Forwarder& forwarder_;
   std::map<NodeId, std::set<LogId>> offered_;  // by agent, until its next Ack
+  std::map<NodeId, std::set<LogId>> unacked_;  // in a group: the logs of each peer's next Ack
+  std::map<LogId, NodeId> news_;
   AckSchedule ack_schedule_;
   std::map<Token, Batch> writes_;  // pending storage writes
   std::size_t writing_bytes_ = 0;  // memory that the pending writes take

@@ -6,25 +6,26 @@
 
 namespace dunlin::replication {
 
-// Limits the changes of tables that a node stores for other nodes. Retention never deletes such
-// changes, so one writer could otherwise take the room of all readings.
+// Limits the changes of tables that a node stores. Retention never deletes such changes, so one
+// writer could otherwise take the room of all readings.
 struct TableLogLimits {
   // How many bytes of the tables a device's writes may take (DatabaseOptions::table_quota).
   std::uint64_t quota = 2 << 20;
-  std::uint64_t bytes_max = 0;  // for the logs of all other nodes together; 0 means no limit
+  std::uint64_t bytes_max = 0;  // for all logs together, but a gateway's own; 0 means no limit
 
   // Returns the quota of a device, or the larger one of a gateway or the operator.
   std::uint64_t quota_of(bool privileged) const { return privileged ? 128 * quota : quota; }
 };
 
-// Counts the stored bytes of other nodes' changes of tables.
+// Counts the stored bytes of changes of tables.
 class TableLogQuota {
  public:
   TableLogLimits limits;
 
-  void measured(std::map<NodeId, std::uint64_t> bytes) {
+  void measured(std::map<NodeId, std::uint64_t> bytes, std::optional<std::uint64_t> own = {}) {
     bytes_ = std::move(bytes);
-    total_ = 0;
+    counts_own_ = own.has_value();
+    total_ = own.value_or(0);
     for (const auto& [node, each] : bytes_) total_ += each;
   }
   // Counts a segment that arrived after the last measurement.
@@ -33,7 +34,10 @@ class TableLogQuota {
     total_ += bytes;
   }
 
+  void add_own(std::uint64_t bytes) { total_ += counts_own_ ? bytes : 0; }
+
   bool full() const { return limits.bytes_max > 0 && total_ >= limits.bytes_max; }
+  bool refuses_own() const { return counts_own_ && full(); }
   // An honest node's log holds up to 4.5 snapshots: the old one, changes, and the new one. After an
   // outage, 3.5 more arrive before the old ones go. A lower limit would refuse those for ever.
   // Looks at the certificate last, because the first look verifies it.
@@ -46,6 +50,7 @@ class TableLogQuota {
  private:
   std::map<NodeId, std::uint64_t> bytes_;
   std::uint64_t total_ = 0;
+  bool counts_own_ = false;
 };
 
 }  // namespace dunlin::replication

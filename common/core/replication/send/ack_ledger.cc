@@ -56,6 +56,13 @@ std::size_t AckLedger::holders(const LogId& log, Interval entries) const {
   return count == 0 && reports->second.former.contains(entries) ? 1 : count;
 }
 
+bool AckLedger::has_acked(const NodeId& gateway, const LogId& log, Interval entries) const {
+  const auto reports = reports_.find(log);
+  if (reports == reports_.end()) return false;
+  const auto acked = reports->second.by_gateway.find(gateway);
+  return acked != reports->second.by_gateway.end() && acked->second.contains(entries);
+}
+
 std::map<LogId, IntervalSet> AckLedger::forget(const NodeId& gateway) {
   std::erase(known_, gateway);
   std::map<LogId, IntervalSet> left;

@@ -38,6 +38,7 @@ class AckLedger {
   // Returns how many gateways have acknowledged all of `entries`. Returns 1 if the entries count as
   // acknowledged but we no longer know by which gateways, as after a restart.
   std::size_t holders(const LogId& log, Interval entries) const;
+  bool has_acked(const NodeId& gateway, const LogId& log, Interval entries) const;
   // Returns whether entry `seq` was ever removed by truncating `log` with roll_back().
   bool rolled_back(const LogId& log, Seq seq) const;
   // Discards a gateway's Acks, and those whose gateways we no longer know.
@@ -47,7 +48,7 @@ class AckLedger {
  private:
   // Maximum number of gateways to track if the policy lists none. The gateway whose last Ack is
   // oldest is evicted first.
-  static constexpr std::size_t kGatewaysMax = 16;
+  static constexpr std::size_t kGatewaysMax = 32;  // as many as a peer has links
   struct Reports {
     std::map<NodeId, IntervalSet> by_gateway;
     IntervalSet former;

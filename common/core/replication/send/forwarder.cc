@@ -56,7 +56,9 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
   if (!c_.peers.any_beyond(kEveryCell)) return;
   std::vector<Waiting> changes;
   for (const SegmentRecord& segment : segments) {
-    if (segment.info.log.track == kControlTrack) continue;  // receivers fetch what they need of it
+    // Gateways fetch what they need of track 0. In a group, too many peers would ask for it.
+    if ((segment.info.log.track == kControlTrack && !c_.in_group) || !c_.shares(segment.info.log))
+      continue;
     changes.push_back({.origin = c_.self(), .bytes = segment.bytes, .to = *c_.peers.backbone()});
   }
   forward(changes);

@@ -369,6 +369,8 @@ void Uplink::expect_arrival(const Moment& now) {
 }
 
 void Uplink::say_soon(const Moment& now) {
+  if (c_.in_group)
+    c_.timers.pull_forward(Timer::idle, now.mono + Duration(c_.random.below(kGreetingSpread)));
   if (!options_.pushes) return;
   expect_arrival(now);
   wants_report_ = true;
@@ -635,6 +637,7 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;
     stray = stray || (branch == BranchCheck::Branch::another && may_serve(item.log)) ||
             (!arrived_.contains(item.log) && may_repeat_moves(c_, item.log));
+    if (c_.in_group && !former && branch == BranchCheck::Branch::another) news_.restored = true;
     if (branch != BranchCheck::Branch::ours) continue;
     // Once the gateway has acknowledged all of a log that we no longer write, schedule closing the
     // log unless it is closed already. Closing it tells other nodes where the log ends.
@@ -791,14 +794,29 @@ std::vector<Hello::Head> Uplink::own_heads() const {
       const Track track = it->first.track;
       if (track == kWithheldTrack || (present && c_.schedule.paced && track != kControlTrack))
         continue;
-      if (head > 0 && (it->first.epoch == c_.epoch) == present && !is_held_back(it->first))
+      if (head > 0 && (it->first.epoch == c_.epoch) == present && !is_held_back(it->first) &&
+          c_.shares(it->first))
         heads.push_back({it->first.epoch, it->first.track, head});
     }
   }
   return heads;
 }
 
+// A peer's Vector names no logs, because Digests compare them.
+Vector Uplink::health(const Moment& now) {
+  return {.logs = {}, .whole = false, .storage = c_.storage, .inputs = c_.inputs.report(now.mono)};
+}
+
+void Uplink::send_health(const Moment& now, const NodeId& neighbour) {
+  c_.send(TopicClass::inbox, neighbour, Lane::live, health(now));
+}
+
 void Uplink::publish_vector(const Moment& now, bool wants_ack) {
+  if (c_.in_group) {
+    if (c_.link_up) c_.send(TopicClass::gossip, c_.self(), Lane::live, health(now));
+    c_.timers[Timer::idle] = now.mono + kVectorPeriodMax;
+    return;
+  }
   skipped_ = wants_report_ = report_follows_push_ = false;
   asked_in_report_ = wants_ack;
   // Report our logs to the gateways. Until a peer has confirmed that its copy matches ours, the

@@ -76,12 +76,16 @@ class Uplink {
     bool confirmed = false;  // we may now send our logs, because no conflict is known
     bool acks = false;       // the set of acknowledged entries has changed
     bool round_due = false;  // with a schedule: a gateway has come within reach
+    bool restored = false;   // in a group: a peer has entries of our present epoch that we lack
     std::vector<Stray> strays;
     // Old logs of this node that a gateway has fully acknowledged and that we have yet to close.
     std::vector<Vector::Item> ended;
     std::vector<SegmentRecord> written;  // the new segments of a gateway, or of a paced agent
   };
   News take_news() { return std::exchange(news_, {}); }
+
+  // In a group: tells a new neighbour of this peer's disk, inputs and problems.
+  void send_health(const Moment& now, const NodeId& neighbour);
 
   bool confirmed() const { return confirmed_; }
   // Lets this node send its logs, and pushes the newest segments. Call it once the current logs are
@@ -201,6 +205,7 @@ class Uplink {
   void expect_arrival(const Moment& now);
   bool behind() const;
   void ask_for_acks();
+  Vector health(const Moment& now);
   void publish_vector(const Moment& now, bool wants_ack = false);
 
   Context& c_;

@@ -1,0 +1,22 @@
+#pragma once
+
+#include <string>
+
+#include "dunlin/result.h"
+
+// The file `peer` in a data directory. It says that the directory belongs to a group, and records
+// how the peer has left log.db. A peer may continue its logs only if no other copy of the database
+// has done so. A restore of files changes the inode's ctime, which no program can set. A restore of
+// a disk image needs a reboot.
+
+namespace dunlin::group {
+
+bool is_peer_folder(const std::string& data_dir);
+
+// Creates the file if it is missing, and makes it outdated. Returns whether log.db was as
+// write_close_mark() had seen it in this boot. Call it before opening log.db. Errors: `io`.
+Result<bool> take_close_mark(const std::string& data_dir);
+// Call it after closing log.db. If it fails, the next start merely begins a new epoch.
+void write_close_mark(const std::string& data_dir);
+
+}  // namespace dunlin::group
