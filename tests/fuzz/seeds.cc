@@ -128,6 +128,7 @@ void write_seeds() {
   write_all("desired", "desired_state.txt");
   write_all("entry", "entries.txt");
   write_all("envelope", "messages.txt");
+  write_all("group", "group.txt");
   write_all("log_state", "log_state.txt");
   write_all("release", "release.txt");
   write_all("segment", "segments.txt");

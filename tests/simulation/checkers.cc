@@ -170,7 +170,7 @@ Holdings read_holdings(SimNode& node, const std::map<std::uint64_t, Reading>& ap
 
 std::map<std::uint64_t, Reading> all_readings(Cluster& cluster) {
   std::map<std::uint64_t, Reading> appended;
-  for (std::size_t i = cluster.first_agent(); i < cluster.size(); ++i) {
+  for (std::size_t i = cluster.first_device(); i < cluster.size(); ++i) {
     const auto& readings = cluster.node(i).ledger().readings();
     appended.insert(readings.begin(), readings.end());
   }

@@ -26,6 +26,11 @@ Duration up_to(Random& random, Duration max) {
       static_cast<Duration::rep>(random.below(static_cast<std::uint64_t>(max.count()) + 1)));
 }
 
+// A link of a mesh loses messages only when a queue is full, and never a Hello or a will.
+Faults in_order(Faults faults) {
+  return {faults.loss, true, 0, faults.delay_max, faults.delay_max};
+}
+
 }  // namespace
 
 Cluster::Cluster(ClusterOptions options)
@@ -34,6 +39,10 @@ Cluster::Cluster(ClusterOptions options)
       bus_(std::make_shared<MemoryBus>(random_.next(), options_.link)),
       audit_([this](std::string what) { on_problem(std::move(what)); },
              options_.uplink.archive.acks) {
+  if (options_.group) {
+    bus_->become_mesh();
+    bus_->set_faults(in_order(options_.link));
+  }
   for (std::size_t i = 0; i < options_.gateways + options_.agents; ++i) make_node(i, i);
   for (std::size_t i = 0; i < nodes_.size(); ++i) start(i);
   TransportOptions link{.client_id = "intruder"};
@@ -58,6 +67,10 @@ void Cluster::make_node(std::size_t index, std::uint64_t key) {
     // Raise the limit on outputs per step, because a gateway may answer all agents at once.
     node.outputs_max = std::max(node.outputs_max, options_.agents);
     node.disk = options_.gateway_disk;
+    if (options_.group) {
+      node.replica.set_group(Role::peer);
+      node.clock.battery = random_.below(2) == 0;
+    }
   } else {
     node.name = "agent-" + std::to_string(index);
     node.replica.origin = options_.origin;
@@ -275,7 +288,7 @@ void Cluster::stop_broker_for(Duration length) {
 }
 
 void Cluster::append_randomly(Duration mean, std::size_t rows_max, Duration length) {
-  for (std::size_t i = first_agent(); i < nodes_.size(); ++i)
+  for (std::size_t i = first_device(); i < nodes_.size(); ++i)
     next_append(i, mean, rows_max, now_ + length);
 }
 
@@ -305,7 +318,7 @@ void Cluster::next_mishap(Chaos chaos, Instant end) {
 
 void Cluster::cause_mishap(const Chaos& chaos) {
   mishaps_ += 1;
-  const std::size_t agent = first_agent() + random_.below(options_.agents);
+  const std::size_t agent = first_device() + random_.below(nodes_.size() - first_device());
   const std::size_t gateway = random_.below(options_.gateways);
   const std::size_t any = random_.below(nodes_.size());
   const Duration away = up_to(random_, chaos.away_max);
@@ -342,8 +355,9 @@ void Cluster::cause_mishap(const Chaos& chaos) {
 void Cluster::heal() {
   trace("everything heals");
   bus_->start_broker();
-  bus_->set_faults(Faults{.delay_min = std::chrono::milliseconds(1),
-                          .delay_max = std::chrono::milliseconds(20)});
+  const Faults sound{.delay_min = std::chrono::milliseconds(1),
+                     .delay_max = std::chrono::milliseconds(20)};
+  bus_->set_faults(options_.group ? in_order(sound) : sound);
   for (std::size_t i = 0; i < nodes_.size(); ++i) {
     if (gone(i)) continue;
     node(i).set_disk({});

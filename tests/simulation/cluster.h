@@ -17,6 +17,9 @@ struct ClusterOptions {
   std::uint64_t seed = 1;
   std::size_t agents = 4;
   std::size_t gateways = 1;
+  // Makes the gateways peers of a group without agents. They take readings, and the bus is a mesh
+  // whose links keep the order of messages.
+  bool group = false;
   // The number of agents in each cell (group of nodes), or 0 to put all agents in one cell. The
   // cells are named "cell-1", "cell-2" and so on.
   std::size_t cell_size = 0;
@@ -57,6 +60,8 @@ class Cluster final : private SimObserver {
   std::size_t size() const { return nodes_.size(); }
   std::size_t gateways() const { return options_.gateways; }
   std::size_t first_agent() const { return options_.gateways; }
+  // Returns the index of the first node that takes readings.
+  std::size_t first_device() const { return options_.group ? 0 : first_agent(); }
   SimNode& node(std::size_t index) { return *nodes_[index]; }
   SimNode& gateway() { return node(kGateway); }
   // Returns whether the gateway serves the agent's cell (group of nodes).

@@ -2,6 +2,7 @@
 //
 // check: medium -- */gateway_gone */gateways_in_turn */tables_after_a_year */tables_bounded
 // check:   */tables_cloned */tables_in_chaos */tables_like_sqlite */tables_restored Clones.*
+// check:   */group_in_chaos */group_restored */group_with_an_absent_peer
 // check: long -- */gone_for_good */hostile_gateway */large_fleet
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -42,6 +42,8 @@ SimNode::SimNode(SimNodeOptions options, std::size_t index, std::shared_ptr<Memo
       sensors_(random_.next(), (index + 1) * 10'000'000),
       medium_(options_.light && !options_.real_store
                   ? make_memory_medium(random_.next(), authority_key(true)->node())
+              : options_.replica.in_group
+                  ? make_disk_medium(random_.next())
                   : make_disk_medium(random_.next(), authority_key(options_.light)->node())) {
   take_key();
   medium_->set_faults(options_.disk.faults);
@@ -49,6 +51,7 @@ SimNode::SimNode(SimNodeOptions options, std::size_t index, std::shared_ptr<Memo
 
 void SimNode::take_key() {
   key_ = options_.light ? light_key(options_.key) : fixed_key(options_.key);
+  if (options_.replica.in_group) return;
   const auto authority = authority_key(options_.light);
   const bool gateway = options_.replica.role == Role::gateway;
   options_.replica.admission = make_admission(*authority, *verifier_);
@@ -141,6 +144,7 @@ bool SimNode::start(Instant now) {
     replica_ = std::make_unique<Replica>(options_.replica, instance_, *key_, *verifier_);
     DUNLIN_CHECK(replica_->start(moment(), node::replica_start(*std::move(contents))).ok());
   }
+  options_.replica.origin.untouched = false;
   space_at_ = now + options_.space_every;
   committed_readings_ = ledger_.promised().size();
   counted_.clear();
@@ -168,6 +172,9 @@ bool SimNode::start(Instant now) {
 void SimNode::crash(Death death) {
   if (!up()) return;
   saved_time_ = system_clock().utc;
+  // The end of an idle process stands for a clean stop.
+  options_.replica.origin.untouched =
+      death == Death::process && disk_idle() && replica_->owns_epoch();
   bus_->kill(options_.name);
   transport_.reset();
   metered_ = nullptr;
@@ -221,6 +228,7 @@ void SimNode::restore(const std::any& backup) {
   crash();
   store_.reset();
   medium_->restore(backup);
+  options_.replica.origin.untouched = false;
   ledger_.reflashed();
 }
 

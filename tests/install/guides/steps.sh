@@ -133,6 +133,19 @@ carry() {
   inside tar -xP </run/carried
 }
 
+# ---- docs/guides/tables.md ----
+
+# Starts a second agent with the files of the first, and lets it write while the gateway is stopped.
+shares_without_gateway() {
+  inside sh -c 'systemctl stop dunlin-gateway && systemctl restart dunlin-agent'
+  inside systemd-run --unit second -E DUNLIN_NODE__NAME=second -E DUNLIN_NODE__DATA_DIR=/run/second \
+    dunlin-agent run --config /etc/dunlin/agent.toml
+  eventually inside dunlin kv put --data-dir /run/second away yes
+  eventually agent_has kv away
+  inside dunlin kv delete --data-dir /run/second away
+  inside systemctl start dunlin-gateway
+}
+
 # ---- docs/guides/influxdb.md ----
 
 # Starts InfluxDB with a day of temperatures, and with a point that is hard to export.

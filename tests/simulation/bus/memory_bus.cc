@@ -74,6 +74,7 @@ void MemoryBus::set_faults(const std::string& client_id, Faults faults) {
 void MemoryBus::partition(const std::string& client_id) {
   const std::lock_guard lock(mutex_);
   client(client_id).partitioned = true;
+  update_links();
 }
 
 void MemoryBus::heal(const std::string& client_id) {
@@ -81,12 +82,19 @@ void MemoryBus::heal(const std::string& client_id) {
   Client& healed = client(client_id);
   healed.partitioned = false;
   if (healed.events && !healed.connected) push_connect(healed);
+  update_links();
 }
 
 void MemoryBus::break_link(const std::string& client_id) {
   const std::lock_guard lock(mutex_);
   Client& broken = client(client_id);
   if (!broken.connected) return;
+  if (mesh_) {
+    broken.connected = false;
+    update_links();
+    broken.connected = true;
+    return update_links();
+  }
   end_session(broken, true);
   tell_disconnected(broken, "the connection broke");
 }
@@ -100,6 +108,7 @@ void MemoryBus::kill(const std::string& client_id) {
 
 void MemoryBus::stop_broker() {
   const std::lock_guard lock(mutex_);
+  if (mesh_) return;
   broker_up_ = false;
   std::vector<Client*> cut_off;
   for (auto& [client_id, client] : clients_) {
@@ -119,7 +128,7 @@ void MemoryBus::start_broker() {
 
 void MemoryBus::forget_retained() {
   const std::lock_guard lock(mutex_);
-  retained_.clear();
+  if (!mesh_) retained_.clear();
 }
 
 void MemoryBus::hide_retained_from_wildcards() {
@@ -130,6 +139,13 @@ void MemoryBus::hide_retained_from_wildcards() {
 void MemoryBus::set_rights(const std::string& client_id, bool granted) {
   const std::lock_guard lock(mutex_);
   client(client_id).has_rights = granted;
+}
+
+void MemoryBus::set_reachable(const std::string& a, const std::string& b, bool reachable) {
+  const std::lock_guard lock(mutex_);
+  for (const std::pair<std::string, std::string>& way : {std::pair(a, b), std::pair(b, a)})
+    reachable ? void(unreachable_.erase(way)) : void(unreachable_.insert(way));
+  update_links();
 }
 
 MemoryBus::Counters MemoryBus::counters() const {
@@ -204,6 +220,7 @@ Result<void> MemoryBus::publish(const TransportOptions& sender, const TransportE
   message->topic = topic;
   message->payload.assign(payload.begin(), payload.end());
   message->options = options;
+  message->sender = client.id;
   if (options.expiry.count() > 0) message->expires = now_ + options.expiry;
   ++counters_.published;
   send({now_, 0, Kind::up, &client, client.session, std::move(message), false, size});
@@ -243,7 +260,7 @@ void MemoryBus::send(Event event) {
   const bool lost = random_.unit() < faults.loss && !kept;
   const bool twice = random_.unit() < faults.duplicate;
   event.due = now_ + draw_delay(faults);
-  if (lost || event.client->partitioned) {
+  if (lost || (event.client->partitioned && !mesh_)) {
     ++counters_.lost;
     event.message.reset();
     push(std::move(event));
@@ -279,7 +296,7 @@ void MemoryBus::happen(const Event& event) {
   if (!event.message) return;  // the link lost the message
   const bool expired = event.message->expires && *event.message->expires <= now_;
   const bool unreachable = event.kind == Kind::down && !client.connected;
-  if (expired || unreachable || client.partitioned || !client.has_rights) {
+  if (expired || unreachable || (client.partitioned && !mesh_) || !client.has_rights) {
     ++counters_.lost;
   } else if (event.kind == Kind::up) {
     route(event.message);
@@ -290,9 +307,9 @@ void MemoryBus::happen(const Event& event) {
 }
 
 void MemoryBus::connect(Client& client) {
-  if (!client.events || client.connected || client.partitioned || !broker_up_) return;
+  if (!client.events || client.connected || (client.partitioned && !mesh_) || !broker_up_) return;
   client.connected = true;
-  send_retained(client, client.subscriptions);
+  mesh_ ? update_links() : send_retained(client, client.subscriptions);
   client.events->on_connected();
 }
 
@@ -326,6 +343,7 @@ void MemoryBus::route(const std::shared_ptr<const Message>& message) {
             [](const Client* a, const Client* b) { return a->id < b->id; });
   readers.erase(std::unique(readers.begin(), readers.end()), readers.end());
   for (Client* reader : readers) {
+    if (mesh_ && !links_.contains({message->sender, reader->id})) continue;
     if (reader->connected) send({now_, 0, Kind::down, reader, reader->session, message, false, 0});
   }
 }
@@ -334,12 +352,42 @@ void MemoryBus::end_session(Client& client, bool send_will) {
   const bool was_connected = std::exchange(client.connected, false);
   ++client.session;
   client.in_flight_bytes = 0;
+  if (mesh_) {
+    std::erase_if(retained_, [&](const auto& each) { return each.second->sender == client.id; });
+    return update_links();
+  }
   if (!was_connected || !send_will || !client.has_rights || client.will.topic.empty()) return;
   auto message = std::make_shared<Message>();
   message->topic = client.will.topic;
   message->payload = client.will.payload;
   message->options = client.will.options;
   route(message);
+}
+
+void MemoryBus::update_links() {
+  if (!mesh_) return;
+  const auto is_peer = [](const Client& each) {
+    return each.connected && !each.partitioned && !each.will.topic.empty();
+  };
+  for (auto& [from_id, from] : clients_) {
+    for (auto& [to_id, to] : clients_) {
+      const std::pair way(from_id, to_id);
+      const auto deliver = [&, reader = &to](std::shared_ptr<const Message> message,
+                                             bool retained) {
+        send({now_, 0, Kind::down, reader, reader->session, std::move(message), retained, 0});
+      };
+      if (&from == &to || !is_peer(from) || !is_peer(to) || unreachable_.contains(way)) {
+        if (links_.erase(way) > 0)
+          deliver(std::make_shared<Message>(
+                      Message{from.will.topic, from.will.payload, from.will.options, {}}),
+                  false);
+      } else if (links_.insert(way).second) {
+        for (const auto& [topic, message] : retained_) {
+          if (message->sender == way.first) deliver(message, true);
+        }
+      }
+    }
+  }
 }
 
 void MemoryBus::tell_disconnected(Client& client, const char* why) {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -70,6 +71,13 @@ class MemoryBus {
   // A client without rights can connect, but the broker silently drops its messages both ways.
   void set_rights(const std::string& client_id, bool granted);
 
+  // Makes the bus behave like group::Mesh. A client then hears only those with which it has a link.
+  // A new link brings the other's retained messages, and its end brings the other's will. Call it
+  // before any client starts.
+  void become_mesh() { mesh_ = true; }
+  // In a mesh: says whether two clients can have a link. All can at first.
+  void set_reachable(const std::string& a, const std::string& b, bool reachable);
+
   struct Counters {
     std::uint64_t published = 0;  // messages that publish() accepted
     std::uint64_t delivered = 0;  // calls of on_message
@@ -86,6 +94,7 @@ class MemoryBus {
     Bytes payload;
     PublishOptions options;
     std::optional<Instant> expires;
+    std::string sender = {};
   };
   struct Client {
     std::string id;
@@ -141,6 +150,7 @@ class MemoryBus {
   void send_retained(Client& client, const std::vector<Transport::Subscription>& subscriptions);
   void end_session(Client& client, bool send_will);
   void tell_disconnected(Client& client, const char* why);
+  void update_links();
 
   // Recursive, because callbacks run with it held and may call publish(). As a result, stop()
   // blocks until a running callback returns.
@@ -151,6 +161,8 @@ class MemoryBus {
   std::uint64_t next_order_ = 0;
   bool broker_up_ = true;
   bool retains_for_wildcards_ = true;
+  bool mesh_ = false;
+  std::set<std::pair<std::string, std::string>> unreachable_, links_;  // in both directions
   std::map<std::string, Client, std::less<>> clients_;
   FilterTrie<Client> readers_;
   std::map<std::string, std::shared_ptr<const Message>, std::less<>> retained_;

@@ -25,7 +25,8 @@ ClusterOptions table_fleet_options(const RunOptions& run,
 
 TableFleet::TableFleet(const RunOptions& options,
                        const std::function<void(ClusterOptions&)>& adjust, bool roles)
-    : cluster_(table_fleet_options(options, adjust)), roles_(roles || options.seed % 3 == 0) {
+    : cluster_(table_fleet_options(options, adjust)),
+      roles_(!cluster_.options().group && (roles || options.seed % 3 == 0)) {
   telemetry::set_level(
       telemetry::Level::error);  // hides warnings about the expected table rebuilds
   cluster_.watch([this](std::size_t node, const auto& output) { tables(node).on_output(output); });
@@ -172,9 +173,9 @@ void TableFleet::check(const std::string& when) {
     expect("SELECT sum(n) FROM counts WHERE id = '" + key + "'", range);
   expect("SELECT max(high) FROM counts", maximum_);
   expect("SELECT count(*) FROM notes", notes_);
-  // All gateways have the same settings, and devices have none.
+  // All gateways of a fleet have the same settings, and devices have none.
   const std::string settings = "SELECT group_concat(value) FROM fleet_settings";
-  for (std::size_t node = 0; node < cluster_.size(); ++node) {
+  for (std::size_t node = 0; node < cluster_.size() && !cluster_.options().group; ++node) {
     if (cluster_.gone(node) || (!roles_ && node >= cluster_.first_agent())) continue;
     const std::string wanted = node < cluster_.first_agent() ? tables(0).query(settings) : "";
     if (tables(node).query(settings) != wanted)
