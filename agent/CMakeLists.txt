@@ -17,5 +17,12 @@ dunlin_library(agent
 dunlin_program(dunlin-agent
   SOURCES main.cc
   DEPS dunlin::agent dunlin_metered_heap)
+# Templates make many functions with the same code, a twentieth of the agent. gold keeps one copy of
+# each, unless a program could compare their addresses. We have tried that only on x86-64.
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX "-fuse-ld=gold;-Wl,--icf=safe" DUNLIN_HAS_GOLD)
+  target_link_options(dunlin-agent PRIVATE "$<$<BOOL:${DUNLIN_HAS_GOLD}>:-fuse-ld=gold;-Wl,--icf=safe>")
+endif()
 install(TARGETS dunlin-agent RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT agent)
 add_subdirectory(packaging)
