@@ -24,6 +24,9 @@ struct Author {
   // Set on an agent of an open fleet, for itself. Other nodes grant it the operator's rights, but
   // it keeps to the rules for agents in tables with MERGE gateways or WRITERS gateways.
   bool as_agent = false;
+  // Set in a group. Its peers share track 2 alone, so that track must not carry the tables of
+  // track 3, with which a peer could give orders to others.
+  bool in_group = false;
 
   Role rank() const { return as_agent ? Role::agent : role; }
   // Readers may see inserts long before the deletes that the author had seen, so they allow more.

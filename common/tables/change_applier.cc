@@ -142,8 +142,9 @@ Result<ChangeApplier::Outcome> ChangeApplier::resolve(const Change& change,
 bool ChangeApplier::is_valid(const Change& change, const Change::Row& row,
                              const Target& target) const {
   const TableDefinition& table = target.table->definition;
-  // Devices would never get this row.
-  if (author_.log.track == kManagementTrack && target.table->track() != kManagementTrack)
+  // Devices would never get a row on track 3, and peers take no orders on track 2.
+  const bool manages = author_.log.track == kManagementTrack;
+  if ((manages || author_.in_group) && manages != (target.table->track() == kManagementTrack))
     return false;
   if (row.key.size() != table.key.size()) return false;
   for (std::size_t i = 0; i < row.key.size(); ++i) {

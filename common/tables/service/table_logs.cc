@@ -1,6 +1,7 @@
 #include "common/tables/service/table_logs.h"
 
 #include "common/base/data_files.h"
+#include "common/node/group/close_mark.h"
 #include "common/security/board.h"
 
 namespace dunlin::tables {
@@ -31,6 +32,7 @@ Result<TableLogs> TableLogs::open(const std::string& data_dir,
   if (!role_of) {
     DUNLIN_ASSIGN(std::optional<security::Membership> own, security::load_membership(data_dir));
     logs.open_fleet = !own;
+    logs.in_group_ = group::is_peer_folder(data_dir);
     role_of = std::bind_front(role_in_fleet, std::move(own), security::read_board(data_dir));
   }
   logs.limits_ = limits;
@@ -46,6 +48,7 @@ Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   if (!role) return std::optional<Author>();
   const bool privileged = role != Role::agent;
   Author author{log, *role, privileged};
+  author.in_group = in_group_;
   if (limits_) author.quota = static_cast<std::int64_t>(limits_->quota_of(privileged));
   if (role == Role::fleet_operator) {
     for (const auto& [node, revocation] : follower.revocations()) {

@@ -34,6 +34,7 @@ class TableLogs {
 
   std::optional<replication::TableLogLimits> limits_;
   RoleOf role_of_;
+  bool in_group_ = false;
 };
 
 }  // namespace dunlin::tables

@@ -196,6 +196,16 @@ TEST_F(WriteTest, NothingThatDevicesNeedCountsOnTheTrackOfManagement) {
   EXPECT_EQ(a_.apply(hiding, b_.log()).refused, 2U);
 }
 
+TEST_F(WriteTest, APeerCannotSendOrdersOnTheTrackThatAGroupShares) {
+  Replica thief(3, Role::fleet_operator);
+  thief.write("INSERT INTO fleet_retention(streams, db, raw) VALUES('air', '', 1)");
+  Author sharing = thief.self();
+  sharing.log.track = kTablesTrack;
+  sharing.in_group = true;
+  EXPECT_EQ(a_.apply(sharing, thief.log()).refused, 1U);
+  EXPECT_EQ(a_.query("SELECT count(*) FROM fleet_retention"), "0\n");
+}
+
 TEST_F(WriteTest, ManagementHasALogOfItsOwn) {
   Replica desk(3, Role::fleet_operator);
   const std::string set = "INSERT INTO fleet_settings(scope, key) VALUES('s', 'k')";
