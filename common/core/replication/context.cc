@@ -99,7 +99,8 @@ bool Context::has_room_for(const LogId& log) const {
   // Other tables must not stop the management of the fleet, in which devices have no say.
   if (log.track == kManagementTrack)
     return !members.has_certificate(log.node) || members.is_privileged(log.node);
-  return !table_logs.full();
+  // The peers of a group fill together, and only the snapshots of others can then free their room.
+  return in_group ? table_logs.has_room_for_snapshots() : !table_logs.full();
 }
 
 Seq Context::summarised(const LogId& log) const {

@@ -37,6 +37,9 @@ class TableLogQuota {
   void add_own(std::uint64_t bytes) { total_ += counts_own_ ? bytes : 0; }
 
   bool full() const { return limits.bytes_max > 0 && total_ >= limits.bytes_max; }
+  // Returns whether less than 1.5 times the limit is stored. A snapshot has a third of its log's
+  // size.
+  bool has_room_for_snapshots() const { return !full() || total_ / 3 < limits.bytes_max / 2; }
   bool refuses_own() const { return counts_own_ && full(); }
   // An honest node's log holds up to 4.5 snapshots: the old one, changes, and the new one. After an
   // outage, 3.5 more arrive before the old ones go. A lower limit would refuse those for ever.

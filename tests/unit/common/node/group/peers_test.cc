@@ -215,6 +215,17 @@ TEST_F(Peers, AProgramThatIsAloneCanWriteForEver) {
   }
 }
 
+TEST_F(Peers, FreeEachOthersChangesWhenTablesFillHalfOfTheirLimit) {
+  constexpr std::uint64_t kLimit = 4 << 20;
+  Program a(peer("a", kLimit)), b(peer("b", kLimit));
+  for (int n = 0; n < 250; ++n) {
+    const std::string key = "page" + std::to_string(n % 24), page = Program::noise(20'000);
+    ASSERT_TRUE(eventually([&] { return a.tables->put(key, page).ok(); })) << n;
+  }
+  DUNLIN_ASSERT_OK(a.db->wait_for_peers(1, 30s));
+  EXPECT_TRUE(eventually([&] { return b.tables->put("valve", "open").ok(); }));
+}
+
 TEST_F(Peers, AnOfflineAgentRefusesChangesOfTablesAtHalfItsLimitAndKeepsItsReadings) {
   constexpr std::int64_t kLimit = 4 << 20;
   Program agent({.tables = true,
