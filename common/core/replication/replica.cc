@@ -191,7 +191,9 @@ void Replica::after_step(const Moment& now) {
   // Let these components continue their pending work; their order does not matter. Any results that
   // they produce are passed on after the replica's next input.
   branch_repair_.tick(now);
-  anti_entropy_.relay(now, receiver_.take_news());
+  std::map<LogId, NodeId> stored = receiver_.take_news();
+  for (const auto& [log, sender] : stored) has_twin_ = has_twin_ || log.node == self();
+  anti_entropy_.relay(now, std::move(stored));
   anti_entropy_.tick(now);
   subscriber_.tick(now);
   origin_.check_clock(now);

@@ -135,7 +135,7 @@ class Replica {
   // Returns how many other peers of a group have acknowledged all logs of the present epoch.
   std::size_t peers_up_to_date() const;
   // Returns whether the next start may continue the present epoch, if nothing changes the database.
-  bool owns_epoch() const { return origin_.owns_epoch(); }
+  bool owns_epoch() const { return origin_.owns_epoch() && !has_twin_; }
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
   bool delivered(Track track) const;
   // Returns the public key of a peer that is up, else null.
@@ -240,6 +240,9 @@ class Replica {
   TokenBucket hellos_to_strangers_{100, 100};
   Bytes will_;
   Duration offer_pause_{};
+  // In a group: a copy of this node has written entries, perhaps with another name. The next start
+  // then begins an epoch, which states our name again.
+  bool has_twin_ = false;
 };
 
 }  // namespace dunlin::replication
