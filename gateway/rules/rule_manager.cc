@@ -333,7 +333,7 @@ void RuleManager::observe_broker() {
   nodes_ = node::NodeReport();  // frees the memory first
   nodes_ = node_.gaps_report();
   const node::BrokerState& broker = nodes_.broker;
-  stayed_ = std::exchange(connects_, broker.connects) == broker.connects && broker.connected;
+  stayed_ = std::exchange(connects_, broker.connects) == broker.connects && nodes_.listens();
   if (!stayed_) listening_since_ = nodes_.now.mono;
 }
 

@@ -297,17 +297,18 @@ void Sink::refresh_gateways(const std::vector<Output::Writer>& others) {
   next_gateways_ = now + kScanEvery;
   if (node_ == nullptr || !config_.output.takes_tables) return;
   std::set<std::string> absent;
+  bool cut_off = false;
   if (!others.empty()) {
     const node::NodeReport report = node_->gaps_report();
+    cut_off = !report.listens();
     for (const Output::Writer& other : others) {
       const auto is_its_gateway = [&](const replication::NodeStatus& node) {
-        return node.role == Role::gateway && node.state == replication::PeerState::up &&
+        return node.role != Role::agent && node.state == replication::PeerState::up &&
                other.id.starts_with(node.node.to_string());
       };
       if (std::ranges::none_of(report.nodes, is_its_gateway)) absent.insert(other.id);
     }
   }
-  const bool cut_off = !others.empty() && !node_->broker().connected;
   absent_since_ = absent.empty() ? std::nullopt : std::optional(absent_since_.value_or(now));
   if (absent == absent_ && cut_off == cut_off_) return;
   absent_ = std::move(absent);

@@ -33,6 +33,16 @@ def test_a_gateway_gives_its_group_history_influxql_and_alerts_but_no_orders(rig
         peer.awaits("SELECT temperature FROM air", [[41.5]])
 
 
+def test_a_gateway_notices_the_silence_of_its_last_peer(rig):
+    key = make_key(rig)
+    pond, house = Peer(rig, "pond").start(key), Peer(rig, "house", "gateway").start(key)
+    house.dunlin("rule", "add", "silent", "water missing for 2s")
+    pond.write("water level=1")
+    house.awaits("SELECT level FROM water", [[1]])
+    pond.kill()
+    rig.eventually(lambda: same("the alerts", len(house.problems("rule_firing")), 1))
+
+
 def test_status_and_metrics_show_the_peers_and_why_there_are_none(rig):
     key = make_key(rig)
     first = Peer(rig, "first", listen="127.0.0.2:0").start(key)
@@ -59,6 +69,7 @@ def test_a_configuration_is_that_of_a_peer_or_of_a_fleet(rig):
 
     group = 'group.key_file = "group.key"\n'
     assert errors(group + 'group.peers = ["shed:7382", "[fd00::1]"]') == ""
+    assert errors(group + "[broker]") == "", "the packaged file has this empty section"
     assert "cannot be both" in errors(group + 'broker.url = "mqtt://localhost"')
     assert "takes no orders" in errors(group + "manage.enabled = true")
     assert "neither HOST nor HOST:PORT" in errors(group + 'group.peers = "tcp://shed"')
