@@ -104,7 +104,7 @@ NodeCommand& NodeCommand::with_wait() {
         return holders_in(text) > 0 ? "" : "write it like gateways=2 or peers=1";
       });
   app->add_option("--timeout", arguments->timeout,
-                  "Wait at most this long for the gateways (default: 30s)")
+                  "Wait at most this long for gateways or peers (default: 30s)")
       ->check([](const std::string& text) -> std::string {
         return parse_duration(text).ok() ? "" : "write it like 30s or 5min";
       });
@@ -127,6 +127,14 @@ Result<void> wait_if_requested(const NodeArguments& args, SharedTables& tables,
                                const SharedTables::Written& written) {
   DUNLIN_ASSIGN(const Duration timeout, parse_duration(args.timeout));
   const bool peers = args.wait.starts_with("peers=");
+  if (peers) {  // a gateway of a fleet would count itself
+    DUNLIN_ASSIGN(const auto node, open_node(args.node));
+    DUNLIN_ASSIGN(const nlohmann::json status, node->ask("/v1/status"));
+    if (!status.contains("group"))
+      return {Errc::invalid_argument,
+              "the write is stored, so do not repeat it; but this node is in no group, and can "
+              "only wait for gateways=N"};
+  }
   report_progress(peers ? "waiting for peers" : "waiting for gateways");
   const auto wait = peers ? &SharedTables::wait_for_peers : &SharedTables::wait_for_gateways;
   return (tables.*wait)(written, holders_in(args.wait),

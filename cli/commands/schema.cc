@@ -159,6 +159,7 @@ Result<nlohmann::json> devices_behind(const Target& target, SharedTables& tables
   if (version == 0) return behind;
   DUNLIN_ASSIGN(const auto client, open_node(target));
   DUNLIN_ASSIGN(const nlohmann::json status, client->ask("/v1/status"));
+  if (status.contains("group")) return {Errc::unsupported, "peers report no versions"};
   DUNLIN_ASSIGN(const nlohmann::json nodes, client->ask("/v1/nodes"));
   const Result<SqlResult> reports = tables.query(
       "SELECT node, max(number) AS newest FROM \"stream_@reports\" WHERE kind = 'schema'"
