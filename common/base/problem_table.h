@@ -172,6 +172,7 @@ inline constexpr ProblemKind kRows[] = {
     {"lost", notice, "Raise `max_bytes` in [storage] to keep readings longer.",
      "Give its log more flash, so that it can stay offline longer. A new key or an old image of "
      "the flash also drops the readings that wait."},
+    {"readings_cut", notice, "Raise `max_bytes` in [storage] to keep readings longer."},
     {"forked", notice,
      "Check its data from around the restore. If nobody restored or copied its database, revoke "
      "the device."},
@@ -179,7 +180,7 @@ inline constexpr ProblemKind kRows[] = {
     {"times_uncertain", notice,
      "Let the sensors send their time in UTC, and set `time` in the [[input]]."},
     {"clock_unconfirmed", notice,
-     "Let the gateway reach a time server, set its clock, or fit a clock battery. If its clock is "
+     "Let the machine reach a time server, set its clock, or fit a clock battery. If its clock is "
      "always right, start it with the environment variable DUNLIN_TRUST_CLOCK=1."},
     {"no_peers", notice,
      "Start another peer with the same key. On one network, firewalls must admit TCP and UDP on "

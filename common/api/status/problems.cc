@@ -200,22 +200,25 @@ bool hears_nothing(const replication::Stats& stats) {
   return sent_roster;
 }
 
-Problem unconfirmed_clock(const Moment& now) {
+Problem unconfirmed_clock(const Moment& now, Role role) {
+  const std::string who = role == Role::peer ? "peer" : "gateway";
+  const std::string cause = "Nothing has confirmed the " + who + "'s clock since the boot, so ";
   if (!now.synchronised())
     return make_problem(
         "clock_unconfirmed",
-        "Nothing has confirmed the gateway's clock since the boot, so times may be "
-        "too early. The gateway waits up to twelve hours, and then corrects them if "
-        "it can. Charts, rules and Home Assistant go on, but other sinks wait.");
+        cause + "times may be too early. The " + who +
+            " waits up to twelve hours, and then corrects them if it can." +
+            (role == Role::peer
+                 ? ""
+                 : " Charts, rules and Home Assistant go on, but other sinks wait."));
   if (Duration(utc_now() - system_utc()) <= NodeClock::kDriftMax)
     return make_problem("clock_unconfirmed",
-                        "Nothing has confirmed the gateway's clock since the boot, so the times of "
-                        "new readings count as approximate.");
+                        cause + "the times of new readings count as approximate.");
   return make_problem(
       "clock_skew",
       "The system clock was behind after the boot, and nothing has confirmed the time since. New "
       "readings may be dated too early.",
-      {.advice = "Set the clock of the gateway, or let it reach a time server."});
+      {.advice = "Set the clock of the " + who + ", or let it reach a time server."});
 }
 
 void check_group(const node::NodeReport& report, Problems& out) {
@@ -224,7 +227,8 @@ void check_group(const node::NodeReport& report, Problems& out) {
     out.push_back(make_problem(
         "cloned",
         "Another running peer has a copy of this one's data directory, so they cannot link.",
-        {.advice = "Stop the copy, delete its node.key, and start it again. It keeps its data."}));
+        {.advice = "Stop both, delete the copy's node.key, and start them again. They keep their "
+                   "data."}));
   // One address is enough to find the group, so the others may be away.
   for (const std::string& text : group.unreachable) {
     const bool has_other_key = text.ends_with(group::kOtherKey);
@@ -238,7 +242,8 @@ void check_group(const node::NodeReport& report, Problems& out) {
     return std::ranges::any_of(node.logs, [](const auto& log) { return !log.cut.empty(); });
   };
   if (std::ranges::any_of(report.nodes, has_cut))
-    out.push_back(make_notice("lost", "A size limit has cut the oldest readings of the group."));
+    out.push_back(
+        make_notice("readings_cut", "A size limit has cut the oldest readings of the group."));
 }
 
 // Agents exchange nothing without a gateway, so one that has met none must not look healthy.
@@ -261,11 +266,9 @@ Problems own_problems(const node::NodeReport& report) {
     out.push_back(
         make_problem("store_not_writable",
                      "New readings are refused, because the disk is full, read-only or broken."));
-  const auto is_this_gateway = [&](const NodeStatus& node) {
-    return node.node == report.self && node.role != Role::agent;
-  };
-  if (!report.now.confirmed() && std::ranges::any_of(report.nodes, is_this_gateway))
-    out.push_back(unconfirmed_clock(report.now));
+  const auto self = std::ranges::find(report.nodes, report.self, &NodeStatus::node);
+  if (!report.now.confirmed() && self != report.nodes.end() && self->role != Role::agent)
+    out.push_back(unconfirmed_clock(report.now, self->role));
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back(
         make_problem("broker_not_connected", "The broker is unreachable: " + report.broker.reason));
