@@ -319,7 +319,7 @@ Result<void> Disk::check_stall() {
                kWriteStall};
 }
 
-// Other nodes keep their entries until we acknowledge them, so a refusal loses nothing.
+// Other nodes keep their entries, within their size limits, so we can refuse them for now.
 Result<void> Disk::admit(const Write& item) {
   const auto has_foreign_readings = [this](const SegmentRecord& segment) {
     return segment.info.log.node != options_.node && !is_kept_whole(segment.info.log.track);

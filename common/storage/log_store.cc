@@ -787,7 +787,7 @@ Result<std::vector<OldSegment>> LogStore::first_written(std::uint64_t bytes_min,
   return collect_shares(shares);
 }
 
-// Returns so many bytes from the start of each log, whose row id is the key.
+// Returns the oldest segments of some logs. `bytes` maps each log's row id to their total size.
 Result<std::vector<OldSegment>> LogStore::collect_shares(
     const std::map<std::int64_t, std::uint64_t>& bytes) {
   std::vector<OldSegment> found;

@@ -359,7 +359,7 @@ void Mesh::send_contacts(Connection& to, const Connection* only) {
     if (!each.will || each.end || &each == &to || (only != nullptr && &each != only)) continue;
     Address address = each.called ? each.remote : each.peer->listens;
     if (address.is_any()) address.ip = each.remote.ip;
-    // A peer on this machine is where the other side has found us.
+    // A remote neighbour reaches a peer on this machine at the address by which it reaches us.
     if (address.is_loopback() && !to.remote.is_loopback())
       address.ip = Address::of_socket(to.link.socket().fd()).ip;
     contacts.push_back({each.peer->node, address});
@@ -426,7 +426,7 @@ Result<void> Mesh::accept(Connection& newcomer) {
   }
   if (count_links() >= kLinksMax) {
     if (newcomer.peer->links >= kLinksFew) return {Errc::too_large, "this peer has 32 links"};
-    // Those who came when they had many links still have others.
+    // Close the link of the neighbour that had the most links, because it needs ours least.
     const auto spare = std::ranges::max_element(connections_, {}, [](const Connection& each) {
       return each.accepted && !each.end ? each.peer->links : -1;
     });
