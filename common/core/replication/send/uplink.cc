@@ -614,6 +614,19 @@ bool Uplink::check_former_log(const Moment& now, const Vector::Item& item) {
   return same;
 }
 
+// Keeps what ask_again() must look at. A gateway's Ack replaces its former one. But a peer names
+// only the logs that have changed, so its Acks replace each other log by log.
+void Uplink::note_doubt(const NodeId& gateway, const Ack& ack, const Vector::Item& item,
+                        bool doubtful) {
+  if (!c_.in_group) {
+    if (doubtful) doubtful_acks_[gateway] = ack;
+    return;
+  }
+  std::vector<Vector::Item>& waiting = doubtful_acks_[gateway].logs;
+  std::erase_if(waiting, [&](const Vector::Item& each) { return each.log == item.log; });
+  if (doubtful) waiting.push_back(item);
+}
+
 void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
   const auto count = [&](const Vector::Item& item) {
     LogState& state = c_.table.log(item.log).state;
@@ -634,7 +647,7 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     if (log == nullptr && former) c_.stats.had_other_database = true;
     const BranchCheck::Branch branch =
         head == 0 && former ? BranchCheck::Branch::ours : branch_of(now, item);
-    if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;
+    note_doubt(gateway, ack, item, branch == BranchCheck::Branch::unknown);
     stray = stray || (branch == BranchCheck::Branch::another && may_serve(item.log)) ||
             (!arrived_.contains(item.log) && may_repeat_moves(c_, item.log));
     if (c_.in_group && !former && branch == BranchCheck::Branch::another) news_.restored = true;

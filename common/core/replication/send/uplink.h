@@ -203,6 +203,7 @@ class Uplink {
   Vector own_vector();
   void probe_soon(const Moment& now);
   void expect_arrival(const Moment& now);
+  void note_doubt(const NodeId& gateway, const Ack& ack, const Vector::Item& item, bool doubtful);
   bool behind() const;
   void ask_for_acks();
   Vector health(const Moment& now);

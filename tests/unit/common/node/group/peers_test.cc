@@ -154,6 +154,22 @@ TEST_F(Peers, AScriptKeepsItsLogsAtEachStartButARestoredFolderBeginsNewOnes) {
   }
 }
 
+TEST_F(Peers, ARestoredPeerCanWaitAfterItHasFetchedItsOwnEntries) {
+  Program other(peer("other"));
+  Program(peer("script")).append(1, 1);
+  fs::copy(folder_.file("script"), folder_.file("backup"));
+  for (const std::int64_t n : {2, 3}) {
+    Program script(peer("script"));
+    ASSERT_TRUE(eventually([&] { return script.number("SELECT count(*) FROM air") == n - 1; }));
+    script.append(n, n);
+    DUNLIN_ASSERT_OK(script.db->wait_for_peers(1, 30s));
+    script.tables.reset();
+    script.db.reset();
+    fs::remove_all(folder_.file("script"));
+    fs::copy(folder_.file("backup"), folder_.file("script"));
+  }
+}
+
 TEST_F(Peers, TheSizeLimitDropsTheOldestOfAllPeersAndAnswersSaySo) {
   constexpr std::uint64_t kLimit = 2 << 20;
   Program small(peer("small", kLimit));
