@@ -10,6 +10,7 @@
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/node/group/close_mark.h"
 #include "common/node/node.h"
 #include "common/series/scan/head_index.h"
 #include "common/series/shared_for_file.h"
@@ -104,6 +105,9 @@ class Compaction {
       DUNLIN_ASSIGN(peers_, history::PeerLink::open(context_));
     }
     options.may_truncate = std::bind_front(&history::Copier::may_truncate, &peers_->copier());
+    // Peers get readings only from logs. So these wait for absent ones for as long as they may.
+    if (group::is_peer_folder(context_.config().database.data_dir))
+      options.may_truncate = [](const LogId&, const Interval&) { return false; };
     options.release = std::bind_front(&node::Disk::truncate, &disk);
     options.may_expire = context_.config().database.may_expire;
     options.on_rewrite = on_rewrite_;

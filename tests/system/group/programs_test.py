@@ -1,5 +1,6 @@
 """Tests dunlin-agent and dunlin-gateway as peers."""
 # check: short
+import os
 import urllib.parse
 
 from tests.support.rig import same
@@ -31,6 +32,19 @@ def test_a_gateway_gives_its_group_history_influxql_and_alerts_but_no_orders(rig
     house.dunlin("reading", "delete", "air", "--where", "temperature > 41.9", "--yes")
     for peer in (shed, other):
         peer.awaits("SELECT temperature FROM air", [[41.5]])
+
+
+def test_a_gateway_passes_on_readings_that_it_has_compacted(rig):
+    key = make_key(rig)
+    pond, house = Peer(rig, "pond").start(key), Peer(rig, "house", "gateway").start(key)
+    for n in range(0, 2000, 100):  # 2 MB, far more than the tail that every gateway keeps of a log
+        pond.write("".join(f'notes text="{os.urandom(1000).hex()}" {1_700_000_000_000_000 + n + i}\n'
+                           for i in range(100)))
+    house.awaits("SELECT count(*) FROM notes", [[2000]])
+    pond.stop()
+    house.awaits("SELECT sum(bytes) > 1900000 FROM history_index", [[1]])
+    rig.eventually(lambda: same("the pending work", house.metric("dunlin_compaction_pending"), 0))
+    Peer(rig, "laptop").start(key).awaits("SELECT count(*) FROM notes", [[2000]])
 
 
 def test_a_gateway_notices_the_silence_of_its_last_peer(rig):
