@@ -110,11 +110,7 @@ class Joining {
     deadline_ = steady_now() + *timeout;
     DUNLIN_TRY(read_token());
     DUNLIN_TRY(prepare());
-    if (group::is_peer_folder(data_dir_))
-      return {Errc::invalid_argument,
-              data_dir_ +
-                  " belongs to a group, and a node is never in a fleet too. Export its "
-                  "readings if you need them, remove [group], and empty that folder"};
+    DUNLIN_TRY(group::check_no_peer_folder(data_dir_));
     DUNLIN_ASSIGN(const security::Membership membership,
                   as_owner_of(data_dir_, std::bind_front(&Joining::become_member, this)));
     if (!still_waits_) print_membership(membership.certificate);

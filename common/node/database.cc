@@ -530,16 +530,17 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   impl->path = log_file_in(options.data_dir);
   const NodeId self = impl->key->node();
   impl->in_group = in_group;
-  DUNLIN_ASSIGN(const bool untouched,
-                in_group ? group::take_close_mark(options.data_dir) : Result<bool>(false));
 
   storage::LogStore::Options file = file_options(options, impl->path);
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
+  std::unique_ptr<Transport> transport;
   if (in_group) {
     // The logs of a copied card's original are those of just another peer.
     node.replica.set_group(options.role);
-    node.replica.origin.untouched = untouched;
+    // The mark binds the folder to groups, so a start that fails for its port must leave none.
+    DUNLIN_ASSIGN(transport, link_with_group(options, self, node));
+    DUNLIN_ASSIGN(node.replica.origin.untouched, group::take_close_mark(options.data_dir));
   } else {
     for (const auto& former : board.formers) node.replica.former_nodes.insert(former.node);
   }
@@ -576,9 +577,9 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
     // The request for approval needs the modem, and reports if there is no connection.
     if (options.transport.power_on) (void)options.transport.power_on();
   }
-  DUNLIN_ASSIGN(std::unique_ptr<Transport> transport,
-                in_group ? link_with_group(options, self, node)
-                         : connect(options, self, node.broker_exposed));
+  if (!in_group) {
+    DUNLIN_ASSIGN(transport, connect(options, self, node.broker_exposed));
+  }
   std::unique_ptr<Verifier> ahead;
   if (gateway && std::thread::hardware_concurrency() > 1) ahead = security::make_openssl_verifier();
   DUNLIN_ASSIGN(impl->node,

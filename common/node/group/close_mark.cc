@@ -31,6 +31,13 @@ bool is_peer_folder(const std::string& data_dir) {
   return ::access(mark_file(data_dir).c_str(), F_OK) == 0;
 }
 
+Result<void> check_no_peer_folder(const std::string& data_dir) {
+  if (!is_peer_folder(data_dir)) return {};
+  return {Errc::invalid_argument,
+          "the data directory belongs to a group, and a node is never in a fleet too. Export its "
+          "readings if you need them, remove [group], and empty that folder"};
+}
+
 Result<bool> take_close_mark(const std::string& data_dir) {
   if (!is_peer_folder(data_dir)) {
     // The line has room for every mark, so that a full disk does not keep one out.

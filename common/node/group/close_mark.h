@@ -12,6 +12,8 @@
 namespace dunlin::group {
 
 bool is_peer_folder(const std::string& data_dir);
+// Returns `invalid_argument` for such a folder. Call it before a folder becomes part of a fleet.
+Result<void> check_no_peer_folder(const std::string& data_dir);
 
 // Creates the file if it is missing, and makes it outdated. Returns whether log.db was as
 // write_close_mark() had seen it in this boot. Call it before opening log.db. Errors: `io`.

@@ -20,6 +20,7 @@
 #include "common/daemon/health.h"
 #include "common/daemon/node_config.h"
 #include "common/http/json_text.h"
+#include "common/node/group/close_mark.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/query/output/format_table.h"
 #include "common/security/private_file.h"
@@ -169,6 +170,7 @@ class FleetServer {
     if ((fs::path(configured) / "").lexically_normal() != paths_.gateway / "")
       return {Errc::config, config_ + " needs " + data_dir + " in [node]; move the data there"};
     DUNLIN_TRY(read_as_gateway(storage::check_data_format));
+    DUNLIN_TRY(read_as_gateway(group::check_no_peer_folder));
     if (!paths_.systemd && daemon::ask_health(paths_.gateway).ok())
       return {Errc::exists, "stop the gateway that runs in " + paths_.gateway.string()};
     DUNLIN_ASSIGN(settings_, GatewaySettings::read(config_));
