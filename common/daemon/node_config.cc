@@ -252,10 +252,10 @@ void read_group(config::Table& root, NodeConfig& out) {
 
   const std::string why = "is for a fleet, but [group] makes this node a peer; it cannot be both";
   // The packaged file has an empty [broker].
-  for (const char* const section : {"broker", "link", "archive", "authority"}) {
-    if (root.has(section) && !root.table(section).keys().empty()) root.add_error(section, why);
+  if (root.has("broker") && !root.table("broker").keys().empty()) root.add_error("broker", why);
+  for (const char* const section : {"link", "archive", "authority", "follow"}) {
+    if (root.has(section)) root.add_error(section, why);
   }
-  if (root.has("follow")) root.add_error("follow", why);
   config::Table node = root.table("node");
   for (const char* const name : {"fleet", "cell", "cells", "interest", "bundle"}) {
     if (node.has(name)) node.add_error(name, why);

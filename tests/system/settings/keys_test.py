@@ -8,7 +8,7 @@ from tests.support.rig import ROOT, same
 from tests.system.settings.helpers import errors_of
 
 # Each of these keys makes a program ignore others, as `listen` does with `socket`.
-ALTERNATIVES = ["url_file", "url", "listen"]
+ALTERNATIVES = ["group", "url_file", "url", "listen"]
 # These inputs read their other keys only if the essential one is valid.
 ESSENTIALS = ['type = "socket"\nsocket = "a"\n', 'type = "modbus"\nregister = [{}]\n']
 
