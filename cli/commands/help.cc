@@ -157,8 +157,7 @@ std::string overview_text() {
       text += cell + (ends_line ? "\n" : "");
     }
   }
-  return text +
-         "\nEach command takes --help. Also: snapshot, logout, completion, manual, --version.\n";
+  return text + "\nCommands take --help. Also: snapshot, logout, completion, manual, --version.\n";
 }
 
 // Suggests commands for a `word` that names no subcommand. It may be a verb without its noun.
