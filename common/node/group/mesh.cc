@@ -4,6 +4,7 @@
 #include <sys/eventfd.h>
 
 #include <algorithm>
+#include <map>
 
 #include "common/base/backoff.h"
 #include "common/base/files.h"
@@ -22,7 +23,7 @@ using replication::TopicClass;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr std::size_t kHandshakesMax = 64;  // of callers; the oldest stranger makes room
+constexpr std::size_t kHandshakesMax = 64;  // of callers; see drop_a_stranger()
 constexpr std::size_t kCallsMax = 8;        // of our own, at one time
 // A peer with all its links still accepts one that has fewer than this many. Otherwise 33 peers
 // could shut out all others.
@@ -302,17 +303,29 @@ void Mesh::accept_calls(Instant now) {
     const auto is_caller = [](const Connection& each) { return !each.called && !each.will; };
     if (static_cast<std::size_t>(std::ranges::count_if(connections_, is_caller)) >=
         kHandshakesMax) {
-      const auto stranger = std::ranges::find_if(connections_, [&](const Connection& each) {
-        return is_caller(each) && each.link.socket().is_stranger();
-      });
-      if (stranger == connections_.end()) continue;
-      connections_.erase(stranger);
+      if (!drop_a_stranger()) continue;
     }
     Connection& added = connections_.emplace_back(std::move(socket), SecureSocket::Side::acceptor,
                                                   key_, now, Address::of(from));
     if (const Result<void> begun = receive(now, added); !begun.ok()) added.end = begun.error();
   }
   accept_from_ = now + kRestAfterFlood;
+}
+
+// Ends the oldest call from the address that has the most. A flood from one address then cannot
+// push out a distant peer, whose answer takes a while.
+bool Mesh::drop_a_stranger() {
+  const auto is_stranger = [](const Connection& each) {
+    return !each.called && each.link.socket().is_stranger();
+  };
+  std::map<decltype(Address::ip), int> calls;
+  for (const Connection& each : connections_) calls[each.remote.ip] += is_stranger(each) ? 1 : 0;
+  const auto oldest = std::ranges::max_element(connections_, {}, [&](const Connection& each) {
+    return is_stranger(each) ? calls[each.remote.ip] : 0;
+  });
+  if (!is_stranger(*oldest)) return false;
+  connections_.erase(oldest);
+  return true;
 }
 
 void Mesh::hear_announcements(Instant now) {

@@ -77,6 +77,7 @@ class Mesh final : public Transport {
   void drain();
 
   void accept_calls(Instant now);
+  bool drop_a_stranger();
   void hear_announcements(Instant now);
   void call_peers(Instant now);
   void tell_of_peers(Instant now);

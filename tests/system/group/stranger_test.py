@@ -67,12 +67,16 @@ def test_a_stranger_sees_no_names_and_a_flood_takes_little_memory(rig):
         assert len(passed) > 1000 and secret not in passed
 
     before = anonymous_kilobytes(shed)
+    distant = rig.enter_context(socket.create_connection(("127.0.0.2", shed.port), 60, ("127.0.0.9", 0)))
+    assert len(distant.recv(100)) == 16
     for n in range(600):
         call = rig.enter_context(socket.create_connection(("127.0.0.2", shed.port), timeout=60))
         assert len(call.recv(100)) == 16
         if n % 2 == 0:  # the others stay silent
             call.sendall(passed[16:32] if n % 4 == 0 else os.urandom(16))
             assert call.recv(100) == b"", "a wrong or a recorded answer ends the call"
+        if n == 200:  # that is early enough for the 10 s of a handshake, and later than 64 calls
+            assert not select.select([distant], [], [], 0)[0], "the flood has ended a call from another address"
     assert anonymous_kilobytes(shed) - before < 500
     assert len(os.listdir(f"/proc/{shed.process.pid}/fd")) < 120
     late = Peer(rig, "late", listen="127.0.0.4:0").start(key, "--peer", f"127.0.0.2:{shed.port}")
