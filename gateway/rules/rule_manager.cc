@@ -455,6 +455,10 @@ Result<void> RuleManager::evaluate(const Moment& now) {
                                       .summarises = node.link && node.link->summary_seconds > 0,
                                       .listening_since = local ? started_at_ : listening_since_};
     if (local) observed.delay = buffered + std::chrono::seconds(1);
+    // No peer runs our rules itself, as a device does. But a neighbour sends each flush at once.
+    if (!local && nodes_.group && observed.up)
+      observed.delay = TrackOptions().flush_interval + std::chrono::seconds(2);
+    if (nodes_.group && node.state == replication::PeerState::remote) observed.up = true;
     observed.behind = !read_all || std::ranges::any_of(node.logs, [](const auto& log) {
       return log.missing_entries > 0;
     });
