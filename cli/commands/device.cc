@@ -532,7 +532,7 @@ Result<std::vector<Board>> boards_of(const NodeArguments& args) {
   std::vector<Board> boards;
   for (const nlohmann::json& each : report.at("nodes")) {
     const bool gateway = each.at("role") == "gateway";
-    if (each.at("role") != "agent" && !gateway) continue;
+    if (each.at("role") == "authority") continue;
     const nlohmann::json successor = each.value("replaced_by", nlohmann::json());
     boards.push_back({each.at("node"), each.at("name"), each.at("cell"),
                       successor.is_null() ? "" : successor,
@@ -627,7 +627,7 @@ Result<int> replace_board(const NodeArguments& args, const ReplaceArguments& giv
     std::printf("The new board stays in the cell %s, so settings and rules for %s do not apply.\n",
                 query::printable(next.cell).c_str(), query::printable(old.cell).c_str());
   std::printf("`dunlin device replace %s --undo` takes this back.\n", next.node.c_str());
-  if (!old.revoked)
+  if (!old.revoked && old.listed.at("role") != "peer")
     std::printf("The old board's key stays valid until you run `dunlin device revoke %s`.\n",
                 old.node.c_str());
   return kOk;
