@@ -312,10 +312,10 @@ class PeerCommand {
         "# This peer's settings. Add an [[input]] for each sensor, and start it again.\n"
         "[node]\ndata_dir = \".\"\n\n[[input]]\ntype = \"host\"\n");
     if (!written.ok() && written.error().code != Errc::exists) return written.error();
+    ::unsetenv("DUNLIN_NODE__DATA_DIR");  // the file decides, because a restore moves the data
     std::string peers;
     for (const std::string& each : peers_) peers += (peers.empty() ? "" : ",") + each;
     const std::pair<const char*, std::string> overrides[] = {
-        {"DUNLIN_NODE__DATA_DIR", folder_},
         {"DUNLIN_GROUP__KEY_FILE", key_file_},
         {"DUNLIN_GROUP__LISTEN", port_ == 0 ? "" : ":" + std::to_string(port_)},
         {"DUNLIN_GROUP__PEERS", peers},

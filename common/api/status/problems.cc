@@ -236,6 +236,10 @@ void check_group(const node::NodeReport& report, Problems& out) {
         notice_unless(group.links == 0 || has_other_key,
                       make_problem("peer_unreachable", "Cannot link with " + text + ".")));
   }
+  if (group.port == 0)
+    out.push_back(make_problem(
+        "peer_unreachable", "This peer runs without the key of its group, so it links with nobody.",
+        {.advice = "Start it with the key."}));
   if (group.port != 0 && group.links == 0 && group.unreachable.empty())
     out.push_back(make_notice("no_peers", "This peer has no link with another one."));
   const auto has_cut = [](const NodeStatus& node) {

@@ -374,7 +374,9 @@ Result<void> restore_folder(const ServerPaths& paths, const fs::path& folder) {
       is_present(to.authority / "server")
           ? "dunlin server" + (paths.systemd ? "" : " --dir " + paths.config.string())
       : paths.systemd ? "systemctl enable --now dunlin-gateway"
-                      : "dunlin-gateway run --config " + to.config.string();
+      : is_present(to.gateway / kPeerFile)
+          ? "dunlin-gateway peer " + paths.config.string() + " --key FILE"
+          : "dunlin-gateway run --config " + to.config.string();
   std::printf(
       "Restored the backup. Start it with `%s`.\n"
       "Members, users, passwords and access tokens are those of the backup.\n"

@@ -1,6 +1,7 @@
 """Tests dunlin-agent and dunlin-gateway as peers."""
 # check: short
 import os
+import shutil
 import urllib.parse
 
 from tests.support.rig import same
@@ -45,6 +46,49 @@ def test_a_gateway_passes_on_readings_that_it_has_compacted(rig):
     house.awaits("SELECT sum(bytes) > 1900000 FROM history_index", [[1]])
     rig.eventually(lambda: same("the pending work", house.metric("dunlin_compaction_pending"), 0))
     Peer(rig, "laptop").start(key).awaits("SELECT count(*) FROM notes", [[2000]])
+
+
+def test_a_rule_with_a_hold_does_not_wait_a_minute_for_a_neighbour(rig):
+    key = make_key(rig)
+    pond, house = Peer(rig, "pond").start(key), Peer(rig, "house", "gateway").start(key)
+    house.dunlin("rule", "add", "leak", "water.level > 5 for 1s")
+    # The second rule is the clock of this test: with the delay of a fleet, it would fire first.
+    house.dunlin("rule", "add", "clock", "own.level > 5 for 40s")
+    pond.write("water level=9")
+    house.write("own level=9")
+    rig.eventually(lambda: same("the alerts", len(house.problems("rule_firing")) > 0, True))
+    assert "leak" in house.problems("rule_firing")[0]["cause"] and len(house.problems("rule_firing")) == 1
+
+
+def test_a_new_folder_replaces_a_dead_peer(rig):
+    key = make_key(rig)
+    pond, house = Peer(rig, "pond").start(key), Peer(rig, "house", "gateway").start(key)
+    pond.write("water level=1")
+    house.awaits("SELECT count(*) FROM water", [[1]])
+    pond.kill()
+    shutil.rmtree(pond.data)
+    dead, _ = pond.id, pond.start(key).write("water level=2")
+    house.awaits("SELECT count(*) FROM water", [[2]])
+    rig.eventually(lambda: same("the note", "silent" in house.ask("/v1/completeness?stream=water")["note"], True))
+    assert "revoke" not in house.dunlin("device", "replace", "pond", "pond")
+    for peer in (pond, house):
+        peer.awaits(f"SELECT present_node('{dead}')", [[pond.id]])
+        rig.eventually(lambda: same("the note", peer.ask("/v1/completeness?stream=water")["note"], ""))
+
+
+def test_a_restored_gateway_returns_to_its_group(rig):
+    key = make_key(rig)
+    pond, house = Peer(rig, "pond").start(key), Peer(rig, "house", "gateway").start(key)
+    house.dunlin("rule", "add", "leak", "water.level > 5")
+    rig.dunlin("server", "backup", "saved", "--config", "house/gateway.toml")
+    house.stop()
+    shutil.rmtree(house.data)
+    assert "dunlin-gateway peer" in rig.dunlin("server", "restore", "saved", "--dir", "house")
+    (house.data / "dunlin.sock").symlink_to("gateway/dunlin.sock")  # for the requests of this test
+    before = house.id
+    assert house.start(key).id == before
+    pond.write("water level=9")
+    rig.eventually(lambda: same("the alerts", len(house.problems("rule_firing")), 1))
 
 
 def test_a_gateway_notices_the_silence_of_its_last_peer(rig):
