@@ -12,7 +12,7 @@ include(DunlinTargets)
 include(DunlinDependencies)
 
 add_subdirectory(common)
-add_subdirectory(packaging)
+add_subdirectory(library)
 add_subdirectory(agent)
 add_subdirectory(gateway)
 add_subdirectory(cli)

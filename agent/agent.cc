@@ -50,7 +50,7 @@ void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler&
 Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_reports,
                    SchemaReports& schema_reports, const std::stop_token& stop) {
   const daemon::NodeConfig config = device.config().node;
-  Database& database = device.database();
+  LogDatabase& database = device.database();
   std::stop_source session = device.session();
   const std::stop_callback on_stop(stop, [&] { session.request_stop(); });
   std::unique_ptr<SharedTables> tables;
@@ -59,7 +59,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   feature::Context context({device.node(), config, database.path(), tables.get(), &database});
   schema_reports.attach(context);
   attach_inputs(context, device.node(), device.sampler(), session.get_token());
-  context.set_link_unmetered = std::bind_front(&Database::set_link_unmetered, &database);
+  context.set_link_unmetered = std::bind_front(&LogDatabase::set_link_unmetered, &database);
   api::HttpApi* http = nullptr;
   const auto start_api = [&]() -> Result<void> {
     if (http) return {};

@@ -4,7 +4,9 @@
 #include <cerrno>
 #include <csignal>
 
+#include <sqlite3.h>
 #include "cli/commands/commands.h"
+#include "common/node/transport/mqtt/proxy.h"
 
 namespace {
 
@@ -24,5 +26,7 @@ void on_broken_pipe(int) {
 
 int main(int argc, char** argv) {
   std::signal(SIGPIPE, on_broken_pipe);
+  dunlin::hide_proxies_from_paho();
+  sqlite3_hard_heap_limit64(256 << 20);  // a query may use views that another node has defined
   return dunlin::cli::run_dunlin({argv + 1, argv + argc});
 }

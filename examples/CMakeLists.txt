@@ -1,3 +1,3 @@
-foreach(name inventory leaderboard notes sensor)
-  dunlin_program(example-${name} SOURCES ${name}.cc DEPS dunlin::dunlin)
-endforeach()
+dunlin_program(example-logger SOURCES embed/logger.cc DEPS dunlin::dunlin)
+add_executable(example-logger-c embed/logger.c)
+target_link_libraries(example-logger-c PRIVATE dunlin_options dunlin::dunlin)

@@ -15,7 +15,7 @@ using feature::Permission;
 
 // What a feature may change before the gateway opens its database.
 struct Setup {
-  DatabaseOptions& database;
+  LogDatabaseOptions& database;
   tables::StartAgreement agreement = {};  // writes the agreed tables; may be empty
   // A feature after `history` may set this function. Compaction calls it on its own thread.
   series::OnRewrite* on_rewrite = nullptr;

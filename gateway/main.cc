@@ -82,7 +82,7 @@ class HeapTrimmer {
 };
 
 // Runs the features and the inputs until `stop` is requested.
-Result<void> serve(Database& database, const daemon::NodeConfig& config, GatewayConfig& own,
+Result<void> serve(LogDatabase& database, const daemon::NodeConfig& config, GatewayConfig& own,
                    const tables::StartAgreement& agreement, inputs::Sampler& sampler,
                    const std::stop_token& stop, bool is_new) {
   const std::string& data_dir = config.database.data_dir;
@@ -130,7 +130,7 @@ Result<void> run(daemon::NodeConfig config, GatewayConfig& own, inputs::RunningI
     if (feature.prepare) feature.prepare(setup);
   }
   const bool is_new = ::access(log_file_in(config.database.data_dir).c_str(), F_OK) != 0;
-  DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
+  DUNLIN_ASSIGN(const std::unique_ptr<LogDatabase> database, LogDatabase::open(config.database));
   running.gate.open(*database, node::Node::of(*database));
   const Result<void> served =
       serve(*database, config, own, setup.agreement, running.sampler, stop, is_new);

@@ -103,7 +103,7 @@ function(add_parsed_test path processors)
   endif()
   # Tests must not depend on this machine's NTP and uptime. Those of clocks remove the variable.
   set(environment DUNLIN_TRUST_CLOCK=1 DUNLIN_BIN=${bin} LC_ALL=C.UTF-8
-    PYTHONPATH=${PROJECT_SOURCE_DIR} PYTHONDONTWRITEBYTECODE=1)
+    PYTHONPATH=${PROJECT_SOURCE_DIR}:${bin}/../python PYTHONDONTWRITEBYTECODE=1)
   set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${${length}_seconds}
     SKIP_RETURN_CODE 77 PROCESSORS ${processors} RUN_SERIAL "${alone}" ENVIRONMENT "${environment}"
     ENVIRONMENT_MODIFICATION "PATH=path_list_append:/usr/sbin:/sbin:${PROJECT_SOURCE_DIR}/build/conda/bin"

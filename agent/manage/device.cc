@@ -42,7 +42,7 @@ std::string Device::file(const std::string& name) const {
 }
 
 Result<void> Device::open() {
-  DatabaseOptions options = config_.node.database;
+  LogDatabaseOptions options = config_.node.database;
   if (config_.managed) {
     // Reports get a track of their own. If any other track refuses new readings when the log is
     // full, this one does too. Otherwise a full log could make room by deleting only reports.
@@ -66,7 +66,7 @@ Result<void> Device::open() {
     if (!listed) announced_inputs_.clear();
   }
   if (options.tables) options.capabilities.emplace_back(fleet::kTablesCapability);
-  DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
+  DUNLIN_ASSIGN(database_, LogDatabase::open(std::move(options)));
   if (id_.empty()) id_ = database_->node_id();
   session_ = {};
   gate_.open(*database_, node());
@@ -205,7 +205,7 @@ void Device::subscribe(const std::string& topic, node::ControlChannel::OnMessage
 }
 
 Result<void> Device::publish(const std::string& topic, ByteView payload) {
-  return gate_.try_use([&](Database&, node::Node& running) {
+  return gate_.try_use([&](LogDatabase&, node::Node& running) {
     return running.control_channel().publish(topic_root_ + topic, payload, {});
   });
 }

@@ -44,7 +44,7 @@ class Device {
   inputs::Sampler& sampler() { return sampler_; }
   // Returns the inputs that the Hello lists, sorted by id; none if they do not fit into it.
   const fleet::InputStates& announced_inputs() const { return announced_inputs_; }
-  Database& database() { return *database_; }  // exists only between open() and close()
+  LogDatabase& database() { return *database_; }  // exists only between open() and close()
   node::Node& node() { return node::Node::of(*database_); }  // likewise
   // Shows a problem in this agent's own status, or removes it if there is none. Gateways learn of
   // such a problem from the reports.
@@ -111,7 +111,7 @@ class Device {
   fleet::Settings settings_;
   const std::string topic_root_;
   std::string id_;
-  std::unique_ptr<Database> database_;
+  std::unique_ptr<LogDatabase> database_;
   inputs::DatabaseGate& gate_;
   inputs::Sampler& sampler_;
   fleet::InputStates announced_inputs_;

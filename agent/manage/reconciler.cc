@@ -79,7 +79,7 @@ void Reconciler::disown_state() {
 
 // Loads the stored desired state, and subscribes to new ones.
 Result<void> Reconciler::begin() {
-  const DatabaseOptions& options = device_.config().node.database;
+  const LogDatabaseOptions& options = device_.config().node.database;
   DUNLIN_ASSIGN(const auto membership, security::load_membership(options.data_dir));
   DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(device_.database().node_id()));
   self_ = {node, options.cells[0], {}};

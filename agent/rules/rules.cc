@@ -245,7 +245,7 @@ void Rules::catch_up() {
     if (!running.evaluated || running.caught_up || !knows_time_) continue;
     const UtcMicros now = read_clock().first;
     lock.unlock();
-    Database& database = device_.database();
+    LogDatabase& database = device_.database();
     // The rule has not seen the readings that wait in the buffer. Without them, it still works.
     (void)database.flush(kStoredValuesTimeMax);
     Result<query::Reader> reader = query::Reader::open(database.path());

@@ -10,6 +10,7 @@
 #include "common/base/json.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/client/local_transport.h"
 #include "common/client/remote_node.h"
 #include "common/query/output/format_table.h"
 #include "common/query/query.h"
@@ -18,7 +19,6 @@
 #include "common/security/private_file.h"
 #include "common/series/warnings/read_set.h"
 #include "gateway/server/authority/fleet_folder.h"
-#include "gateway/server/host/local_transport.h"
 
 namespace dunlin::cli {
 
@@ -118,7 +118,7 @@ Result<nlohmann::json> query_node(const NodeClient& node, const std::string& pat
 
 Result<std::shared_ptr<NodeClient>> open_node(const Target& target) {
   DUNLIN_ASSIGN(client::Transport transport,
-                target.url.empty() ? host::local_transport(target.socket(), target.describe())
+                target.url.empty() ? client::local_transport(target.socket(), target.describe())
                                    : network_transport(target));
   return std::make_shared<NodeClient>(std::move(transport), target.describe());
 }

@@ -20,6 +20,7 @@
 #include "common/query/output/format_table.h"
 #include "common/security/passphrase.h"
 #include "common/security/private_file.h"
+#include "common/tables/service/history.h"
 #include "gateway/server/authority/device_list.h"
 #include "gateway/server/authority/fleet_folder.h"
 #include "gateway/server/authority/micro_credentials.h"
@@ -43,7 +44,8 @@ struct DeviceOptions {
   int days = 0;  // 0: the default
   std::string out;
   std::string key_file;  // the key that the node has already
-  std::string file;      // the certificate, bundle or credentials to renew
+  bool yes = false;
+  std::string file;  // the certificate, bundle or credentials to renew
   TargetOptions gateway;
   bool invalidate_all = false;
   bool manages = false;
@@ -382,6 +384,9 @@ Result<int> add(const DeviceOptions& args) {
   if (!args.key_file.empty() && args.role == "gateway" && !args.manages)
     return {Errc::invalid_argument,
             "add --manage, or the fleet would refuse the rules and settings that this gateway has"};
+  if (!args.key_file.empty() && args.role != "gateway" && !args.yes)
+    DUNLIN_TRY(
+        tables::check_tables_before_join(std::filesystem::absolute(args.key_file).parent_path()));
   DUNLIN_ASSIGN(server::Fleet fleet,
                 server::Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   security::Member member{fleet.name(), args.cell,    args.role,
@@ -899,6 +904,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option("--key", args->key_file,
                       "Certify this node.key of a node that has run already, so that it keeps its "
                       "id and its data");
+  command->add_flag("--yes", args->yes, "Certify that key although its node has its own tables");
   command->add_flag("--backbone", args->backbone, "Let a reader or a mirror read all cells");
   add_roles(*command, args->role);
   constexpr const char* kManage =

@@ -263,17 +263,6 @@ Result<int> import_rows(const NodeArguments& args, const ImportOptions& options)
   return kOk;
 }
 
-nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& field) {
-  if (cell.kind == Cell::Kind::missing) return nullptr;
-  if (cell.kind == Cell::Kind::text) return rows.text(cell);
-  if (cell.kind == Cell::Kind::boolean) return cell.boolean;
-  if (cell.kind == Cell::Kind::real) return cell.real;
-  const int decimals = field.decimals + cell.decimals;
-  if (decimals == 0) return cell.integer;
-  return std::strtod((std::to_string(cell.integer) + "e" + std::to_string(-decimals)).c_str(),
-                     nullptr);
-}
-
 // A tag with which an export may have named the device of a reading.
 struct DeviceTag {
   std::string stream, database, key, device;
@@ -469,22 +458,9 @@ class ImportTarget {
 Result<std::size_t> post_new(ImportTarget& target, const StreamSchema& schema, const Rows& rows,
                              const std::vector<std::uint32_t>& copies) {
   DUNLIN_TRY(target.refuse_own_export(device_times_of(schema, rows)));
-  nlohmann::json body{{"stream", schema.name},
-                      {"columns", {"time"}},
-                      {"precision", "us"},
-                      {"skip_known", target.skips_known()},
-                      {"copies", copies}};
-  for (const Field& field : schema.fields) {
-    body["columns"].push_back(field.name);
-    const std::string places = "(" + std::to_string(field.decimals) + ")";
-    body["types"].push_back(std::string(to_string(field.type)) +
-                            (field.type == FieldType::decimal ? places : "") + ":" + field.unit);
-  }
-  for (std::size_t row = 0; row < rows.size(); ++row) {
-    nlohmann::json& values = body["rows"].emplace_back(nlohmann::json::array({rows.time(row)}));
-    for (std::size_t i = 0; i < rows.fields(); ++i)
-      values.push_back(posted_value(rows, rows.cell(row, i), schema.fields[i]));
-  }
+  nlohmann::json body = client::posted_readings(schema, rows, 0, rows.size());
+  body["skip_known"] = target.skips_known();
+  body["copies"] = copies;
   DUNLIN_ASSIGN(const nlohmann::json answer,
                 target.post("", body.dump(), {{"Content-Type", "application/json"}}));
   return answer.at("stored").get<std::size_t>();

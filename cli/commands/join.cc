@@ -30,6 +30,7 @@
 #include "common/query/query.h"
 #include "common/security/board.h"
 #include "common/security/private_file.h"
+#include "common/tables/service/history.h"
 #include "gateway/server/authority/enrolment.h"
 
 namespace dunlin::cli {
@@ -301,6 +302,8 @@ class Joining {
     std::optional<security::Membership> before;
     if (auto stored = security::load_membership(data_dir); stored.ok()) before = *std::move(stored);
     if (!token_ && !before) return needs_token();
+    if (!before && !is_gateway() && !args_.yes)
+      DUNLIN_TRY(tables::check_tables_before_join(data_dir));
     // Images and containers record while they wait for the server, and nobody could answer there.
     applicant_.has_readings =
         !args_.yes && !args_.foreground && args_.data_dir.empty() && has_sensor_readings(data_dir);
@@ -538,7 +541,9 @@ void add_enrol_commands(CLI::App& app, Command& chosen) {
   CLI::Option* const foreground =
       command->add_flag("--foreground", args->foreground, "Run the node in place of this command")
           ->needs(dir);
-  command->add_flag("--yes", args->yes, "Do not ask before a used board replaces a device");
+  command->add_flag(
+      "--yes", args->yes,
+      "Join although the device has its own tables, or replaces another with its readings");
   command->add_flag("--no-start", args->no_start, "Do not start the node")->excludes(foreground);
   command
       ->add_option("--data-dir", args->data_dir, "Only put key and certificates into this folder")

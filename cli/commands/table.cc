@@ -18,6 +18,7 @@
 #include "common/query/sql/statement.h"
 #include "common/storage/row_values.h"
 #include "common/tables/service/history.h"
+#include "common/tables/service/sql_json.h"
 
 namespace dunlin::cli {
 
@@ -219,7 +220,7 @@ Result<int> watch_table(const NodeArguments& args) {
     const bool news = read.ok() && !read->events.empty();
     if (read.ok()) cursor = read->cursor;
     for (std::size_t i = 0; news && i < read->events.size(); ++i)
-      daemon::print_line(read->events[i].json);
+      daemon::print_line(tables::event_json(read->events[i]));
     if (output_ended(news ? 0 : 50)) return kOk;
   }
 }

@@ -14,9 +14,11 @@
 #include "common/api/tables/change_streams.h"
 #include "common/api/tables/key_value_endpoints.h"
 #include "common/core/log/internal_stream.h"
+#include "common/query/output/format_table.h"
 #include "common/storage/gap_names.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
+#include "common/tables/service/history.h"
 #include "common/tables/service/table_endpoints.h"
 
 namespace dunlin::api {
@@ -230,6 +232,26 @@ http::Response mark_free(const feature::Context& context, const http::Request& r
   return {.status = 204};
 }
 
+http::Response check_delivery(const feature::Context& context, const http::Request&) {
+  const Result<LogDatabase::Delivery> delivery = context.database().check_delivery();
+  if (!delivery.ok()) return http::problem(delivery.error());
+  if (delivery->peers)
+    return answer({{"peers", context.tables()->is_catching_up() ? 0 : *delivery->peers}});
+  return answer({{"archived", delivery->archived}});
+}
+
+http::Response list_writes(const feature::Context& context, const http::Request& request) {
+  const auto table = request.parameter("table"), key = request.parameter("key");
+  if (!table || !key)
+    return http::problem(
+        {Errc::invalid_argument, "name a row: /v1/changes/row?table=NAME&key=KEY"});
+  if (context.tables() == nullptr) return Queries::no_tables();
+  const Result<SqlResult> writes =
+      tables::row_history(context.config().database.data_dir, *table, *key);
+  if (!writes.ok()) return http::problem(writes.error());
+  return {.body = query::format_json(*writes) + "\n"};
+}
+
 }  // namespace
 
 std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi& api) {
@@ -286,7 +308,8 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
        "/v1/sql",
        read_own,
        sql,
-       {"format", "completeness", "original", "reason", "dry_run", "limit", "write"}},
+       {"format", "completeness", "original", "reason", "dry_run", "limit", "write",
+        "transaction"}},
       {"POST", "/v1/export", read_own, std::bind_front(&Queries::export_page, &queries)},
       {"GET", "/v1/fields", read_own, std::bind_front(&Queries::fields, &queries), {"node"}},
       {"GET",
@@ -297,7 +320,17 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
       {"GET", "/v1/completeness/snapshot", read_own,
        std::bind_front(&Queries::completeness_snapshot, &queries)},
       {"GET", "/v1/holders", read, holders, {"epoch", "track", "entry"}},
-      {"GET", "/v1/changes", read, std::bind_front(&ChangeStreams::open, changes), {"table"}}};
+      {"POST", "/v1/holders", write, std::bind_front(check_delivery, std::cref(context))},
+      {"GET",
+       "/v1/changes",
+       read,
+       std::bind_front(&ChangeStreams::open, changes),
+       {"table", "after"}},
+      {"GET",
+       "/v1/changes/row",
+       write,
+       std::bind_front(list_writes, std::cref(context)),
+       {"table", "key"}}};
   add_key_values(routes, queries, tables);
   return routes;
 }

@@ -94,7 +94,7 @@ class Serving final : public HttpApi {
       std::ranges::copy(guard_.problems(), std::back_inserter(status.problems));
     });
     offer_tokens_to_servers();
-    const DatabaseOptions& database = config_.database;
+    const LogDatabaseOptions& database = config_.database;
     if (database.role != Role::agent || database.interest != InterestScope::own ||
         !database.follows.empty())
       queries_.watch_completeness(context_.node(), database.role);

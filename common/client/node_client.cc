@@ -30,6 +30,17 @@ Request well_formed(Request request) {
   return request;
 }
 
+nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& field) {
+  if (cell.kind == Cell::Kind::missing) return nullptr;
+  if (cell.kind == Cell::Kind::text) return rows.text(cell);
+  if (cell.kind == Cell::Kind::boolean) return cell.boolean;
+  if (cell.kind == Cell::Kind::real) return cell.real;
+  const int decimals = field.decimals + cell.decimals;
+  if (decimals == 0) return cell.integer;
+  return std::strtod((std::to_string(cell.integer) + "e" + std::to_string(-decimals)).c_str(),
+                     nullptr);
+}
+
 }  // namespace
 
 Error not_running(const std::string& name) {
@@ -51,6 +62,29 @@ Result<nlohmann::json> object_in(const Answer& answer) {
   if (answer.status == 200 && parsed.is_object()) return parsed;
   return http::error_in(answer.status, answer.body)
       .value_or(Error{Errc::io, "another program than Dunlin answers"});
+}
+
+Result<std::string> request_body(const nlohmann::json& body) try {
+  return body.dump();
+} catch (const nlohmann::json::exception&) {
+  return {Errc::invalid_argument, "SQL and texts must be UTF-8; pass other bytes as a blob"};
+}
+
+nlohmann::json posted_readings(const StreamSchema& schema, const Rows& rows, std::size_t first,
+                               std::size_t end) {
+  nlohmann::json body{{"stream", schema.name}, {"columns", {"time"}}, {"precision", "us"}};
+  for (const Field& field : schema.fields) {
+    body["columns"].push_back(field.name);
+    const std::string places = "(" + std::to_string(field.decimals) + ")";
+    body["types"].push_back(std::string(to_string(field.type)) +
+                            (field.type == FieldType::decimal ? places : "") + ":" + field.unit);
+  }
+  for (std::size_t row = first; row < end; ++row) {
+    nlohmann::json& values = body["rows"].emplace_back(nlohmann::json::array({rows.time(row)}));
+    for (std::size_t i = 0; i < rows.fields(); ++i)
+      values.push_back(posted_value(rows, rows.cell(row, i), schema.fields[i]));
+  }
+  return body;
 }
 
 std::string escaped(std::string_view text) {

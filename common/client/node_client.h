@@ -9,7 +9,8 @@
 #include <stop_token>
 #include <string>
 
-#include "dunlin/tables.h"
+#include "common/base/shared_tables.h"
+#include "dunlin/stream.h"
 
 namespace dunlin::client {
 
@@ -55,6 +56,12 @@ bool exchange(const Wire& wire, const std::string& host, const Request& request,
 // Returns the JSON object of an answer with the status 200, or else the node's error.
 Result<nlohmann::json> object_in(const Answer& answer);
 
+// Returns JSON as text, or `invalid_argument` if one of its texts is not UTF-8.
+Result<std::string> request_body(const nlohmann::json& body);
+// Returns the rows from `first` up to `end` in the form of POST /v1/readings.
+nlohmann::json posted_readings(const StreamSchema& schema, const Rows& rows, std::size_t first,
+                               std::size_t end);
+
 // Encodes a text as one part of a path, or as the value of a parameter.
 std::string escaped(std::string_view text);
 
@@ -93,7 +100,7 @@ class NodeClient {
 };
 
 // Returns the tables of a node. Queries and watch() read the files in `data_dir`. If that is empty,
-// the node answers the queries, and blobs arrive as hex text.
+// the node answers both, and the blobs of a query arrive as hex text.
 std::unique_ptr<SharedTables> remote_tables(NodeClient node, const std::string& data_dir);
 
 }  // namespace dunlin::client

@@ -6,7 +6,6 @@
 
 #include "common/base/data_files.h"
 #include "common/base/json.h"
-#include "common/base/utf8.h"
 #include "common/client/lateness.h"
 #include "common/client/node_client.h"
 #include "common/http/json_text.h"
@@ -22,7 +21,7 @@ using nlohmann::json;
 
 constexpr auto kReconnectAfter = std::chrono::milliseconds(200);
 
-// The public API reports a node that is stopped, or has no tables, as `closed`.
+// SharedTables reports a node that is stopped, or has no tables, as `closed`.
 Error as_table_error(Error error) {
   if (error.reason == kNotRunning || error.reason == tables::kNoTables) error.code = Errc::closed;
   return error;
@@ -43,6 +42,18 @@ Event event_in(const json& line) {
   return event;
 }
 
+Result<SharedTables::Written> written_in(Answer& answer) {
+  const json body = parse_json(answer.body);
+  if (!body.contains("entry")) return {Errc::malformed, "the node's answer is not that of a write"};
+  SharedTables::Written written{static_cast<std::size_t>(count_in(body, "changed")),
+                                count_in(body, "entry"),
+                                std::strtoull(answer.headers["dunlin-epoch"].c_str(), nullptr, 10),
+                                std::strtoull(answer.headers["dunlin-track"].c_str(), nullptr, 10)};
+  if (!body.contains("columns")) return written;
+  DUNLIN_ASSIGN(written.returned, tables::rows_in(body));
+  return written;
+}
+
 class RemoteTables final : public SharedTables {
  public:
   RemoteTables(NodeClient node, const std::string& data_dir)
@@ -56,15 +67,26 @@ class RemoteTables final : public SharedTables {
 
   Result<Written> write(const std::string& sql, const SqlValues& values) override {
     DUNLIN_ASSIGN(Answer answer, post("/v1/sql?write=true", {{"sql", sql}}, values));
-    const json body = parse_json(answer.body);
-    if (!body.contains("entry"))
-      return {Errc::malformed, "the node's answer is not that of a write"};
-    Written written{static_cast<std::size_t>(count_in(body, "changed")), count_in(body, "entry"),
-                    std::strtoull(answer.headers["dunlin-epoch"].c_str(), nullptr, 10),
-                    std::strtoull(answer.headers["dunlin-track"].c_str(), nullptr, 10)};
-    if (!body.contains("columns")) return written;
-    DUNLIN_ASSIGN(written.returned, tables::rows_in(body));
-    return written;
+    return written_in(answer);
+  }
+
+  Result<Written> transact(Step step) override {
+    constexpr const char* kStatements[] = {"BEGIN", "", "COMMIT", "ROLLBACK"};
+    json body{{"sql", kStatements[static_cast<int>(step.kind)] + step.sql},
+              {"each", json::array()}};
+    for (const SqlValues& values : step.values) body["each"].push_back(tables::exact_json(values));
+    DUNLIN_ASSIGN(Answer answer,
+                  post("/v1/sql?transaction=" + std::to_string(step.transaction), body, {}));
+    return written_in(answer);
+  }
+
+  Result<RowEvents> watch(const std::string& table, const std::string& cursor) override {
+    if (!data_dir_.empty()) return SharedTables::watch(table, cursor);
+    const Result<Answer> page =
+        node_.send({"GET", "/v1/changes?table=" + escaped(table) + "&after=" + escaped(cursor)},
+                   NodeClient::Retry::busy);
+    if (!page.ok()) return as_table_error(page.error());
+    return tables::events_in(parse_json(page->body));
   }
 
   Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values) override {
@@ -94,14 +116,9 @@ class RemoteTables final : public SharedTables {
 
  private:
   Result<Answer> post(const std::string& target, json body, const SqlValues& values) const {
-    bool valid = is_utf8(body["sql"].get_ref<const std::string&>());
-    for (const SqlValue& value : values) {
-      if (const auto* text = std::get_if<std::string>(&value)) valid = valid && is_utf8(*text);
-      body["params"].push_back(tables::exact_json(value));
-    }
-    if (!valid)
-      return {Errc::invalid_argument, "SQL and texts must be UTF-8; pass other bytes as a blob"};
-    Result<Answer> answer = node_.send({"POST", target, body.dump()}, NodeClient::Retry::busy);
+    if (!values.empty()) body["params"] = tables::exact_json(values);
+    DUNLIN_ASSIGN(const std::string text, request_body(body));
+    Result<Answer> answer = node_.send({"POST", target, text}, NodeClient::Retry::busy);
     return answer.ok() ? answer : as_table_error(answer.error());
   }
 

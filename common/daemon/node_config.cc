@@ -96,7 +96,7 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
 // Reads whose logs this agent replicates. If its certificate is that of a mirror (an agent that
 // stores other nodes' logs), the setting must match the certificate.
 void read_interest(config::Table& root, config::Table& node, const security::Member* member,
-                   DatabaseOptions& out) {
+                   LogDatabaseOptions& out) {
   const bool mirror = member != nullptr && member->role == security::kMirrorRole;
   const auto certified = [&](std::string_view cell) {
     const std::vector<std::string> cells = security::cells_of(member->cell);
@@ -138,7 +138,7 @@ std::string read_data_dir(config::Table& node, Role role) {
 
 void read_node(config::Table& root, Role role, NodeConfig& out) {
   config::Table node = root.table("node");
-  DatabaseOptions& options = out.database;
+  LogDatabaseOptions& options = out.database;
   options.data_dir = read_data_dir(node, role);
   out.configured_name = node.text("name");
   const std::optional<security::Membership> membership = read_membership(node, role, out);
@@ -194,7 +194,7 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
 }
 
 void read_broker(config::Table broker, NodeConfig& out) {
-  DatabaseOptions& options = out.database;
+  LogDatabaseOptions& options = out.database;
   std::vector<std::string> urls = broker.text_or_texts("url");
   options.any_server = urls.empty();
   // Default to the brokers of the fleet, or else to localhost.
@@ -228,7 +228,7 @@ void read_broker(config::Table broker, NodeConfig& out) {
 
 // Reads [group], and refuses what only a fleet has.
 void read_group(config::Table& root, NodeConfig& out) {
-  DatabaseOptions& options = out.database;
+  LogDatabaseOptions& options = out.database;
   config::Table table = root.table("group");
   options.group.listen = table.text("listen");
   options.group.peers = table.text_or_texts("peers");
@@ -291,7 +291,7 @@ Result<void> switch_modem(const std::vector<std::string>& command) {
   return {Errc::timeout, command.front() + " did not end within a minute"};
 }
 
-void read_link(config::Table link, DatabaseOptions& options) {
+void read_link(config::Table link, LogDatabaseOptions& options) {
   LinkOptions& out = options.link;
   out.send_interval = link.duration("send_interval", out.send_interval);
   if (out.send_interval.count() > 0 &&
@@ -323,7 +323,7 @@ void read_link(config::Table link, DatabaseOptions& options) {
   };
 }
 
-void read_archive(config::Table archive, DatabaseOptions& options) {
+void read_archive(config::Table archive, LogDatabaseOptions& options) {
   options.archive_gateways = archive.texts("gateways");
   std::set<NodeId> once;
   for (const std::string& gateway : options.archive_gateways) {
@@ -385,7 +385,7 @@ void read_track(config::Table& track, Role role, TrackOptions& out) {
 }
 
 // Reads all [[track]]. Of two sections with one name, the later one replaces single keys.
-void read_tracks(config::Table& root, Overflow overflow, DatabaseOptions& options) {
+void read_tracks(config::Table& root, Overflow overflow, LogDatabaseOptions& options) {
   const bool keeps_others = options.role == Role::gateway ||
                             options.interest != InterestScope::own || !options.follows.empty();
   std::vector<TrackOptions>& tracks = options.tracks;
@@ -405,7 +405,7 @@ void read_tracks(config::Table& root, Overflow overflow, DatabaseOptions& option
   }
 }
 
-void read_stream_tracks(config::Table& root, DatabaseOptions& options) {
+void read_stream_tracks(config::Table& root, LogDatabaseOptions& options) {
   const auto has_age = [](const TrackOptions& each) { return each.age_max.count() > 0; };
   const bool expires =
       options.role == Role::gateway && std::ranges::any_of(options.tracks, has_age);
@@ -487,7 +487,7 @@ Result<std::string> data_dir_of(const std::string& path) {
 
 NodeConfig read_node_config(config::Table& root, Role role) {
   NodeConfig out;
-  DatabaseOptions& options = out.database;
+  LogDatabaseOptions& options = out.database;
   options.role = role;
   read_node(root, role, out);
   if (root.has("group")) {

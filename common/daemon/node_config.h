@@ -9,15 +9,15 @@
 #include "common/base/config/table.h"
 #include "common/base/networks.h"
 #include "common/base/telemetry/log.h"
+#include "common/node/log_database.h"
 #include "common/security/bundle.h"
-#include "dunlin/database.h"
 
 namespace dunlin::daemon {
 
 // Settings that agent and gateway share.
 struct NodeConfig {
   std::string file;  // path of the main configuration file; "" if a gateway has none
-  DatabaseOptions database;
+  LogDatabaseOptions database;
   std::string configured_name;             // `name` of [node]; "" if it is not set
   std::optional<security::Bundle> bundle;  // credentials to install in the data directory
   std::string bundle_file;                 // path of the credentials bundle

@@ -2,9 +2,9 @@
 
 #include <functional>
 
+#include "common/base/shared_tables.h"
 #include "common/query/query.h"
 #include "dunlin/result.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::daemon {
 

@@ -17,6 +17,7 @@
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/problem_table.h"
+#include "common/base/shared_tables.h"
 #include "common/base/stop_event.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
@@ -28,13 +29,13 @@
 #include "common/daemon/renewal.h"
 #include "common/daemon/service_manager.h"
 #include "common/node/node.h"
+#include "common/node/transport/mqtt/proxy.h"
 #include "common/query/inspect.h"
 #include "common/query/output/format_table.h"
 #include "common/query/sql/statement.h"
 #include "common/security/board.h"
 #include "common/security/private_file.h"
 #include "common/storage/file_version.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::daemon {
 
@@ -465,6 +466,7 @@ int fail_to_start(const Error& error) {
 }
 
 int run_program(const Program& program, int argc, char** argv) {
+  hide_proxies_from_paho();
   CLI::App app(program.name);
   app.require_subcommand(program.role == Role::gateway ? 0 : 1, 1);  // a gateway runs by default
   const std::string version = program.name + " " + kVersion + " (" + kRevision + ")";

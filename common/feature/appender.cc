@@ -51,8 +51,8 @@ class SizeEstimate {
 
 class OwnLog final : public Appender {
  public:
-  OwnLog(Database& database, node::Node& node, const DatabaseOptions& options, OnPosted on_readings,
-         std::stop_token stop)
+  OwnLog(LogDatabase& database, node::Node& node, const LogDatabaseOptions& options,
+         OnPosted on_readings, std::stop_token stop)
       : database_(database),
         node_(node),
         options_(options),
@@ -185,9 +185,9 @@ class OwnLog final : public Appender {
     return {Errc::storage_full, "the disk is full up to min_free_bytes, or cannot be written"};
   }
 
-  Database& database_;
+  LogDatabase& database_;
   node::Node& node_;
-  const DatabaseOptions& options_;
+  const LogDatabaseOptions& options_;
   const OnPosted on_readings_;
   const std::stop_token stop_;
   std::timed_mutex append_mutex_;
@@ -198,8 +198,8 @@ class OwnLog final : public Appender {
 
 }  // namespace
 
-std::unique_ptr<Appender> make_appender(Database& database, node::Node& node,
-                                        const DatabaseOptions& options, OnPosted on_readings,
+std::unique_ptr<Appender> make_appender(LogDatabase& database, node::Node& node,
+                                        const LogDatabaseOptions& options, OnPosted on_readings,
                                         std::stop_token stop) {
   return std::make_unique<OwnLog>(database, node, options, std::move(on_readings), std::move(stop));
 }

@@ -6,7 +6,7 @@
 #include <stop_token>
 #include <vector>
 
-#include "dunlin/database.h"
+#include "common/node/log_database.h"
 
 namespace dunlin::feature {
 
@@ -16,7 +16,7 @@ struct PostedReadings {
   Rows rows;
   bool provisional = false;  // the times come from a Now that was provisional
   bool skip_known = false;   // do not store readings that the log has already
-  // For each row, the number of identical rows in earlier batches; see Database::append_new().
+  // For each row, the number of identical rows in earlier batches; see LogDatabase::append_new().
   std::vector<std::uint32_t> copies = {};
   std::int64_t import = 0;  // if not 0, the id with which the log marks them (log/import_marks.h)
   std::uint64_t* uncertain = nullptr;  // for `skip_known`; see new_rows()
@@ -40,7 +40,7 @@ class Appender {
   // Returns `storage_full` if an import could push out readings that no gateway has yet.
   virtual Result<void> check_room() = 0;
   // Returns how many readings were new. They are not durable yet. Errors: those of
-  // Database::append(), `storage_full` at the token's quota, and `backpressure` while another
+  // LogDatabase::append(), `storage_full` at the token's quota, and `backpressure` while another
   // append is stuck.
   virtual Result<std::size_t> append(PostedReadings posted) = 0;
   // Waits until all appended readings are durable. Errors: `storage_full`, `timeout` after 20 s,
@@ -52,8 +52,8 @@ class Appender {
 // must outlive the result.
 using OnPosted =
     std::function<void(const StreamSchema&, const Rows&, bool provisional, bool imported)>;
-std::unique_ptr<Appender> make_appender(Database& database, node::Node& node,
-                                        const DatabaseOptions& options, OnPosted on_readings,
+std::unique_ptr<Appender> make_appender(LogDatabase& database, node::Node& node,
+                                        const LogDatabaseOptions& options, OnPosted on_readings,
                                         std::stop_token stop);
 
 }  // namespace dunlin::feature

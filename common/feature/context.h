@@ -9,6 +9,7 @@
 #include <typeindex>
 #include <vector>
 
+#include "common/base/shared_tables.h"
 #include "common/base/telemetry/metrics_page.h"
 #include "common/daemon/node_config.h"
 #include "common/feature/appender.h"
@@ -16,7 +17,6 @@
 #include "common/node/node_view.h"
 #include "common/series/follow/follower.h"
 #include "common/series/scan/archive.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::node {
 class ChangeLog;
@@ -69,9 +69,9 @@ class Context {
   struct Parts {
     node::NodeView& node;
     const daemon::NodeConfig& config;
-    std::string log_path;            // the SQLite file with the logs
-    SharedTables* tables = nullptr;  // null on an agent without [tables]
-    Database* database = nullptr;    // null only in tests
+    std::string log_path;             // the SQLite file with the logs
+    SharedTables* tables = nullptr;   // null on an agent without [tables]
+    LogDatabase* database = nullptr;  // null only in tests
     // Only a gateway has the remaining parts.
     node::ControlChannel* control_channel = nullptr;
     node::Disk* disk = nullptr;
@@ -84,7 +84,7 @@ class Context {
   const daemon::NodeConfig& config() const { return parts_.config; }
   const std::string& log_path() const { return parts_.log_path; }
   SharedTables* tables() const { return parts_.tables; }
-  Database& database() const { return *parts_.database; }
+  LogDatabase& database() const { return *parts_.database; }
   node::ControlChannel& control_channel() const { return *parts_.control_channel; }
   node::Disk& disk() const { return *parts_.disk; }
   node::ChangeLog& change_log() const { return *parts_.change_log; }

@@ -2,11 +2,11 @@
 
 #include <optional>
 
+#include "common/base/shared_tables.h"
 #include "common/fleet/plan.h"
 #include "common/rules/alert_state.h"
 #include "common/rules/silence.h"
 #include "common/series/metadata.h"
-#include "dunlin/tables.h"
 
 // Reads and writes the tables of fleet_schema.h. No other code has SQL for them, except that
 // queries read fleet_replacements, fleet_names, fleet_labels and fleet_metadata (common/series).

@@ -106,10 +106,10 @@ std::optional<Error> error_in(int status, const std::string& body) {
   const std::string code = text_of(members, "code");
   if (code.empty()) return std::nullopt;
   // A code that names no kind of errors, such as "busy", becomes the reason.
-  Error error{status == 401 || status == 403 ? Errc::untrusted
-              : status == 413                ? Errc::too_large
-              : code == kBusy                ? Errc::backpressure
-                                             : Errc::io,
+  Error error{status == 401 || status == 403   ? Errc::untrusted
+              : status == 413 || status == 431 ? Errc::too_large
+              : code == kBusy                  ? Errc::backpressure
+                                               : Errc::io,
               text_of(members, "detail"), code};
   for (int known = 0; known <= static_cast<int>(Errc::stale); ++known) {
     if (to_string(static_cast<Errc>(known)) != code) continue;

@@ -36,7 +36,7 @@ Result<EpochProgress> epoch_progress(node::Node& node) {
   return progress;
 }
 
-Result<void> write_backlog_marks(Database& database,
+Result<void> write_backlog_marks(LogDatabase& database,
                                  const std::map<std::string, TimeSpan>& streams) {
   const StreamSchema schema = repeat_marks_schema();
   Rows marks(schema.fields.size());
@@ -59,7 +59,7 @@ UtcMicros Backlogs::started() const {
   return now.utc - std::chrono::duration_cast<Duration>(now.mono - started_).count();
 }
 
-Result<void> Backlogs::load(const Database& database) {
+Result<void> Backlogs::load(const LogDatabase& database) {
   const std::string path = database.path();
   const std::string file = path.substr(0, path.rfind('/') + 1) + "backlogs";
   if (file == file_) return {};
@@ -90,7 +90,7 @@ Result<void> Backlogs::save(State state) {
   return {};
 }
 
-Result<void> Backlogs::note(Database& database, node::Node& node, const std::string& stream,
+Result<void> Backlogs::note(LogDatabase& database, node::Node& node, const std::string& stream,
                             TimeSpan times, bool behind) {
   if (node.is_gateway()) return {};
   const std::lock_guard lock(mutex_);
@@ -115,7 +115,8 @@ Result<void> Backlogs::note(Database& database, node::Node& node, const std::str
   return {};
 }
 
-Result<void> Backlogs::check(Database& database, node::Node& node, bool reads_files, bool behind) {
+Result<void> Backlogs::check(LogDatabase& database, node::Node& node, bool reads_files,
+                             bool behind) {
   if (node.is_gateway()) return {};
   const std::lock_guard lock(mutex_);
   DUNLIN_TRY(load(database));

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "common/base/time_span.h"
+#include "common/node/log_database.h"
 #include "common/node/node.h"
-#include "dunlin/database.h"
 
 namespace dunlin::inputs {
 
@@ -18,11 +18,11 @@ class Backlogs {
  public:
   // Call it before storing rows of a file. `times` ends with kAllTimes if they are provisional.
   // `behind` says whether the input has yet to reach the end.
-  Result<void> note(Database& database, node::Node& node, const std::string& stream, TimeSpan times,
-                    bool behind);
+  Result<void> note(LogDatabase& database, node::Node& node, const std::string& stream,
+                    TimeSpan times, bool behind);
   // Writes the marks once the epoch has changed. Call it regularly. `reads_files` says whether an
   // input reads a file, and `behind` whether one has yet to reach the end.
-  Result<void> check(Database& database, node::Node& node, bool reads_files, bool behind);
+  Result<void> check(LogDatabase& database, node::Node& node, bool reads_files, bool behind);
 
  private:
   struct State {
@@ -31,7 +31,7 @@ class Backlogs {
     UtcMicros restored = 0;     // the start of the last run that found another epoch, or 0
     std::map<std::string, TimeSpan> streams;  // backlogs that are neither confirmed nor marked
   };
-  Result<void> load(const Database& database);
+  Result<void> load(const LogDatabase& database);
   Result<void> save(State state);
   UtcMicros started() const;
 

@@ -2,7 +2,7 @@
 
 namespace dunlin::inputs {
 
-void DatabaseGate::open(Database& database, node::Node& node) {
+void DatabaseGate::open(LogDatabase& database, node::Node& node) {
   const std::lock_guard lock(mutex_);
   database_ = &database;
   node_ = &node;
@@ -11,7 +11,7 @@ void DatabaseGate::open(Database& database, node::Node& node) {
 
 void DatabaseGate::close() {
   std::unique_lock lock(mutex_);
-  Database* const database = std::exchange(database_, nullptr);
+  LogDatabase* const database = std::exchange(database_, nullptr);
   if (database == nullptr) return;
   const auto unused = [this] { return users_ == 0; };
   // An append can wait for ever if the disk is stuck. Closing the database ends such an append.
@@ -34,7 +34,7 @@ Result<void> DatabaseGate::try_use(const Use& use) {
 }
 
 Result<void> DatabaseGate::lend(std::unique_lock<std::mutex>& lock, const Use& use) {
-  Database* const database = database_;
+  LogDatabase* const database = database_;
   if (database == nullptr) return {Errc::closed, "the database is closed"};
   node::Node& node = *node_;
   ++users_;

@@ -4,7 +4,7 @@
 #include <functional>
 #include <mutex>
 
-#include "dunlin/database.h"
+#include "common/node/log_database.h"
 
 namespace dunlin::inputs {
 
@@ -13,11 +13,11 @@ namespace dunlin::inputs {
 // Thread-safe.
 class DatabaseGate {
  public:
-  void open(Database& database, node::Node& node);
+  void open(LogDatabase& database, node::Node& node);
   // Keeps new users out, closes the database, and waits until nobody uses it.
   void close();
 
-  using Use = std::function<Result<void>(Database&, node::Node&)>;
+  using Use = std::function<Result<void>(LogDatabase&, node::Node&)>;
   // Calls `use` on this thread once the gate is open. Returns `closed` if the gate is shut and
   // `stop` is requested.
   Result<void> use(const std::stop_token& stop, const Use& use);
@@ -29,7 +29,7 @@ class DatabaseGate {
 
   std::mutex mutex_;
   std::condition_variable_any changed_;
-  Database* database_ = nullptr;
+  LogDatabase* database_ = nullptr;
   node::Node* node_ = nullptr;
   int users_ = 0;
 };

@@ -237,7 +237,7 @@ class Sampler::Runner final : public InputSink {
   }
   // Notes that run() has returned this error.
   void note_failure(const Error& error, Duration pause);
-  Result<void> note_backlog(Database& database, node::Node& node, const StreamSchema& schema,
+  Result<void> note_backlog(LogDatabase& database, node::Node& node, const StreamSchema& schema,
                             const Rows& rows, bool provisional);
   std::string title() const {
     return "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
@@ -341,7 +341,7 @@ Stamp Sampler::Runner::now() {
   return {moment.utc, !moment.synchronised()};
 }
 
-Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
+Result<void> Sampler::Runner::note_backlog(LogDatabase& database, node::Node& node,
                                            const StreamSchema& schema, const Rows& rows,
                                            bool provisional) {
   if (rows.source().empty() || (provisional && !behind())) return {};
@@ -358,7 +358,7 @@ Result<void> Sampler::Runner::note_backlog(Database& database, node::Node& node,
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool provisional) {
   Result<void> dropped;
-  const auto write = [&](Database& database, node::Node& node) -> Result<void> {
+  const auto write = [&](LogDatabase& database, node::Node& node) -> Result<void> {
     observe(schema, rows, provisional);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, provisional));
     return append_what_fits(schema, rows, dropped, [&](const StreamSchema& fitting, Rows kept) {
@@ -374,7 +374,7 @@ Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) 
   std::optional<Error> left_out;
   std::size_t copies = 0;
   Result<void> dropped;
-  const auto write = [&](Database& database, node::Node& node) -> Result<void> {
+  const auto write = [&](LogDatabase& database, node::Node& node) -> Result<void> {
     observe(schema, rows, false);
     DUNLIN_TRY(note_backlog(database, node, schema, rows, false));
     const auto append_kept = [&](const StreamSchema& fitting, Rows kept) -> Result<void> {
@@ -418,7 +418,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, const Rows& rows
     storing_ = true;
   }
   Result<void> result =
-      gate_.use(stop_.get_token(), [&](Database& database, node::Node& node) -> Result<void> {
+      gate_.use(stop_.get_token(), [&](LogDatabase& database, node::Node& node) -> Result<void> {
         DUNLIN_TRY(append(database, node));
         // Flush the first reading at once, so that the person who installs the device sees that it
         // works. Do not wait for the flush: while this thread blocks, it could miss the sensor's
@@ -464,7 +464,7 @@ void Sampler::Runner::note_delivery(const std::string& stream) {
 // the position covers all readings that the input has already appended.
 Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
   SourcePosition reached;
-  const auto read = [&](Database& database, node::Node&) -> Result<void> {
+  const auto read = [&](LogDatabase& database, node::Node&) -> Result<void> {
     DUNLIN_TRY(database.flush(kStoredWithin));
     DUNLIN_ASSIGN(reached, database.position(source));
     return {};
@@ -478,7 +478,7 @@ Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
 
 Result<InputSink::Home> Sampler::Runner::home() {
   Home home;
-  DUNLIN_TRY(gate_.use(stop_.get_token(), [&](Database& database, node::Node&) -> Result<void> {
+  DUNLIN_TRY(gate_.use(stop_.get_token(), [&](LogDatabase& database, node::Node&) -> Result<void> {
     const std::string path = database.path();
     home = {database.node_id(), path.substr(0, path.rfind('/'))};
     return {};
@@ -513,7 +513,7 @@ bool Sampler::Runner::admits(const std::string& stream, bool quota_left) {
     if (cut_off_) return quota_left;
   }
   bool admitted = quota_left;
-  (void)gate_.use(stop_.get_token(), [&](Database&, node::Node& node) -> Result<void> {
+  (void)gate_.use(stop_.get_token(), [&](LogDatabase&, node::Node& node) -> Result<void> {
     admitted = node.admits(stream, quota_left);
     return {};
   });
@@ -553,7 +553,7 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
   {
     const std::lock_guard lock(mutex_);
     crowded_ = crowded_ || crowded;
-    const auto count = [&](Database&, node::Node& node) {
+    const auto count = [&](LogDatabase&, node::Node& node) {
       node.count_refused(times);
       return Result<void>();
     };
@@ -573,7 +573,7 @@ void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) 
   caught_up_ = true;  // an input waits only at the end of its file
   if (reads_file() && !stop_.stop_requested()) {
     // This warns sooner than supervise(), which reports the errors and knows the other inputs.
-    (void)gate_.try_use([&](Database& database, node::Node& node) {
+    (void)gate_.try_use([&](LogDatabase& database, node::Node& node) {
       return books_->backlogs.check(database, node, /*reads_files=*/true, /*behind=*/true);
     });
   }
@@ -898,7 +898,7 @@ void Sampler::supervise() {
   }
   if (std::optional<Problem> problem = books_->mixed.problem())
     problems.push_back(*std::move(problem));
-  (void)gate_.try_use([&](Database& database, node::Node& node) -> Result<void> {
+  (void)gate_.try_use([&](LogDatabase& database, node::Node& node) -> Result<void> {
     const Result<void> checked = books_->backlogs.check(database, node, reads_files, behind);
     if (!checked.ok() && checked.error().code != Errc::closed) {
       problems.push_back(make_problem(

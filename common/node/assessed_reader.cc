@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "common/base/data_files.h"
+#include "common/node/group/close_mark.h"
 #include "common/storage/history.h"
 #include "common/storage/log_file.h"
 
@@ -10,12 +11,16 @@ namespace dunlin::node {
 
 Result<bool> has_peers(const std::string& data_dir) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file_in(data_dir)));
-  DUNLIN_ASSIGN(const bool gateway, storage::has_history(db));
-  DUNLIN_ASSIGN(const std::int64_t nodes,
-                db.query_integer(gateway ? "SELECT count(*) FROM nodes"
-                                         : "SELECT count(DISTINCT node) FROM streams"));
-  // A running gateway may have heard of nodes that it has not stored yet.
-  return nodes > 1 || (gateway && ::access((data_dir + "/" + kCommandSocket).c_str(), W_OK) == 0);
+  DUNLIN_ASSIGN(const bool has_history, storage::has_history(db));
+  const bool keeps_all = has_history || group::is_peer_folder(data_dir);
+  // An agent may have the readings of one other node, and none of its own.
+  DUNLIN_ASSIGN(
+      const std::int64_t nodes,
+      db.query_integer(keeps_all ? "SELECT count(*) FROM nodes"
+                                 : "SELECT 1 + count(*) FROM streams, meta WHERE key ="
+                                   " 'own_nodes' AND instr(value, lower(hex(node))) = 0"));
+  // A running gateway or peer may have heard of nodes that it has not stored yet.
+  return nodes > 1 || (keeps_all && ::access((data_dir + "/" + kCommandSocket).c_str(), W_OK) == 0);
 }
 
 Lateness local_lateness(MissingReadingsWatch& missing, const std::string& data_dir) {
@@ -30,16 +35,18 @@ Lateness local_lateness(MissingReadingsWatch& missing, const std::string& data_d
 }
 
 Result<SqlResult> assessed_query(query::Reader& reader, const Lateness& lateness,
-                                 const std::string& sql, const SqlValues& values) {
+                                 const std::string& sql, const SqlValues& values,
+                                 const query::QueryLimits& limits) {
   reader.read_set() = {};
-  DUNLIN_ASSIGN(SqlResult result, reader.query(sql, values));
+  DUNLIN_ASSIGN(SqlResult result, reader.query(sql, values, limits));
   if (reader.read_set().empty()) return result;
   if (std::string late = lateness(reader); !late.empty())
     result.warnings.insert(result.warnings.begin(), {Warning::Code::incomplete, std::move(late)});
   return result;
 }
 
-Result<SqlResult> AssessedReader::query(const std::string& sql, const SqlValues& values) {
+Result<SqlResult> AssessedReader::query(const std::string& sql, const SqlValues& values,
+                                        const query::QueryLimits& limits) {
   constexpr std::size_t kStatementsMax = 256;
   const std::lock_guard lock(mutex_);
   if (!reader_) {
@@ -48,12 +55,12 @@ Result<SqlResult> AssessedReader::query(const std::string& sql, const SqlValues&
   const std::size_t hash = std::hash<std::string>()(sql);
   if (!expects_readings_ || of_tables_.contains(hash)) {
     reader_->read_set() = {};
-    Result<SqlResult> result = reader_->query(sql, values);
+    Result<SqlResult> result = reader_->query(sql, values, limits);
     if (!result.ok() || reader_->read_set().empty()) return result;
     expects_readings_ = true;
     of_tables_.erase(hash);
   }
-  Result<SqlResult> result = assessed_query(*reader_, ask_node_(), sql, values);
+  Result<SqlResult> result = assessed_query(*reader_, ask_node_(), sql, values, limits);
   if (of_tables_.size() == kStatementsMax) of_tables_.clear();
   if (reader_->read_set().empty()) of_tables_.insert(hash);
   return result;

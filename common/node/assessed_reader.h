@@ -19,7 +19,8 @@ Lateness local_lateness(MissingReadingsWatch& missing, const std::string& data_d
 
 // Runs a query, and puts its lateness before its other warnings.
 Result<SqlResult> assessed_query(query::Reader& reader, const Lateness& lateness,
-                                 const std::string& sql, const SqlValues& values);
+                                 const std::string& sql, const SqlValues& values,
+                                 const query::QueryLimits& limits = {});
 
 // Runs queries on one connection. A program that reads only tables never waits for the node. In
 // return, the first query that turns out to read readings runs twice. Thread-safe.
@@ -28,7 +29,8 @@ class AssessedReader {
   AssessedReader(std::string data_dir, std::function<Lateness()> ask_node)
       : data_dir_(std::move(data_dir)), ask_node_(std::move(ask_node)) {}
 
-  Result<SqlResult> query(const std::string& sql, const SqlValues& values);
+  Result<SqlResult> query(const std::string& sql, const SqlValues& values,
+                          const query::QueryLimits& limits = {});
 
  private:
   const std::string data_dir_;

@@ -3,9 +3,9 @@
 #include <stop_token>
 
 #include "common/base/problem.h"
+#include "common/base/shared_tables.h"
 #include "common/core/replication/io.h"
 #include "common/core/replication/receive/table_log_quota.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::node {
 
@@ -16,6 +16,9 @@ class ChangeLog {
 
   // Returns the id of the log to which this node currently appends changes, on track 2.
   virtual LogId tables_log() = 0;
+  // Begins the epoch now that the next change would begin. That change is then written at the first
+  // attempt, which a caller needs if it cannot repeat it.
+  virtual void expect_change() = 0;
   virtual bool is_gateway() const = 0;
   virtual replication::TableLogLimits table_limits() const = 0;
   // Appends a change to its log and returns its sequence number once it is durable. Calls must not

@@ -432,6 +432,9 @@ void Disk::write(std::vector<Write> batch) {
     // which triggers the next search for entries to delete at once.
     for (const SegmentRecord& segment : item.segments)
       written_since_check_ += segment.info.snapshot ? options_.check_bytes : segment.bytes->size();
+    // The replica refuses changes of tables until a measurement shows the room that was freed.
+    const auto of_tables = [](const auto& release) { return holds_tables(release.log.track); };
+    if (std::ranges::any_of(item.releases, of_tables)) written_since_check_ += options_.check_bytes;
   }
 }
 

@@ -269,7 +269,7 @@ Result<void> check_tags(const std::string& path, const NodeId& node, const Strea
     if (tag.type != FieldType::tag || field == schema.fields.end() || field->type == FieldType::tag)
       continue;
     return {Errc::invalid_argument, tag.name + " is a tag of the stream " + schema.name +
-                                        R"(; name it with --tag, or in "tags" of a request)"};
+                                        R"(; name it with --tag, or in "tags")"};
   }
   return {};
 }

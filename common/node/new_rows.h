@@ -13,7 +13,7 @@ namespace dunlin::node {
 // tags and values. A row among the times of a rollup may be stored or new. It is left out, and adds
 // to `uncertain`.
 // Each stored reading matches at most one row. For `copies`, see
-// Database::append_new(). Errors: `io`, `corrupt`, `timeout`, and `closed` after a stop request.
+// LogDatabase::append_new(). Errors: `io`, `corrupt`, `timeout`, and `closed` after a stop request.
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::vector<std::uint32_t>& copies,
                       const std::stop_token& stop, std::uint64_t* uncertain = nullptr);

@@ -186,6 +186,13 @@ void Node::stop() {
     telemetry::error("readings_not_stored",
                      {{"error", flushed.error().message()},
                       {"next", "the latest readings may be lost; check the disk"}});
+  // Another short program may wait for our Ack.
+  if (options_.replica.in_group) {
+    (void)ask([&](const Moment& now) {
+      step(now, SendNow{});
+      return true;
+    });
+  }
   // The broker's last-will message tells the peers that this node has left.
   if (transport_ != nullptr) transport_->stop(false);
   {
@@ -336,6 +343,13 @@ LogId Node::tables_log() {
       .value_or(LogId{});
 }
 
+void Node::expect_change() {
+  (void)ask([&](const Moment& now) {
+    step(now, replication::ExpectChange{});
+    return true;
+  });
+}
+
 Result<Seq> Node::change(Change change, const std::stop_token& stop) {
   // Check for a full disk before appending the table change. Once the change is in the log, we can
   // no longer withdraw it and report a failure. On a gateway, it may use min_free_bytes.
@@ -416,6 +430,8 @@ Result<bool> Node::import_segment(Bytes segment, Bytes certificate) {
 void Node::on_event(OnEvent callback) {
   (void)ask([&](const Moment&) {
     on_event_ = std::move(callback);
+    for (const Event& event : std::exchange(early_events_, {}).value_or(std::vector<Event>()))
+      publish(event);
     return true;
   });
 }
@@ -519,8 +535,8 @@ void Node::on_connected() {
 void Node::on_disconnected(const Error& reason) {
   control_channel_.on_disconnected(reason);
   post([this, reason](const Moment& now) {
-    if (on_event_ && reason.code != Errc::closed)
-      on_event_({Event::Kind::error, "", "no broker: " + reason.context});
+    if (reason.code != Errc::closed)
+      publish({Event::Kind::error, "", "no broker: " + reason.context});
     link_.down(reason, now.mono);
     // A restarted broker may have forgotten these peers. Otherwise it sends their Hellos again.
     if (reason.code != Errc::closed && !std::exchange(other_protocols_, {}).empty())
@@ -785,7 +801,7 @@ void Node::carry_out(const Moment& now) {
       std::exchange(change_, nullptr)
           ->set_value(changed->seq > 0 ? Result<Seq>(changed->seq) : ended);
     } else if (std::holds_alternative<TablesBehind>(*output)) {
-      if (on_event_) on_event_({Event::Kind::change, ""});
+      publish({Event::Kind::change, ""});
     } else if (const auto* told = std::get_if<GatewayTime>(&*output)) {
       process_clock::tell(*told);
     } else if (auto* imported = std::get_if<Imported>(&*output)) {
@@ -987,9 +1003,17 @@ void Node::listen() {
 }
 
 // Logs each kind of notice at most once a minute per peer, so that a peer cannot flood the output.
+// A peer may link before the tables have subscribed, so the first events wait for them.
+void Node::publish(const Event& event) {
+  constexpr std::size_t kEarlyEventsMax = 256;
+  if (on_event_) return on_event_(event);
+  if (early_events_ && keeps_tables() && early_events_->size() < kEarlyEventsMax)
+    early_events_->push_back(event);
+}
+
 void Node::report_notice(const Moment& now, const Notice& notice) {
   const std::optional<Event> event = event_for(notice);
-  if (event && on_event_) on_event_(*event);
+  if (event) publish(*event);
   if (notice.kind == Notice::Kind::fork && options_.replica.former_nodes.contains(notice.node)) {
     problems_.set(
         "former_branch",

@@ -24,7 +24,7 @@
 #include "dunlin/transport.h"
 
 namespace dunlin {
-class Database;
+class LogDatabase;
 }
 
 namespace dunlin::node {
@@ -64,7 +64,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   ~Node() override;
   // Returns the node of a database. Only the code that assembles a program calls this, and passes
   // on the parts that a feature needs.
-  static Node& of(Database& database);
+  static Node& of(LogDatabase& database);
 
   // Appends readings to the log. Returns once they are buffered in memory; flush() makes them
   // durable. Blocks if the disk cannot keep up. Returns the errors of replication::Append, or
@@ -90,6 +90,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   ControlChannel& control_channel() { return control_channel_; }
 
   LogId tables_log() override;
+  void expect_change() override;
   Result<Seq> change(replication::Change change, const std::stop_token& stop) override;
   std::size_t gateways_holding(const SharedTables::Written& written) override;
   // See Replica::peers_up_to_date(). Blocks on the event loop.
@@ -173,6 +174,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void mute(const Muted::Writer& writer, const std::string& topic);
   std::vector<Transport::Subscription> all_subscriptions() const;
   void listen();
+  void publish(const Event& event);
   void report_notice(const Moment& now, const replication::Notice& notice);
 
   NodeOptions options_;
@@ -218,6 +220,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::shared_ptr<std::promise<Result<Seq>>> change_;
   std::shared_ptr<std::promise<Result<bool>>> import_;
   OnEvent on_event_;
+  std::optional<std::vector<Event>> early_events_{std::in_place};  // until the first on_event()
   ReadAhead ahead_;    // messages taken out of the mailbox
   Instant bulk_at_{};  // backlog processing pauses until this time
   // Queued disk reads for backlog that peers requested. To avoid delaying live messages, they run

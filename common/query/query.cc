@@ -46,6 +46,7 @@
 #include "common/series/scan/scan_cache.h"
 #include "common/series/shared_for_file.h"
 #include "common/series/time_functions.h"
+#include "common/storage/heap_watch.h"
 #include "common/storage/log_file.h"
 #include "common/storage/meta.h"
 #include "common/storage/sandbox.h"
@@ -62,9 +63,6 @@ constexpr std::size_t kStatementBytesMax = 16 * 1024;
 // SQLite needs quadratic time to learn tables. Of more than these, it gets only the needed ones.
 constexpr std::size_t kManyTables = 500;
 
-// Limits SQLite's heap for the whole process, where no RequestBudget counts it, as in the library.
-// The budgets of a daemon come on top, so its requests cannot take this memory from its writes.
-constexpr std::int64_t kMemoryMax = 256 * 1024 * 1024;
 constexpr int kWaitShare = 2;  // wall time may be this multiple of the CPU time limit
 constexpr int kFilesMax = 10;  // SQLite attaches at most this many files
 
@@ -547,7 +545,8 @@ bool Reader::Impl::expired() {
   } else {
     timed_out = thread_processor_time() - used_before >= time_max;
   }
-  return timed_out || stop.stop_requested() || RequestBudget::exhausted();
+  return timed_out || stop.stop_requested() || RequestBudget::exhausted() ||
+         storage::HeapWatch::interrupts();
 }
 
 // ---- all steps of a statement ----
@@ -557,7 +556,9 @@ Result<Table> Reader::Impl::query_in_budget(const std::string& sql,
                                             std::span<const Value> parameters,
                                             const QueryLimits& limits, const TakeRows& take) {
   const RequestBudget::Scope scope;
+  const storage::HeapWatch heap;
   Result<Table> table = query(without_interval_keywords(sql), parameters, limits, take);
+  if (!table.ok()) DUNLIN_TRY(storage::HeapWatch::outcome());
   DUNLIN_TRY(RequestBudget::outcome());
   return table;
 }
@@ -1167,7 +1168,6 @@ Reader::~Reader() = default;
 
 Result<Reader> Reader::open(const std::string& path, const std::string& tables,
                             std::set<std::string> labels) {
-  sqlite3_hard_heap_limit64(kMemoryMax + RequestBudget::memory_of_all());
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(storage::Connection file, storage::open_log_file(path));
   impl->newest = shared_for_file<NewestCatalog>(path);
@@ -1189,7 +1189,9 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables,
 Result<Table> Reader::query(const std::string& sql, std::span<const Value> parameters,
                             const QueryLimits& limits) {
   Result<Table> table = impl_->query_in_budget(sql, parameters, limits, {});
-  if (table.ok()) table->warnings = read_set().warnings();
+  if (!table.ok()) return table;
+  table->warnings = read_set().warnings();
+  for (const ColumnType& type : column_types()) table->types.push_back(type.name);
   return table;
 }
 

@@ -62,9 +62,8 @@ struct QueryLimits {
 class Reader {
  public:
   // Opens a database. Returns `not_found` if the file is missing or empty, `unsupported` for
-  // another schema version, or `invalid_argument` if it is not a Dunlin database. Also sets
-  // SQLite's process-wide heap limit to 256 MiB. `tables`, if not empty, overrides the path of
-  // tables.db.
+  // another schema version, or `invalid_argument` if it is not a Dunlin database. `tables`, if
+  // not empty, overrides the path of tables.db.
   //
   // With `labels`, the reader is limited for good to the devices that have one of them at the time
   // of each query. Its SQL has only the tables of readings, and it asks no archives.

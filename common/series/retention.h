@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "common/base/shared_tables.h"
 #include "common/base/time.h"
 #include "common/storage/sqlite.h"
-#include "dunlin/tables.h"
 
 // The rules that say how long gateways keep readings (docs/internals/history.md, "Who sets
 // retention").

@@ -71,6 +71,9 @@ void* resize_for_sqlite(void* block, int size) {
                               nullptr};
   DUNLIN_CHECK(sqlite3_config(SQLITE_CONFIG_MALLOC, &methods) == SQLITE_OK);
   RequestBudget::set_machine_memory(machine_memory());
+  // The budgets come on top of the node's own share, so requests cannot take that from its writes.
+  constexpr std::int64_t kOwnBytesMax = 256 << 20;
+  sqlite3_hard_heap_limit64(kOwnBytesMax + RequestBudget::memory_of_all());
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include "common/base/request_budget.h"
 #include "common/base/text.h"
+#include "common/storage/heap_watch.h"
 #include "common/storage/slow_functions.h"
 
 namespace dunlin::storage {
@@ -156,7 +157,9 @@ Result<Sandbox> Sandbox::enter(Connection connection, Rules rules) {
       sqlite3_set_authorizer(db, sandbox_authorize, sandbox.rules_.get()) != SQLITE_OK ||
       refuse("last_insert_rowid") != SQLITE_OK || refuse("changes") != SQLITE_OK)
     return sqlite_error(db, "cannot restrict a connection");
-  const auto progress = [](void* data) { return static_cast<Rules*>(data)->expired() ? 1 : 0; };
+  const auto progress = [](void* data) {
+    return HeapWatch::interrupts() || static_cast<Rules*>(data)->expired() ? 1 : 0;
+  };
   sqlite3_progress_handler(db, kInstructionsBetweenChecks, progress, sandbox.rules_.get());
   // These functions also keep the rules alive until SQLite has closed the connection.
   DUNLIN_TRY(limit_slow_functions(sandbox, [kept = sandbox.rules_] { return kept->expired(); }));

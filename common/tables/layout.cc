@@ -99,13 +99,6 @@ std::string create_table(const std::string& name, const Table& table, Form form)
 // Table definitions contain expressions of other nodes, so each statement is compiled alone.
 using Statements = std::vector<std::string>;
 
-// INSERT OR IGNORE would silently skip a row whose id is NULL, so a trigger reports such ids.
-std::string create_trigger(const Table& table) {
-  return "CREATE TRIGGER dunlin_id_" + hex_id(table.id) + " BEFORE INSERT ON " +
-         in_quotes(table.name) + " WHEN NEW." + in_quotes(table.definition.key[0].name) +
-         " IS NULL BEGIN SELECT dunlin_null_id(); END;";
-}
-
 // Returns the columns of each SQLite index by its name. These are plain indexes even for UNIQUE,
 // because rows from other nodes must never be refused.
 std::map<std::string, std::string> stored_indexes(const Table& table) {
@@ -157,7 +150,6 @@ Statements change_table(const Table* former, const Table& table) {
   Statements sql = former == nullptr ? Statements{create_table(table.name, table, Form::stored)}
                    : appended        ? *appended
                                      : copy_table(*former, table);
-  if (!appended && table.definition.has_id()) sql.push_back(create_trigger(table));
   auto existing = appended ? stored_indexes(*former) : std::map<std::string, std::string>();
   for (const auto& [name, columns] : stored_indexes(table)) {
     if (existing.erase(name) == 0)
@@ -239,6 +231,27 @@ Error orphan_error() {
           "FOREIGN KEY constraint failed: the write leaves a row without the parent that it names"};
 }
 
+Result<void> add_triggers(storage::Sandbox& db, const Schema& schema) {
+  for (const auto& table : schema.tables()) {
+    const std::string id = hex_id(table->id), name = in_quotes(table->name);
+    // These name a function that only our own connection has, so SQLite refuses to compile a write
+    // on any other. RAISE() would be clearer, but would also stop 0.4.0 after a failed update.
+    for (const std::string verb : {"INSERT", "UPDATE", "DELETE"}) {
+      DUNLIN_TRY(db.run("CREATE TRIGGER IF NOT EXISTS main.dunlin_only_" + verb + id + " AFTER " +
+                        verb + " ON " + name + " WHEN 0 BEGIN SELECT dunlin_null_id(); END"));
+    }
+    // INSERT OR IGNORE would silently skip a row whose id is NULL, so a trigger reports such ids.
+    if (!table->definition.has_id()) continue;
+    DUNLIN_TRY(db.run("CREATE TEMP TRIGGER IF NOT EXISTS dunlin_null_" + id +
+                      " BEFORE INSERT ON main." + name + " WHEN NEW." +
+                      in_quotes(table->definition.key[0].name) +
+                      " IS NULL BEGIN SELECT dunlin_null_id(); END"));
+  }
+  // We run only the temporary ones. With a trigger, INSERT first collects all rows of its SELECT.
+  sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_TRIGGER, 0, nullptr);
+  return {};
+}
+
 Result<void> lay_out(storage::Sandbox& db, const TableList& former, const Schema& schema) {
   // A view could hide a table from the following statements.
   DUNLIN_TRY(storage::drop_views(db));
@@ -261,6 +274,7 @@ Result<void> lay_out(storage::Sandbox& db, const TableList& former, const Schema
   for (const auto& table : schema.tables()) {
     for (const std::string& sql : change_table(kept[table->id], *table)) DUNLIN_TRY(db.run(sql));
   }
+  DUNLIN_TRY(add_triggers(db, schema));
   DUNLIN_TRY(show_schema(db, schema));
   DUNLIN_TRY(storage::create_views(db, "main"));
   return {};

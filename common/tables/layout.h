@@ -18,4 +18,8 @@ std::string orphans_query(const Table& table, const Table::ForeignKey& key, cons
 // Returns the error for a local write that would make an orphan.
 Error orphan_error();
 
+// Makes writes of other programs fail, because no log would have their rows, and refuses NULL as an
+// id. A new connection needs this call, and lay_out() repeats it.
+Result<void> add_triggers(storage::Sandbox& db, const Schema& schema);
+
 }  // namespace dunlin::tables

@@ -4,6 +4,7 @@
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/core/log/limits.h"
+#include "common/storage/heap_watch.h"
 #include "common/tables/change_applier.h"
 #include "common/tables/layout.h"
 #include "common/tables/operator_mark.h"
@@ -213,6 +214,9 @@ class Tables::Script {
 
   Result<void> define(std::vector<Definition> made) {
     if (made.empty()) return {};
+    if (!tables_.self_.may_define)
+      return {Errc::untrusted,
+              "this node may not define tables; run the statement at a server of the fleet"};
     tables_.statements_.clear();
     for (Definition& definition : made) {
       if (schema_.is_agreed(definition) != tables_.rehearsing_)
@@ -427,7 +431,7 @@ class Tables::Script {
 };
 
 Result<Written> Tables::define(const Sql& script, UtcMicros now) {
-  if (!self_.may_define) return {Errc::untrusted, "this node may not define tables"};
+  const storage::HeapWatch heap;
   DUNLIN_TRY(check_complete());
   DUNLIN_TRY(begin(Scope::structure));
   guard_.enter(nullptr, rehearsing_);  // starts the time limit for has_row()

@@ -7,6 +7,7 @@
 #include "common/tables/change_applier.h"
 #include "common/tables/describe.h"
 #include "common/tables/fleet_schema.h"
+#include "common/tables/layout.h"
 #include "common/tables/parse_definitions.h"
 
 namespace dunlin::tables {
@@ -66,6 +67,7 @@ Result<void> Tables::prepare() {
       DUNLIN_TRY(store_->schema().add(definition, 0));
   }
   DUNLIN_TRY(store_->settle());
+  DUNLIN_TRY(add_triggers(store_->db(), store_->schema()));
   const Result<void> done = transaction_->commit();
   transaction_.reset();
   return done;
@@ -249,7 +251,7 @@ Result<Written> Tables::compact(const CompactionPolicy& policy) {
     if (!ended_bytes_.contains(track)) DUNLIN_TRY(plan_compaction(track));
     DUNLIN_ASSIGN(const LogCursor own, store_->cursor({self_.log.node, self_.log.epoch, track}));
     const bool dropped = track == kTablesTrack && std::exchange(dropped_, false);
-    if (dropped) measure_at_[track] = 0;
+    if (dropped || policy.measures_now) measure_at_[track] = 0;
     if (own.bytes + ended_bytes_[track] < std::max(policy.bytes_min, measure_at_[track])) continue;
     DUNLIN_ASSIGN(compaction_, plan_compaction(track));
     if (compaction_.logs.empty()) continue;

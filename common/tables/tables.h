@@ -17,7 +17,7 @@
 namespace dunlin::tables {
 
 // Stores replicated tables in one SQLite file. Other connections may read the file at any time, but
-// must not write to it. Not thread-safe. Starts no threads and does no network I/O.
+// cannot change its rows. Not thread-safe. Starts no threads and does no network I/O.
 //
 // To write:
 //
@@ -71,6 +71,10 @@ class Tables {
   // - `unsupported`: the write concerns agreed tables, so it needs a gateway with [consensus].
   Result<Written> write(std::span<const Sql> statements, UtcMicros now);
   Result<Written> write(const Sql& statement, UtcMicros now) { return write({&statement, 1}, now); }
+  // Like write(), but asks for one statement at a time. `next` gets the rows that the last one has
+  // returned and changed. It returns nothing to end the write, or an error to roll it back.
+  using NextStatement = std::function<Result<std::optional<Sql>>(Written last)>;
+  Result<Written> transact(const NextStatement& next, UtcMicros now);
   // Describes the uncommitted write as a result set with the columns `table`, `key` and `change`.
   SqlResult describe(const Written& written);
   // Commits the open transaction. `seq` is the sequence number of the write's log entry. If the
@@ -147,6 +151,10 @@ class Tables {
   Result<std::string> with_readings(std::string_view statement, const Sql& sql);
   Result<std::string> select_readings(const std::string& query, const Sql& sql);
   Result<void> run(Prepared& prepared);
+  Result<void> run_as_user(const Sql& sql);
+  // Makes one change of all rows that `run_statements` writes.
+  Result<Change> record(const std::function<Result<void>()>& run_statements,
+                        const std::string& user, UtcMicros now);
   Result<Change> record(std::span<const Sql> statements, UtcMicros now);
   Result<void> choose_log(const Recorder::Rows& rows);
   Result<void> check_quota(std::int64_t used_before);
@@ -168,6 +176,7 @@ class Tables {
   struct Running {
     std::optional<Recorder> recorder;
     std::optional<std::int64_t> changes;  // how many rows its last statement changed
+    std::size_t changed_rows = 0;         // the sum of these counts
     SqlResult returned;
     std::size_t parameters = 0;  // the greatest number of parameters in a statement so far
     bool begun = false;          // BEGIN lacks its COMMIT
@@ -178,6 +187,7 @@ class Tables {
 
     void reset() {
       changes.reset();
+      changed_rows = 0;
       returned = {};
       parameters = 0;
       begun = false;

@@ -56,6 +56,8 @@ struct CompactionPolicy {
   // The logs must be this many times as large as the snapshot. After a drop it is enough that the
   // snapshot saves `bytes_min`.
   std::uint64_t times = 3;
+  // Measures the snapshot although the logs have grown little since the last measurement.
+  bool measures_now = false;
 };
 
 struct Applied {

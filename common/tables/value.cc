@@ -96,6 +96,14 @@ Value as_real(const Value& value) {
                                             : value;
 }
 
+Value value_of(const SqlValue& value) {
+  if (const auto* integer = std::get_if<std::int64_t>(&value)) return *integer;
+  if (const auto* real = std::get_if<double>(&value)) return Value::real(*real);
+  if (const auto* text = std::get_if<std::string>(&value)) return *text;
+  if (const auto* blob = std::get_if<Bytes>(&value)) return Value::blob(*blob);
+  return {};
+}
+
 SqlValue to_sql_value(Value value) {
   switch (value.kind) {
     case Value::Kind::null:

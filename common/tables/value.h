@@ -49,6 +49,7 @@ Value shortened(Value value, std::size_t bytes_max);
 // Converts an integer to a real, as a REAL column does. Returns other values unchanged.
 Value as_real(const Value& value);
 
+Value value_of(const SqlValue& value);
 SqlValue to_sql_value(Value value);
 
 // Convert from and to SQLite. bind_value() does not copy, so `value` must stay valid while the

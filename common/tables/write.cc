@@ -3,6 +3,7 @@
 
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/storage/heap_watch.h"
 #include "common/tables/layout.h"
 #include "common/tables/local_change.h"
 #include "common/tables/tables.h"
@@ -179,21 +180,48 @@ Result<bool> Tables::has_row(const Sql& query) {
   return found.ok() ? found : guard_.explain(found.error());
 }
 
+Result<Written> Tables::transact(const NextStatement& next, UtcMicros now) {
+  DUNLIN_TRY(check_complete());
+  DUNLIN_TRY(begin(Scope::rows));
+  const auto run_statements = [&]() -> Result<void> {
+    while (true) {
+      DUNLIN_ASSIGN(const std::optional<Sql> sql,
+                    next({.rows = std::exchange(running_.changed_rows, 0),
+                          .returned = std::exchange(running_.returned, {})}));
+      if (!sql) return {};
+      DUNLIN_TRY(run_as_user(*sql));
+    }
+  };
+  return finish(record(run_statements, "", now));
+}
+
+Result<void> Tables::run_as_user(const Sql& sql) {
+  const storage::HeapWatch heap;
+  guard_.set_administrator(sql.administers);
+  Result<void> done = run(sql);
+  if (done.ok() && scope_ == Scope::rows) done = check_end(sql);
+  if (done.ok()) return {};
+  DUNLIN_TRY(storage::HeapWatch::outcome());
+  return guard_.explain(as_constraint_error(store_->db().raw(), done.error()));
+}
+
 Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
+  const auto run_statements = [&]() -> Result<void> {
+    for (const Sql& sql : statements) DUNLIN_TRY(run_as_user(sql));
+    return {};
+  };
+  return record(run_statements, statements.empty() ? "" : statements.front().user, now);
+}
+
+Result<Change> Tables::record(const std::function<Result<void>()>& run_statements,
+                              const std::string& user, UtcMicros now) {
   sqlite3* db = store_->db().raw();
   // Foreign keys are off at all other times, because rows of other nodes are never refused.
   const bool foreign_keys = store_->schema().has_foreign_keys();
   if (foreign_keys)
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, int{running_.foreign_keys}, nullptr);
   guard_.enter(&running_.recorder.emplace(db, store_->schema()), rehearsing_);
-  Result<void> done;
-  for (const Sql& sql : statements) {
-    guard_.set_administrator(sql.administers);
-    done = run(sql);
-    if (done.ok() && scope_ == Scope::rows) done = check_end(sql);
-    if (!done.ok()) break;
-  }
-  if (!done.ok()) done = guard_.explain(as_constraint_error(db, done.error()));
+  const Result<void> done = run_statements();
   guard_.leave();
   sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, 0, nullptr);
   Recorder::Rows rows = std::move(running_.recorder->rows());
@@ -208,7 +236,7 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   // While SQLite counts an orphan, a later part of a script may still insert its parent.
   if (foreign_keys && !running_.allows_orphans && !counts_orphans(db))
     DUNLIN_TRY(local.check_foreign_keys());
-  if (!statements.empty()) DUNLIN_TRY(local.record_user(statements.front().user));
+  DUNLIN_TRY(local.record_user(user));
   DUNLIN_ASSIGN(Change change, local.build(now));
   DUNLIN_TRY(check_quota(used));
   if (own_entry_waits_ && changes_a_counter(change))
@@ -436,7 +464,10 @@ Result<void> Tables::run(Prepared& prepared) {
     }
   }
   prepared.statement.reset();
-  if (sqlite3_stmt_readonly(raw) == 0) running_.changes = sqlite3_changes64(sqlite3_db_handle(raw));
+  if (sqlite3_stmt_readonly(raw) == 0) {
+    running_.changes = sqlite3_changes64(sqlite3_db_handle(raw));
+    running_.changed_rows += static_cast<std::size_t>(*running_.changes);
+  }
   for (int i = 0; i < sqlite3_column_count(raw); ++i)
     bytes += result.columns.emplace_back(sqlite3_column_name(raw, i)).size();
   if (bytes > kReturnedBytesMax)

@@ -1,7 +1,7 @@
 #pragma once
 
+#include "common/base/shared_tables.h"
 #include "common/node/node_view.h"
-#include "dunlin/tables.h"
 #include "gateway/corrections/correction_request.h"
 
 namespace dunlin::gateway {

@@ -16,7 +16,7 @@ PeerLink::PeerLink(feature::Context& context)
 
 Result<std::unique_ptr<PeerLink>> PeerLink::open(feature::Context& context) {
   std::unique_ptr<PeerLink> self(new PeerLink(context));
-  const DatabaseOptions& options = context.config().database;
+  const LogDatabaseOptions& options = context.config().database;
   DUNLIN_ASSIGN(self->membership_, security::load_membership(options.data_dir));
   DUNLIN_ASSIGN(const auto key,
                 security::NodeKey::load_or_create(security::key_file(options.data_dir)));

@@ -4,12 +4,12 @@
 #include <mutex>
 #include <thread>
 
+#include "common/base/shared_tables.h"
 #include "common/daemon/node_config.h"
 #include "common/fleet/rollout.h"
 #include "common/node/node.h"
 #include "common/series/corrections/correction.h"
 #include "common/series/follow/tail.h"
-#include "dunlin/tables.h"
 #include "gateway/manage/lost_changes.h"
 
 namespace dunlin::gateway {
@@ -101,7 +101,7 @@ class Controller {
   node::ControlChannel& channel_;
   const std::string log_path_;
   SharedTables& tables_;
-  const DatabaseOptions options_;
+  const LogDatabaseOptions options_;
   std::unique_ptr<Signer> signer_;
   Bytes certificate_;
   OnOwnInputs on_own_inputs_;

@@ -40,7 +40,7 @@ class Releases {
   Result<std::string> upload(const http::Request& request);
 
   node::ControlChannel& channel_;
-  const DatabaseOptions options_;
+  const LogDatabaseOptions options_;
   NodeId self_;
   std::optional<NodeId> authority_;  // nothing in a fleet without certificates
   std::vector<std::string> filters_;

@@ -209,19 +209,15 @@ class Monitor {
 Feature retention_feature(config::Table& root) {
   using retention::Monitor;
   const auto quota = retention::QuotaConfig::read(root.table("quota"));
-  const auto prepare = [](Setup& setup) {
-    // This tells Database::open() that the program enforces the limits.
-    setup.database.may_expire = [](const LogId&, const Interval&) { return true; };
-  };
-  return {.prepare = prepare, .start = [quota](Context& context) -> Result<void> {
-            retention::Rules& rules = context.keep(std::make_unique<retention::Rules>(context));
-            retention::add_endpoints(context, rules);
-            context.keep(std::make_unique<retention::QuotaKeeper>(context, quota));
-            Monitor& monitor = context.keep(std::make_unique<Monitor>(context, rules));
-            context.on_status(std::bind_front(&Monitor::add_status, &monitor));
-            context.on_metrics(std::bind_front(&Monitor::add_metrics, &monitor));
-            return {};
-          }};
+  return {.start = [quota](Context& context) -> Result<void> {
+    retention::Rules& rules = context.keep(std::make_unique<retention::Rules>(context));
+    retention::add_endpoints(context, rules);
+    context.keep(std::make_unique<retention::QuotaKeeper>(context, quota));
+    Monitor& monitor = context.keep(std::make_unique<Monitor>(context, rules));
+    context.on_status(std::bind_front(&Monitor::add_status, &monitor));
+    context.on_metrics(std::bind_front(&Monitor::add_metrics, &monitor));
+    return {};
+  }};
 }
 
 }  // namespace dunlin::gateway

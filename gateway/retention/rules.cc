@@ -43,7 +43,7 @@ Result<void> check_arrived(storage::Connection& tables, const replication::NodeS
 
 }  // namespace
 
-std::vector<RetentionRule> local_rules(const DatabaseOptions& options) {
+std::vector<RetentionRule> local_rules(const LogDatabaseOptions& options) {
   using Source = RetentionRule::Source;
   std::vector<RetentionRule> rules;
   bool expires = false;

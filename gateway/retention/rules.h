@@ -10,7 +10,7 @@ using series::RetentionRule;
 using series::RetentionRules;
 
 // Returns the rules that the sections [[track]] and [[stream]] of a gateway stand for.
-std::vector<RetentionRule> local_rules(const DatabaseOptions& options);
+std::vector<RetentionRule> local_rules(const LogDatabaseOptions& options);
 
 // Decides when a gateway has had the chance to learn of newer rules. It may have been off for
 // long, come from a backup, or be cut off from its fleet.

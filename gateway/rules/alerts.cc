@@ -79,7 +79,7 @@ std::string some_of(std::vector<std::string> names) {
 
 }  // namespace
 
-Alerts::Alerts(Database& database, node::NodeView& node, SharedTables& tables,
+Alerts::Alerts(LogDatabase& database, node::NodeView& node, SharedTables& tables,
                Controller& controller, const daemon::NodeConfig& config, const Channels& channels,
                RuleManager::OwnInputs own_inputs)
     : problems_(node.problems()),

@@ -14,7 +14,7 @@ namespace dunlin::gateway {
 class Alerts {
  public:
   // All arguments but `channels` must outlive this object.
-  Alerts(Database& database, node::NodeView& node, SharedTables& tables, Controller& controller,
+  Alerts(LogDatabase& database, node::NodeView& node, SharedTables& tables, Controller& controller,
          const daemon::NodeConfig& config, const Channels& channels,
          RuleManager::OwnInputs own_inputs);
 
@@ -86,7 +86,7 @@ class Alerts {
   ProblemList& problems_;
   const bool is_further_server_;
   SharedTables& tables_;
-  const DatabaseOptions& options_;
+  const LogDatabaseOptions& options_;
   const std::string self_;
 
   std::mutex work_mutex_;  // guards the members up to `mutex_`

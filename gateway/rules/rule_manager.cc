@@ -137,8 +137,8 @@ rules::SavedStates::node_type extract_engine(rules::SavedStates& states, const s
 
 }  // namespace
 
-RuleManager::RuleManager(Database& database, node::NodeView& node, Controller& controller,
-                         const DatabaseOptions& options, OwnInputs own_inputs)
+RuleManager::RuleManager(LogDatabase& database, node::NodeView& node, Controller& controller,
+                         const LogDatabaseOptions& options, OwnInputs own_inputs)
     : database_(database),
       node_(node),
       controller_(controller),

@@ -54,8 +54,8 @@ class RuleManager {
  public:
   using OwnInputs = std::function<std::string()>;  // see feature::Context::inputs
   // All arguments must outlive this object.
-  RuleManager(Database& database, node::NodeView& node, Controller& controller,
-              const DatabaseOptions& options, OwnInputs own_inputs);
+  RuleManager(LogDatabase& database, node::NodeView& node, Controller& controller,
+              const LogDatabaseOptions& options, OwnInputs own_inputs);
 
   // Makes the next update() read the limits of this table again; "" stands for all tables.
   void note_changed_table(const std::string& table);
@@ -121,10 +121,10 @@ class RuleManager {
   void update_queries();
   Result<void> evaluate(const Moment& now);
 
-  Database& database_;
+  LogDatabase& database_;
   node::NodeView& node_;
   Controller& controller_;
-  const DatabaseOptions& options_;
+  const LogDatabaseOptions& options_;
   const OwnInputs own_inputs_;
   std::map<std::string, ManagedRule> rules_;
   std::uint64_t view_version_ = 0;

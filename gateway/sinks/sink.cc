@@ -43,7 +43,7 @@ const Error kSinkStarts{Errc::backpressure, "the sink is starting; try again"};
 
 }  // namespace
 
-Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
+Sink::Sink(SinkConfig config, const LogDatabaseOptions& gateway)
     : config_(std::move(config)),
       log_path_(log_file_in(gateway.data_dir)),
       folder_(gateway.data_dir + "/sinks/" + config_.name),

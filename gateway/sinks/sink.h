@@ -4,9 +4,9 @@
 #include <mutex>
 
 #include "common/base/telemetry/rate_limit.h"
+#include "common/node/log_database.h"
 #include "common/node/node_view.h"
 #include "common/series/corrections/rewrite.h"
-#include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
 #include "gateway/sinks/correcting.h"
 #include "gateway/sinks/table_copies.h"
@@ -33,7 +33,7 @@ class Sink {
  public:
   // Create the sink before the gateway opens its database. A new sink skips the entries that are
   // stored at that moment.
-  Sink(SinkConfig config, const DatabaseOptions& gateway);
+  Sink(SinkConfig config, const LogDatabaseOptions& gateway);
 
   // Feeds the output until `stop` is requested. Logs errors and tries again. `node`, if given,
   // lists the sink's problems and tells which other gateways are connected.

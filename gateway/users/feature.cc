@@ -28,7 +28,7 @@ using api::Rights;
 constexpr const char* kDeviceCookie = "dunlin-known-";
 constexpr std::int64_t kCookieSecondsMax = 400 * 86400;  // browsers keep no cookie for longer
 
-bool is_managing_gateway(const DatabaseOptions& database) {
+bool is_managing_gateway(const LogDatabaseOptions& database) {
   const auto membership = security::load_membership(database.data_dir);
   return membership.ok() && (!*membership || (*membership)->certificate.member()->may_manage());
 }
@@ -335,7 +335,7 @@ void add_user_routes(Context& context, UserEndpoints& endpoints, PasswordQueue& 
 }
 
 Result<void> start_users(Context& context) {
-  const DatabaseOptions& database = context.config().database;
+  const LogDatabaseOptions& database = context.config().database;
   api::Guard& guard = api_of(context).guard();
   Accounts& accounts =
       context.keep(std::make_unique<Accounts>(database.data_dir + "/" + kUsersFile, database.name));

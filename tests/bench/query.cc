@@ -9,10 +9,10 @@
 #include <map>
 
 #include "common/base/random.h"
+#include "common/node/log_database.h"
 #include "common/query/query.h"
 #include "common/security/keys.h"
 #include "common/storage/log_store.h"
-#include "dunlin/database.h"
 #include "tests/support/compaction.h"
 #include "tests/support/process.h"
 #include "tests/support/segment_maker.h"
@@ -153,10 +153,10 @@ Result<std::uint64_t> finish_background_work(const std::string& path, const Node
 Result<void> measure_dunlin(const QueryOptions& options, Figures& out) {
   test::TempDir folder;
   DUNLIN_ASSIGN(auto database,
-                Database::open({.name = "bench",
-                                .data_dir = folder.path().string(),
-                                .bytes_max = 0,
-                                .tracks = {{.flush_interval = std::chrono::hours(1)}}}));
+                LogDatabase::open({{.name = "bench",
+                                    .data_dir = folder.path().string(),
+                                    .bytes_max = 0,
+                                    .tracks = {{.flush_interval = std::chrono::hours(1)}}}}));
   const StreamSchema schema{"weather",
                             {{"temperature", FieldType::decimal, "Cel", 2},
                              {"humidity", FieldType::decimal, "%", 1},
@@ -279,10 +279,10 @@ Result<void> measure_sqlite(const QueryOptions& options, Figures& out) {
 Result<Figures> run_meters(const QueryOptions& options) {
   test::TempDir folder;
   DUNLIN_ASSIGN(auto database,
-                Database::open({.name = "bench",
-                                .data_dir = folder.path().string(),
-                                .bytes_max = 0,
-                                .tracks = {{.flush_interval = std::chrono::hours(1)}}}));
+                LogDatabase::open({{.name = "bench",
+                                    .data_dir = folder.path().string(),
+                                    .bytes_max = 0,
+                                    .tracks = {{.flush_interval = std::chrono::hours(1)}}}}));
   const StreamSchema schema{
       "power", {{"meter", FieldType::tag, "", 0}, {"energy", FieldType::decimal, "kWh", 3}}};
   Random random(7);

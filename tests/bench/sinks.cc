@@ -31,7 +31,7 @@ double quantile_of(std::vector<double> values, double share) {
   return values.at(static_cast<std::size_t>(share * static_cast<double>(values.size() - 1)));
 }
 
-Result<std::unique_ptr<Database>> open_device(test::Fleet& fleet, const std::string& name) {
+Result<Database> open_device(test::Fleet& fleet, const std::string& name) {
   return Database::open({.name = name,
                          .data_dir = fleet.folder().file(name),
                          .broker_url = fleet.broker().url(),
@@ -55,7 +55,7 @@ Result<void> fill_device(Database& device, std::int64_t readings, std::mt19937& 
     }
     DUNLIN_TRY(device.append(air, std::move(rows)));
   }
-  return device.wait_for_gateway(std::chrono::minutes(5));
+  return device.sync(1, std::chrono::minutes(5));
 }
 
 // The rival reads the same rows from a file on the server, into the emptied table of the sink.
@@ -184,10 +184,10 @@ class LiveProbe {
     rows.begin_row(utc_now());
     rows.add_integer(1);
     DUNLIN_TRY(device_->append({"live", {{"n", FieldType::int64, ""}}}, std::move(rows)));
-    return device_->flush(std::chrono::seconds(30));
+    return device_->flush();
   }
 
-  std::unique_ptr<Database> device_;
+  std::optional<Database> device_;
   std::unique_ptr<PGconn, decltype(&PQfinish)> listener_{nullptr, PQfinish};
   std::mt19937 random_{1};
 };
@@ -285,8 +285,8 @@ Result<std::unique_ptr<FilledGateway>> FilledGateway::make(std::int64_t readings
   DUNLIN_TRY(made->fleet_.start());
   std::mt19937 random(1);
   for (int i = 0; i < kFillingDevices; ++i) {
-    DUNLIN_ASSIGN(const auto device, open_device(made->fleet_, "device-" + std::to_string(i)));
-    DUNLIN_TRY(fill_device(*device, (readings + i) / kFillingDevices, random));
+    DUNLIN_ASSIGN(auto device, open_device(made->fleet_, "device-" + std::to_string(i)));
+    DUNLIN_TRY(fill_device(device, (readings + i) / kFillingDevices, random));
   }
   return made;
 }

@@ -12,11 +12,11 @@
 #include <thread>
 
 #include "common/base/wall_clock.h"
+#include "common/node/log_database.h"
 #include "common/node/node.h"
 #include "common/query/query.h"
 #include "common/storage/log_store.h"
 #include "common/tables/service/table_service.h"
-#include "dunlin/database.h"
 #include "tests/bench/byte_counter.h"
 #include "tests/bench/fleet.h"
 #include "tests/support/segment_maker.h"
@@ -95,10 +95,9 @@ class LocalNode {
   explicit LocalNode(const test::TempDir& folder) : data_dir_(folder.file("node")) {}
 
   Result<void> start() {
-    DUNLIN_ASSIGN(
-        database_,
-        Database::open(
-            {.name = "bench", .role = Role::gateway, .data_dir = data_dir_, .bytes_max = 0}));
+    DUNLIN_ASSIGN(database_,
+                  LogDatabase::open(
+                      {{.name = "bench", .data_dir = data_dir_, .bytes_max = 0}, Role::gateway}));
     tables_ = tables::TableService::start(node::Node::of(*database_), data_dir_);
     return {};
   }
@@ -135,7 +134,7 @@ class LocalNode {
 
  private:
   const std::string data_dir_;
-  std::unique_ptr<Database> database_;
+  std::unique_ptr<LogDatabase> database_;
   std::unique_ptr<tables::TableService> tables_;
 };
 

@@ -73,7 +73,7 @@ void SimNode::set_keys(std::span<const std::uint64_t> keys) {
     certificates[id()] = options_.replica.certificate;
   }
   if (certificates.empty()) return;
-  // Stores the former certificates, as Database::open() does.
+  // Stores the former certificates, as LogDatabase::open() does.
   DUNLIN_CHECK(open_store().ok());
   auto db = storage::Connection::open(store_->data_dir() + "/log.db", SQLITE_OPEN_READWRITE);
   for (const auto& [former, certificate] : certificates) {

@@ -4,7 +4,7 @@
 #include <mutex>
 #include <vector>
 
-#include "dunlin/tables.h"
+#include "common/base/shared_tables.h"
 #include "tests/support/eventually.h"
 
 namespace dunlin::test {

@@ -1,12 +1,16 @@
 #pragma once
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
 
 #include <memory>
 
+#include "common/api/http_api.h"
+#include "common/base/data_files.h"
+#include "common/node/local_socket.h"
 #include "common/node/node.h"
 #include "common/security/keys.h"
-#include "common/tables/service/local_server.h"
+#include "common/tables/service/table_service.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::test {
@@ -26,11 +30,20 @@ class TableNode {
     ASSERT_TRUE(node.ok()) << node.error().message();
     node_ = *std::move(node);
     tables_ = tables::TableService::start(*node_, folder_.path());
-    const auto missing =
-        std::make_shared<node::MissingReadingsWatch>(*node_, folder_.file("log.db"), role_);
-    ASSERT_TRUE(tables::serve_locally(*tables_, folder_.path(), missing).ok());
+  }
+  // Lets SharedTables::connect() reach the tables. The API takes their events for itself.
+  void serve() {
+    config_.database.data_dir = folder_.path();
+    socket_.emplace(node::LocalSocket::listen(folder_.path(), kCommandSocket, SOCK_STREAM).value());
+    context_.emplace(
+        feature::Context::Parts{*node_, config_, folder_.file("log.db"), tables_.get()});
+    api::HttpApi& api = api::HttpApi::attach(*context_);
+    ASSERT_TRUE(api.start().ok());
+    api.answer_commands(FileDescriptor(::fcntl(socket_->fd(), F_DUPFD_CLOEXEC, 0)));
   }
   void stop() {
+    context_.reset();
+    socket_.reset();
     tables_.reset();
     node_.reset();
   }
@@ -42,6 +55,9 @@ class TableNode {
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
   std::unique_ptr<node::Node> node_;
   std::unique_ptr<tables::TableService> tables_;
+  daemon::NodeConfig config_;
+  std::optional<node::LocalSocket> socket_;
+  std::optional<feature::Context> context_;
 };
 
 }  // namespace dunlin::test

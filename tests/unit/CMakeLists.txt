@@ -1,5 +1,6 @@
 add_subdirectory(agent/micro)
 add_subdirectory(common/core)
+add_subdirectory(library)
 
 dunlin_tests(unit_tests
   CHECK "short packages=fdisk,mtools,openssl,prometheus,tzdata,xz-utils,zstd"

@@ -34,7 +34,7 @@ std::string folder_of(const std::string& path) {
   return folder.generic_string();
 }
 
-const std::vector<std::string> kProduct = {"common", "agent", "cli", "gateway"};
+const std::vector<std::string> kProduct = {"common", "library", "agent", "cli", "gateway"};
 
 std::vector<Source> sources() {
   const fs::path root = DUNLIN_SOURCE_DIR;
@@ -75,6 +75,7 @@ bool may_include(const std::string& from, const std::string& to) {
   // A server's other programs are parts of `dunlin`. They and the gateway's features share only
   // `common`, so no gateway links the authority.
   if (from == "gateway/server") return to.starts_with("common/");
+  if (from == "library") return to.starts_with("common/");
   // Features see the node only through their context.
   if (from == "agent" || from == "gateway")
     return to.starts_with("common/") && to != "common/core/replication" &&
@@ -148,9 +149,8 @@ TEST(Architecture, FeaturesDoNotTakeTheNodeOutOfADatabase) {
       if (line.find("Node::of(") != line.npos) users.insert(source.path);
     }
   }
-  const std::set<std::string> assemblers = {"agent/manage/device.h", "common/node/database.cc",
-                                            "common/tables/service/open_tables.cc",
-                                            "gateway/main.cc"};
+  const std::set<std::string> assemblers = {"agent/manage/device.h", "common/node/log_database.cc",
+                                            "library/own_node.cc", "gateway/main.cc"};
   EXPECT_EQ(users, assemblers) << "take the part that you need from feature::Context";
 }
 

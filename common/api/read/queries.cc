@@ -67,17 +67,19 @@ http::Response Queries::stream(const http::Request& request, QueryPool::Kind kin
   const Result<query::RowWriter::Format> format = format_of(request);
   if (!format.ok()) return http::problem(format.error());
   const bool always = request.parameter("completeness") == "always";
-  return pool_.submit(kind, [this, always, originals = wants_originals(request), chosen = *format,
-                             lenient = header_suffices(request), types = place_of_types(request),
-                             send = std::move(send)](query::Reader& reader, http::Deferred& out,
-                                                     const std::stop_token& stop) {
-    ResultStream result(chosen, out, stop);
-    if (const auto shown = reader.show_originals(originals); !shown.ok())
-      return result.finish(shown);
-    result.rows().show_types(types);
-    result.set_completeness(begin_assessment(reader, always), lenient);
-    result.finish(send(reader, result));
-  });
+  return pool_.submit(kind,
+                      [this, always, originals = wants_originals(request), chosen = *format,
+                       lenient = header_suffices(request), types = place_of_types(request),
+                       exact = request.header("dunlin-values") == "exact", send = std::move(send)](
+                          query::Reader& reader, http::Deferred& out, const std::stop_token& stop) {
+                        ResultStream result(chosen, out, stop);
+                        if (const auto shown = reader.show_originals(originals); !shown.ok())
+                          return result.finish(shown);
+                        result.rows().show_types(types);
+                        if (exact) result.rows().keep_values_exact();
+                        result.set_completeness(begin_assessment(reader, always), lenient);
+                        result.finish(send(reader, result));
+                      });
 }
 
 http::Response Queries::no_tables() {
@@ -118,6 +120,12 @@ Result<void> Queries::refresh(SharedTables& tables) {
 }
 
 http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables) {
+  // A step takes none of the places of writes, because those may all wait for its transaction.
+  if (request.parameter("transaction")) {
+    Result<http::Response> done =
+        tables == nullptr ? no_tables() : tables::answer_step(*tables, request);
+    return done.ok() ? *std::move(done) : http::problem(done.error());
+  }
   const Result<tables::SqlRequest> sql = tables::read_sql_request(request);
   if (!sql.ok()) return http::problem(sql.error());
   if (sql->writes) {

@@ -6,11 +6,11 @@
 
 #include "common/api/auth/guard.h"
 #include "common/api/read/query_pool.h"
+#include "common/base/shared_tables.h"
 #include "common/http/message.h"
 #include "common/node/completeness.h"
 #include "common/series/scan/archive.h"
 #include "common/tables/service/table_endpoints.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::api {
 

@@ -1,5 +1,9 @@
 #include "common/api/tables/change_streams.h"
 
+#include <nlohmann/json.hpp>
+
+#include "common/tables/service/sql_json.h"
+
 namespace dunlin::api {
 
 namespace {
@@ -18,8 +22,9 @@ struct Watcher {
     cursor = read->cursor;
     std::string text;
     for (const RowEvent& event : read->events) {
-      text += "id: " + event.cursor + (event.reset ? "\nevent: reset" : "") +
-              "\ndata: " + event.json + "\n\n";
+      text += "id: " + event.cursor +
+              (event.kind == RowEvent::Kind::reset ? "\nevent: reset" : "") +
+              "\ndata: " + tables::event_json(event) + "\n\n";
     }
     return text;
   }
@@ -43,6 +48,11 @@ http::Response ChangeStreams::open(const http::Request& request) {
   if (tables_ == nullptr) {
     return http::problem(404, "no_tables", "Not Found",
                          "this node keeps no tables; add [tables] to its configuration");
+  }
+  if (const std::optional<std::string> cursor = request.parameter("after")) {
+    const Result<RowEvents> page = tables_->watch(*table, *cursor);
+    if (!page.ok()) return http::problem(page.error());
+    return {.body = tables::exact_json(*page).dump() + "\n"};
   }
   Watcher watcher{*tables_, *table, request.header("last-event-id")};
   Result<std::string> first = watcher.next();

@@ -1,7 +1,7 @@
 #pragma once
 
+#include "common/base/shared_tables.h"
 #include "common/http/message.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::api {
 

@@ -3,7 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/sha256.h"
-#include "dunlin/tables.h"
+#include "common/base/shared_tables.h"
 
 namespace dunlin::api {
 

@@ -177,8 +177,12 @@ Result<PostedColumns> posted_in(const json& body) {
 }  // namespace
 
 Result<PostedColumns> parse_posted_columns(const std::string& body) {
+  return posted_columns_in(parse_json(body));
+}
+
+Result<PostedColumns> posted_columns_in(const json& body) {
   try {
-    return posted_in(parse_json(body));
+    return posted_in(body);
   } catch (const json::exception&) {
     return {Errc::invalid_argument,
             R"(write the body like {"stream": "air", "columns": ["temp"], "rows": [[21.5]]})"};

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
+
 #include "common/base/time.h"
 #include "common/feature/appender.h"
 
@@ -12,6 +14,7 @@ struct PostedColumns {
 };
 // Returns `invalid_argument` with the first error.
 Result<PostedColumns> parse_posted_columns(const std::string& body);
+Result<PostedColumns> posted_columns_in(const nlohmann::json& body);
 // Returns whether a body is meant to have this form, and not plain objects.
 bool is_posted_columns(const std::string& body);
 

@@ -298,6 +298,7 @@ http::Response WriteEndpoints::finish(const Sender& sender, const PostedBody& bo
     long_text_ = counts.long_text;
     long_text_at_ = steady_now();
   }
+  if (!sender.flushes && receipt.empty()) return response;
   if (!committer_.joinable())
     committer_ = std::jthread([this](const std::stop_token& stop) { commit(stop); });
   const bool complete = counts.uncertain == 0 && !counts.times.empty();
@@ -336,7 +337,7 @@ void WriteEndpoints::commit(const std::stop_token& stop) {
 // Warns before writes fail for lack of room. Also, many clients drop refused lines without a word.
 void WriteEndpoints::add_problem(feature::Status& status) {
   constexpr std::uint64_t kMarginBytes = 128 << 20;
-  const DatabaseOptions& options = context_.config().database;
+  const LogDatabaseOptions& options = context_.config().database;
   const node::DiskState disk = context_.node().disk_state();
   if (options.role == Role::gateway && disk.disk_free > 0 &&
       disk.disk_free < options.disk_free_min + std::min(options.disk_free_min, kMarginBytes)) {

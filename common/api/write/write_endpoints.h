@@ -28,10 +28,14 @@ class WriteEndpoints {
   enum class Api { own, influx, influx3 };
   struct Sender {
     Sender(Api its_api, const http::Request& request)
-        : api(its_api), client(request), on_socket(request.client_user.has_value()) {}
+        : api(its_api),
+          client(request),
+          on_socket(request.client_user.has_value()),
+          flushes(api != Api::own || request.header("dunlin-flush") != "false") {}
     Api api;
     WritingClient client;
     bool on_socket;  // there the person who runs a command sees its errors
+    bool flushes;    // the answer waits until the readings are durable
   };
   struct Waiting {
     Api api;

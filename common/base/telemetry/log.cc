@@ -11,6 +11,7 @@
 #include <climits>
 #include <cmath>
 #include <mutex>
+#include <utility>
 
 #include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
@@ -34,6 +35,7 @@ std::mutex writing;
 // Each line begins with a further byte: 'w' for a warning or an error, else 'i'.
 std::array<char, 4096> recent;
 std::size_t recent_size = 0;
+std::function<void(Level, std::string_view)>* line_callback = nullptr;  // guarded by `writing`
 
 void keep_line(Level level, std::string_view line) {
   std::string kept(recent.data(), recent_size);
@@ -194,6 +196,11 @@ void set_output(int fd) {
   output = fd;
 }
 
+void set_callback(std::function<void(Level, std::string_view)> callback) {
+  const std::lock_guard lock(writing);
+  delete std::exchange(line_callback, callback ? new auto(std::move(callback)) : nullptr);
+}
+
 std::string recent_lines() {
   const std::lock_guard lock(writing);
   std::string lines;
@@ -222,6 +229,12 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
   static std::uint64_t lost = 0;  // lines dropped since the last successful write
   const std::lock_guard lock(writing);
   if (line_level >= Level::info) keep_line(line_level, line);
+  if (line_callback != nullptr) {
+    line.pop_back();
+    (*line_callback)(line_level, std::string_view(line).substr(line.find(" event=") + 1));
+    errno = caller_errno;
+    return;
+  }
   if (lost > 0) {
     const std::string gap =
         format_line(current_format, utc_now(), Level::warn, "log_lines_lost", {{"lines", lost}});

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <concepts>
 #include <cstdint>
+#include <functional>
 #include <initializer_list>
 #include <optional>
 #include <string>
@@ -70,6 +71,9 @@ void set_level(Level level);
 void set_format(Format format);
 // Writes lines to `fd` instead of standard error. The caller keeps the ownership of `fd`.
 void set_output(int fd);
+// Passes each line to a callback instead, from its event on. The calls take turns, and the callback
+// must not log. The former one does not run after this call. An empty one restores the output.
+void set_callback(std::function<void(Level, std::string_view line)> callback);
 // Returns the newest lines from the level `info` up, at most 4 KiB, with the oldest first. Warnings
 // and errors can always keep half of that room, and so can the other lines.
 std::string recent_lines();

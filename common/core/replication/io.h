@@ -54,7 +54,8 @@ struct Change {
   TableOp op;
   bool of_snapshot = false;  // the snapshot will replace earlier changes, and so free room
 };
-struct Flush {};  // turns all buffered readings into log entries now
+struct ExpectChange {};  // see ChangeLog::expect_change()
+struct Flush {};         // turns all buffered readings into log entries now
 struct LinkUp {};
 struct LinkDown {};
 // Reports what has crossed an agent's link since the start, and what still waits to be sent.
@@ -62,7 +63,8 @@ struct LinkUsed {
   std::uint64_t total_bytes = 0, unsent_bytes = 0;
   bool operator==(const LinkUsed&) const = default;
 };
-// Makes an agent send its stored readings now, whatever its schedule, and ask for Acks.
+// Makes an agent send its stored readings now, whatever its schedule, and ask for Acks. A peer
+// sends the Acks that it has put off.
 struct SendNow {};
 struct Received {
   TopicClass topic = TopicClass::gossip;
@@ -123,7 +125,7 @@ struct DeadlinePassed {};
 
 using Input = std::variant<Append, Change, Flush, LinkUp, LinkDown, Received, WriteFinished,
                            ReadFinished, OldestListed, StorageUsed, Retire, Reconsider, Import,
-                           LinkUsed, LinkOrder, SendNow, DeadlinePassed>;
+                           LinkUsed, LinkOrder, SendNow, ExpectChange, DeadlinePassed>;
 
 // ---- outputs ----
 

@@ -96,6 +96,8 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
   if (std::holds_alternative<Flush>(input)) {
     origin_.flush(now);
     presence_tracker_.save(now);
+  } else if (std::holds_alternative<ExpectChange>(input)) {
+    origin_.expect_change(now);
   } else if (std::holds_alternative<LinkUp>(input)) {
     on_link_up(now);
   } else if (std::holds_alternative<LinkDown>(input)) {
@@ -106,6 +108,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     pacer_.on_order(now, *order);
   } else if (std::holds_alternative<SendNow>(input)) {
     pacer_.hurry(now);
+    if (context_.in_group) receiver_.sign_acks(Instant::max());
   } else if (const auto* write = std::get_if<WriteFinished>(&input)) {
     if ((write->token & kFormerRollback) != 0) {
       if (!write->outcomes.ok())
@@ -221,7 +224,7 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::probe)) uplink_.on_probe(now);
   if (due(Timer::idle)) uplink_.on_idle(now);
   if (due(Timer::repair)) branch_repair_.on_deadline(now);
-  if (due(Timer::ack)) receiver_.sign_acks(now);
+  if (due(Timer::ack)) receiver_.sign_acks(now.mono);
   if (due(Timer::fetch)) fetcher_.on_deadline(now);
   if (due(Timer::follow)) subscriber_.on_deadline(now);
   if (due(Timer::offer)) offer_former_logs(now);

@@ -163,7 +163,9 @@ std::size_t Replica::peers_up_to_date() const {
     }
     return true;
   };
-  const auto counts = [&](const auto& peer) { return has_all(peer.first); };
+  const auto counts = [&](const auto& peer) {
+    return peer.second.caught_up && has_all(peer.first);
+  };
   return origin_.owns_epoch()
              ? static_cast<std::size_t>(std::ranges::count_if(context_.peers.all(), counts))
              : 0;

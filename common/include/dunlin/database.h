@@ -3,177 +3,189 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
-#include <stop_token>
+#include <optional>
 #include <string>
+#include <utility>
+#include <variant>
 #include <vector>
 
-#include "dunlin/group.h"
-#include "dunlin/interest.h"
-#include "dunlin/link.h"
-#include "dunlin/overflow.h"
-#include "dunlin/role.h"
+#include "dunlin/event.h"
+#include "dunlin/options.h"
+#include "dunlin/result.h"
 #include "dunlin/sql.h"
+#include "dunlin/status.h"
 #include "dunlin/stream.h"
-#include "dunlin/transport.h"
 
 namespace dunlin {
 
-struct Interval;
-struct LogId;
-namespace node {
-class Node;
-}
+// The values of one reading, by name. An empty value and NaN count as missing.
+using FieldValue = std::variant<std::monostate, bool, std::int64_t, double, std::string>;
+using FieldValues = std::vector<std::pair<std::string, FieldValue>>;
+// Say which sensor measured, such as {{"room", "kitchen"}}.
+using Tags = std::vector<std::pair<std::string, std::string>>;
 
-// Batching and retention settings of a track, one of a node's parallel logs. Buffered readings are
-// written as one log entry as soon as any of the three flush limits is reached.
-struct TrackOptions {
-  std::string name = "samples";
-  std::uint32_t flush_readings = 1000;    // flush when this many readings are buffered
-  std::uint32_t flush_bytes = 40 * 1024;  // flush when this many bytes are buffered
-  // Flush when the oldest buffered reading has waited this long.
-  std::chrono::microseconds flush_interval{5'000'000};
-  std::uint64_t bytes_max = 0;                // limit on the track's stored bytes; 0 = none
-  std::chrono::microseconds age_max{0};       // how long to keep readings; 0 = for ever
-  Overflow overflow = Overflow::drop_oldest;  // what happens when storage is full
-  // The agent sends readings of this track at once, whatever LinkOptions says, and never withholds
-  // them. With a budget, the reserve pays for them.
-  bool urgent = false;
-};
-
-// Makes an agent replicate the logs of the named node, even from another cell (group of agents).
-struct FollowOptions {
-  std::string node{};
-  std::string track{};  // the node's log to replicate; empty = all its logs
-};
-
-struct DatabaseOptions {
-  std::string name{};  // display name; the node is identified by its key, not by this name
-  std::string fleet = "default";
-  std::vector<std::string> cells{"default"};
-  // For agents: which other nodes' logs to replicate. open() deletes logs outside this scope.
-  InterestScope interest = InterestScope::own;
-  std::vector<FollowOptions> follows{};
-  bool tables = false;      // for agents: also keep the changes of the replicated tables
-  Role role = Role::agent;  // with a key in `group`, an agent becomes a peer
-  std::string data_dir{};   // folder for node.key (0600), log.db and lock; created if absent
-  // A peer keeps all tables and readings of its group, and drops the oldest readings at
-  // `bytes_max`. It has no broker, fleet, cells, link, follows or limits of single tracks. Its
-  // folder stays that of a peer, so without the key it runs alone.
-  GroupOptions group{};
-  std::string broker_url{};  // "" = the broker of a joined folder, or else no replication
-  // Whether the node uses any server in the list of a joined folder, in place of `broker_url`.
-  // open() sets this if `broker_url` is empty.
-  bool any_server = false;
-  // Settings for the broker connection. open() sets the fields `url`, `client_id`, `seed` and
-  // `keep_alive` itself.
-  TransportOptions transport{};
-  // The size limit of the database; 0 = none. By default a gateway has none, and an agent a tenth
-  // of the disk of `data_dir`, between 64 MiB and 1 GiB. open() refuses limits of size and age for
-  // a gateway; only dunlin-gateway enforces them.
-  std::optional<std::uint64_t> bytes_max{};
-  // Returns `bytes_max`, or else the default. `data_dir` need not exist yet.
-  std::uint64_t size_limit() const;
-  // With less free space on the disk, an agent deletes readings, and a gateway refuses new ones.
-  std::uint64_t disk_free_min = 16 * 1024 * 1024;
-  // How many bytes of the shared tables one device may fill. Gateways, the operator, and the nodes
-  // of a fleet without certificates may fill 128 times as much. Use one value on all nodes.
-  std::uint64_t table_quota = 2 * 1024 * 1024;
-  std::vector<TrackOptions> tracks{TrackOptions{}};
-  // Maps a stream's name to the track (log) that stores it. Other streams go to the first track.
-  std::map<std::string, std::string> stream_tracks{};
-  // An agent may delete a reading once `archive_acks` gateways have acknowledged it. If
-  // `archive_gateways` lists node ids, only those gateways count.
-  std::vector<std::string> archive_gateways{};
-  std::size_t archive_acks = 1;
-  // open() calls this regularly during slow operations, for example to reset a watchdog timer.
-  std::function<void()> on_progress{};
-  // Features that the node announces to its peers: at most 8 names of at most 128 bytes.
-  std::vector<std::string> capabilities{};
-  // Internal API: retention by age keeps entries while this returns false. It must not block.
-  std::function<bool(const LogId&, const Interval&)> may_expire{};
-  LinkOptions link{};  // for agents
-  // MQTT's keep-alive. 0 chooses 20 s on a gateway, 270 s on an agent, and 18 h if `link` is paced.
-  std::chrono::seconds keep_alive{0};
-};
-
-// A replicated log of readings in one folder. open() starts the node, which stores the log and
-// replicates it in the background, through a broker or with its group. Thread-safe.
+// Readings, tables, keys and documents that replicate in the background (docs/guides/embedding.md).
 //
-//   auto db = dunlin::Database::open({.name = "greenhouse-7", .data_dir = "/var/lib/greenhouse"});
-//   dunlin::StreamSchema air{"air", {{"temperature", dunlin::FieldType::decimal, "Cel", 2}}};
-//   dunlin::Rows rows(1);
-//   rows.begin_row(time_us), rows.add_integer(2153);
-//   (void)(*db)->append(air, std::move(rows));
-//   (void)(*db)->flush(std::chrono::seconds(5));
+//   auto db = dunlin::Database::open({.data_dir = "data", .group = {.key = key}});
+//   if (!db) return db.error();
+//   db->append("air", {{"temperature", 21.5}});
+//   db->put("valve", "open");
+//   auto latest = db->query("SELECT * FROM air('latest')");
+//
+// Thread-safe. Every call returns `closed` after close(), after a move, and in a child of fork().
+// A connected handle returns an error with the reason `not_running` while its node is stopped.
 class Database {
  public:
-  // Opens or creates the database. Renames a damaged database and salvages every segment that still
-  // verifies (see LogStore). Errors: io, exists (another process has the database open),
-  // unsupported (a newer version wrote it), invalid_argument.
-  //
-  // A folder that `dunlin join` has written needs only `data_dir`. Its certificate sets `name`,
-  // `fleet` and `cells`. An empty `broker_url` and empty files of `transport` come from the folder.
-  static Result<std::unique_ptr<Database>> open(DatabaseOptions options);
+  using Timeout = std::chrono::milliseconds;
+
+  // Opens or creates a folder, and runs a node on it in this process. Errors: `exists` if another
+  // handle has the folder open, `unsupported` if a newer version has written it, `invalid_argument`
+  // and `io`.
+  static Result<Database> open(DatabaseOptions options);
+  // Does the same with a new folder, which close() deletes. It suits tests.
+  static Result<Database> temporary(DatabaseOptions options = {});
+  // Uses the agent, gateway or program that runs on this folder. Without one, takes the packaged
+  // agent of this machine, or else its gateway. Errors: `not_connected` if none runs, and
+  // `untrusted` unless the user is root, the node's own, or in the group `dunlin`.
+  static Result<Database> connect(const std::string& data_dir = {});
+
+  Database(Database&&) noexcept;
+  Database& operator=(Database&&) noexcept;
   ~Database();
+  // Stores the appended readings, ends all waits, and stops the node. The destructor and exit() do
+  // so too. Returns the error of flush(), or `invalid_argument` inside a callback.
+  Result<void> close();
 
-  // Appends readings; each row has one cell per schema field. Creates the stream, adds fields and
-  // widens types as needed. Readings become durable at the next automatic or explicit flush. Blocks
-  // while the disk cannot keep up; `stop` cancels the wait.
-  // On invalid_argument, too_large or storage_full, nothing was appended. On `closed` (cancelled
-  // through `stop`), the readings may or may not have been appended.
-  Result<void> append(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
-  // Like append(), but times are microseconds of std::chrono::steady_clock. Use it for live
-  // readings on a board without a clock battery: Dunlin corrects their times once it knows better.
-  Result<void> append_since_boot(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
-  // Like append(), but skips readings whose time and values this device already stores. Use it to
-  // import a file again. Returns the number of new readings. It is slower than append(), and you
-  // must call flush() before the first call.
-  //
-  // A file may contain equal readings in different batches. In that case, pass in `copies` for each
-  // row how many equal rows the earlier batches had.
-  //
-  // Where a gateway's retention has left only rollups, it cannot tell whether a reading is new. It
-  // then appends the others, and returns `compacted` with the payload {"stored":N,"uncertain":N}.
-  Result<std::size_t> append_new(const StreamSchema& schema, Rows rows, std::stop_token stop = {},
-                                 const std::vector<std::uint32_t>& copies = {});
-  // Returns the position at which to resume reading an input source; see Rows::reached(). Errors:
-  // io, corrupt.
-  Result<SourcePosition> position(const std::string& source) const;
-  // Makes all appended readings durable on this device. Returns `timeout` if it does not finish in
-  // time.
-  Result<void> flush(std::chrono::milliseconds timeout);
-  // Flushes, and waits until gateways have acknowledged all readings of this agent. Call it after
-  // the last append of a program that ends soon. After `timeout`, the readings stay on this device
-  // and replicate later.
-  // It does not wait for the schedule of `link`. Of withheld readings, it waits for the summaries.
-  Result<void> wait_for_gateway(std::chrono::milliseconds timeout);
-  // Flushes, and waits until this many other peers of the group have all that this one has written
-  // since it opened the database: readings and changes of tables. Call it before a short program
-  // ends. After `timeout`, the data stays here and replicates later. Returns `invalid_argument`
-  // outside a group.
-  Result<void> wait_for_peers(std::size_t peers, std::chrono::milliseconds timeout);
-  // Marks the link as unmetered for `length` from now, such as Wi-Fi in a depot; zero ends it. The
-  // agent then sends everything at once, withheld readings included, and counts no bytes.
-  void set_link_unmetered(std::chrono::seconds length);
-  // Runs one SELECT on the flushed readings and the tables (docs/reference/sql.md). `values` fill
-  // the parameters ?1, ?2 and so on. Returns at most 10,000 rows or 8 MiB. Errors:
-  // `invalid_argument` for invalid SQL, `timeout` after 5 s.
-  Result<SqlResult> query(const std::string& sql, const SqlValues& values = {}) const;
+  // ---- Readings ----
 
-  // Returns this node's id as 32 hex digits.
-  std::string node_id() const;
-  // Returns the path of the SQLite file. You may read the file at any time.
-  std::string path() const;
-  // Flushes the buffered readings and stops the node. A second call does nothing.
-  void close();
+  // Appends one reading, and creates its stream and fields as needed. Without `time`, it gets the
+  // present time, which the node corrects if its clock turns out to have been wrong. The node
+  // stores the reading within 5 s. The name of a table is refused, because the table would hide the
+  // stream. Nothing was appended after `invalid_argument`, `too_large` and `storage_full`.
+  Result<void> append(const std::string& stream, const FieldValues& fields, const Tags& tags = {},
+                      std::optional<std::chrono::system_clock::time_point> time = {});
+  // Appends many readings, which is faster. A connected handle sends them in parts, so some may be
+  // stored after an error. It returns `unsupported` for a kind, a label, states or a source.
+  Result<void> append(const StreamSchema& schema, Rows rows);
+  // Waits until all appended readings are durable on this node; at most 20 s. A connected handle
+  // cannot tell whether a crash of its node has lost those of the last 5 s before.
+  Result<void> flush();
+
+  // The next three calls serve importers, and return `unsupported` on a connected handle.
+  // Like append(), but the times are microseconds of std::chrono::steady_clock.
+  Result<void> append_since_boot(const StreamSchema& schema, Rows rows);
+  // Like append(), but skips the readings that this node stores already, and counts the others.
+  Result<std::size_t> append_new(const StreamSchema& schema, Rows rows);
+  // Returns where to go on reading a source; see Rows::reached().
+  Result<SourcePosition> position(const std::string& source);
+
+  // ---- SQL (docs/reference/sql.md and tables.md). `values` fill the parameters ?1, ?2, ... ----
+
+  // Runs one SELECT on readings and tables, which sees all earlier calls of this handle. Errors:
+  // `invalid_argument` for the SQL, `too_large` above 256 MiB, and `timeout`.
+  Result<SqlResult> query(const std::string& sql, const SqlValues& values = {});
+  // Runs a SELECT as query() does, or else any statements as one transaction. Returns once the
+  // change is durable on this node. Nothing was written after `invalid_argument`, `untrusted`,
+  // `exists` for a duplicate key, `too_large` above 1,000 rows or 47 KiB, `storage_full` and
+  // `backpressure`. After `timeout` or `closed`, the message says whether it may still happen.
+  Result<SqlResult> execute(const std::string& sql, const SqlValues& values = {});
+
+  // The next two calls take any number of rows, and are NOT atomic: they write in parts, and the
+  // earlier parts stay after an error. Inside a transaction they keep to its limits instead.
+  // Runs a statement once for each item of `rows`, and returns how many rows have changed. `done`
+  // may be null. It gets the number of items that are written, also after an error.
+  Result<std::size_t> execute_many(const std::string& sql, const std::vector<SqlValues>& rows,
+                                   std::size_t* done = nullptr);
+  // Deletes the rows of a table that meet an SQL condition, and returns their number.
+  Result<std::size_t> delete_many(const std::string& table, const std::string& condition = "true",
+                                  const SqlValues& values = {});
+
+  // Runs `work`, and writes all that it does to tables, keys and documents at once, or nothing.
+  // Its reads see its own writes, and no other write of this node comes between. Other nodes are
+  // not locked, and their changes merge later. Appends are no part of a transaction.
+  //
+  // A transaction belongs to the calling thread, has the limits of execute(), and takes at most
+  // 5 s. It cannot change the schema. After its first change, a query reads only tables, and
+  // returns at most 96 KiB. A write that fails rolls it back, and all further calls return that
+  // error.
+  Result<void> transaction(const std::function<Result<void>()>& work);
+  // The steps of transaction(). commit() and rollback() end it, even if they fail.
+  Result<void> begin();
+  Result<void> commit();
+  Result<void> rollback();
+
+  // Waits until this node has applied the migration `version` or a later one.
+  Result<void> require_schema(std::int64_t version, Timeout timeout);
+
+  // ---- Keys and values, in the table `kv`. The latest write of a key wins. ----
+
+  // A key is UTF-8, such as config/interval. Key and value together take at most 47 KiB. A text
+  // that is not UTF-8 becomes a blob.
+  Result<void> put(const std::string& key, SqlValue value);
+  // Returns the bytes of the value, or nothing if the key is absent. A number comes as text.
+  Result<std::optional<std::string>> get(const std::string& key);
+  // Returns the value with its type, or an empty one if the key is absent.
+  Result<SqlValue> get_value(const std::string& key);
+  // Returns whether the key was there.
+  Result<bool> remove(const std::string& key);
+  // Returns the keys that begin with `prefix`, sorted.
+  Result<std::vector<std::string>> keys(const std::string& prefix = {});
+
+  // ---- Documents: JSON objects of at most 47 KiB, in the table `documents`. Each top-level member
+  // is a row, so edits of different members on different nodes all stay. ----
+
+  // Replaces a document, and writes only the members that differ. The first call creates the table.
+  // In a fleet only a server may do that, and the error `untrusted` has the statement for it.
+  Result<void> put_document(const std::string& collection, const std::string& id,
+                            const std::string& json);
+  // Sets these members, and keeps the others. Creates the document if it is absent.
+  Result<void> patch_document(const std::string& collection, const std::string& id,
+                              const std::string& json);
+  // Returns the document with its members sorted by name, or nothing.
+  Result<std::optional<std::string>> get_document(const std::string& collection,
+                                                  const std::string& id);
+  // Returns whether the document was there. The removal wins over concurrent edits.
+  Result<bool> remove_document(const std::string& collection, const std::string& id);
+  // Returns the id and the JSON of each document, sorted by id.
+  Result<std::vector<std::pair<std::string, std::string>>> documents(const std::string& collection);
+
+  // ---- Changes ----
+
+  // Returns the events of a table after a cursor, in the order of their commits. Waits up to
+  // `timeout` for the first one, and then returns none. An empty or outdated cursor gives one
+  // `reset`; read the table then, and go on with the new cursor. `not_found`: no such table.
+  Result<RowEvents> changes(const std::string& table, const std::string& cursor,
+                            Timeout timeout = {});
+  // Returns the writes to one row that the logs still have, oldest first, also those that have lost
+  // a conflict. The columns are `time`, `node` and `change`, which is a text for people.
+  Result<SqlResult> history(const std::string& table, const SqlValues& key);
+  // Returns the next event of peers and tables, or nothing after `timeout`. The handle keeps 4,096
+  // events from its start on. After that, one `error` event stands for the further ones.
+  Result<std::optional<Event>> next_event(Timeout timeout);
+  // Passes these events to a callback, on a thread of its own. The callback may block and use this
+  // handle, but must not throw. An empty one ends the calls.
+  Result<void> on_event(OnEvent callback);
+
+  // ---- Other nodes ----
+
+  // Waits until so many other peers of the group have all that this node has written, and this node
+  // has the tables that they had when they met. Their readings may still be on the way. In a fleet,
+  // waits until so many gateways have the last write to the tables, and `archive_acks` of them the
+  // readings. Call it before a short program ends. After `timeout`, the data stays here and
+  // replicates later. Returns `not_connected` at once if the node has no group and no broker.
+  Result<void> sync(std::size_t replicas = 1, Timeout timeout = std::chrono::seconds(30));
+  // Returns the other nodes that this one knows of, sorted by name.
+  Result<std::vector<Peer>> peers();
+  Result<Statistics> statistics();
+  // Marks a paid link as unmetered for `length` from now, such as Wi-Fi in a depot; zero ends that.
+  Result<void> set_link_unmetered(std::chrono::seconds length);
+
+  struct State;  // internal
 
  private:
-  friend class node::Node;
-  struct Impl;
-  explicit Database(std::unique_ptr<Impl> impl);
-  std::unique_ptr<Impl> impl_;
+  explicit Database(std::shared_ptr<State> state);
+  std::shared_ptr<State> state_;
 };
 
 }  // namespace dunlin

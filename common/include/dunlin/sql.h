@@ -40,6 +40,10 @@ struct SqlResult {
   std::vector<SqlValues> rows;
   bool truncated = false;  // the query had more rows, but a size limit cut them off
   Warnings warnings = {};  // show them to your users
+  // What a query knows of each column: "time" for microseconds since 1970 UTC, "bool", "int64",
+  // "double", "text", or "" for nothing. Empty for a write.
+  std::vector<std::string> types = {};
+  std::size_t changed = 0;  // how many rows a write has inserted, changed or deleted
 };
 
 }  // namespace dunlin

@@ -33,9 +33,11 @@ bool is_peer_folder(const std::string& data_dir) {
 
 Result<void> check_no_peer_folder(const std::string& data_dir) {
   if (!is_peer_folder(data_dir)) return {};
-  return {Errc::invalid_argument,
-          "the data directory belongs to a group, and a node is never in a fleet too. Export its "
-          "readings if you need them, remove [group], and empty that folder"};
+  return {
+      Errc::invalid_argument,
+      "the data directory belongs to a group, and a node is never in a fleet too. Use a new "
+      "folder, without the group's key. No readings, tables or keys come along, so keep this one "
+      "until you have exported them"};
 }
 
 Result<bool> take_close_mark(const std::string& data_dir) {

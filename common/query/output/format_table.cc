@@ -238,6 +238,17 @@ std::string plain_text(const Value& value) {
   return out;
 }
 
+static void append_exact_json(std::string& out, const ValueView& value) {
+  const auto* real = std::get_if<double>(&value);
+  if (const auto* blob = std::get_if<ByteView>(&value)) {
+    out += R"({"blob":")" + to_hex(*blob) + "\"}";
+  } else if (real != nullptr && std::isinf(*real)) {
+    out += *real > 0 ? R"({"real":"inf"})" : R"({"real":"-inf"})";
+  } else {
+    append_json(out, value);
+  }
+}
+
 RowWriter::Format RowWriter::format_named(std::string_view name) {
   return name == "csv" ? Format::csv : name == "json" ? Format::json : Format::text;
 }
@@ -312,7 +323,7 @@ Result<bool> RowWriter::add(std::span<const ValueView> row) {
   if (json) out_ += rows_ == 1 ? "[" : ",[";
   for (const ValueView& value : row) {
     if (&value != &row.front()) out_ += ',';
-    (json ? append_json : append_csv)(out_, value);
+    (!json ? append_csv : exact_ ? append_exact_json : append_json)(out_, value);
     // A row can be huge, so deliver inside it. After a failure, rest() has the end of the row.
     if (is_full() && sent.ok()) sent = deliver();
     if (out_.size() > kPageBytesMax && !sent.ok()) break;

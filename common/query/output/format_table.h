@@ -2,9 +2,9 @@
 
 #include <string>
 
+#include "common/base/shared_tables.h"
 #include "common/query/query.h"
 #include "common/series/reading.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::query {
 
@@ -62,6 +62,9 @@ class RowWriter final : public RowSink {
   enum class Types { none, first, last };
   void show_types(Types place) { types_place_ = place; }
 
+  // Makes JSON have {"blob": HEX} for a blob and {"real": "inf"} for infinity, as parameters do.
+  void keep_values_exact() { exact_ = true; }
+
   void describe(const ColumnTypes& types) override;
   void begin(const std::vector<std::string>& columns) override;
   Result<bool> add(std::span<const ValueView> row) override;
@@ -78,6 +81,7 @@ class RowWriter final : public RowSink {
   std::string types_json(Types place) const;
 
   const Format format_;
+  bool exact_ = false;
   const Write write_;
   std::string out_;
   std::size_t rows_ = 0;

@@ -1,6 +1,7 @@
 dunlin_library(shared_tables
   COLD
-    change_reader.cc event_thread.cc history.cc local_server.cc open_tables.cc shared_tables.cc
+    change_reader.cc event_thread.cc history.cc shared_tables.cc
     sql_json.cc table_endpoints.cc table_feed.cc table_logs.cc table_service.cc
+    transaction.cc
   DEPS dunlin::format_table dunlin::http dunlin::node dunlin::table
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

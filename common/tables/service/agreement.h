@@ -2,8 +2,8 @@
 
 #include <functional>
 
+#include "common/base/shared_tables.h"
 #include "common/tables/tables.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::tables {
 

@@ -2,54 +2,29 @@
 
 #include <sys/stat.h>
 
-#include <cmath>
 #include <cstdlib>
-#include <nlohmann/json.hpp>
 
 #include "common/core/codec/cbor.h"
+#include "common/tables/value.h"
 
 namespace dunlin::tables {
 
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 constexpr std::size_t kBytesMax = 256 << 10;  // approximate limit for one read
 
-Result<Json> value_of(CborReader& reader) {
-  switch (reader.peek()) {
-    case CborReader::Type::uint:
-    case CborReader::Type::negative: {
-      DUNLIN_ASSIGN(const std::int64_t value, reader.integer());
-      return Json(value);
-    }
-    case CborReader::Type::real: {
-      DUNLIN_ASSIGN(const double value, reader.real());
-      return std::isfinite(value) ? Json(value) : Json();
-    }
-    case CborReader::Type::text: {
-      DUNLIN_ASSIGN(const std::string_view value, reader.text());
-      return Json(value);
-    }
-    case CborReader::Type::bytes: {
-      DUNLIN_ASSIGN(const ByteView value, reader.bytes());
-      return Json(to_hex(value));
-    }
-    default:
-      DUNLIN_TRY(reader.null());
-      return Json();
-  }
-}
-
-// Converts a CBOR-encoded row to a JSON object. Empty input means no row and yields null.
-Result<Json> row_of(ByteView cbor) {
-  if (cbor.empty()) return Json();
+// Decodes a row of the form [name, value, ...]. Empty input stands for no row.
+Result<SqlValues> row_of(ByteView cbor, std::vector<std::string>& columns) {
+  SqlValues row;
+  if (cbor.empty()) return row;
   CborReader reader(cbor);
-  Json row = Json::object();
+  columns.clear();
   DUNLIN_ASSIGN(const std::uint64_t items, reader.array());
   for (std::uint64_t i = 0; i < items; i += 2) {
     DUNLIN_ASSIGN(const std::string_view name, reader.text());
-    DUNLIN_ASSIGN(row[std::string(name)], value_of(reader));
+    DUNLIN_ASSIGN(Value value, decode_value(reader));
+    columns.emplace_back(name);
+    row.push_back(to_sql_value(std::move(value)));
   }
   return row;
 }
@@ -61,25 +36,21 @@ std::string cursor_of(const storage::Statement& line) {
 }
 
 RowEvent reset_of(const std::string& table, const std::string& cursor) {
-  return {cursor, Json{{"id", cursor}, {"table", table}, {"kind", "reset"}}.dump(), true};
+  return {RowEvent::Kind::reset, cursor, table};
 }
 
 // Converts a row of dunlin_changes to an event. `line` must select number, mark, before, after,
 // time and node, in this order.
 Result<RowEvent> event_of(const std::string& table, const storage::Statement& line) {
-  const std::string cursor = cursor_of(line);
-  DUNLIN_ASSIGN(Json before, row_of(line.blob(2)));
-  DUNLIN_ASSIGN(Json after, row_of(line.blob(3)));
-  if (before.is_null() && after.is_null()) return reset_of(table, cursor);
-  const char* const kind = before.is_null() ? "insert" : after.is_null() ? "delete" : "update";
-  const Json event{{"id", cursor},
-                   {"table", table},
-                   {"kind", kind},
-                   {"before", std::move(before)},
-                   {"after", std::move(after)},
-                   {"node", to_hex(line.blob(5))},
-                   {"time", line.integer(4)}};
-  return RowEvent{cursor, event.dump()};
+  using enum RowEvent::Kind;
+  RowEvent event = reset_of(table, cursor_of(line));
+  DUNLIN_ASSIGN(event.before, row_of(line.blob(2), event.columns));
+  DUNLIN_ASSIGN(event.after, row_of(line.blob(3), event.columns));
+  if (event.columns.empty()) return event;
+  event.kind = event.before.empty() ? insert : event.after.empty() ? remove : update;
+  event.node = to_hex(line.blob(5));
+  event.time_us = line.integer(4);
+  return event;
 }
 
 }  // namespace
@@ -137,12 +108,15 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
                    " LEFT JOIN dunlin_logs l ON l.number = log"
                    " WHERE c.number > ?1 AND \"table\" = ?2 ORDER BY c.number",
                    last.integer(0), name));
-  for (std::size_t bytes = 0; bytes < kBytesMax; bytes += read.events.back().json.size()) {
+  for (std::size_t bytes = 0; bytes < kBytesMax;) {
     DUNLIN_ASSIGN(const bool more, line.step());
     if (!more) return read;
     DUNLIN_ASSIGN(RowEvent event, event_of(name, line));
+    bytes += sizeof event + line.blob(2).size() + line.blob(3).size();
     // A reset event tells the client to read the whole table again, so collapse consecutive resets.
-    if (event.reset && !read.events.empty() && read.events.back().reset) read.events.pop_back();
+    if (event.kind == RowEvent::Kind::reset && !read.events.empty() &&
+        read.events.back().kind == RowEvent::Kind::reset)
+      read.events.pop_back();
     read.events.push_back(std::move(event));
   }
   read.cursor = read.events.back().cursor;

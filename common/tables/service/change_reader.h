@@ -6,8 +6,8 @@
 #include <string>
 
 #include "common/base/data_files.h"
+#include "common/base/shared_tables.h"
 #include "common/storage/sqlite.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::tables {
 

@@ -1,4 +1,6 @@
 #include "common/tables/service/history.h"
+#include "common/base/sha256.h"
+#include "common/query/output/format_table.h"
 
 #include <algorithm>
 
@@ -161,6 +163,91 @@ Result<SqlResult> row_history(const std::string& data_dir, const std::string& ta
   }
   sort_by_time(result);
   return result;
+}
+
+namespace {
+
+// Returns the statements that make the node's tables, or "" if it has defined none itself.
+Result<std::string> own_schema(storage::Connection& db, const NodeId& self) {
+  DUNLIN_ASSIGN(
+      storage::Statement select,
+      db.prepare("SELECT group_concat(sql || ';', char(10)) FROM dunlin_schema WHERE EXISTS"
+                 "(SELECT 1 FROM dunlin_authors JOIN dunlin_logs ON log = number"
+                 " WHERE node = ?1)",
+                 self.bytes));
+  DUNLIN_TRY(select.step());
+  return std::string(select.text(0));
+}
+
+// Builds the tables as a fleet would: from the server's statements, and this device's logs.
+Result<std::unique_ptr<Tables>> tables_in_fleet(const std::string& data_dir,
+                                                const std::string& schema) {
+  History history;
+  DUNLIN_TRY(history.open(data_dir));
+  // The empty path gives a temporary file.
+  DUNLIN_ASSIGN(auto tables, Tables::open("", {.role = Role::fleet_operator}, {}));
+  Seq entry = 0;
+  for (const std::string_view statement : split_statements(schema)) {
+    DUNLIN_ASSIGN(const Written defined, tables->define(statement, 1));
+    if (defined.op) DUNLIN_TRY(tables->commit(++entry));
+  }
+  for (const History::Log& log : history.logs) {
+    DUNLIN_TRY(history.read(log, {}, [&](const std::vector<Entry>& entries) -> Result<void> {
+      for (std::span<const Entry> rest = entries; !rest.empty();) {
+        DUNLIN_ASSIGN(const Applied applied,
+                      tables->apply({log.author.log, Role::agent, false}, 0, rest));
+        rest = rest.subspan(applied.next);
+      }
+      return {};
+    }));
+  }
+  return tables;
+}
+
+Result<Hash> hash_of_rows(storage::Connection& db, const std::string& table) {
+  DUNLIN_ASSIGN(storage::Statement rows, db.prepare("SELECT * FROM main." + double_quoted(table)));
+  for (Hash hash{};;) {
+    DUNLIN_ASSIGN(const bool more, rows.step());
+    if (!more) return hash;
+    std::vector<Value> row{Value(to_hex(hash))};
+    for (int i = 0; i < sqlite3_column_count(rows.raw()); ++i)
+      row.push_back(read_value(sqlite3_column_value(rows.raw(), i)));
+    hash = sha256(encode_key(row));
+  }
+}
+
+}  // namespace
+
+Result<void> check_tables_before_join(const std::string& data_dir) {
+  if (!storage::database_exists(tables_file_in(data_dir))) return {};
+  DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
+  DUNLIN_ASSIGN(const auto key, security::NodeKey::from_pem(pem));
+  Names own;
+  DUNLIN_TRY(own.load(data_dir));
+  DUNLIN_ASSIGN(const std::string schema, own_schema(own.db, key->node()));
+  if (schema.empty()) return {};
+
+  DUNLIN_ASSIGN(const auto in_fleet, tables_in_fleet(data_dir, schema));
+  std::vector<std::string> incomplete;
+  for (const auto& table : own.schema.tables()) {
+    if (table->built_in()) continue;
+    DUNLIN_ASSIGN(const Hash before, hash_of_rows(own.db, table->name));
+    DUNLIN_ASSIGN(const Hash after, hash_of_rows(in_fleet->store().db(), table->name));
+    if (before != after) incomplete.push_back(table->name);
+  }
+  std::string text =
+      "this device has made tables, but in a fleet only servers may. Run the statements above at "
+      "the "
+      "server with `dunlin sql`, and then repeat this command with --yes.";
+  if (incomplete.empty()) {
+    text += " The rows then come along.";
+  } else {
+    text += " Some rows of " + joined(incomplete) +
+            " will not come along, so save them first with `dunlin sql --format csv`.";
+  }
+  std::puts(query::for_terminal(schema).c_str());
+  std::fflush(stdout);
+  return {Errc::exists, text};
 }
 
 Result<SqlResult> outbox(const std::string& data_dir) {

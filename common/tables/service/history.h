@@ -1,7 +1,7 @@
 #pragma once
 
+#include "common/base/shared_tables.h"
 #include "common/base/time.h"
-#include "dunlin/tables.h"
 
 namespace dunlin::tables {
 
@@ -17,6 +17,11 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
 // writes that lost a conflict. `key` has the values of the key as text, separated by ", ".
 Result<SqlResult> row_history(const std::string& data_dir, const std::string& table,
                               const std::string& key);
+
+// A device of a fleet may not define tables, so the tables that it made alone would vanish when it
+// joins. If it has such tables, prints the statements for the server on standard output, and
+// returns `exists`. The error names the tables whose rows would not follow even then.
+Result<void> check_tables_before_join(const std::string& data_dir);
 
 // Returns this node's writes that no gateway stores yet, in the columns `time`, `table`, `key` and
 // `change`. Returns `closed` if the node is not running.

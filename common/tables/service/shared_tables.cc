@@ -1,4 +1,4 @@
-#include "dunlin/tables.h"
+#include "common/base/shared_tables.h"
 
 #include <algorithm>
 #include <mutex>
@@ -15,14 +15,6 @@ namespace dunlin {
 namespace {
 
 using series::Value;
-
-Result<void> check_key(const std::string& key) {
-  const bool control = std::ranges::any_of(
-      key, [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; });
-  if (!key.empty() && !key.ends_with('/') && !control && is_utf8(key)) return {};
-  return {Errc::invalid_argument,
-          "a key is a path in UTF-8, such as config/interval; it does not end with /"};
-}
 
 Value stored_form(const std::string& value) {
   if (SharedTables::is_text(value)) return value;
@@ -64,7 +56,7 @@ struct SharedTables::Readers {
   std::mutex changes_mutex = {}, rows_mutex = {};
 };
 
-constexpr const char* kCannotLimit = "only the tables of SharedTables::open() can limit a user";
+constexpr const char* kCannotLimit = "only the tables of this process can limit a user";
 
 SharedTables::SharedTables(const std::string& data_dir)
     : data_dir_(data_dir), readers_(new Readers{tables::ChangeReader(data_dir)}) {}
@@ -80,6 +72,10 @@ Result<SqlResult> SharedTables::dry_run_as(const std::string&, const std::string
                                            const SqlValues& values, bool administers) {
   if (!administers) return {Errc::unsupported, kCannotLimit};
   return dry_run(sql, values);
+}
+
+Result<SharedTables::Written> SharedTables::transact(Step) {
+  return {Errc::unsupported, "these tables have no transactions"};
 }
 
 Result<SqlResult> SharedTables::query(const std::string& sql, const SqlValues& values) {
@@ -114,22 +110,12 @@ Result<std::int64_t> SharedTables::schema_version() {
   return version == nullptr ? 0 : *version;
 }
 
-Result<void> SharedTables::require_schema(std::int64_t version, std::chrono::milliseconds timeout) {
-  const auto start = std::chrono::steady_clock::now();
-  while (true) {
-    // An error may pass, because a node that starts has no tables yet.
-    const Result<std::int64_t> present = schema_version();
-    if (present.ok() && *present >= version) return {};
-    const auto waited = std::chrono::steady_clock::now() - start;
-    if (std::chrono::floor<std::chrono::milliseconds>(waited) >= timeout) {
-      const std::string needs = "the program needs the schema version " + std::to_string(version);
-      if (!present.ok()) return {present.error().code, needs + ", but " + present.error().context};
-      return {Errc::timeout, needs + ", but this node has " + std::to_string(*present) +
-                                 "; run `dunlin table migrate`, or bring the node within reach of a"
-                                 " gateway"};
-    }
-    std::this_thread::sleep_for(std::chrono::milliseconds(50));
-  }
+Result<void> SharedTables::check_key(const std::string& key) {
+  const bool control = std::ranges::any_of(
+      key, [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; });
+  if (!key.empty() && !key.ends_with('/') && !control && is_utf8(key)) return {};
+  return {Errc::invalid_argument,
+          "a key is a path in UTF-8, such as config/interval; it does not end with /"};
 }
 
 bool SharedTables::is_text(const std::string& value) {
@@ -167,10 +153,7 @@ Result<std::vector<std::string>> SharedTables::keys(const std::string& prefix,
 
 Result<SharedTables::Written> SharedTables::put(const std::string& key, const std::string& value) {
   DUNLIN_TRY(check_key(key));
-  return write(
-      "INSERT INTO kv(key, value) VALUES(?1, ?2)"
-      " ON CONFLICT DO UPDATE SET value = excluded.value",
-      {key, stored_form(value)});
+  return write(kPut, {key, stored_form(value)});
 }
 
 Result<SharedTables::Written> SharedTables::del(const std::string& key) {

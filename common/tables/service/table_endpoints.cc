@@ -23,10 +23,7 @@ std::string line_of(const nlohmann::json& value) {
 
 std::string exact_answer(const SharedTables::Written& written) {
   nlohmann::json rows = nlohmann::json::array();
-  for (const SqlValues& row : written.returned.rows) {
-    nlohmann::json& cells = rows.emplace_back(nlohmann::json::array());
-    for (const SqlValue& value : row) cells.push_back(exact_json(value));
-  }
+  for (const SqlValues& row : written.returned.rows) rows.push_back(exact_json(row));
   return line_of({{"changed", written.rows},
                   {"entry", written.entry},
                   {"columns", written.returned.columns},
@@ -66,10 +63,7 @@ Result<SqlRequest> read_sql_request(const http::Request& request) {
       if (value.is_null()) continue;
       DUNLIN_ASSIGN((name == "to" ? to : from), time_in(value));
     } else if (name == "params") {
-      if (!value.is_array()) return {Errc::invalid_argument, "params must be an array"};
-      for (const nlohmann::json& each : value) {
-        DUNLIN_ASSIGN(out.values.emplace_back(), value_in(each));
-      }
+      DUNLIN_ASSIGN(out.values, values_in(value));
     } else if (name == "dry_run" && value.is_boolean()) {
       out.dry_run = out.dry_run || value.get<bool>();
     } else if (name == "wait_gateways" && value.is_number_unsigned()) {
@@ -112,6 +106,27 @@ http::Response answer_written(SharedTables& tables, const SqlRequest& write,
           .body = std::move(body),
           .headers = {{"Dunlin-Epoch", std::to_string(written.epoch)},
                       {"Dunlin-Track", std::to_string(written.track)}}};
+}
+
+Result<http::Response> answer_step(SharedTables& tables, const http::Request& request) {
+  using enum SharedTables::Step::Kind;
+  if (!request.client_user)
+    return {Errc::untrusted, "only a program on this machine's socket can hold a transaction open"};
+  const auto body = parse_json(request.body);
+  const auto id = number_from<std::uint64_t>(request.parameter("transaction").value_or(""));
+  if (!id || !body.is_object() || !body.contains("sql") || !body["sql"].is_string() ||
+      !body.contains("each") || !body["each"].is_array())
+    return {Errc::invalid_argument,
+            R"(a step needs a number as `transaction`, and {"sql": text, "each": [[...]]})"};
+  SharedTables::Step step{execute, *id, body["sql"]};
+  for (const nlohmann::json& each : body["each"]) {
+    DUNLIN_ASSIGN(step.values.emplace_back(), values_in(each));
+  }
+  if (step.values.empty() && step.sql == "BEGIN") step.kind = begin;
+  if (step.values.empty() && step.sql == "COMMIT") step.kind = commit;
+  if (step.values.empty() && step.sql == "ROLLBACK") step.kind = roll_back;
+  DUNLIN_ASSIGN(const SharedTables::Written written, tables.transact(std::move(step)));
+  return answer_written(tables, {}, written, exact_answer(written));
 }
 
 http::Response answer_holders(SharedTables& tables, const http::Request& request) {

@@ -5,12 +5,11 @@
 #include <memory>
 #include <mutex>
 
+#include "common/base/shared_tables.h"
 #include "common/http/message.h"
 #include "common/series/warnings/read_set.h"
-#include "dunlin/tables.h"
 
-// The HTTP handlers that SharedTables::connect() needs. The programs serve them with all other
-// endpoints, and a program with our library serves only these (local_server.h).
+// The HTTP handlers that SharedTables::connect() needs.
 
 namespace dunlin::tables {
 
@@ -32,6 +31,8 @@ http::Response answer_write(SharedTables& tables, const std::string& user, const
 // Waits for as many gateways as the request names, and then answers it with `body`.
 http::Response answer_written(SharedTables& tables, const SqlRequest& write,
                               const SharedTables::Written& written, std::string body);
+// Answers POST /v1/sql?transaction=N, with one SharedTables::Step.
+Result<http::Response> answer_step(SharedTables& tables, const http::Request& request);
 // Answers GET /v1/holders.
 http::Response answer_holders(SharedTables& tables, const http::Request& request);
 

@@ -6,6 +6,7 @@
 #include "common/query/query.h"
 #include "common/series/catalog.h"
 #include "common/series/time_functions.h"
+#include "common/storage/heap_watch.h"
 #include "common/storage/log_file.h"
 #include "common/storage/set_aside.h"
 #include "common/tables/layout.h"
@@ -382,6 +383,7 @@ void TableFeed::set_entry_aside(Log& log, const Error& why) {
 }
 
 Result<bool> TableFeed::step() {
+  const storage::HeapWatch heap;
   if (batch_.next >= batch_.entries.size()) {
     DUNLIN_ASSIGN(const bool more, next_batch());
     if (!more) return false;

@@ -5,6 +5,7 @@
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/http/message.h"
 #include "common/query/sql/statement.h"
 #include "common/tables/service/recent_authors.h"
 
@@ -19,14 +20,6 @@ constexpr auto kTimeout = seconds(10);  // how long a caller waits for its write
 // How often we check all logs for table changes. We must poll because some changes raise no event,
 // for example those that become usable when their author's certificate arrives.
 constexpr auto kRescanEvery = seconds(60);
-
-Value value_of(const SqlValue& value) {
-  if (const auto* integer = std::get_if<std::int64_t>(&value)) return *integer;
-  if (const auto* real = std::get_if<double>(&value)) return Value::real(*real);
-  if (const auto* text = std::get_if<std::string>(&value)) return *text;
-  if (const auto* blob = std::get_if<Bytes>(&value)) return Value::blob(*blob);
-  return {};
-}
 
 void note_author(Tables& tables, const Sql& sql, const Written& written, UtcMicros time) {
   if (!written.op || sql.user.empty()) return;
@@ -45,8 +38,9 @@ void note_author(Tables& tables, const Sql& sql, const Written& written, UtcMicr
 }  // namespace
 
 std::unique_ptr<TableService> TableService::start(node::ChangeLog& log, const std::string& data_dir,
-                                                  const StartAgreement& agreement) {
-  std::unique_ptr<TableService> service(new TableService(log, data_dir));
+                                                  const StartAgreement& agreement,
+                                                  OnEvent observer) {
+  std::unique_ptr<TableService> service(new TableService(log, data_dir, std::move(observer)));
   const auto run_step = [s = service.get()](TableStep step) -> Result<Written> {
     DUNLIN_ASSIGN(const Outcome outcome, s->submit(std::move(step), false));
     return outcome.written;
@@ -62,17 +56,26 @@ std::unique_ptr<TableService> TableService::start(node::ChangeLog& log, const st
 TableService::~TableService() {
   log_.on_event({});
   events_.set({});
-  observe({});
   agreement_.reset();
   thread_.request_stop();
   thread_.join();
   for (const std::shared_ptr<Job>& job : jobs_)
-    job->done.set_value({Errc::closed, "the program is stopping; nothing was written"});
+    job->finish({Errc::closed, "the program is stopping; nothing was written"});
 }
 
-Result<TableService::Outcome> TableService::execute(Sql asked, const SqlValues& values, bool dry) {
-  const auto sql = std::make_shared<Sql>(std::move(asked));
-  for (const SqlValue& value : values) sql->values.push_back(value_of(value));
+void TableService::Job::finish(Result<Outcome> outcome) {
+  if (transaction)
+    transaction->end(outcome.ok() ? Transaction::Answer(outcome->written) : outcome.error());
+  done.set_value(std::move(outcome));
+}
+
+Result<TableService::Outcome> TableService::execute(const std::string& user,
+                                                    const std::string& text,
+                                                    const SqlValues& values, bool administers,
+                                                    bool dry) {
+  const auto sql = std::make_shared<Sql>(sql_of(text, values));
+  sql->user = user;
+  sql->administers = administers;
   const bool defines = query::kind_of_statement(sql->text) == query::StatementKind::defines;
   const auto step = [sql, defines, dry](Tables& tables) {
     const RequestBudget::Scope scope;
@@ -114,7 +117,7 @@ Result<SharedTables::Written> TableService::write(const std::string& sql, const 
 Result<SharedTables::Written> TableService::write_as(const std::string& user,
                                                      const std::string& sql,
                                                      const SqlValues& values, bool administers) {
-  DUNLIN_ASSIGN(const Outcome outcome, execute({sql, {}, user, administers}, values, false));
+  DUNLIN_ASSIGN(const Outcome outcome, execute(user, sql, values, administers, false));
   return outcome.written;
 }
 
@@ -124,23 +127,42 @@ Result<SqlResult> TableService::dry_run(const std::string& sql, const SqlValues&
 
 Result<SqlResult> TableService::dry_run_as(const std::string& user, const std::string& sql,
                                            const SqlValues& values, bool administers) {
-  DUNLIN_ASSIGN(Outcome outcome, execute({sql, {}, user, administers}, values, true));
+  DUNLIN_ASSIGN(Outcome outcome, execute(user, sql, values, administers, true));
   return std::move(outcome.changes);
+}
+
+Result<SharedTables::Written> TableService::transact(Step step) {
+  std::unique_lock lock(mutex_);
+  if (step.kind != Step::Kind::begin) {
+    const std::shared_ptr<Transaction> open = transaction_;
+    lock.unlock();
+    if (open && open->id == step.transaction) return open->send(std::move(step), kTimeout);
+    return step.kind == Step::Kind::roll_back ? Result<Written>(Written()) : Transaction::ended();
+  }
+  // A client that waited here would take a thread of the server from the open transaction.
+  if ((transaction_ && !transaction_->has_ended()) || jobs_.size() == kJobsMax)
+    return Error{Errc::backpressure, "another transaction is open; try again", http::kBusy};
+  transaction_ = std::make_shared<Transaction>(step.transaction);
+  const auto run = [this, open = transaction_](Tables& tables) {
+    return open->run(tables, thread_.get_stop_token());
+  };
+  jobs_.push_back(std::make_shared<Job>(Job{run, false, transaction_}));
+  wake_.notify_all();
+  return Written();
 }
 
 Result<std::size_t> TableService::gateways_holding(const Written& written) {
   return log_.gateways_holding(written);
 }
 
+bool TableService::is_catching_up() {
+  const std::lock_guard lock(mutex_);
+  return caught_up_.has_value();
+}
+
 Result<void> TableService::on_event(OnEvent callback) {
   events_.set(std::move(callback));
   return {};
-}
-
-void TableService::observe(OnEvent observer) {
-  // The former observer ends after the unlock, because its server's handlers may publish events.
-  const std::lock_guard lock(observer_mutex_);
-  observer_.swap(observer);
 }
 
 void TableService::on_node_event(const Event& event) {
@@ -156,7 +178,6 @@ void TableService::on_node_event(const Event& event) {
 
 void TableService::publish(const Event& event) {
   events_.push(event);
-  const std::lock_guard lock(observer_mutex_);
   if (observer_) observer_(event);
 }
 
@@ -183,7 +204,7 @@ void TableService::run(const std::stop_token& stop) {
     if (const std::shared_ptr<Job> job = next_job(stop, busy)) {
       Result<Outcome> outcome = run_job(*job, stop);
       version_ += 1;
-      job->done.set_value(std::move(outcome));
+      job->finish(std::move(outcome));
     }
   }
 }
@@ -254,6 +275,10 @@ std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token&
 }
 
 Result<TableService::Outcome> TableService::run_job(const Job& job, const std::stop_token& stop) {
+  if (job.transaction) {  // it cannot be repeated for a new log, as other writes are below
+    log_.expect_change();
+    if (feed_ && feed_->self() != log_.tables_log()) feed_.reset();
+  }
   bool rebuilt = false;
   while (true) {
     if (!feed_) DUNLIN_TRY(open_feed());
@@ -296,8 +321,12 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
 // Returns whether more steps follow.
 bool TableService::compact(const std::stop_token& stop) {
   if (!wrote_) return false;
+  // A full log cannot grow to the size at which the next measurement is due.
+  const CompactionPolicy policy = room_ == Room::wanted
+                                      ? CompactionPolicy{.times = 2, .measures_now = true}
+                                      : CompactionPolicy{};
   const auto step = [&]() -> Result<void> {
-    DUNLIN_ASSIGN(const tables::Written written, feed_->tables().compact({}));
+    DUNLIN_ASSIGN(const tables::Written written, feed_->tables().compact(policy));
     if (written.op) DUNLIN_TRY(append(written, /*of_snapshot=*/true, stop));
     return {};
   }();
@@ -307,6 +336,7 @@ bool TableService::compact(const std::stop_token& stop) {
   }
   if (!step.ok()) warn("tables_not_compacted", step.error());
   wrote_ = step.ok() && feed_->tables().compacting();
+  if (!wrote_ && room_ == Room::wanted) room_ = Room::sought;
   return wrote_;
 }
 
@@ -318,8 +348,13 @@ Result<Seq> TableService::append(const tables::Written& written, bool of_snapsho
   const Result<Seq> entry = log_.change({log, *written.op, of_snapshot}, stop);
   if (!entry.ok()) {
     feed_->tables().roll_back();
+    if (entry.error().code == Errc::storage_full && room_ == Room::enough) {
+      room_ = Room::wanted;
+      wrote_ = true;
+    }
     return entry;
   }
+  if (!of_snapshot) room_ = Room::enough;
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
     // The write is durable in the log, but committing it to tables.db failed. It will be applied

@@ -1,3 +1,3 @@
 dunlin_library(host
-  SOURCES command.cc files.cc local_transport.cc
+  SOURCES command.cc files.cc
   DEPS dunlin::client)

@@ -15,6 +15,7 @@
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/client/local_transport.h"
 #include "common/client/remote_node.h"
 #include "common/daemon/backup_request.h"
 #include "common/daemon/health.h"
@@ -33,7 +34,6 @@
 #include "gateway/server/authority/owned_folder.h"
 #include "gateway/server/broker/broker.h"
 #include "gateway/server/host/command.h"
-#include "gateway/server/host/local_transport.h"
 #include "gateway/server/setup/supervisor.h"
 
 namespace dunlin::server {
@@ -542,7 +542,8 @@ class FleetServer {
 
   Result<void> invite() const {
     const std::string name = "the node in " + paths_.gateway.string();
-    DUNLIN_ASSIGN(const auto socket, host::local_transport(paths_.gateway / kCommandSocket, name));
+    DUNLIN_ASSIGN(const auto socket,
+                  client::local_transport(paths_.gateway / kCommandSocket, name));
     const client::NodeClient gateway(socket, name);
     DUNLIN_ASSIGN(const nlohmann::json session, gateway.ask("/v1/session"));
     DUNLIN_ASSIGN(const nlohmann::json servers, gateway.ask("/v1/servers"));

@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "common/base/files.h"
-#include "dunlin/tables.h"
+#include "common/base/shared_tables.h"
 #include "tests/interop/engines/agreed_fleet.h"
 #include "tests/support/certificates.h"
 

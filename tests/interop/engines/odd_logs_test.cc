@@ -16,7 +16,7 @@ class OddLogs : public FleetTest {
     DUNLIN_START_ENGINE(server_);
     auto document = config::Document::parse(test::sink_section(server_), "g.toml", {}).value();
     config_ = gateway::read_sinks(document.root()).at(0);
-    sink_.emplace(config_, DatabaseOptions{.data_dir = folder_.path()});
+    sink_.emplace(config_, LogDatabaseOptions{{.data_dir = folder_.path()}});
     origin_.define(1, 1, {"air", {{"n", FieldType::int64}}});
   }
   void run_sink() {

@@ -5,7 +5,7 @@
 
 #include <filesystem>
 
-#include "dunlin/tables.h"
+#include "common/base/shared_tables.h"
 #include "tests/interop/engines/feeding.h"
 
 namespace dunlin::test {

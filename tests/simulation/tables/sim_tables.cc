@@ -163,12 +163,12 @@ void SimTables::check_feed() {
   const auto rows = json::parse(query("SELECT json_group_object(id, n) FROM counts"))
                         .get<std::map<std::string, std::int64_t>>();
   for (const auto& event : read->events) {
-    if (event.reset) return void(watched_ = rows);
-    const json parsed = json::parse(event.json);
-    std::int64_t& n = watched_[parsed["after"]["id"].get<std::string>()];
-    if (n != (parsed["before"].is_null() ? 0 : parsed["before"]["n"].get<std::int64_t>()))
-      cluster_.on_problem(node().client_id() + "'s feed lacks an event before " + event.json);
-    n = parsed["after"]["n"].get<std::int64_t>();
+    if (event.kind == RowEvent::Kind::reset) return void(watched_ = rows);
+    const std::string id = std::get<std::string>(event.after.at(0));
+    std::int64_t& n = watched_[id];
+    if (n != (event.before.empty() ? 0 : std::get<std::int64_t>(event.before.at(1))))
+      cluster_.on_problem(node().client_id() + "'s feed lacks an event of " + id);
+    n = std::get<std::int64_t>(event.after.at(1));
   }
   if (watched_ != rows) cluster_.on_problem(node().client_id() + "'s feed lacks an event");
 }

@@ -11,7 +11,7 @@ int main(int argc, char** argv) {
   DatabaseOptions options;
   options.name = "appender";
   options.data_dir = argv[1];
-  const auto database = Database::open(options);
+  auto database = Database::open(options);
   if (!database.ok()) return 1;
   std::ofstream acknowledged(argv[2], std::ios::app);
   const StreamSchema schema{"numbers", {{"n", FieldType::int64, "", 0}}};
@@ -19,8 +19,8 @@ int main(int argc, char** argv) {
     Rows rows(1);
     rows.begin_row(n);
     rows.add_integer(n);
-    if (!(*database)->append(schema, std::move(rows)).ok()) return 1;
-    if (!(*database)->flush(std::chrono::seconds(10)).ok()) return 1;
+    if (!database->append(schema, std::move(rows)).ok()) return 1;
+    if (!database->flush().ok()) return 1;
     acknowledged << n << std::endl;
   }
 }

@@ -146,12 +146,11 @@ TEST(Completeness, NamesAStoppedAgentAndWaitsForIt) {
 TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
   DUNLIN_OPEN_FLEET(fleet);
   const test::TempDir folder;
-  DatabaseOptions options;
-  options.role = Role::gateway;
-  options.data_dir = folder.path();
-  options.broker_url = fleet.broker().url();
-  const auto database = Database::open(options).value();
-  auto local = SharedTables::open(*database).value();
+  DUNLIN_ASSERT_OK(fleet.add_gateway().start());
+  auto database = Database::open({.data_dir = folder.path(),
+                                  .broker_url = fleet.broker().url(),
+                                  .interest = InterestScope::fleet});
+  auto second = Database::connect(folder.path());
   const auto connected = SharedTables::connect(folder.path());
   const auto remote =
       client::remote_tables({client::socket_transport(folder.file("dunlin.sock"), ""), ""}, "");
@@ -173,7 +172,8 @@ TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
   const std::vector<std::string> warnings = test::texts_of(database->query(sql).value().warnings);
   EXPECT_THAT(warnings, testing::ElementsAre(HasSubstr("pond is silent"),
                                              testing::ContainsRegex("counter.*approximate")));
-  for (SharedTables* const tables : {local.get(), connected.get(), remote.get(), local.get()}) {
+  EXPECT_EQ(test::texts_of(second->query(sql).value().warnings), warnings);
+  for (SharedTables* const tables : {connected.get(), remote.get()}) {
     EXPECT_EQ(test::texts_of(tables->query(sql).value().warnings), warnings);
     EXPECT_THAT(test::texts_of(tables->query("SELECT * FROM kv").value().warnings),
                 testing::IsEmpty());
@@ -184,14 +184,9 @@ TEST(Completeness, TheLibraryNamesALateDeviceOnEveryRoute) {
     EXPECT_EQ(printed.find(warning), printed.rfind(warning));
   }
 
-  local.reset();
-  database->close();
+  DUNLIN_ASSERT_OK(database->close());
   const auto stopped = testing::ElementsAre(HasSubstr("not running"), warnings.back());
   EXPECT_THAT(test::texts_of(connected->query(sql).value().warnings), stopped);
-  // The database reuses its last assessment for a moment.
-  EXPECT_TRUE(eventually([&] {
-    return testing::Value(test::texts_of(database->query(sql).value().warnings), stopped);
-  }));
 }
 
 TEST(Completeness, LongAnswersOmitNoWarning) {

@@ -114,13 +114,13 @@ TEST_F(Enrolment, ATokenIsAllThatADeviceNeeds) {
 
 TEST_F(Enrolment, AJoinedFolderIsAllThatTheLibraryNeeds) {
   ASSERT_EQ(enrol(invite("probe"), data("probe")), 0) << read_file(said());
-  const auto database = Database::open({.data_dir = data("probe")});
+  auto database = Database::open({.data_dir = data("probe")});
   ASSERT_TRUE(database.ok()) << database.error().message();
   Rows rows(1);
   rows.begin_row(1'700'000'000'000'000);
   rows.add_real(21.5);
-  DUNLIN_ASSERT_OK((*database)->append({"air", {{"t", FieldType::float64}}}, std::move(rows)));
-  DUNLIN_ASSERT_OK((*database)->wait_for_gateway(std::chrono::seconds(60)));
+  DUNLIN_ASSERT_OK(database->append({"air", {{"t", FieldType::float64}}}, std::move(rows)));
+  DUNLIN_ASSERT_OK(database->sync(1, std::chrono::seconds(60)));
   EXPECT_EQ(front_->sql_integer("SELECT count(*) FROM air WHERE device = 'probe'"), 1);
 }
 

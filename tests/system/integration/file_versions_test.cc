@@ -1,7 +1,7 @@
 // Every program refuses the files of another version, names the way out, and touches nothing.
+#include "common/node/log_database.h"
 #include "common/storage/file_version.h"
 #include "common/storage/page_checksums.h"
-#include "dunlin/database.h"
 #include "tests/system/integration/shell.h"
 
 namespace dunlin {
@@ -57,7 +57,7 @@ TEST_P(FileVersions, ALogIsRefusedAlsoAfterACrash) {
     expect_refusal("dunlin device add pond --cell north --dir old");
     expect_refusal("dunlin fleet init farm --broker localhost --dir old");
     const std::string before = listing();
-    EXPECT_EQ(Database::open({.name = "pond", .data_dir = folder_.file("old")}).error().code,
+    EXPECT_EQ(LogDatabase::open({{.name = "pond", .data_dir = folder_.file("old")}}).error().code,
               Errc::unsupported);
     EXPECT_EQ(listing(), before);
   }

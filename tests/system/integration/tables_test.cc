@@ -11,8 +11,9 @@
 #include <iterator>
 #include <thread>
 
+#include "common/base/shared_tables.h"
 #include "common/storage/sqlite.h"
-#include "dunlin/tables.h"
+#include "dunlin/database.h"
 #include "tests/support/event_list.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
@@ -484,11 +485,12 @@ TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
   EXPECT_TRUE(schema_says("-- schema version 0\n"));
   EXPECT_THAT(migrate("--yes"), HasSubstr("at version 2."));
   EXPECT_EQ(migrate("--yes"), "The schema is up to date, at version 2.\n");
-  const auto at_van = SharedTables::connect(van.data_dir());
+  auto at_van = Database::connect(van.data_dir());
   DUNLIN_ASSERT_OK(at_van->require_schema(2, std::chrono::seconds(60)));
   EXPECT_TRUE(schema_says("no device is behind")) << gateway.dunlin({"table", "schema"}).text;
   EXPECT_THAT(van.dunlin({"table", "schema"}).text, HasSubstr("only a gateway knows"));
 
+  const Result<void> required = at_van->require_schema(3, {});
   van.stop();
   put("3_colour.sql", "ALTER TABLE stock ADD COLUMN colour TEXT;");
   EXPECT_THAT(migrate("--yes"), HasSubstr("at version 3."));
@@ -496,7 +498,6 @@ TEST(SharedTables, MigrationsApplyOnceAndTheSchemaNamesDevicesThatAreBehind) {
       gateway.dunlin({"table", "schema"}).text,
       testing::AllOf(HasSubstr("colour"), HasSubstr("van (" + van.node() + ") has version 2")));
   EXPECT_THAT(gateway.dunlin({"table", "schema", "--json"}).text, HasSubstr(R"("version":2}])"));
-  const Result<void> required = at_van->require_schema(3, {});
   ASSERT_FALSE(required.ok());
   EXPECT_THAT(required.error().context, HasSubstr("version 3, but this node has 2"));
   DUNLIN_ASSERT_OK(van.start());

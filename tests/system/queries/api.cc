@@ -1,7 +1,6 @@
 // Answers each line of SQL with a line of JSON, through the public API alone.
-// Usage: test-query-api DATA_DIR connect|agent|gateway. The last two open a stopped node's data.
+// Usage: test-query-api DATA_DIR connect|agent. The second opens a stopped agent's data.
 #include <dunlin/database.h>
-#include <dunlin/tables.h>
 
 #include <iomanip>
 #include <iostream>
@@ -40,8 +39,7 @@ void print(const std::vector<Item>& items) {
   std::cout << ']';
 }
 
-template <typename Source>
-dunlin::Result<void> answer_lines(Source& source) {
+dunlin::Result<void> answer_lines(dunlin::Database& source) {
   for (std::string sql; std::getline(std::cin, sql);) {
     const auto result = source.query(sql);
     if (result.ok()) {
@@ -59,16 +57,11 @@ dunlin::Result<void> answer_lines(Source& source) {
 }
 
 dunlin::Result<void> run(const std::string& data_dir, const std::string& mode) {
-  if (mode == "connect") return answer_lines(*dunlin::SharedTables::connect(data_dir));
-  dunlin::DatabaseOptions options{.name = mode, .data_dir = data_dir};
-  if (mode == "gateway") {
-    options.role = dunlin::Role::gateway;
-  } else {
-    options.interest = dunlin::InterestScope::fleet;
-    options.tables = true;
-  }
-  DUNLIN_ASSIGN(const auto database, dunlin::Database::open(std::move(options)));
-  return answer_lines(*database);
+  const dunlin::DatabaseOptions options{
+      .name = mode, .data_dir = data_dir, .interest = dunlin::InterestScope::fleet};
+  DUNLIN_ASSIGN(auto database, mode == "connect" ? dunlin::Database::connect(data_dir)
+                                                 : dunlin::Database::open(options));
+  return answer_lines(database);
 }
 
 }  // namespace

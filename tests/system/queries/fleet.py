@@ -85,7 +85,7 @@ class Node(rig.Node):
         return answer
 
     def ask_library(self, sql):
-        """Asks api.cc, which opens the database itself while the node is stopped."""
+        """Asks api.cc, which opens the folder of an agent itself while that is stopped."""
         if not self.library:
             with self.log.open("a") as log:
                 self.library = subprocess.Popen(

@@ -70,8 +70,9 @@ def command(*words, options):
 
 def sql_and_library(node, route, sql, convert=tuple):
     yield Request(route, sql, partial(send_sql, node), convert)
-    yield Request("api-connect" if node.process else "api-open", sql, partial(send_library, node),
-                  convert)
+    if node.process or node.role == "agent":  # the library opens no gateway's folder
+        yield Request("api-connect" if node.process else "api-open", sql, partial(send_library, node),
+                      convert)
 
 
 def quoted(texts):

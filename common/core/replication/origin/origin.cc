@@ -557,9 +557,13 @@ Result<void> Origin::change(const Moment& now, const Change& change) {
   cut_entry(now, track, {change.op});
   c_.table_logs.add_own(change.op.cbor.size());
   change_ = Changed{track.log, track.next_seq - 1};
+  expect_change(now);
+  return {};
+}
+
+void Origin::expect_change(const Moment& now) {
   epoch_wanted_ = std::exchange(perhaps_copied_, false) || epoch_wanted_;
   start_write(now);
-  return {};
 }
 
 void Origin::flush(const Moment& now) {

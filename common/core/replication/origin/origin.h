@@ -68,6 +68,8 @@ class Origin {
   // Stores the acknowledgements without the usual delay.
   void store_acks(const Moment& now) { acks_due_ = now.mono; }
 
+  // Begins a new epoch if this database may be a restored copy, as each change does.
+  void expect_change(const Moment& now);
   // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
   // the new logs.
   void begin_epoch(const Moment& now);

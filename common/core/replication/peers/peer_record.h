@@ -89,6 +89,8 @@ struct PeerRecord {
   std::vector<CellIndex> cells = {};
   // True for a gateway that failed to forward a segment in time, so we no longer rely on it.
   bool overdue = false;
+  // In a group: we have the tables that the peer had when it last came up. It may be down by now.
+  bool caught_up = false;
 
   struct Time {
     bool synchronised = false;

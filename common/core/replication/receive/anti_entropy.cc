@@ -102,6 +102,7 @@ void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex
   std::unique_ptr<DigestState>& state = c_.peers.find(node)->digests;
   if (!state) state = std::make_unique<DigestState>();
   if (c_.in_group) {
+    c_.peers.find(node)->caught_up = false;
     if (c_.peers.replicas(cell).size() == 1) rest(now, scope->second, false);
     refresh();
     // One side is enough, because a comparison finds what either side lacks.
@@ -425,6 +426,7 @@ void AntiEntropy::report_caught_up() {
       return true;
     if (fetcher_.awaits_tables_from(peer)) return false;
     state_of(peer).catch_up = DigestState::CatchUp::done;
+    c_.peers.find(peer)->caught_up = true;
     c_.notice(Notice::Kind::caught_up, peer, "");
     return true;
   });

@@ -141,7 +141,7 @@ bool Fetcher::awaits_tables_from(const NodeId& peer) {
   const FetchState* const source = state_of(peer);
   return source != nullptr && std::ranges::any_of(source->offers, [&](const auto& offer) {
            const LogRecord* const log = c_.table.find(offer.first);
-           return holds_tables(offer.first.track) &&
+           return (holds_tables(offer.first.track) || offer.first.track == kControlTrack) &&
                   (!wanted_of_offer(offer.first, offer.second).empty() ||
                    (log != nullptr && !log->writing().empty()));
          });

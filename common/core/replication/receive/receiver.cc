@@ -692,8 +692,8 @@ void Receiver::acknowledge_epoch(const Moment& now, const NodeId& origin, Epoch 
   ack_schedule_.durable(origin, 0, now.mono, kPeerAckDelay);
 }
 
-void Receiver::sign_acks(const Moment& now) {
-  for (const NodeId& origin : ack_schedule_.take_due(now.mono)) {
+void Receiver::sign_acks(Instant due_by) {
+  for (const NodeId& origin : ack_schedule_.take_due(due_by)) {
     const auto offered = offered_.extract(origin), unacked = unacked_.extract(origin);
     PeerRecord* const peer = c_.peers.find(origin);
     if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns

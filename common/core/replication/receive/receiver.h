@@ -51,7 +51,7 @@ class Receiver {
   // Schedules an Ack for logs of other nodes that `agent` has offered.
   void acknowledge_offer(const Moment& now, const NodeId& agent, std::set<LogId> logs);
   // Signs and sends the acknowledgements that are due.
-  void sign_acks(const Moment& now);
+  void sign_acks(Instant due_by);
   // In a group: acknowledges soon all logs that we have of this epoch of a neighbour.
   void acknowledge_epoch(const Moment& now, const NodeId& origin, Epoch epoch);
   // In a group: returns the logs that have got entries since the last call, each with their sender.

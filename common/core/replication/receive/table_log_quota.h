@@ -10,7 +10,7 @@ namespace dunlin::replication {
 // writer could otherwise take the room of all readings.
 struct TableLogLimits {
   // How many bytes of the tables a device's writes may take (DatabaseOptions::table_quota).
-  std::uint64_t quota = 2 << 20;
+  std::uint64_t quota = 8 << 20;
   std::uint64_t bytes_max = 0;  // for all logs together, but a gateway's own; 0 means no limit
 
   // Returns the quota of a device, or the larger one of a gateway or the operator.

@@ -202,8 +202,7 @@ Result<void> MqttSession::open(const Will& will, std::chrono::seconds& keep_aliv
   DUNLIN_ASSIGN(proxy_, ProxySettings::current().choose({url_.host, url_.port}, url_.tls));
   if (proxy_ && url_.host.find(':') != url_.host.npos)  // Paho would omit the closing bracket
     return {Errc::config, url_.address() + ": use a host name in place of an IPv6 address"};
-  // Paho reads these variables itself, ignores no_proxy, and has no option against that.
-  for (const char* const name : {"http_proxy", "https_proxy"}) hide_variable(name);
+  if (!proxy_) DUNLIN_TRY(check_paho_finds_no_proxy(url_.tls));
   const std::vector<std::uint16_t> others = local_ports_to(peer_port());
 
   std::optional<BrokerRoleCheck> role;

@@ -148,6 +148,17 @@ void ProxySettings::use_folder(const std::string& data_dir) {
   proxy_file = data_dir + "/" + kFile;
 }
 
+void hide_proxies_from_paho() {
+  for (const char* const name : {"http_proxy", "https_proxy"}) hide_variable(name);
+}
+
+Result<void> check_paho_finds_no_proxy(bool tls) {
+  const std::string name = tls ? "https_proxy" : "http_proxy";
+  if (std::getenv(name.c_str()) == nullptr) return {};
+  return {Errc::config, "this broker needs no proxy, but Paho would use " + name +
+                            "; write the name of that variable in upper case, or unset it"};
+}
+
 ProxySettings ProxySettings::current() {
   const std::lock_guard lock(proxy_file_mutex);
   std::string file;

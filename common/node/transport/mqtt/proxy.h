@@ -50,4 +50,11 @@ std::vector<std::string> hosts_of_this_machine();
 Result<FileDescriptor> dial(const HostPort& server, const std::optional<Proxy>& proxy,
                             std::chrono::seconds timeout, int* failed_addresses = nullptr);
 
+// Paho reads http_proxy and https_proxy itself, ignores no_proxy, and has no option against that.
+// So our programs put these names in upper case at their start; see hide_variable().
+void hide_proxies_from_paho();
+// The library leaves the environment of its host alone. Returns `config` if Paho would find a proxy
+// there for a connection that must have none.
+Result<void> check_paho_finds_no_proxy(bool tls);
+
 }  // namespace dunlin

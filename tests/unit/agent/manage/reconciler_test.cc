@@ -25,7 +25,7 @@ class ReconcilerTest : public ManagedDevice, public Handler {
   void receive(const NodeId& addressee, std::int64_t revision, const std::string& level) {
     const fleet::DesiredMessage message{
         addressee, revision, 1, {.settings = {{"log.level", level}}}};
-    const DatabaseOptions& options = device_->config().node.database;
+    const LogDatabaseOptions& options = device_->config().node.database;
     device_->node().control_channel().deliver(node::topic_root(options.fleet, options.cells[0]) +
                                                   fleet::kDesiredTopic + self().to_string(),
                                               fleet::sign_message(message, *key_, {}).value());

@@ -21,7 +21,7 @@ class SettingsTrial : public ManagedDevice {
     settings_->desire({.state = {.settings = settings, .settings_time = ++time_}});
     settings_->work();
   }
-  const DatabaseOptions& options() { return device_->config().node.database; }
+  const LogDatabaseOptions& options() { return device_->config().node.database; }
 
   const telemetry::Level level_before_ = telemetry::detail::level;
   UtcMicros time_ = 0;

@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "cli/import/time_column.h"
+#include "common/node/log_database.h"
 #include "common/query/inspect.h"
-#include "dunlin/database.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::cli {
@@ -13,10 +13,10 @@ namespace {
 class ImportTest : public ::testing::Test {
  protected:
   ImportTest() {
-    DatabaseOptions options;
+    LogDatabaseOptions options;
     options.name = "test";
     options.data_dir = folder_.file("data");
-    database_ = Database::open(options).value();
+    database_ = LogDatabase::open(options).value();
   }
   bool imports(ImportOptions options) {
     const auto store = [&](const StreamSchema& schema, Rows rows, const auto& copies) {
@@ -33,7 +33,7 @@ class ImportTest : public ::testing::Test {
     return table.ok() ? std::get<std::string>(table->rows[0][0]) : table.error().message();
   }
   test::TempDir folder_;
-  std::unique_ptr<Database> database_;
+  std::unique_ptr<LogDatabase> database_;
 };
 
 TEST_F(ImportTest, AFileMayBeImportedAgain) {

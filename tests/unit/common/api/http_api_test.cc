@@ -47,11 +47,12 @@ class NotingTables final : public SharedTables {
   Result<RowEvents> watch(const std::string& table, const std::string& cursor) override {
     if (table != "stock") return {Errc::not_found, "no table " + table};
     const std::string newest = std::to_string(last);
-    if (cursor.empty()) return RowEvents{{{newest, "{}", true}}, newest};
+    if (cursor.empty()) return RowEvents{{{RowEvent::Kind::reset, newest, table}}, newest};
     if (std::stoi(cursor) < 5) return {Errc::compacted, "too old"};
     RowEvents events{{}, newest};
     for (int i = std::stoi(cursor) + 1; i <= last; ++i)
-      events.events.push_back({std::to_string(i), "{\"n\":" + std::to_string(i) + "}"});
+      events.events.push_back(
+          {RowEvent::Kind::insert, std::to_string(i), table, {"n"}, {}, {i}, "", i});
     return events;
   }
   Result<void> on_event(OnEvent callback) override {
@@ -137,14 +138,19 @@ TEST_F(HttpApiTest, StreamsChanges) {
   };
   EXPECT_EQ(test::http_get(port(), "/v1/changes?table=no")->status, 404);
   EXPECT_EQ(test::http_get(port(), "/v1/changes")->status, 400);
-  const std::string reset = "id: 7\nevent: reset\ndata: {}\n\n";
+  const std::string reset =
+      "id: 7\nevent: reset\ndata: {\"id\":\"7\",\"table\":\"stock\",\"kind\":\"reset\"}\n\n";
+  const auto insert = [](const std::string& n) {
+    return "id: " + n + "\ndata: {\"id\":\"" + n + R"(","table":"stock","kind":"insert",)" +
+           R"("before":null,"after":{"n":)" + n + R"(},"node":"","time":)" + n + "}\n\n";
+  };
   EXPECT_EQ(follow("", "\n\n"), reset);
   EXPECT_EQ(follow("4", "\n\n"), reset);
-  EXPECT_EQ(follow("5", "7}\n\n"), "id: 6\ndata: {\"n\":6}\n\nid: 7\ndata: {\"n\":7}\n\n");
+  EXPECT_EQ(follow("5", "7}\n\n"), insert("6") + insert("7"));
   auto later = std::async([&] { return follow("7", "8}\n\n"); });
   tables.last = 8;
   tables.changed({});
-  EXPECT_EQ(later.get(), "id: 8\ndata: {\"n\":8}\n\n");
+  EXPECT_EQ(later.get(), insert("8"));
   served_.context.reset();
   EXPECT_FALSE(tables.changed);
 }

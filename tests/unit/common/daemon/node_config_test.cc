@@ -32,7 +32,7 @@ struct ReadConfig {
     errors = document.errors();
   }
   NodeConfig config;
-  DatabaseOptions options;
+  LogDatabaseOptions options;
   std::vector<std::string> errors;
 };
 
@@ -347,7 +347,7 @@ TEST(NodeConfig, AnAgentTakesATenthOfItsDiskByDefault) {
     DUNLIN_SMALL_DISK(disk, folder.file("disk"), std::size_t{disk_mib} << 20);
     const std::string data_dir = folder.file("disk/not/yet/made");
     EXPECT_EQ(ReadConfig("", Role::agent, data_dir).options.size_limit() >> 20, limit_mib);
-    EXPECT_EQ(DatabaseOptions{.data_dir = data_dir}.size_limit() >> 20, limit_mib);
+    EXPECT_EQ(LogDatabaseOptions{{.data_dir = data_dir}}.size_limit() >> 20, limit_mib);
     EXPECT_EQ(
         ReadConfig("[storage]\nmax_bytes = '32MiB'", Role::agent, data_dir).options.size_limit() >>
             20,
@@ -366,7 +366,7 @@ TEST(NodeConfig, ATrackInheritsTheOverflowPolicyByDefault) {
   EXPECT_EQ(mixed.options.tracks[0].overflow, Overflow::drop_alternate);
   EXPECT_EQ(mixed.options.tracks[1].overflow, Overflow::refuse_new);
   EXPECT_FALSE(ReadConfig("[storage]\noverflow = 'drop_oldest'\n", Role::gateway).errors.empty());
-  EXPECT_EQ(DatabaseOptions{.role = Role::gateway}.size_limit(), 0u);
+  EXPECT_EQ(LogDatabaseOptions({{}, Role::gateway}).size_limit(), 0u);
   EXPECT_THAT(ReadConfig("[storage]\noverflow = \"drop_all\"\n").errors,
               ElementsAre(HasSubstr("drop_oldest, refuse_new, drop_alternate")));
 }

@@ -73,8 +73,8 @@ class InputHealth : public ::testing::Test {
   test::ManualClock clock_;
   const test::LogFile log_;
   test::TempDir folder_;
-  const std::unique_ptr<Database> database_ =
-      Database::open({.name = "test", .data_dir = folder_.file("data")}).value();
+  const std::unique_ptr<LogDatabase> database_ =
+      LogDatabase::open({{.name = "test", .data_dir = folder_.file("data")}}).value();
   DatabaseGate gate_;
   std::atomic<InputSink*> sink_ = nullptr;
   std::atomic<bool> broken_ = false;

@@ -99,7 +99,7 @@ class Good final : public Input {
 class SamplerTest : public ::testing::Test {
  protected:
   SamplerTest() {
-    auto opened = Database::open({.name = "test", .data_dir = folder_.file("data")});
+    auto opened = LogDatabase::open({{.name = "test", .data_dir = folder_.file("data")}});
     EXPECT_TRUE(opened.ok());
     database_ = *std::move(opened);
     gate_.open(*database_, node::Node::of(*database_));
@@ -110,7 +110,7 @@ class SamplerTest : public ::testing::Test {
 
   test::TempDir folder_;
   const std::string pipe_ = folder_.file("sensor");
-  std::unique_ptr<Database> database_;
+  std::unique_ptr<LogDatabase> database_;
   DatabaseGate gate_;
   const std::shared_ptr<Seen> hanging_ = std::make_shared<Seen>();
   const std::shared_ptr<Seen> failing_ = std::make_shared<Seen>();
@@ -230,9 +230,9 @@ TEST_F(SamplerTest, ReportsTheReadingsThatARollupMayCount) {
       return {};
     }
   };
-  DatabaseOptions options{.name = "hub", .data_dir = folder_.file("hub")};
+  LogDatabaseOptions options{{.name = "hub", .data_dir = folder_.file("hub")}};
   options.role = Role::gateway;
-  auto hub = Database::open(options).value();
+  auto hub = LogDatabase::open(options).value();
   ASSERT_TRUE(hub->append(kSchema, Repeating::rows_at({1, 2})).ok());
   ASSERT_TRUE(hub->flush(60s).ok());
   const std::string path = hub->path();
@@ -244,7 +244,7 @@ TEST_F(SamplerTest, ReportsTheReadingsThatARollupMayCount) {
                                          id, *verifier, nullptr);
     ASSERT_TRUE(test::roll_up_until(*store).ok());
   }
-  hub = Database::open(options).value();
+  hub = LogDatabase::open(options).value();
   EXPECT_EQ(hub->append_new(kSchema, Repeating::rows_at({1, 2, 50})).error().payload,
             R"({"stored":1,"uncertain":2})");
   DatabaseGate gate;
@@ -316,7 +316,8 @@ TEST_F(SamplerTest, AnInputOutlivesADatabaseThatClosesUnderIt) {
   Sampler sampler(gate_);
   sampler.start("host", std::make_unique<Once>());
   ASSERT_TRUE(test::eventually([&] { return sampler.counts().down.at("host") == 1; }));
-  const auto other = Database::open({.name = "test", .data_dir = folder_.file("other")}).value();
+  const auto other =
+      LogDatabase::open({{.name = "test", .data_dir = folder_.file("other")}}).value();
   gate_.open(*other, node::Node::of(*other));
   EXPECT_TRUE(test::eventually([&] { return other->query("SELECT * FROM stream_numbers").ok(); }));
   sampler.stop();
@@ -450,11 +451,11 @@ class Talker final : public Input {
 
 TEST(SamplerFlushTest, TheFirstReadingOfAnInputIsFlushedAtOnce) {
   const test::TempDir folder;
-  DatabaseOptions options;
+  LogDatabaseOptions options;
   options.name = "sampled";
   options.data_dir = folder.file("data");
   options.tracks[0].flush_interval = std::chrono::hours(1);
-  const auto database = Database::open(std::move(options)).value();
+  const auto database = LogDatabase::open(std::move(options)).value();
   DatabaseGate gate;
   gate.open(*database, node::Node::of(*database));
   Sampler sampler(gate);

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "dunlin/database.h"
+#include "common/node/log_database.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::node {
@@ -10,7 +10,8 @@ namespace {
 
 TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
   const test::TempDir folder;
-  const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
+  const auto database =
+      LogDatabase::open({{.name = "test", .data_dir = folder.file("data")}}).value();
   const StreamSchema air{"air", {{"t", FieldType::decimal, "Cel", 1}, {"state", FieldType::text}}};
   const auto add = [](Rows& rows, std::int64_t time, std::int64_t tenths, std::string_view state) {
     rows.begin_row(time);
@@ -46,7 +47,8 @@ TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
 
 TEST(NewRows, KnowANumberThatIsTooLongForItsField) {
   const test::TempDir folder;
-  const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
+  const auto database =
+      LogDatabase::open({{.name = "test", .data_dir = folder.file("data")}}).value();
   const StreamSchema air{"air", {{"t", FieldType::decimal, "", 1}}};
   Rows rows(1);
   rows.begin_row(1000);
@@ -58,7 +60,8 @@ TEST(NewRows, KnowANumberThatIsTooLongForItsField) {
 
 TEST(NewRows, NeedOneCellForEachField) {
   const test::TempDir folder;
-  const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
+  const auto database =
+      LogDatabase::open({{.name = "test", .data_dir = folder.file("data")}}).value();
   const StreamSchema air{"air", {{"a"}, {"b"}}};
   for (const std::vector<int>& widths : {std::vector{2, 1}, {3}, {1, 3}}) {
     Rows rows(2);
@@ -74,7 +77,8 @@ TEST(NewRows, NeedOneCellForEachField) {
 
 TEST(NewRows, TellSeriesApart) {
   const test::TempDir folder;
-  const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
+  const auto database =
+      LogDatabase::open({{.name = "test", .data_dir = folder.file("data")}}).value();
   const auto store = [&](FieldType type, std::initializer_list<std::string_view> rooms) {
     Rows rows(2);
     for (const std::string_view room : rooms) {

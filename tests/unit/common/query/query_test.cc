@@ -235,6 +235,8 @@ TEST_F(QueryTest, RowsAndBytesAreLimited) {
 }
 
 TEST_F(QueryTest, MemoryIsLimited) {
+  sqlite3_hard_heap_limit64(
+      256 << 20);  // as each of our programs does; guest_test.py has the library
   Reader reader = open();
   // A value as large as a segment (64 KiB) is within the limit.
   EXPECT_TRUE(reader.query("SELECT hex(zeroblob(65536))").ok());

@@ -71,7 +71,8 @@ TEST_F(WriteTest, ColumnsHaveOneOrderWhateverOrderTheyArriveIn) {
   b_.open();
   b_.write("INSERT INTO t VALUES(7, 8, 9, 10, 11, 12)");
   expect_both("SELECT * FROM t", "0|1|2|3|5|6\n7|8|9|10|11|12\n");
-  expect_both("SELECT count(*) FROM sqlite_schema WHERE tbl_name = 't'", "3\n");
+  expect_both("SELECT count(*) FROM sqlite_schema WHERE tbl_name = 't' AND type != 'trigger'",
+              "2\n");
 }
 
 TEST_F(WriteTest, ASchemaFileRunsAgainUnlessItMovesAColumn) {

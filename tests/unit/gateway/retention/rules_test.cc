@@ -35,8 +35,8 @@ TEST(RetentionRules, ASpecialCaseWinsAndElseTheLongerRule) {
 }
 
 TEST(RetentionRules, TheFleetWinsOverAStreamAndAStreamOverATrack) {
-  RetentionRules rules{local_rules({.tracks = {{.age_max = days(10)}, {.name = "kept"}},
-                                    .stream_tracks = {{"water_*", "kept"}}})};
+  RetentionRules rules{local_rules({{.tracks = {{.age_max = days(10)}, {.name = "kept"}},
+                                     .stream_tracks = {{"water_*", "kept"}}}})};
   EXPECT_EQ(rules.keep("air", "", kWithheldTrack), (Keep{days(10), {}, true}));
   EXPECT_EQ(raw_of(rules, "air", "", replication::track_of("kept")), "forever");
   EXPECT_EQ(raw_of(rules, "water_cold"), "forever");
@@ -108,17 +108,6 @@ TEST(RetentionRules, AGatewayThatStartsOrIsCutOffWaitsForTheOthers) {
   peer.revoked = true;
   EXPECT_FALSE(waits_after({}) || waits_after(std::chrono::minutes(1)));
   EXPECT_TRUE(catch_up.problems("", {}).empty());
-}
-
-TEST(RetentionRules, AGatewayInTheLibraryRefusesLimits) {
-  const test::TempDir folder;
-  for (DatabaseOptions options :
-       {DatabaseOptions{.bytes_max = 8 << 20}, DatabaseOptions{.tracks = {{.bytes_max = 1 << 20}}},
-        DatabaseOptions{.tracks = {{.age_max = days(1)}}}}) {
-    options.role = Role::gateway;
-    options.data_dir = folder.path();
-    EXPECT_NE(Database::open(options).error().context.find("dunlin-gateway"), std::string::npos);
-  }
 }
 
 }  // namespace

@@ -37,7 +37,7 @@ class GuardTest : public testing::Test {
   }
 
   test::FakeNode node_;
-  Guard guard_{node_, {.database = {.cells = {"north", "south"}}}, ""};
+  Guard guard_{node_, {.database = {{.cells = {"north", "south"}}}}, ""};
   security::Authority authority_ =
       security::Authority::create(NodeKey::generate().value(), "mountain", kAlways).value();
 };

@@ -5,10 +5,10 @@
 #include <filesystem>
 
 #include "common/base/wall_clock.h"
+#include "common/node/log_database.h"
 #include "common/node/node.h"
 #include "common/security/keys.h"
-#include "dunlin/database.h"
-#include "dunlin/tables.h"
+#include "common/tables/service/table_service.h"
 #include "tests/support/assert_ok.h"
 #include "tests/support/event_list.h"
 #include "tests/support/eventually.h"
@@ -23,11 +23,16 @@ using testing::HasSubstr;
 namespace fs = std::filesystem;
 
 struct Program {
-  std::unique_ptr<Database> db;
+  std::unique_ptr<LogDatabase> db;
   std::unique_ptr<SharedTables> tables;
 
   explicit Program(const DatabaseOptions& options)
-      : db(*Database::open(options)), tables(*SharedTables::open(*db)) {}
+      : db(*LogDatabase::open({options})),
+        tables(tables::TableService::start(node::Node::of(*db), options.data_dir)) {}
+  // Returns whether another peer soon has all that this one has written.
+  bool delivers() const {
+    return eventually([&] { return db->check_delivery()->peers > 0U; });
+  }
   // Returns the first value of a query, or -1.
   std::int64_t number(const std::string& sql) const {
     const Result<SqlResult> result = db->query(sql);
@@ -76,7 +81,7 @@ class Peers : public testing::Test {
             .bytes_max = bytes_max};
   }
   std::string refusal(const DatabaseOptions& options) const {
-    const auto opened = Database::open(options);
+    const auto opened = LogDatabase::open({options});
     return opened.ok() ? "" : opened.error().context;
   }
 
@@ -90,11 +95,11 @@ TEST_F(Peers, ShareTablesAndReadingsAndCanWaitForEachOther) {
   DUNLIN_ASSERT_OK(made);
   a.append(1, 10);
   EXPECT_THAT(a.tables->wait_for_peers(*made, 1, 0ms).error().context, HasSubstr("0 of 1 other"));
-  EXPECT_EQ(a.db->wait_for_peers(1, 0ms).error().code, Errc::timeout);
+  EXPECT_EQ(a.db->check_delivery()->peers, 0U);
   test::EventList events(*a.tables);
 
   Program b(peer("b"));
-  DUNLIN_ASSERT_OK(a.db->wait_for_peers(1, 30s));
+  ASSERT_TRUE(a.delivers());
   EXPECT_EQ(b.number("SELECT sum(n) FROM air WHERE device = 'a'"), 55);
   EXPECT_TRUE(events.gets(Event::Kind::peer_up, b.db->node_id()));
   ASSERT_TRUE(eventually([&] { return b.number("SELECT count(*) FROM stock") == 0; }));
@@ -114,7 +119,7 @@ TEST_F(Peers, CarryChangesBetweenThoseThatNeverMeet) {
     Program a(peer("a")), b(peer("b"));
     DUNLIN_ASSERT_OK(a.tables->put("valve", "open"));
     a.append(1, 3);
-    DUNLIN_ASSERT_OK(a.db->wait_for_peers(1, 30s));
+    ASSERT_TRUE(a.delivers());
   }
   Program b(peer("b")), c(peer("c"));
   EXPECT_TRUE(eventually([&] { return *c.tables->get("valve") == "open"; }));
@@ -134,7 +139,7 @@ TEST_F(Peers, AScriptKeepsItsLogsAtEachStartButARestoredFolderBeginsNewOnes) {
         script.tables->write("INSERT INTO runs VALUES(1, 1) ON CONFLICT DO UPDATE SET n = n + 1"));
     runs += 1;
     script.append(runs, runs);
-    if (!offline) DUNLIN_ASSERT_OK(script.db->wait_for_peers(1, 30s));
+    if (!offline) ASSERT_TRUE(script.delivers());
   };
   const std::string epochs = "SELECT count(DISTINCT epoch) FROM stream_air";
   for (int n = 0; n < 3; ++n) run_script(n == 1);
@@ -162,7 +167,7 @@ TEST_F(Peers, ARestoredPeerCanWaitAfterItHasFetchedItsOwnEntries) {
     Program script(peer("script"));
     ASSERT_TRUE(eventually([&] { return script.number("SELECT count(*) FROM air") == n - 1; }));
     script.append(n, n);
-    DUNLIN_ASSERT_OK(script.db->wait_for_peers(1, 30s));
+    ASSERT_TRUE(script.delivers());
     script.tables.reset();
     script.db.reset();
     fs::remove_all(folder_.file("script"));
@@ -177,10 +182,10 @@ TEST_F(Peers, TheSizeLimitDropsTheOldestOfAllPeersAndAnswersSaySo) {
   small.append(1, 300, 1000);
   {
     Program large(peer("large"));
-    DUNLIN_ASSERT_OK(small.db->wait_for_peers(1, 30s));
+    ASSERT_TRUE(small.delivers());
     for (std::int64_t n = 301; n < 3300; n += 300) {
       large.append(n, n + 299, 1000);
-      DUNLIN_ASSERT_OK(large.db->wait_for_peers(1, 30s));
+      ASSERT_TRUE(large.delivers());
     }
     EXPECT_TRUE(events.gets(Event::Kind::cut, small.db->node_id()));
     EXPECT_TRUE(eventually([&] { return small.number("SELECT min(n) FROM air") > 1300; }));
@@ -220,14 +225,22 @@ TEST_F(Peers, ANewFolderAnswersAtOnce) {
 // A peer, and an agent without a broker, wait for no Ack.
 TEST_F(Peers, AProgramThatIsAloneCanWriteForEver) {
   constexpr std::uint64_t kLimit = 4 << 20;
-  const DatabaseOptions agent{
-      .tables = true, .data_dir = folder_.file("agent"), .bytes_max = kLimit};
+  const DatabaseOptions agent{.data_dir = folder_.file("agent"), .bytes_max = kLimit};
   for (const DatabaseOptions& options : {peer("alone", kLimit), agent}) {
     Program alone(options);
     alone.append(1, 100);
     for (int n = 0; n < 300; ++n)
       DUNLIN_ASSERT_OK(alone.tables->put("page", Program::noise(20'000)));
     EXPECT_EQ(alone.number("SELECT count(*) FROM air"), 100);
+  }
+}
+
+// The log reaches the limit before it is three times as large as the snapshot.
+TEST_F(Peers, AFullLogIsCompactedEarly) {
+  Program alone(peer("alone", 4 << 20));
+  for (int n = 0; n < 200; ++n) {
+    const std::string key = "page" + std::to_string(n % 35), page = Program::noise(20'000);
+    ASSERT_TRUE(eventually([&] { return alone.tables->put(key, page).ok(); })) << n;
   }
 }
 
@@ -238,16 +251,14 @@ TEST_F(Peers, FreeEachOthersChangesWhenTablesFillHalfOfTheirLimit) {
     const std::string key = "page" + std::to_string(n % 24), page = Program::noise(20'000);
     ASSERT_TRUE(eventually([&] { return a.tables->put(key, page).ok(); })) << n;
   }
-  DUNLIN_ASSERT_OK(a.db->wait_for_peers(1, 30s));
+  ASSERT_TRUE(a.delivers());
   EXPECT_TRUE(eventually([&] { return b.tables->put("valve", "open").ok(); }));
 }
 
 TEST_F(Peers, AnOfflineAgentRefusesChangesOfTablesAtHalfItsLimitAndKeepsItsReadings) {
   constexpr std::int64_t kLimit = 4 << 20;
-  Program agent({.tables = true,
-                 .data_dir = folder_.file("agent"),
-                 .broker_url = "mqtt://127.0.0.1:1",
-                 .bytes_max = kLimit});
+  Program agent(
+      {.data_dir = folder_.file("agent"), .broker_url = "mqtt://127.0.0.1:1", .bytes_max = kLimit});
   agent.append(1, 100);
   Result<SharedTables::Written> put = SharedTables::Written();
   for (int n = 0; n < 300 && put.ok(); ++n) put = agent.tables->put("page", Program::noise(20'000));
@@ -279,7 +290,7 @@ TEST_F(Peers, ANodeIsInAGroupOrInAFleet) {
 
 TEST_F(Peers, AProgramThatWasAloneBringsItsDataIntoAGroupAndKeepsItWithANewKey) {
   {
-    Program alone({.name = "a", .tables = true, .data_dir = folder_.file("a")});
+    Program alone({.name = "a", .data_dir = folder_.file("a")});
     DUNLIN_ASSERT_OK(alone.tables->put("first", "1"));
     alone.append(1, 4);
   }

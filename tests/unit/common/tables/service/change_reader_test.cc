@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "common/tables/service/sql_json.h"
 #include "tests/unit/common/tables/replica.h"
 
 namespace dunlin::tables {
@@ -38,11 +39,12 @@ class ChangeReaderTest : public testing::Test {
     cursor_ = read.cursor;
     std::string text;
     for (const RowEvent& event : read.events) {
-      const json told = json::parse(event.json);
+      const json told = json::parse(event_json(event));
       EXPECT_EQ(told["id"], event.cursor);
-      EXPECT_EQ(told["kind"] == "reset", event.reset);
+      EXPECT_EQ(told["kind"] == "reset", event.kind == RowEvent::Kind::reset);
       text += told["kind"].get<std::string>();
-      if (!event.reset) text += " " + told["before"].dump() + " " + told["after"].dump();
+      if (event.kind != RowEvent::Kind::reset)
+        text += " " + told["before"].dump() + " " + told["after"].dump();
       text += "\n";
     }
     return text;
@@ -77,7 +79,7 @@ TEST_F(ChangeReaderTest, TellsWhatAnotherNodeChanged) {
   const RowEvents events = read(cursor_);
   EXPECT_EQ(news(),
             std::string("insert null ") + kNut + "\nupdate " + kNut + " " + kMoreNuts + "\n");
-  const json told = json::parse(events.events.at(1).json);
+  const json told = json::parse(event_json(events.events.at(1)));
   EXPECT_EQ(told["node"], there_.node());
   EXPECT_EQ(told["time"], kNow + 20);
   here_.pull(there_);
@@ -123,7 +125,7 @@ TEST_F(ChangeReaderTest, RefusesACursorOfAFormerFile) {
   EXPECT_EQ(reader_.read("stock", cursor_).error().code, Errc::compacted);
   const RowEvents now = read("");
   ASSERT_EQ(now.events.size(), 1U);
-  EXPECT_TRUE(now.events[0].reset);
+  EXPECT_TRUE(now.events[0].kind == RowEvent::Kind::reset);
   EXPECT_EQ(now.events[0].cursor, now.cursor);
 }
 

@@ -1,4 +1,4 @@
-#include "dunlin/tables.h"
+#include "common/base/shared_tables.h"
 
 #include <gtest/gtest.h>
 

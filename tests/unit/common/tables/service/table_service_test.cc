@@ -184,6 +184,7 @@ TEST_F(TableServiceTest, ARepeatedQuerySeesNewRowsAndColumns) {
 }
 
 TEST_F(TableServiceTest, AnotherProcessWritesThroughTheSocket) {
+  serve();
   EXPECT_TRUE(client_->write("CREATE TABLE stock(item TEXT PRIMARY KEY)").ok());
   const auto written = client_->write("INSERT INTO stock VALUES('nut'), ('bolt')");
   ASSERT_TRUE(written.ok()) << written.error().message();
@@ -240,6 +241,7 @@ TEST_F(TableServiceTest, BuildsTheTablesAgainFromTheLog) {
 }
 
 TEST_F(TableServiceTest, AnotherProcessGetsTheReturnedRows) {
+  serve();
   write("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)");
   const auto written =
       client_->write("INSERT INTO notes(text) VALUES('a'), (2.5) RETURNING id, text");
@@ -266,6 +268,7 @@ TEST_F(TableServiceTest, ARebuildReportsAChangeOfEveryTable) {
 }
 
 TEST_F(TableServiceTest, EachTrackIsCompactedAlone) {
+  serve();
   write("INSERT INTO kv VALUES('kept', 1)");
   for (int n = 0; n < 12; ++n)
     write(
@@ -280,6 +283,7 @@ TEST_F(TableServiceTest, EachTrackIsCompactedAlone) {
   stop();
   remove_tables();
   start();
+  serve();
   write("");
   EXPECT_EQ(text("SELECT (SELECT count(*) FROM kv) || ' ' || count(*) FROM fleet_settings"),
             "13 1");
@@ -441,6 +445,7 @@ TEST_F(TableServiceTest, ASchemaOfSeveralStatementsIsOneTransaction) {
 }
 
 TEST_F(TableServiceTest, WritesAndQueriesHaveRegexpAndJson) {
+  serve();
   write("INSERT INTO kv VALUES('pump/7', '{\"on\":1}'), ('pump/x', '{}')");
   EXPECT_EQ(write("UPDATE kv SET value = json_set(value, '$.on', 0) WHERE key REGEXP '\\d$'").rows,
             1U);
@@ -460,6 +465,7 @@ TEST_F(TableServiceTest, WritesCallTheFunctionsForTimesButChecksDoNot) {
 }
 
 TEST_F(TableServiceTest, ADryRunChangesNothing) {
+  serve();
   const auto create = "CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER, kg REAL)";
   EXPECT_EQ(client_->dry_run(create)->rows.size(), 3U);
   EXPECT_EQ(write(create).entry, 1U);
@@ -498,18 +504,21 @@ TEST_F(TableServiceTest, ALogOfLivingRowsIsNotCompacted) {
 }
 
 TEST_F(TableServiceTest, AnotherProcessGetsEventsAcrossARestart) {
+  serve();
   test::EventList events(*client_);
   EXPECT_EQ(client_->write("INSERT INTO kv VALUES(CAST(x'ff' AS TEXT), 1)").error().code,
             Errc::invalid_argument);
   EXPECT_TRUE(events.gets(Event::Kind::refused, key_->node().to_string(), "UTF-8"));
   stop();
   start();
+  serve();
   EXPECT_TRUE(events.gets(Event::Kind::error, "", "runs again"));
   write("INSERT INTO kv VALUES('a', 1)");
   EXPECT_TRUE(events.gets(Event::Kind::change, "kv"));
 }
 
 TEST_F(TableServiceTest, EveryValueCrossesTheSocketUnchanged) {
+  serve();
   const SqlValues values{Bytes{0, 255}, Bytes{},   "00ff", std::string("a\0b", 3), 1.0, 0.1,
                          -HUGE_VAL,     INT64_MIN, {}};
   const auto written = client_->write("SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9", values);
@@ -519,6 +528,7 @@ TEST_F(TableServiceTest, EveryValueCrossesTheSocketUnchanged) {
 }
 
 TEST_F(TableServiceTest, AnotherProcessGetsTheReasonOfAnError) {
+  serve();
   write("INSERT INTO kv VALUES('a', 1)");
   EXPECT_EQ(client_->write("INSERT INTO kv VALUES('a', 2)").error().reason, kDuplicateKey);
   EXPECT_EQ(client_->write("CONSENSUS REFRESH").error().reason, kNeedsConsensus);

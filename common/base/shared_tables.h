@@ -10,33 +10,10 @@
 
 namespace dunlin {
 
-class Database;
-
-// What happened to one row in one transaction.
-struct RowEvent {
-  std::string cursor;  // pass this cursor to watch() to continue after this event
-  // A JSON object with the keys "id" (the cursor), "table", "kind", "before", "after", "node" and
-  // "time"; see docs/internals/tables.md, "Events".
-  std::string json;
-  bool reset = false;  // some changes of rows are not reported, so read the whole table again
-};
-struct RowEvents {
-  std::vector<RowEvent> events;  // about 256 KiB at most; call watch() again for more
-  std::string cursor;            // pass this cursor to watch() to continue after these events
-};
-
-// SQLite tables that the whole fleet shares. Every node may read and write them, also offline
-// (docs/guides/tables.md; examples/ has programs). Thread-safe.
-//
-//   auto tables = dunlin::SharedTables::connect("/var/lib/dunlin-agent");
-//   auto written = tables->write("UPDATE stock SET amount = amount - 1 WHERE item = ?", {"fuse"});
-//   auto rows = tables->query("SELECT item, amount FROM stock");
+// The SQLite tables that all nodes share, as our own programs see them. tables::TableService runs
+// them in this process, and client::remote_tables() reaches those of another. Thread-safe.
 class SharedTables {
  public:
-  // Opens the shared tables of a Database that runs in this process. Call it once per database, and
-  // destroy the result before the database closes. Returns `invalid_argument` for an agent without
-  // DatabaseOptions::tables. Peers and gateways always have tables.
-  static Result<std::unique_ptr<SharedTables>> open(Database& database);
   // Connects to an agent or gateway on this machine and acts with that node's permissions. The
   // caller needs access to its data directory. While that program is stopped, reading works and all
   // other calls return `closed`.
@@ -70,15 +47,30 @@ class SharedTables {
   // Like write() and dry_run(), for a user whom the caller has authenticated. The node records
   // `user` in the column `requested_by` of the tables fleet_*. After connect(), the node always
   // records the user of the calling process instead. Unless the user `administers`, a change of
-  // settings, names, replacements or corrections returns `untrusted`; that needs open().
+  // settings, names, replacements or corrections returns `untrusted`; that needs this process.
   virtual Result<Written> write_as(const std::string& user, const std::string& sql,
                                    const SqlValues& values, bool administers = true);
   virtual Result<SqlResult> dry_run_as(const std::string& user, const std::string& sql,
                                        const SqlValues& values, bool administers = true);
 
+  // One step of a transaction, which holds up all other writes of the node until it ends.
+  struct Step {
+    enum class Kind { begin, execute, commit, roll_back };
+    Kind kind;
+    std::uint64_t transaction;  // a random number that the caller has chosen for `begin`
+    std::string sql = {};       // runs once for each item of `values`; it cannot change the schema
+    std::vector<SqlValues> values = {};
+  };
+  // `execute` returns the rows, and counts those that it has changed. `commit` answers as write()
+  // does. Every error rolls the transaction back, and so does the end of 5 s. `begin` returns
+  // `backpressure` with the reason `busy` while another transaction is open.
+  virtual Result<Written> transact(Step step);
+
   // Returns how many gateways have acknowledged a write, including this node if it is a gateway.
   // In a group, returns how many other peers have.
   virtual Result<std::size_t> gateways_holding(const Written& written) = 0;
+  // Returns whether the event `caught_up` still waits for received changes to be applied.
+  virtual bool is_catching_up() { return false; }
   // Waits until the given number of gateways store a write, which takes about a second. After
   // `timeout` the write remains committed and replicates later, so do not repeat it.
   Result<void> wait_for_gateways(const Written& written, std::size_t gateways,
@@ -89,9 +81,6 @@ class SharedTables {
 
   // Returns the highest number of the migrations that this node has applied; 0 without any.
   Result<std::int64_t> schema_version();
-  // Waits until this node has the schema that a program needs: `version` or a later one. Returns
-  // `timeout` otherwise, with a message that names both versions.
-  Result<void> require_schema(std::int64_t version, std::chrono::milliseconds timeout);
 
   // Returns the events of a table after a cursor, in the order of their commits, and does not wait.
   // Cursors survive restarts. An empty cursor gives a single `reset` event. Read the table after a
@@ -124,6 +113,11 @@ class SharedTables {
   using Accepts = std::function<bool(const std::optional<std::string>& present)>;
   Result<bool> put_if(const std::string& key, const std::optional<std::string>& value,
                       const Accepts& accepts);
+  // Returns `invalid_argument` unless put() takes this key.
+  static Result<void> check_key(const std::string& key);
+  // Stores the value ?2 under the key ?1.
+  static constexpr const char* kPut =
+      "INSERT INTO kv(key, value) VALUES(?1, ?2) ON CONFLICT DO UPDATE SET value = excluded.value";
   // Returns whether a value is stored as TEXT: it is UTF-8 without zero bytes. Others are BLOBs.
   static bool is_text(const std::string& value);
 

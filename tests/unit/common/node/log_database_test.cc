@@ -1,4 +1,4 @@
-#include "dunlin/database.h"
+#include "common/node/log_database.h"
 
 #include <gtest/gtest.h>
 
@@ -30,8 +30,9 @@ Rows air(std::int64_t first, std::size_t n) {
 
 class DatabaseTest : public testing::Test {
  protected:
-  Result<std::unique_ptr<Database>> open() {
-    return Database::open({.name = "test", .data_dir = folder_.file("data"), .tracks = {track_}});
+  Result<std::unique_ptr<LogDatabase>> open() {
+    return LogDatabase::open(
+        {{.name = "test", .data_dir = folder_.file("data"), .tracks = {track_}}});
   }
   query::Table query(const std::string& sql) {
     auto reader = query::Reader::open(folder_.file("data") + "/log.db");
@@ -235,10 +236,10 @@ TEST_F(DatabaseTest, ADeletedDatabaseKeepsTheNodeAndOpensANewEpoch) {
 }
 
 TEST_F(DatabaseTest, TheDiskBoundDropsTheOldestAndSaysSo) {
-  DatabaseOptions options{
-      .name = "test", .data_dir = folder_.file("data"), .bytes_max = 1024 * 1024};
+  LogDatabaseOptions options{
+      {.name = "test", .data_dir = folder_.file("data"), .bytes_max = 1024 * 1024}};
   options.tracks[0].flush_readings = 100;
-  auto database = Database::open(options);
+  auto database = LogDatabase::open(options);
   ASSERT_TRUE(database.ok()) << database.error().message();
   const StreamSchema noise{"noise", {{"value", FieldType::float64, "", 0}}};
   std::uint64_t state = 1;
@@ -263,7 +264,7 @@ TEST_F(DatabaseTest, RefusesNewStreamsBeyondItsQuotaAlsoAfterARestart) {
   StreamSchema wide;
   for (int i = 0; i < 250; ++i)
     wide.fields.push_back({std::string(120, 'f') + std::to_string(i), FieldType::int64, "", 0});
-  const auto append = [&](Database& database, int stream) {
+  const auto append = [&](LogDatabase& database, int stream) {
     wide.name = "s" + std::to_string(stream);
     return database.append(wide, Rows(wide.fields.size())).ok();
   };

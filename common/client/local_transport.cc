@@ -1,4 +1,4 @@
-#include "gateway/server/host/local_transport.h"
+#include "common/client/local_transport.h"
 
 #include <grp.h>
 #include <unistd.h>
@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <thread>
 
-namespace dunlin::host {
+namespace dunlin::client {
 
 namespace {
 
@@ -26,24 +26,23 @@ bool may_be_reopening(const std::filesystem::path& socket) {
 
 }  // namespace
 
-Result<client::Transport> local_transport(const std::string& path, const std::string& name) {
+Result<Transport> local_transport(const std::string& path, const std::string& name) {
   if (::access(path.c_str(), W_OK) != 0 && errno == EACCES)
     return {Errc::untrusted,
             "you may not use " + path + "; run the command with sudo" +
                 (::getgrnam("dunlin") == nullptr
                      ? ""
                      : ", or join the group with `sudo adduser $USER dunlin` and log in again")};
-  return client::Transport(
-      [path, once = client::socket_transport(path, name)](
-          const client::Request& request, client::Answer& answer, const auto& on_body) {
-        const auto deadline = std::chrono::steady_clock::now() + kSocketTimeout;
-        for (;; std::this_thread::sleep_for(std::chrono::milliseconds(20))) {
-          Result<void> done = once(request, answer, on_body);
-          if (done.ok() || done.error().reason != client::kNotRunning || !may_be_reopening(path) ||
-              std::chrono::steady_clock::now() > deadline)
-            return done;
-        }
-      });
+  return Transport([path, once = socket_transport(path, name)](
+                       const Request& request, Answer& answer, const auto& on_body) {
+    const auto deadline = std::chrono::steady_clock::now() + kSocketTimeout;
+    for (;; std::this_thread::sleep_for(std::chrono::milliseconds(20))) {
+      Result<void> done = once(request, answer, on_body);
+      if (done.ok() || done.error().reason != kNotRunning || !may_be_reopening(path) ||
+          std::chrono::steady_clock::now() > deadline)
+        return done;
+    }
+  });
 }
 
-}  // namespace dunlin::host
+}  // namespace dunlin::client

@@ -1,4 +1,4 @@
-#include "dunlin/database.h"
+#include "common/node/log_database.h"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -13,12 +13,15 @@
 #include <map>
 #include <thread>
 
+#include "common/base/backoff.h"
 #include "common/base/data_files.h"
 #include "common/base/file_descriptor.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 #include "common/base/version.h"
+#include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/node/assessed_reader.h"
 #include "common/node/group/close_mark.h"
@@ -130,8 +133,14 @@ std::vector<Problem> report_copy(const std::string& data_dir, const security::Bo
                                   "token."})};
 }
 
-Result<void> check_names(const DatabaseOptions& options) {
+Result<void> check_names(const LogDatabaseOptions& options) {
   if (options.data_dir.empty()) return {Errc::invalid_argument, "a database needs a data_dir"};
+  if (options.name.size() > kNameBytesMax || !is_utf8(options.name))
+    return {Errc::invalid_argument, "a name has at most 128 bytes of UTF-8"};
+  if (options.table_quota < (64 << 10) || options.table_quota > (std::uint64_t{1} << 40))
+    return {Errc::invalid_argument, "table_quota must be between 64 KiB and 1024 GiB"};
+  if (options.size_limit() > 0 && options.size_limit() < (1 << 20))
+    return {Errc::invalid_argument, "the size limit must be at least 1 MiB, or 0 for none"};
   if (!node::is_topic_level(options.fleet))
     return {Errc::invalid_argument, "invalid fleet name \"" + options.fleet + "\""};
   if (options.cells.empty()) return {Errc::invalid_argument, "a node needs at least one cell"};
@@ -144,12 +153,6 @@ Result<void> check_names(const DatabaseOptions& options) {
     return {Errc::invalid_argument, "a node announces at most 8 capabilities of 128 bytes"};
   if (options.tracks.empty()) return {Errc::invalid_argument, "a node needs at least one track"};
   for (const TrackOptions& track : options.tracks) {
-    // Only dunlin-gateway has a compactor, and it sets `may_expire`.
-    if (options.role == Role::gateway && !options.may_expire &&
-        (options.size_limit() > 0 || track.bytes_max > 0 || track.age_max.count() > 0))
-      return {Errc::invalid_argument,
-              "a gateway in the library deletes no readings; leave out bytes_max and age_max, or "
-              "run dunlin-gateway"};
     if (track.flush_readings == 0 || track.flush_readings > kEntryReadingsMax) {
       return {Errc::invalid_argument, "track " + track.name +
                                           ": flush_readings must be from 1 to " +
@@ -159,7 +162,7 @@ Result<void> check_names(const DatabaseOptions& options) {
   return {};
 }
 
-Result<void> check_link(const DatabaseOptions& options) {
+Result<void> check_link(const LogDatabaseOptions& options) {
   const LinkOptions& link = options.link;
   const auto refuse = [](const char* why) { return Error{Errc::invalid_argument, why}; };
   if (link.paced() && (options.role != Role::agent || options.broker_url.empty()))
@@ -179,7 +182,7 @@ Result<void> check_link(const DatabaseOptions& options) {
 }
 
 // Returns whether the node is in a group. Refuses the options that only a fleet has.
-Result<bool> check_group(const DatabaseOptions& options) {
+Result<bool> check_group(const LogDatabaseOptions& options) {
   const GroupOptions& group = options.group;
   const auto refuse = [](const std::string& why) { return Error{Errc::invalid_argument, why}; };
   if (!group.key.empty()) DUNLIN_TRY(group::Mesh::check(group));
@@ -189,7 +192,7 @@ Result<bool> check_group(const DatabaseOptions& options) {
   if (!wanted && !group::is_peer_folder(options.data_dir)) return false;
 
   const bool joined = ::access(security::certificate_file(options.data_dir).c_str(), F_OK) == 0;
-  const DatabaseOptions usual;
+  const LogDatabaseOptions usual;
   if (joined || !options.broker_url.empty() || options.fleet != usual.fleet ||
       options.cells != usual.cells)
     return refuse("a node is in a group or in a fleet, never both; " + options.data_dir +
@@ -225,7 +228,7 @@ Result<FileDescriptor> lock(const std::string& path) {
   return Error{Errc::io, path + ": " + std::strerror(errno)};
 }
 
-std::vector<TrackPolicy> policies(const DatabaseOptions& options) {
+std::vector<TrackPolicy> policies(const LogDatabaseOptions& options) {
   std::vector<TrackPolicy> out;
   for (const TrackOptions& track : options.tracks) {
     out.push_back({track.name, replication::track_of(track.name), track.flush_readings,
@@ -235,7 +238,7 @@ std::vector<TrackPolicy> policies(const DatabaseOptions& options) {
   return out;
 }
 
-replication::Interest interest_of(const DatabaseOptions& options) {
+replication::Interest interest_of(const LogDatabaseOptions& options) {
   replication::Interest out{options.interest, {}, options.tables};
   for (const FollowOptions& each : options.follows) {
     out.follows.push_back({each.node, {}});
@@ -279,7 +282,8 @@ std::vector<Problem> problems_of(const std::optional<storage::LogStore::Salvage>
            "Check the disk, and run `dunlin fleet gaps`. This warning ends at the next start."})};
 }
 
-storage::LogStore::Options file_options(const DatabaseOptions& options, const std::string& path) {
+storage::LogStore::Options file_options(const LogDatabaseOptions& options,
+                                        const std::string& path) {
   const bool gateway = options.role == Role::gateway;
   storage::LogStore::Options file;
   file.path = path;
@@ -297,7 +301,7 @@ storage::LogStore::Options file_options(const DatabaseOptions& options, const st
   return file;
 }
 
-Result<node::NodeOptions> node_options(const DatabaseOptions& options) {
+Result<node::NodeOptions> node_options(const LogDatabaseOptions& options) {
   const bool gateway = options.role == Role::gateway;
   node::NodeOptions node;
   node.fleet = options.fleet;
@@ -326,7 +330,7 @@ Result<node::NodeOptions> node_options(const DatabaseOptions& options) {
 }
 
 // Derives the size limits and retention periods in `file` and `node` from `options`.
-void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& file,
+void bound_storage(const LogDatabaseOptions& options, storage::LogStore::Options& file,
                    node::NodeOptions& node) {
   const bool gateway = options.role == Role::gateway;
   const std::uint64_t share = options.size_limit() / kWalShare;
@@ -369,7 +373,7 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
 
 // Completes the options from a folder that `dunlin join` has written. The fleet accepts only the
 // names of the certificate, but the caller may choose another way to the broker.
-void adopt_membership(DatabaseOptions& options) {
+void adopt_membership(LogDatabaseOptions& options) {
   const auto loaded = security::load_membership(options.data_dir);
   if (!loaded.ok() || !*loaded) return;  // join_fleet() reports the error
   const std::optional<security::Membership>& membership = *loaded;
@@ -392,7 +396,7 @@ void adopt_membership(DatabaseOptions& options) {
 }
 
 // Loads the certificates from the data directory, if the node's fleet uses certificates.
-Result<void> join_fleet(const DatabaseOptions& options, const NodeId& self,
+Result<void> join_fleet(const LogDatabaseOptions& options, const NodeId& self,
                         const security::Board& board, Verifier& verifier,
                         storage::LogStore::Options& file, node::NodeOptions& node) {
   const std::string& data_dir = options.data_dir;
@@ -420,7 +424,7 @@ Result<void> join_fleet(const DatabaseOptions& options, const NodeId& self,
 
 // Deletes the logs of nodes that the agent no longer replicates. Returns the current replication
 // setting as text for the caller to save, or "" if the next startup must retry the deletion.
-std::string apply_interest(const DatabaseOptions& options, const NodeId& self,
+std::string apply_interest(const LogDatabaseOptions& options, const NodeId& self,
                            const storage::LogStore::Options& file, node::NodeOptions& node) {
   const Result<std::string> former = storage::noted_interest(file.path);
   const std::string interest = node::text_of(node.replica.interest, options.cells.front(),
@@ -432,7 +436,7 @@ std::string apply_interest(const DatabaseOptions& options, const NodeId& self,
 }
 
 // Creates the MQTT transport. Returns null if no broker is configured.
-Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const NodeId& self,
+Result<std::unique_ptr<Transport>> connect(const LogDatabaseOptions& options, const NodeId& self,
                                            bool& exposed) {
   if (options.broker_url.empty()) return std::unique_ptr<Transport>();
   TransportOptions transport = options.transport;
@@ -458,7 +462,7 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
 }
 
 // Creates the links of a group. Returns null for a peer that runs without its key.
-Result<std::unique_ptr<Transport>> link_with_group(const DatabaseOptions& options,
+Result<std::unique_ptr<Transport>> link_with_group(const LogDatabaseOptions& options,
                                                    const NodeId& self, node::NodeOptions& node) {
   if (options.group.key.empty()) return std::unique_ptr<Transport>();
   DUNLIN_ASSIGN(auto mesh, group::Mesh::make(options.group, options.fleet, self));
@@ -475,17 +479,27 @@ Result<void> check_cells(const StreamSchema& schema, const Rows& rows) {
 
 }  // namespace
 
-struct Database::Impl {
+struct LogDatabase::Impl {
   FileDescriptor lock;  // declared first, so that the lock is released last
   std::unique_ptr<Signer> key;
   std::unique_ptr<Verifier> verifier;
   std::string data_dir, path;
   std::unique_ptr<node::Node> node;
   std::optional<node::MissingReadingsWatch> missing;
-  bool in_group = false;
+  bool in_group = false, replicates = false;
+  std::mutex asking_mutex;  // guards the rest, which paces the requests for Acks
+  Instant checked_at{}, asked_at{};
+  Duration ask_pause{};
+
+  // A child of fork() shares the lock, so closing the file would not release it.
+  ~Impl() {
+    missing.reset();
+    node.reset();
+    ::flock(lock.get(), LOCK_UN);
+  }
 };
 
-std::uint64_t DatabaseOptions::size_limit() const {
+std::uint64_t LogDatabaseOptions::size_limit() const {
   if (bytes_max || role == Role::gateway) return bytes_max.value_or(0);
   std::error_code unknown;
   std::filesystem::path folder = std::filesystem::absolute(data_dir, unknown);
@@ -496,15 +510,15 @@ std::uint64_t DatabaseOptions::size_limit() const {
   return std::clamp<std::uint64_t>(mebibytes, 64, 1024) << 20;
 }
 
-Database::Database(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-Database::~Database() {
+LogDatabase::LogDatabase(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+LogDatabase::~LogDatabase() {
   close();
   // Only now have the readers of this program closed log.db, and the last one may change it.
   impl_->missing.reset();
   if (impl_->in_group && impl_->node->owns_epoch()) group::write_close_mark(impl_->data_dir);
 }
 
-Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
+Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions options) {
   DUNLIN_TRY(check_names(options));
   DUNLIN_ASSIGN(const bool in_group, check_group(options));
   if (in_group && options.role == Role::agent) options.role = Role::peer;
@@ -580,6 +594,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   if (!in_group) {
     DUNLIN_ASSIGN(transport, connect(options, self, node.broker_exposed));
   }
+  impl->replicates = transport != nullptr;
   std::unique_ptr<Verifier> ahead;
   if (gateway && std::thread::hardware_concurrency() > 1) ahead = security::make_openssl_verifier();
   DUNLIN_ASSIGN(impl->node,
@@ -589,16 +604,16 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   impl->node->problems().set("salvage", problems_of(salvage));
   impl->node->problems().set("former_key", std::move(stranded));
   impl->node->problems().set("copy", report_copy(options.data_dir, board));
-  return std::unique_ptr<Database>(new Database(std::move(impl)));
+  return std::unique_ptr<LogDatabase>(new LogDatabase(std::move(impl)));
 }
 
-Result<void> Database::append(const StreamSchema& schema, Rows rows, std::stop_token stop) {
+Result<void> LogDatabase::append(const StreamSchema& schema, Rows rows, std::stop_token stop) {
   DUNLIN_TRY(check_cells(schema, rows));
   return impl_->node->append(schema, std::move(rows), false, std::move(stop));
 }
 
-Result<void> Database::append_since_boot(const StreamSchema& schema, Rows rows,
-                                         std::stop_token stop) {
+Result<void> LogDatabase::append_since_boot(const StreamSchema& schema, Rows rows,
+                                            std::stop_token stop) {
   DUNLIN_TRY(check_cells(schema, rows));
   const Moment now = node::Node::now();
   const UtcMicros booted = now.utc - now.mono.time_since_epoch().count();
@@ -607,9 +622,9 @@ Result<void> Database::append_since_boot(const StreamSchema& schema, Rows rows,
   return impl_->node->append(schema, std::move(rows), !now.synchronised(), std::move(stop));
 }
 
-Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,
-                                         std::stop_token stop,
-                                         const std::vector<std::uint32_t>& copies) {
+Result<std::size_t> LogDatabase::append_new(const StreamSchema& schema, Rows rows,
+                                            std::stop_token stop,
+                                            const std::vector<std::uint32_t>& copies) {
   DUNLIN_TRY(check_cells(schema, rows));
   std::uint64_t uncertain = 0;
   DUNLIN_ASSIGN(Rows fresh, node::new_rows(impl_->path, impl_->key->node(), schema, rows, copies,
@@ -625,77 +640,70 @@ Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,
                    std::to_string(uncertain) + "}"};
 }
 
-Result<SourcePosition> Database::position(const std::string& source) const {
+Result<SourcePosition> LogDatabase::position(const std::string& source) const {
   return storage::read_source(impl_->path, source);
 }
 
-Result<SqlResult> Database::query(const std::string& sql, const SqlValues& values) const {
+Result<SqlResult> LogDatabase::query(const std::string& sql, const SqlValues& values) const {
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(impl_->path));
   return node::assessed_query(reader, node::local_lateness(*impl_->missing, impl_->data_dir), sql,
                               values);
 }
 
-Result<void> Database::flush(std::chrono::milliseconds timeout) {
+Result<void> LogDatabase::flush(std::chrono::milliseconds timeout) {
   return impl_->node->flush(timeout);
 }
 
-Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
-  if (impl_->in_group) return {Errc::invalid_argument, "a peer waits with wait_for_peers()"};
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  DUNLIN_TRY(flush(timeout));
-  // Ask again at growing intervals, because the bus may lose a request or its answer.
-  auto ask_at = std::chrono::steady_clock::now();
-  for (std::chrono::seconds pause{5};;) {
-    if (std::chrono::steady_clock::now() >= ask_at) {
-      impl_->node->send_now();
-      ask_at += std::exchange(pause, 2 * pause);
-    }
-    const node::NodeReport report = impl_->node->report();
-    const auto self =
-        std::ranges::find(report.nodes, impl_->key->node(), &replication::NodeStatus::node);
-    if (self == report.nodes.end()) return {Errc::closed, "the database is closed"};
-    const auto delivered = [](const auto& log) { return log.unacked_entries == 0; };
-    if (self->role == Role::gateway ||
-        (!report.round_runs && std::ranges::all_of(self->logs, delivered)))
-      return {};
-    if (std::chrono::steady_clock::now() >= deadline)
-      return {Errc::timeout,
-              report.broker.connected
-                  ? "no gateway has all readings yet; check that one serves this fleet and cell"
-                  : "no gateway has all readings yet; check broker_url and the broker"};
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+Result<LogDatabase::Delivery> LogDatabase::check_delivery() {
+  if (impl_->node->role() == Role::gateway && !impl_->in_group) return Delivery{.archived = true};
+  if (!impl_->replicates)
+    return {Errc::not_connected, "this node runs alone; give it the key of a group, or a broker"};
+  // After a timeout, the readings that are not durable yet have no Acks either.
+  if (const Result<void> flushed = flush(std::chrono::seconds(1)); !flushed.ok()) {
+    if (flushed.error().code != Errc::timeout) return flushed.error();
+    return impl_->in_group ? Delivery{.peers = 0} : Delivery{};
   }
+  if (impl_->in_group) return Delivery{.peers = impl_->node->peers_up_to_date()};
+
+  const std::lock_guard lock(impl_->asking_mutex);
+  // The broker may lose a request or its answer.
+  constexpr Backoff kAskAgain{std::chrono::seconds(5), std::chrono::minutes(5)};
+  const Instant now = steady_now();
+  if (now - std::exchange(impl_->checked_at, now) > kAskAgain.first) impl_->ask_pause = {};
+  if (now >= impl_->asked_at + impl_->ask_pause) {
+    impl_->node->send_now();
+    impl_->asked_at = now;
+    impl_->ask_pause = kAskAgain.after(impl_->ask_pause);
+  }
+  const node::NodeReport report = impl_->node->report();
+  const auto self =
+      std::ranges::find(report.nodes, impl_->key->node(), &replication::NodeStatus::node);
+  if (self == report.nodes.end()) return {Errc::closed, "the database is closed"};
+  const auto delivered = [](const auto& log) { return log.unacked_entries == 0; };
+  const bool archived = !report.round_runs && std::ranges::all_of(self->logs, delivered);
+  if (archived) impl_->ask_pause = {};
+  return Delivery{.archived = archived};
 }
 
-Result<void> Database::wait_for_peers(std::size_t peers, std::chrono::milliseconds timeout) {
-  if (!impl_->in_group) return {Errc::invalid_argument, "this node is in no group"};
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  DUNLIN_TRY(flush(timeout));
-  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(10))) {
-    const std::size_t holding = impl_->node->peers_up_to_date();
-    if (holding >= peers) return {};
-    if (std::chrono::steady_clock::now() >= deadline)
-      return {Errc::timeout, "the data is stored here and replicates later; " +
-                                 std::to_string(holding) + " of " + std::to_string(peers) +
-                                 " other peers have it"};
-  }
+node::MissingReadingsWatch& LogDatabase::missing_readings() const {
+  return *impl_->missing;
 }
 
-void Database::set_link_unmetered(std::chrono::seconds length) {
+void LogDatabase::set_link_unmetered(std::chrono::seconds length) {
   impl_->node->order_link({.free_for = length});
 }
 
-std::string Database::node_id() const {
+std::string LogDatabase::node_id() const {
   return impl_->key->node().to_string();
 }
-std::string Database::path() const {
+std::string LogDatabase::path() const {
   return impl_->path;
 }
-void Database::close() {
+void LogDatabase::close() {
   impl_->node->stop();
 }
 
-node::Node& node::Node::of(Database& database) {
+node::Node& node::Node::of(LogDatabase& database) {
   return *database.impl_->node;
 }
 

@@ -1,0 +1,38 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+
+#include "dunlin/result.h"
+
+namespace dunlin::storage {
+
+// Bounds the memory of foreign SQL in a program that embeds us. Our daemons give SQLite an
+// allocator and a limit (metered_heap.cc), but a host shares SQLite with us and must get neither.
+//
+// While a HeapWatch exists, a thread compares SQLite's heap with its size at the start. After a
+// growth of 256 MiB, it interrupts the SQL of the watch's own thread. SQLite 3.40 takes no
+// interruption while it compiles. If the heap grows by a further 128 MiB without an answer, the
+// thread therefore makes SQLite's allocations fail for 10 ms.
+class HeapWatch {
+ public:
+  // Makes all later watches count. Without this call, they do nothing.
+  static void enable();
+
+  HeapWatch();  // a watch inside another one does nothing
+  ~HeapWatch();
+  HeapWatch(const HeapWatch&) = delete;
+  HeapWatch& operator=(const HeapWatch&) = delete;
+
+  // Returns true once if the calling thread must end its statement. Takes nanoseconds.
+  static bool interrupts();
+  // Returns `too_large` if the calling thread's watch has seen too much growth.
+  static Result<void> outcome();
+
+ private:
+  class Thread;
+  std::int64_t began_with_ = 0;  // bytes
+  std::atomic<bool> exceeded_ = false, interrupting_ = false;
+};
+
+}  // namespace dunlin::storage

@@ -1,0 +1,150 @@
+// Uses a node of this machine through its socket alone, because the group `dunlin` may not read the
+// node's files.
+#include <unistd.h>
+
+#include <cmath>
+#include <filesystem>
+
+#include "common/base/data_files.h"
+#include "common/base/json.h"
+#include "common/client/local_transport.h"
+#include "common/http/message.h"
+#include "common/tables/service/sql_json.h"
+#include "library/backend.h"
+
+namespace dunlin::library {
+
+namespace {
+
+// A packaged node has its socket in /run, and a link to it in its data directory.
+std::vector<std::string> sockets_of(const std::string& data_dir) {
+  const std::string socket = std::string("/") + kCommandSocket;
+  std::vector<std::string> sockets;
+  for (const std::string program : {"dunlin-agent", "dunlin-gateway"}) {
+    if (data_dir.empty() || data_dir == "/var/lib/" + program)
+      sockets.push_back("/run/" + program + socket);
+  }
+  for (const std::string program : {"dunlin-agent", "dunlin-gateway"}) {
+    if (data_dir.empty()) sockets.push_back("/var/lib/" + program + socket);
+  }
+  if (!data_dir.empty()) sockets.push_back(std::filesystem::absolute(data_dir).string() + socket);
+  return sockets;
+}
+
+// Refuses what the JSON of POST /v1/readings cannot say.
+Result<void> check_postable(const StreamSchema& schema, const Rows& rows) {
+  if (!rows.complete() || rows.fields() != schema.fields.size())
+    return {Errc::invalid_argument, "each row needs one cell for each field of the schema"};
+  bool plain = rows.source().empty();
+  for (std::size_t i = 0; i < schema.fields.size(); ++i) {
+    const Field& field = schema.fields[i];
+    plain =
+        plain && field.kind == FieldKind::unknown && field.label.empty() && field.states.empty();
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      const Cell& cell = rows.cell(row, i);
+      plain = plain && (cell.kind != Cell::Kind::real || !std::isinf(cell.real));
+    }
+  }
+  if (plain) return {};
+  return {Errc::unsupported,
+          "a connected handle takes no kind, label, states, source or infinite value"};
+}
+
+class ConnectedNode final : public Backend {
+ public:
+  explicit ConnectedNode(client::NodeClient node) : node_(std::move(node)) {}
+
+  const client::NodeClient& node() override { return node_; }
+  SharedTables& tables() override { return *tables_; }
+
+  // A commit for each append would write a hundred times as much to the disk.
+  Result<void> flush() override {
+    const std::uint64_t appends = appends_;
+    if (flushed_ == appends) return {};
+    // A node that has stopped normally has stored them.
+    if (const auto sent =
+            node_.send({"POST", "/v1/readings", "", {{"Content-Type", "text/plain"}}});
+        !sent.ok() && sent.error().reason != client::kNotRunning)
+      return sent.error();
+    flushed_ = appends;
+    return {};
+  }
+
+  Result<SqlResult> query(const std::string& sql, const SqlValues& values) override {
+    DUNLIN_TRY(flush());
+    return select(sql, values);
+  }
+
+  Result<SqlResult> select(const std::string& sql, const SqlValues& values) {
+    DUNLIN_ASSIGN(std::string body,
+                  client::request_body({{"sql", sql}, {"params", tables::exact_json(values)}}));
+    std::string text;
+    const auto take = [&](std::string& part) -> Result<void> {
+      text += std::exchange(part, {});
+      if (text.size() <= kResultBytesMax) return {};
+      return {Errc::too_large, "the result takes more than 256 MiB; ask for less at a time"};
+    };
+    const Result<void> received = node_.receive(
+        {"POST", "/v1/sql?write=false", std::move(body), {{"Dunlin-Values", "exact"}}}, take);
+    if (received.ok()) return tables::rows_in(parse_json(text));
+    // An error after the first rows stands on the last line.
+    const std::size_t line = text.size() < 2 ? text.npos : text.rfind('\n', text.size() - 2);
+    if (line == text.npos) return received.error();
+    return http::error_in(400, text.substr(line + 1)).value_or(received.error());
+  }
+
+  Result<SqlResult> read_tables(const std::string& sql, const SqlValues& values) override {
+    Result<SqlResult> read = select(sql, values);
+    // An agent without [tables] answers this request with the real cause.
+    if (!read.ok()) DUNLIN_TRY(tables_->gateways_holding({}));
+    return read;
+  }
+
+  Result<void> append(const nlohmann::json& readings) override {
+    DUNLIN_ASSIGN(std::string body, client::request_body(readings));
+    DUNLIN_TRY(node_.send({"POST", "/v1/readings", std::move(body), {{"Dunlin-Flush", "false"}}}));
+    appends_ += 1;
+    return {};
+  }
+
+  Result<void> append(const StreamSchema& schema, Rows rows) override {
+    DUNLIN_TRY(check_postable(schema, rows));
+    std::size_t part = 1000;
+    for (std::size_t first = 0; first < rows.size();) {
+      const std::size_t end = std::min(first + part, rows.size());
+      const Result<void> sent = append(client::posted_readings(schema, rows, first, end));
+      if (sent.ok()) {
+        first = end;
+      } else if (sent.error().code != Errc::too_large || (part /= 2) == 0) {
+        return sent;
+      }
+    }
+    return {};
+  }
+
+ private:
+  const client::NodeClient node_;
+  const std::unique_ptr<SharedTables> tables_ = client::remote_tables(node_, "");
+  std::atomic<std::uint64_t> appends_ = 0, flushed_ = 0;
+};
+
+}  // namespace
+
+Result<std::unique_ptr<Backend>> connect_to(const std::string& data_dir, OnEvent on_event) {
+  const std::string name =
+      data_dir.empty() ? "this machine's agent or gateway" : "the node in " + data_dir;
+  for (const std::string& socket : sockets_of(data_dir)) {
+    // Other users cannot look into /var/lib/dunlin-*, whether or not a node runs there.
+    const bool hidden = ::access(socket.c_str(), F_OK) != 0;
+    if (hidden && (errno != EACCES || socket.starts_with("/var/lib/dunlin-"))) continue;
+    DUNLIN_ASSIGN(client::Transport transport, client::local_transport(socket, name));
+    auto node = std::make_unique<ConnectedNode>(client::NodeClient(std::move(transport), name));
+    const Result<void> subscribed = node->tables().on_event(on_event);
+    if (subscribed.ok() || subscribed.error().reason == tables::kNoTables)
+      return std::unique_ptr<Backend>(std::move(node));
+    if (subscribed.error().reason != client::kNotRunning) return subscribed.error();
+  }
+  return client::not_running(name);
+}
+
+}  // namespace dunlin::library

@@ -1,0 +1,1 @@
+dunlin_program(dunlin-bench-calls SOURCES calls.cc DEPS dunlin::dunlin)
