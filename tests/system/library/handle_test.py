@@ -1,0 +1,237 @@
+"""Tests the calls of a handle through Python, on its own folder and on an agent and a gateway."""
+# check: short packages=python3-pandas
+import asyncio
+import contextlib
+import json
+import random
+import sqlite3
+import threading
+from datetime import datetime, timedelta, timezone
+
+import pytest
+
+import dunlin
+
+NOON = datetime(2025, 3, 1, 12, tzinfo=timezone.utc)
+VALUES = [0, -2**63, 2**63 - 1, 0.1, 1e308, float("inf"), 5.0, "", "Grüße \U0001F426", "7", b"", b"\0\xff"]
+
+
+def typed(rows):
+    return [[(type(value), value) for value in row] for row in rows]
+
+
+def test_reads_its_own_appends_with_their_types(db):
+    db.append("air", temperature=21.5, open=True, note="ok", n=2**60, tags={"room": "hall", "floor": 2}, time=NOON)
+    db.append("air", temperature=0.1 + 0.2, open=None, n=float("nan"), time=NOON + timedelta(microseconds=1))
+    assert typed(db.query("SELECT time, temperature, open, note, n, room, floor FROM air ORDER BY time")) == typed(
+        [(NOON, 21.5, True, "ok", 2**60, "hall", "2"), (NOON + timedelta(microseconds=1), 0.1 + 0.2, *[None] * 5)])
+    assert db.query("SELECT count(*) FROM air WHERE time > ?", [NOON]).fetchone() == (1,)
+
+    before = datetime.now(timezone.utc)
+    db.append("air", temperature=3, tags={"room": "hall", "floor": 2})
+    frame = db.query("SELECT * FROM air('latest') WHERE room = 'hall'").to_pandas()
+    assert list(frame["temperature"]) == [3] and frame["time"][0] >= before - timedelta(seconds=1)
+    assert str(frame["time"].dtype.tz) == "UTC"
+
+
+def test_refuses_a_wrong_reading_whole(db):
+    db.append("air", t=1, tags={"room": "hall"})
+    for stream, wrong in [("air", {"t": float("inf")}), ("air", {"t": b"x"}), ("air", {}), ("a b", {"t": 1}),
+                          ("air", {"t": 1, "room": "attic"}), ("air", {"t": 1, "tags": {"t": "x"}})]:
+        with pytest.raises(dunlin.InvalidError):
+            db.append(stream, **wrong)
+    with pytest.raises(TypeError):
+        db.append("air", t=1, time=1700000000)
+    assert db.query("SELECT t, room FROM air").fetchall() == [(1, "hall")]
+
+
+def test_returns_every_value_as_it_was_on_each_route(db):
+    db.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v)")
+    changes = db.changes("t", timeout=60)
+    assert next(changes).kind == "reset"
+    for n, value in enumerate(VALUES):
+        db.kv["k"] = value
+        found = [db.kv["k"], *db.execute("INSERT INTO t VALUES(?, ?) RETURNING v", (n, value)).fetchone(),
+                 *db.query("SELECT v FROM t WHERE id = :id", {"id": n, "unused": 1}).fetchone(),
+                 next(changes).after["v"]]
+        assert typed([found]) == typed([[value] * 4])
+
+
+def test_keys_behave_as_a_dict(db):
+    reference, draw = {}, random.Random(1)
+    for step in range(150):
+        key = draw.choice(["a", "a/b", "a/c", "ä", "b"])
+        if draw.random() < 0.6:
+            db.kv[key] = reference[key] = step
+        else:
+            assert db.kv.pop(key, None) == reference.pop(key, None)
+        assert dict(db.kv) == reference
+    assert db.kv.starting_with("a/") == sorted(key for key in reference if key.startswith("a/"))
+    with pytest.raises(KeyError):
+        del db.kv["absent"]
+
+
+def test_random_transactions_answer_as_in_sqlite(db):
+    reference, draw = sqlite3.connect(":memory:", isolation_level=None), random.Random(2)
+    for each in (db, reference):
+        each.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, n INTEGER)")
+    statements = ["INSERT INTO t VALUES(:id, :n)", "UPDATE t SET n = n + :n WHERE id <= :id RETURNING id, n",
+                  "DELETE FROM t WHERE id = :id", "SELECT * FROM t WHERE n > :n", "REPLACE INTO t VALUES(:id, :n)"]
+    outcomes = set()
+    for _ in range(100):
+        reference.execute("BEGIN")
+        try:
+            with db.transaction():
+                for sql in draw.choices(statements, k=draw.randrange(5)):
+                    values = {"id": draw.randrange(12), "n": draw.randrange(3)}
+                    try:
+                        wanted = reference.execute(sql, values)
+                    except sqlite3.IntegrityError:
+                        with pytest.raises(dunlin.ExistsError):
+                            db.execute(sql, values)
+                        break
+                    found = db.execute(sql, values)
+                    assert (sorted(found), found.rowcount) == (sorted(wanted), max(wanted.rowcount, 0)), sql
+                if draw.random() < 0.2:
+                    raise InterruptedError
+            reference.execute("COMMIT")
+            outcomes.add("commit")
+        except (InterruptedError, dunlin.ExistsError) as error:
+            reference.execute("ROLLBACK")
+            outcomes.add(type(error))
+        assert list(db.query("SELECT * FROM t ORDER BY id")) == list(reference.execute("SELECT * FROM t"))
+    assert len(outcomes) == 3
+
+
+def test_transactions_of_many_threads_lose_no_update(db):
+    def count(name):
+        for n in range(15):
+            with db.transaction():
+                db.kv["n"] = db.kv.get("n", 0) + 1
+            db.kv[name] = n  # these writes wait for the others' transactions
+    threads = [threading.Thread(target=count, args=[f"thread{n}"]) for n in range(8)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert db.kv["n"] == 8 * 15
+
+
+def test_a_transaction_reads_readings_and_a_query_never_writes(db):
+    db.execute("CREATE TABLE pumps(name TEXT PRIMARY KEY, running)")
+    db.append("air", t=30.5)
+    with db.transaction():
+        time, hot = db.query("SELECT time, t > 25 FROM air('latest')").fetchone()
+        db.execute("INSERT INTO pumps VALUES('fan', ?)", [hot])
+        with pytest.raises(dunlin.InvalidError):
+            db.query("SELECT 1; DELETE FROM pumps")
+    assert isinstance(time, datetime) and db.query("SELECT * FROM pumps;").fetchall() == [("fan", 1)]
+
+
+def test_another_task_does_not_become_part_of_a_transaction(db):
+    async def other():
+        with pytest.raises(dunlin.BusyError):
+            db.kv["other"] = 2
+
+    async def one():
+        with db.transaction():
+            await asyncio.create_task(other())
+            db.kv["one"] = 1
+    asyncio.run(one())
+    assert dict(db.kv) == {"one": 1}
+
+
+def test_appends_share_their_commits(db):
+    for n in range(300):
+        db.append("air", n=n)
+    readings, entries = db.query("SELECT count(*), count(DISTINCT seq) FROM stream_air").fetchone()
+    assert readings == 300 and entries < 100
+
+
+def test_refuses_what_would_hide_or_misdate_a_reading(db):
+    db.execute("CREATE TABLE pumps(name TEXT PRIMARY KEY)")
+    with pytest.raises(dunlin.InvalidError, match="is a table"):
+        db.append("pumps", watts=1.0)
+    with pytest.raises(dunlin.InvalidError, match="timestamp cannot be a time"):
+        db.append("air", t=1.0, timestamp=datetime.now())
+
+
+def test_a_forgotten_transaction_ends_and_frees_the_others(db):
+    with pytest.raises(dunlin.TimedOutError, match="5 s"), db.transaction():
+        db.kv["late"] = 1
+        other = threading.Thread(target=db.kv.__setitem__, args=["other", 2])
+        other.start()
+        other.join()
+    assert dict(db.kv) == {"other": 2}
+
+
+def test_bulk_calls_take_any_number_of_rows_and_say_how_far_they_got(db):
+    db.execute("CREATE TABLE t(id TEXT PRIMARY KEY, text TEXT)")
+    rows = [(f"{n:080}", "x" * (2000 if n < 100 else 1)) for n in range(12_000)]
+    assert db.executemany("INSERT INTO t VALUES(?, ?)", iter(rows)).rowcount == 12_000
+    assert db.query("SELECT * FROM t ORDER BY id").fetchall() == rows
+    assert db.deletemany("t", "id >= ?", [rows[500][0]]) == 11_500
+    with pytest.raises(dunlin.ExistsError) as refusal:
+        db.executemany("INSERT INTO t VALUES(?, ?)", [*rows[500:3000], rows[0]])
+    assert db.query("SELECT count(*) FROM t").fetchone() == (500 + refusal.value.rows_done,)
+    assert refusal.value.rows_done >= 2000
+    with pytest.raises(dunlin.TooLargeError), db.transaction():
+        db.executemany("INSERT INTO t VALUES(?, ?)", rows[4000:6000])
+
+
+def test_documents_come_back_as_they_were(db):
+    draw = random.Random(3)
+
+    def value(depth):
+        plain = [None, True, 10**30, 0.1, -1, "", 'a"\\,:}{][', "\n\0ü"]
+        if depth == 0 or draw.random() < 0.5:
+            return draw.choice(plain)
+        return [value(depth - 1)] if draw.random() < 0.5 else document(depth - 1)
+
+    def document(depth):
+        return {name: value(depth) for name in draw.sample(["a", "b.c", '"', "\\", "$", "ü:", "x,y"], draw.randrange(4))}
+    notes, reference = db.documents("notes"), {}
+    assert dict(notes) == {}
+    db.documents("other")["0"] = {"a": 1}
+    for _ in range(100):
+        id, members, action = str(draw.randrange(4)), document(3), draw.random()
+        if action < 0.5:
+            notes[id] = reference[id] = members
+        elif action < 0.8:
+            notes.patch(id, **members)
+            reference[id] = reference.get(id, {}) | members
+        else:
+            assert notes.pop(id, None) == reference.pop(id, None)
+        assert json.dumps(dict(notes.items()), sort_keys=True) == json.dumps(reference, sort_keys=True)
+    for wrong in ([1], {"": 1}):
+        with pytest.raises(dunlin.InvalidError):
+            notes["wrong"] = wrong
+
+
+def test_changes_and_history_tell_what_happened_to_a_row(db):
+    db.execute("CREATE TABLE t(a TEXT, b INTEGER, v REAL, PRIMARY KEY(a, b))")
+    cursor = next(db.changes("t")).cursor
+    for sql in ("INSERT INTO t VALUES('x&y', 1, 2)", "UPDATE t SET v = 3", "DELETE FROM t"):
+        db.execute(sql)
+    first, second = {"a": "x&y", "b": 1, "v": 2.0}, {"a": "x&y", "b": 1, "v": 3.0}
+    changes = list(db.changes("t", cursor, timeout=0))
+    assert [each[:3] for each in changes] == [("insert", None, first), ("update", first, second),
+                                              ("delete", second, None)]
+    assert [row[:2] for row in db.history("t", "x&y", 1)] == [(each.time, db.statistics().id) for each in changes]
+    assert [each.kind for each in db.changes("t", "1-1", timeout=0)] == ["reset"]
+    assert ("change", "t") in ((each.kind, each.subject) for each in db.events(timeout=60))
+    with pytest.raises(dunlin.NotFoundError):
+        db.changes("absent")
+
+
+def test_sqlite_cannot_write_to_the_tables(rig):
+    with dunlin.open(rig.folder) as db:
+        db.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES(1, 1)")
+        db.execute("ALTER TABLE t RENAME TO u")
+        db.execute("CREATE TABLE copied(id TEXT PRIMARY KEY, v, gone); ALTER TABLE copied DROP COLUMN gone")
+        with contextlib.closing(sqlite3.connect(rig.folder / "tables.db")) as plain:
+            for sql in ("INSERT INTO kv VALUES('a', 1)", "UPDATE u SET v = 2", "DELETE FROM u",
+                        "INSERT INTO copied VALUES('a', 1)"):
+                with pytest.raises(sqlite3.OperationalError, match="dunlin"):
+                    plain.execute(sql)
+            assert plain.execute("SELECT * FROM u").fetchall() == [(1, 1)]
