@@ -53,6 +53,7 @@ paths:
         - {name: db, in: query, description: Makes lines points of this database., schema: {type: string}}
         - {name: import, in: query, description: Marks the readings with this id in hex., schema: {type: string}}
         - {name: Idempotency-Key, in: header, description: Names a batch of an import., schema: {type: string}}
+        - {name: Dunlin-Flush, in: header, description: "`false` answers before the readings are durable, which spares the disk. Any later write without it flushes them.", schema: {type: boolean}}
         - {name: skip_known, in: query, description: Leaves out lines that the log has., schema: {type: boolean}}
         - $ref: "#/components/parameters/precision"
       requestBody:
@@ -304,7 +305,9 @@ paths:
         - {name: dry_run, in: query, description: Writes nothing., schema: {type: boolean}}
         - {name: limit, in: query, description: The most rows., schema: {type: integer}}
         - {name: write, in: query, description: "`true` runs any SQL as a write; `false` refuses writes.", schema: {type: boolean}}
+        - {name: transaction, in: query, description: Makes the request a step of this transaction; only on the node's socket., schema: {type: string}}
         - {name: Dunlin-Types, in: header, description: Puts the types before the rows., schema: {type: string, enum: [first]}}
+        - {name: Dunlin-Values, in: header, description: Marks blobs and infinity., schema: {type: string, enum: [exact]}}
       requestBody:
         required: true
         content:
@@ -317,6 +320,7 @@ paths:
                 params: {type: array, items: {}}
                 from: {description: "The value of :from.", oneOf: [{type: integer}, {type: string}]}
                 to: {description: "The value of :to.", oneOf: [{type: integer}, {type: string}]}
+                each: {description: The parameters for each run of a step., type: array, items: {type: array, items: {}}}
                 dry_run: {type: boolean}
                 wait_gateways: {type: integer}
                 current: {type: boolean}
@@ -347,6 +351,15 @@ paths:
           description: The count.
           content: {application/json: {schema: {type: object, properties: {gateways: {type: integer}}}}}
         default: {$ref: "#/components/responses/Problem"}
+    post:
+      operationId: checkDelivery
+      tags: [sql]
+      summary: Flushes, and says who has all that this node has written.
+      responses:
+        "200":
+          description: "`peers` in a group, and `archived` in a fleet."
+          content: {application/json: {schema: {type: object, properties: {peers: {type: integer}, archived: {type: boolean}}}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/changes:
     get:
       operationId: followChanges
@@ -354,11 +367,30 @@ paths:
       summary: Sends each changed row of a replicated table.
       parameters:
         - {name: table, in: query, required: true, schema: {type: string}}
+        - {name: after, in: query, description: Asks for one page of JSON after this cursor., schema: {type: string}}
         - {name: Last-Event-ID, in: header, schema: {type: string}}
-      responses: &events
+      responses:
         "200":
-          description: Server-sent events, without an end.
-          content: {text/event-stream: {schema: {type: string}}}
+          description: Server-sent events, without an end; or one page.
+          content:
+            text/event-stream: {schema: {type: string}}
+            application/json:
+              schema:
+                type: object
+                properties: {events: {type: array, items: {type: object}}, cursor: {type: string}}
+        default: {$ref: "#/components/responses/Problem"}
+  /v1/changes/row:
+    get:
+      operationId: listWrites
+      tags: [sql]
+      summary: Lists the writes to one row of a replicated table.
+      parameters:
+        - {name: table, in: query, required: true, schema: {type: string}}
+        - {name: key, in: query, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The writes, oldest first.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Rows"}}}
         default: {$ref: "#/components/responses/Problem"}
   /v1/kv/{key}:
     parameters:
@@ -582,7 +614,11 @@ paths:
       operationId: followStatus
       tags: [status, gateway, customers]
       summary: Sends the events `nodes`, `readings`, `tables` and `alive`.
-      responses: *events
+      responses: &events
+        "200":
+          description: Server-sent events, without an end.
+          content: {text/event-stream: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Problem"}
   /v1/events:
     get:
       operationId: followEvents
