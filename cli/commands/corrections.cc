@@ -242,18 +242,6 @@ Result<int> delete_readings(const NodeArguments& args, const CorrectionOptions& 
   return correct(args, options, {body});
 }
 
-Result<void> warn_of_rules_that_name(const SqlResult& listed, const std::string& old) {
-  DUNLIN_ASSIGN(const NamedColumn rule, column_of(listed, "rule"));
-  DUNLIN_ASSIGN(const NamedColumn condition, column_of(listed, "condition"));
-  for (const SqlValues& row : listed.rows) {
-    const std::string title = rules::title_of(condition.text(row));
-    if (title.find(old) != std::string::npos)
-      std::fprintf(stderr, "Warning: rules do not follow a rename. Check %s\n",
-                   query::printable(rule.text(row) + ": " + title).c_str());
-  }
-  return {};
-}
-
 Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options) {
   options.streams = {args.stream};
   DUNLIN_ASSIGN(json body, selection_in(options));
@@ -265,12 +253,6 @@ Result<int> rename_readings(const NodeArguments& args, CorrectionOptions options
     if (!options.fields.empty()) body["old_name"] = options.fields.front();
     body["new_name"] = options.new_name;
   }
-  const std::string old = !options.tags.empty()
-                              ? options.tags[0].substr(options.tags[0].find('=') + 1)
-                          : options.fields.empty() ? args.stream
-                                                   : options.fields[0];
-  if (const Result<SqlResult> listed = ask_gateway(args, "/v1/rules"); listed.ok())
-    DUNLIN_TRY(warn_of_rules_that_name(*listed, old));
   return correct(args, options, {body});
 }
 

@@ -28,14 +28,6 @@ Result<void> print_compressed(std::string_view text, const std::string& compress
   return {Errc::io, "cannot write to standard output: " + last_os_error()};
 }
 
-// Returns the name of this machine's zone, since "local" may mean another one to the node.
-Result<std::string> local_zone_name() {
-  std::error_code missing;
-  const std::string name = std::filesystem::canonical("/etc/localtime", missing);
-  if (const auto at = name.find("zoneinfo/"); at != name.npos) return name.substr(at + 9);
-  return {Errc::invalid_argument, "name the time zone, as in --timezone Europe/Berlin"};
-}
-
 // Also adds to `question` what the export will read.
 Result<nlohmann::json> export_request(const ExportOptions& options, const NodeArguments& args,
                                       series::ReadSet& question) {
@@ -48,7 +40,9 @@ Result<nlohmann::json> export_request(const ExportOptions& options, const NodeAr
     DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
   }
   if (options.timezone == "local" && !args.node.has_files()) {
-    DUNLIN_ASSIGN(request["timezone"], local_zone_name());
+    request["timezone"] = local_zone_name();
+    if (request["timezone"] == "")
+      return {Errc::invalid_argument, "name the time zone, as in --timezone Europe/Berlin"};
   }
   DUNLIN_ASSIGN(const auto where, tag_conditions_from(options.tags));
   for (const auto& [key, values] : where) request["tags"][key] = values;

@@ -98,6 +98,8 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
   if (!given.scope.label.empty()) note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
   const std::string saved = answer.value("condition", given.condition);
+  if (rules::title_of(saved) != rules::title_of(given.condition))
+    std::printf("The condition is now: %s\n", query::printable(rules::title_of(saved)).c_str());
   if (!answer.at("replaced").is_null()) explain_change(answer["replaced"], saved);
   if (notify.empty() && given.output.empty())
     std::puts(

@@ -158,4 +158,11 @@ Result<TimeZone> TimeZone::from(std::string_view name) {
   return zone;
 }
 
+std::string local_zone_name() {
+  std::error_code missing;
+  const std::string path = std::filesystem::canonical("/etc/localtime", missing);
+  const std::size_t at = path.find("zoneinfo/");
+  return at == path.npos ? "" : path.substr(at + 9);
+}
+
 }  // namespace dunlin

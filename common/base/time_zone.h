@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "common/base/time.h"
@@ -34,5 +35,9 @@ class TimeZone {
   struct Rules;
   std::shared_ptr<const Rules> rules_;  // null for UTC
 };
+
+// Returns the name of this machine's zone, since "local" means another one on other nodes. Returns
+// "" if the system does not tell it.
+std::string local_zone_name();
 
 }  // namespace dunlin

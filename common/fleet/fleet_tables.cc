@@ -356,6 +356,16 @@ Result<std::optional<Plan::ScopedRule>> PlanWriter::put_rule(const Plan::ScopedR
   return before;
 }
 
+Result<void> PlanWriter::put_default_rule(const Plan::ScopedRule& rule) const {
+  DUNLIN_TRY(tables.write_as(
+      user,
+      "INSERT INTO fleet_rules(name, condition, scope, notify, switch, time)"
+      " VALUES(?1, ?2, ?3, ?4, '', ?5);"
+      "REPLACE INTO fleet_settings(scope, key, time) VALUES(?6, ?1, ?5)",
+      {rule.rule.name, rule.rule.condition, rule.scope, rule.notify, now, kDefaultRulesScope}));
+  return {};
+}
+
 Result<Plan::ScopedRule> PlanWriter::remove_rule(const std::string& name) const {
   DUNLIN_ASSIGN(const Plan::ScopedRule before, existing_rule(tables, name));
   DUNLIN_TRY(tables.write_as(user, "DELETE FROM fleet_rules WHERE name = ?", {name}));

@@ -17,6 +17,10 @@ namespace dunlin::fleet {
 // `expired_before`. Returns `backpressure` while the file is still being built from the logs.
 Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before);
 
+// No device is in this scope of fleet_settings. It has a key without a value for each rule that
+// Dunlin has ever added by itself.
+inline constexpr char kDefaultRulesScope[] = "default_rules";
+
 // Reads the table fleet_labels, the oldest row first.
 Result<std::vector<Label>> read_labels(const std::string& data_dir);
 
@@ -66,6 +70,8 @@ struct PlanWriter {
                             const series::Metadata::Row& row) const;
   // Returns the rule that had this name before, if any.
   Result<std::optional<Plan::ScopedRule>> put_rule(const Plan::ScopedRule& rule) const;
+  // Adds a rule, and notes for good that Dunlin has added it (kDefaultRulesScope).
+  Result<void> put_default_rule(const Plan::ScopedRule& rule) const;
   // Returns the removed rule, or `not_found`.
   Result<Plan::ScopedRule> remove_rule(const std::string& name) const;
   // Replaces the silence or acknowledgement with the same rule, device and tags. Returns

@@ -1,5 +1,5 @@
 dunlin_library(rules
-  COLD alert_state.cc condition.cc condition_parser.cc query_rule.cc silence.cc
+  COLD alert_state.cc condition.cc condition_parser.cc hours.cc query_rule.cc silence.cc
   DEPS dunlin::config dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 

@@ -102,7 +102,7 @@ class CatchUpRun {
           2 * condition_.hold + std::chrono::hours(condition_.until.empty() ? 1 : 24);
       std::optional<UtcMicros> from;
       if ((verdict == Verdict::met || verdict == Verdict::between) &&
-          (condition_.hold != Duration() || !condition_.until.empty()))
+          (condition_.hold != Duration() || !condition_.until.empty() || condition_.hours))
         from = request_.now - span.count();
       const Untested& all = device.untested;
       const Untested::Times untested =
@@ -206,6 +206,8 @@ class CatchUpRun {
       if (last.readings >= kEstablishedReadings) series->established = true;
       if (!new_series_.contains(id)) continue;
       // Episodes that ended before the rule began are no news.
+      Engine& engine = *request_.devices.at(id.node).engine;
+      engine.pass_hours(*engine.series().find(id.key), request_.now);
       series->alert.episode.count = 1;
       if (series->firing() || series->alert.episode.began >= new_series_.at(id)) continue;
       series->alert.episode = {id.key.empty() ? series->alert.episode.id : 0};

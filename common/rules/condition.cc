@@ -64,8 +64,8 @@ bool takes_texts(const Condition::Comparison& comparison) {
 // Returns the part of a subject that follows the stream: "" or ".FIELD". Returns nothing if the
 // subject is about another stream.
 std::optional<std::string_view> after_stream(const Condition& condition, std::string_view subject,
-                                             std::string_view stream) {
-  if (condition.any_stream) {
+                                             std::string_view stream, bool is_alias = false) {
+  if (condition.any_stream && !is_alias) {
     if (is_internal_stream(stream)) return std::nullopt;
     return subject.substr(1);
   }
@@ -124,6 +124,9 @@ bool Condition::has_selector() const {
 }
 
 bool Condition::concerns(std::string_view stream) const {
+  for (const auto& [alias, subject] : aliases) {
+    if (after_stream(*this, alias, stream, true)) return true;
+  }
   return std::ranges::any_of(subjects, [&](const std::string& subject) {
     return after_stream(*this, subject, stream).has_value();
   });
@@ -134,6 +137,10 @@ std::optional<std::size_t> Condition::subject_of(std::string_view stream,
   for (std::size_t i = 0; i < subjects.size(); ++i) {
     const std::optional<std::string_view> rest = after_stream(*this, subjects[i], stream);
     if (rest && (rest->empty() || rest->substr(1) == field)) return i;
+  }
+  for (const auto& [alias, subject] : aliases) {
+    const std::optional<std::string_view> rest = after_stream(*this, alias, stream, true);
+    if (rest && (rest->empty() || rest->substr(1) == field)) return subject;
   }
   return std::nullopt;
 }

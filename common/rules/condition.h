@@ -7,6 +7,7 @@
 
 #include "common/base/time.h"
 #include "common/core/log/tags.h"
+#include "common/rules/hours.h"
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
@@ -52,6 +53,7 @@ struct Condition {
   struct TagTest {
     std::string key, value;  // the value "" stands for no such tag
     bool equal = true;
+    bool operator==(const TagTest&) const = default;
   };
   // A column of a shared table, which has a value for each series.
   struct Limit {
@@ -75,7 +77,11 @@ struct Condition {
   // dots, so a subject is never split. No subject occurs twice.
   std::vector<std::string> subjects;
   bool any_stream = false;  // STREAM is "*" in all subjects
-  // The subjects with signs of arithmetic outside of quotes, which may be meant as formulas.
+  // Further names of subjects, with their indexes. A gateway adds them after a rename. The stream
+  // of an alias is never "*".
+  std::vector<std::pair<std::string, std::size_t>> aliases;
+  // The subjects that lack quotes, and may be meant as something else than a name: they have signs
+  // or blanks, or begin like `time.hour`.
   std::vector<std::size_t> like_formulas;
   std::vector<Comparison> comparisons;
   Formula fires, until;  // `until` is empty without hysteresis
@@ -85,7 +91,8 @@ struct Condition {
     std::vector<std::string> streams = {};  // those that its last run has read
   };
   std::optional<Query> query;
-  Duration hold{};  // the rule fires when the condition has been met for this long
+  Duration hold{};             // the rule fires when the condition has been met for this long
+  std::optional<Hours> hours;  // at other times, the condition is not met; verdict() ignores them
 
   // Returns `invalid_argument` with advice if the text is not a condition.
   static Result<Condition> parse(std::string_view text);

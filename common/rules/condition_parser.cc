@@ -48,16 +48,13 @@ std::optional<double> number_in(std::string_view word) {
   return number;
 }
 
-// Reads "for DURATION", or an empty text.
-Result<Duration> parse_hold(std::string_view text) {
-  if (text.empty()) return Duration();
-  if (!text.starts_with("for "))
-    return bad_condition(
-        "cannot understand \"" + std::string(text) +
-        "\"; a comparison may only go on with \"and\", \"or\", \"for 10m\" or \"until\"; " +
-        kSelectorAdvice);
-  const Result<Duration> hold = parse_duration(without_spaces(text.substr(4)));
-  if (hold.ok() && *hold <= kHoldMax) return hold;
+// Explains why `text` cannot follow the comparisons. With `in_duration`, it follows the word "for".
+Error bad_ending(std::string_view text, bool in_duration) {
+  if (!in_duration)
+    return bad_condition("cannot understand \"" + std::string(text) +
+                         "\"; a comparison may only go on with \"and\", \"or\", \"for 10m\", "
+                         "\"until\" or \"between 22:00 and 06:00\"; " +
+                         kSelectorAdvice);
   if (text.find(" by ") != text.npos)
     return bad_condition("leave out \"by\"; a rule always watches each series on its own");
   if (text.find(" and ") != text.npos || text.find(" or ") != text.npos)
@@ -105,17 +102,18 @@ class ConditionParser {
 
   Result<Condition> parse() {
     DUNLIN_TRY(alternatives(out_.fires));
-    const std::size_t until = rest_.starts_with("until ") ? 0 : rest_.find(" until ");
-    DUNLIN_ASSIGN(out_.hold, parse_hold(without_spaces(rest_.substr(0, until))));
-    if (until != rest_.npos) {
-      rest_ = without_spaces(rest_.substr(until));
-      take_word("until");
+    DUNLIN_TRY(hours());
+    if (rest_.starts_with("for ")) DUNLIN_TRY(hold());
+    DUNLIN_TRY(hours());
+    if (take_word("until")) {
       in_until_ = true;
       DUNLIN_TRY(alternatives(out_.until));
+      DUNLIN_TRY(hours());
       if (!rest_.empty())
         return bad_condition(
             "\"until\" comes last, as in \"freezer.temperature > -15 for 10m until < -17\"");
     }
+    if (!rest_.empty()) return bad_ending(rest_, false);
     const bool missing =
         std::ranges::count(out_.comparisons, Test::missing, &Condition::Comparison::test) > 0;
     if (missing && (out_.comparisons.size() > 1 || had_parentheses_))
@@ -123,6 +121,8 @@ class ConditionParser {
     if (missing && out_.hold < std::chrono::seconds(1))
       return bad_condition("say how long readings may be missing, such as \"missing for 10m\"");
     DUNLIN_TRY(check_hysteresis());
+    if (out_.hours && !out_.hours->has_room_for(out_.hold))
+      return bad_condition("the duration must be shorter than the hours of the rule");
     return std::move(out_);
   }
 
@@ -141,6 +141,23 @@ class ConditionParser {
     if (!after.empty() && after[0] != ' ' && after[0] != '(') return false;
     rest_ = without_spaces(after);
     return true;
+  }
+
+  Result<void> hours() {
+    if (out_.hours) return {};
+    DUNLIN_ASSIGN(out_.hours, Hours::parse(rest_));
+    return {};
+  }
+
+  Result<void> hold() {
+    std::size_t end = rest_.size();
+    for (const char* const next : {" until ", " between ", " on "})
+      end = std::min(end, rest_.find(next, 4));
+    const std::string_view text = std::exchange(rest_, without_spaces(rest_.substr(end)));
+    const Result<Duration> length = parse_duration(without_spaces(text.substr(4, end - 4)));
+    if (!length.ok() || *length > kHoldMax) return bad_ending(text.substr(0, end), true);
+    out_.hold = *length;
+    return {};
   }
 
   Result<void> alternatives(Condition::Formula& formula) {
@@ -190,7 +207,8 @@ class ConditionParser {
   // Reads STREAM.FIELD or STREAM, and removes the quotes around each name.
   Result<std::string> subject() {
     std::string name;
-    like_formula_ = false;
+    like_formula_ = rest_.starts_with("time.") || rest_.starts_with("now.") ||
+                    rest_.starts_with("date.") || rest_.starts_with('-');
     while (!rest_.empty() && rest_.find_first_of(kSigns) != 0 && !at_selector() && !at_missing()) {
       if (starts_with_quote(rest_) && (name.empty() || name.ends_with('.'))) {
         DUNLIN_ASSIGN(const std::string quoted, parse_quoted(rest_));
@@ -201,11 +219,9 @@ class ConditionParser {
         return bad_condition(
             "each side of \"and\" and \"or\" is a whole comparison; put a name with these words "
             "in quotes");
-      like_formula_ = like_formula_ || rest_.find_first_of("()+") == 0 ||
-                      (rest_[0] == '*' && !name.empty()) || rest_.starts_with(" -") ||
-                      rest_.starts_with(" /") || rest_.starts_with("- ") ||
-                      rest_.starts_with("/ ") || rest_.starts_with(" unchanged") ||
-                      (rest_[0] == '-' && name.empty());
+      const bool is_odd = rest_.find_first_of("()[]+&|^~%?,;\\") == 0 ||
+                          (rest_[0] == '*' && !name.empty()) || name.ends_with(' ');
+      like_formula_ = like_formula_ || (is_odd && rest_[0] != ' ');
       name += rest_[0];
       rest_.remove_prefix(1);
     }

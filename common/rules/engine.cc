@@ -109,7 +109,7 @@ void Engine::note_late(Series& series, const Sample& sample, Verdict verdict, Ut
   const bool covered = series.firing() || sample.time <= series.alert.episode.ended ||
                        sample.time >= series.met_since.value_or(kNever);
   if (!sample.lag || covered || sample.time < series_.at("").first_seen) return;
-  if (verdict != Verdict::met) {
+  if (verdict != Verdict::met || (condition_.hours && !condition_.hours->includes(sample.time))) {
     if (has_all_fields(sample)) series.late_until = 0;
     return;
   }
@@ -206,14 +206,14 @@ void Engine::evaluate(UtcMicros now, const Delivery& delivery) {
     drain(entry, until, now);
     present += static_cast<std::size_t>(
         std::distance(queue.begin(), queue.upper_bound(now + kLeadMax.count())));
-    schedule(entry.second);
+    schedule(entry);
     return queue.empty();
   });
   future_ = queued_ - present;
   if (!std::exchange(limits_changed_, false)) return;
   for (Entry& entry : series_) {
     const Series& series = entry.second;
-    if (!series.tested_at || verdict_of(entry.first, series.values) == series.verdict) continue;
+    if (!series.tested_at || verdict_at(entry, now) == series.verdict) continue;
     test(entry, std::max(now, *series.tested_at));
     change_ = Change::alerts;  // no stored reading has the time of this change
   }
@@ -232,6 +232,7 @@ void Engine::take(Entry& entry, const Sample& sample, UtcMicros now) {
   if (pending && *series.met_since < delivery_.gap_from && sample.time > series.tested_at)
     series.met_since.reset();
   if (series.history_met_since < delivery_.gap_from) series.history_met_since.reset();
+  pass_hours(entry, sample.time - 1);
   fire_if_due(entry, sample.time - 1);
   if (!merge_values(series.values, sample.values)) {
     const Verdict verdict = verdict_of(entry.first, sample.values);
@@ -284,12 +285,37 @@ Verdict Engine::verdict_of(const std::string& key, const FieldValues& values) {
   return condition_.verdict(values, parsed_.second, find_limit_);
 }
 
+Verdict Engine::verdict_at(const Entry& entry, UtcMicros time) {
+  const Verdict verdict = verdict_of(entry.first, entry.second.values);
+  const bool may_fire = verdict == Verdict::met || verdict == Verdict::between;
+  return may_fire && condition_.hours && !condition_.hours->includes(time) ? Verdict::clear
+                                                                           : verdict;
+}
+
+UtcMicros Engine::next_turn(const Entry& entry) {
+  const Series& series = entry.second;
+  if (!condition_.hours || condition_.is_missing() || series.tested_at < kEarliestPlausibleUtc ||
+      (!series.met_since && verdict_of(entry.first, series.values) != Verdict::met))
+    return kNever;
+  const Hours::Period period = condition_.hours->period_at(*series.tested_at);
+  return period.begin > *series.tested_at ? period.begin : period.end;
+}
+
+void Engine::pass_hours(Entry& entry, UtcMicros time) {
+  for (UtcMicros turn = 0; (turn = next_turn(entry)) <= std::min(time, kNever - 1);) {
+    fire_if_due(entry, turn - 1);
+    test(entry, turn);
+  }
+}
+
 void Engine::test(Entry& entry, UtcMicros time) {
   Series& series = entry.second;
   AlertState& alert = series.alert;
-  const Verdict verdict = series.verdict = verdict_of(entry.first, series.values);
+  const Verdict verdict = series.verdict = verdict_at(entry, time);
   series.tested_at = time;
-  const UtcMicros since = std::exchange(series.history_met_since, std::nullopt).value_or(time);
+  UtcMicros since = std::exchange(series.history_met_since, std::nullopt).value_or(time);
+  if (condition_.hours && since < time)
+    since = std::clamp(condition_.hours->period_at(time).begin, since, time);
   if (verdict == Verdict::clear) alert.last_ok_at = time;
   if (verdict == Verdict::met) alert.last_met_at = time;
   const State idle = verdict == Verdict::no_limit ? State::withdrawn : State::ok;
@@ -314,7 +340,16 @@ UtcMicros Engine::fires_at(const Series& series) const {
   if (&series == &series_.begin()->second && condition_.is_missing() && !mixed_ &&
       series_.size() > 1 && cardinality_.text.empty())
     return kNever;
-  return *series.met_since + condition_.hold.count();
+  UtcMicros from = *series.met_since;
+  // A silence counts only within one period of the rule's hours.
+  while (condition_.hours && condition_.is_missing() && from >= kEarliestPlausibleUtc &&
+         from < kNever - 30 * kUtcDay) {
+    const Hours::Period period = condition_.hours->period_at(from);
+    from = std::max(from, period.begin);
+    if (from + condition_.hold.count() < period.end) break;
+    from = period.end;
+  }
+  return from + condition_.hold.count();
 }
 
 void Engine::fire_if_due(Entry& entry, UtcMicros time) {
@@ -338,8 +373,9 @@ void Engine::transition(Entry& entry, State state) {
   if (options_.on_transition) options_.on_transition(entry.first, series.alert);
 }
 
-void Engine::schedule(const Series& series) {
-  UtcMicros due = fires_at(series) + series.lag.count();
+void Engine::schedule(const Entry& entry) {
+  const Series& series = entry.second;
+  UtcMicros due = std::min(fires_at(series), next_turn(entry)) + series.lag.count();
   if (!series.queue.empty()) {
     const Sample& next = series.queue.begin()->second;
     const UtcMicros ready = ready_at(next);
@@ -354,11 +390,13 @@ void Engine::advance(UtcMicros time) {
   for (Entry& entry : series_) {
     Series& series = entry.second;
     const UtcMicros untested = series.queue.empty() ? kNever : series.queue.begin()->first;
-    fire_if_due(entry, std::min(time - series.lag.count(), untested - 1));
+    const UtcMicros known = std::min(time - series.lag.count(), untested - 1);
+    pass_hours(entry, known);
+    fire_if_due(entry, known);
     // The silence goes on after a late backlog, with which another gateway may have ended it.
     if (condition_.is_missing() && series.firing() && series.tested_at)
       series.alert.last_met_at = std::max(series.alert.last_met_at, *series.tested_at + 1);
-    schedule(series);
+    schedule(entry);
   }
 }
 
@@ -453,6 +491,7 @@ void Engine::shift(const ClockStep& step) {
     if (series.firing()) alert.last_ok_at = std::min(alert.last_ok_at, alert.episode.began);
   }
   next_due_ = 0;
+  limits_changed_ = limits_changed_ || (condition_.hours && !condition_.is_missing());
   change_ = Change::alerts;
 }
 
@@ -506,7 +545,8 @@ void Engine::sweep(UtcMicros now) {
     const Duration lifetime = condition_.hold + std::chrono::days(series.established ? 7 : 1);
     if (now - series.last_seen <= lifetime.count() || !series.queue.empty()) return false;
     if (!series.firing()) {
-      const bool needs_values = condition_.subjects.size() > 1 || condition_.has_limits();
+      const bool needs_values =
+          condition_.subjects.size() > 1 || condition_.has_limits() || condition_.hours;
       return !series.met_since && (!needs_values || !cardinality_.text.empty());
     }
     if (!condition_.is_missing() && cardinality_.text.empty()) return false;
@@ -550,7 +590,7 @@ void Engine::make_room(UtcMicros now) {
   std::size_t idle = 0;
   forget_if([&](const Entry& entry) {
     const Series& series = entry.second;
-    if (series.met_since || !series.queue.empty()) return false;
+    if (series.met_since || !series.queue.empty() || next_turn(entry) != kNever) return false;
     return !series.established || ++idle > idle_max;
   });
 }

@@ -95,6 +95,8 @@ class Engine {
   void evaluate(UtcMicros now, const Delivery& delivery);
   // Fires the rule where its duration has passed by `time`. The last values hold until then.
   void advance(UtcMicros time);
+  // Tests the last values of a series wherever the rule's hours begin or end, up to `time`.
+  void pass_hours(std::pair<const std::string, Series>& entry, UtcMicros time);
   // Returns how long a host has to listen after an outage before it calls advance().
   Duration grace_after(Duration outage) const;
   // Forgets the series that have ended, and makes room if observe() lacked it. A series that ends
@@ -167,11 +169,14 @@ class Engine {
   void note_late(Series& series, const Sample& sample, Verdict verdict, UtcMicros now);
   void note_lead(Series& series, const Input& reading, UtcMicros now);
   void take_sign_of_life(Entry& entry, UtcMicros time, UtcMicros now);
+  Verdict verdict_at(const Entry& entry, UtcMicros time);
   void test(Entry& entry, UtcMicros time);
+  // Returns when the rule's hours next begin or end an episode of a series, or kNever.
+  UtcMicros next_turn(const Entry& entry);
   UtcMicros fires_at(const Series& series) const;
   void fire_if_due(Entry& entry, UtcMicros time);
   void transition(Entry& entry, State state);
-  void schedule(const Series& series);
+  void schedule(const Entry& entry);
   void forget_if(const std::function<bool(Entry&)>& ended);
   void note_cardinality(UtcMicros now);
   void make_room(UtcMicros now);

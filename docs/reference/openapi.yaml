@@ -168,6 +168,13 @@ paths:
       summary: Lists the views that work as streams, with their SQL, fields and tags.
       responses: *rows
 
+  /v1/panels:
+    get:
+      operationId: listPanels
+      tags: [readings, gateway]
+      summary: Lists the panels of all dashboards. The column present has the names after renames.
+      responses: *rows
+
   /v1/formula:
     post:
       operationId: translateFormula

@@ -22,8 +22,8 @@ endforeach()
 add_custom_target(console_files DEPENDS ${lists})
 
 dunlin_library(gateway_console
-  SOURCES device_list.cc event_stream.cc feature.cc files.cc series_endpoint.cc
-  DEPS dunlin::gateway
+  SOURCES device_list.cc event_stream.cc feature.cc files.cc panels.cc series_endpoint.cc
+  DEPS dunlin::gateway_manage
   PRIVATE_DEPS dunlin::query_views nlohmann_json::nlohmann_json)
 add_dependencies(dunlin_gateway_console console_files)
 # Compiled alone, so that a change of the console takes seconds to build.

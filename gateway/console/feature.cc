@@ -11,6 +11,7 @@
 #include "gateway/console/device_list.h"
 #include "gateway/console/event_stream.h"
 #include "gateway/console/files.h"
+#include "gateway/console/panels.h"
 #include "gateway/console/series_endpoint.h"
 
 namespace dunlin::gateway {
@@ -120,6 +121,8 @@ Result<void> start_console(Context& context) {
   });
   context.route("GET", "/v1/views", Permission::read,
                 [&queries](const http::Request&) { return queries.answer(query::list_views); });
+  context.route("GET", "/v1/panels", Permission::read,
+                [&queries](const http::Request&) { return queries.answer(list_panels); });
   const auto quarantine = [&queries, &context](const http::Request& request) {
     return queries.write([&] {
       const Result<void> done = settle(context.log_path(), request);

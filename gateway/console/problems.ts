@@ -43,6 +43,7 @@ export function problemList(problems: Problem[], named = !isAlone()) {
 const FOLD_FROM = 3;
 const NAMES_SHOWN = 3;
 const LINES_SHOWN = 3;
+const ALARMS_SHOWN = 5;
 const PLURALS = new Map([
   ["offline", "devices are offline"], ["input_failing", "inputs fail"],
   ["device_refused", "devices are refused"], ["device_copied", "cards were copied"],
@@ -104,7 +105,10 @@ export class ProblemSummary {
       this.show();
       this.footer.querySelector("button")?.focus();
     };
-    const lines = folded(problems).slice(0, LINES_SHOWN);
+    // What fires comes first, each in its own words.
+    const alarms = problems.filter(each => each.code === "rule_firing").slice(0, ALARMS_SHOWN);
+    const lines = [...alarms.map(each => [each]),
+      ...folded(problems.filter(each => !alarms.includes(each))).slice(0, LINES_SHOWN)];
     const hidden = problems.length - lines.flat().length;
     this.element.hidden = total === 0;
     update(this.list, this.open ? problemList(problems) : lines.length > 0 &&

@@ -13,6 +13,7 @@
 #include "common/query/sql/samples_table.h"
 #include "common/series/cursor.h"
 #include "gateway/corrections/attachment.h"
+#include "gateway/corrections/dependents.h"
 #include "gateway/feature.h"
 
 namespace dunlin::gateway {
@@ -167,6 +168,8 @@ Result<bool> may_hide_values(series::Snapshot& context, const Correction& correc
 std::string correction_warning(query::Reader& reader, const corrections::Preview& preview) {
   std::string text = clocks_warning({&preview, 1});
   if (!preview.correction.is_standing() && !preview.correction.sets_tags()) return text;
+  const Result<std::string> broken = breakage_warning(reader, preview.correction);
+  if (broken.ok() && !broken->empty()) text += (text.empty() ? "" : " ") + *broken;
   bool hides = true;
   const Result<void> checked =
       reader.scan(std::chrono::seconds(5), [&](series::Snapshot& context) -> Result<void> {
@@ -443,8 +446,10 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables:
         prepare_correction(reader, writer, **std::move(request));
     if (!prepared.ok()) return plan_problem(prepared.error());
     const std::string warning = correction_warning(reader, *prepared);
+    const Result<series::Corrections> before = corrections_of(reader);
     const Result<MadeCorrection> made = record_correction(writer, *prepared, write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
+    if (before.ok() && !write.dry_run) renew_formulas(reader, writer, *before);
     const corrections::Preview& preview = made->preview;
     json answer{{"changed", preview.readings}, {"entry", made->written.entry},
                 {"columns", json::array()},    {"rows", json::array()},
@@ -476,7 +481,9 @@ void add_correction_endpoints(Context& context) {
           QueryPool::Kind::other,
           [handle, writer = writer_for(request.user), asked = http::Request{.body = request.body}](
               query::Reader& reader, http::Deferred& out, const std::stop_token&) {
+            const Result<series::Corrections> before = corrections_of(reader);
             const Result<json> answer = handle(reader, writer, asked);
+            if (before.ok() && answer.ok()) renew_formulas(reader, writer, *before);
             end_with(out, answer.ok() ? http::Response{.body = json_text(*answer) + "\n"}
                                       : plan_problem(answer.error()));
           });

@@ -5,6 +5,8 @@
 #include "common/base/wall_clock.h"
 #include "common/fleet/problems.h"
 #include "common/query/output/format_table.h"
+#include "gateway/manage/corrected_rules.h"
+#include "gateway/rules/formula.h"
 
 namespace dunlin::gateway {
 
@@ -368,7 +370,10 @@ bool Alerts::is_forgotten(const Watched& watched, const rules::Alert& notified) 
   if (notified.condition != watched.rule.condition_text()) return true;
   if (notified.evaluator != instance.evaluator) return instance.heard;
   if (instance.evaluator == "device") return notified.episode.id < instance.first_episode;
-  if (is_corrected(watched, notified)) return true;
+  // After a rename, the names in the condition may mean other series.
+  const bool is_selected =
+      watched.rule.query || watched.rule.condition->selects(rules::tags_of_series(watched.series));
+  if (!is_selected || is_corrected(watched, notified)) return true;
   // This gateway may have started after the last reading of the series, so it waits.
   const Moment& now = manager_.nodes().now;
   return now.mono >= connected_at_ + kHearSeriesWithin && notified.recorded < now.utc - kUtcDay;
@@ -382,7 +387,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
                        const rules::Alert& alert, const rules::Alert* notified) {
     const auto [parsed, is_new] = conditions.try_emplace(alert.condition);
     if (is_new) {
-      const Result<rules::Condition> condition = rules::Condition::parse(alert.condition);
+      const auto condition = present_condition(alert.condition, manager_.corrections());
       if (condition.ok()) parsed->second = *condition;
       if (rules::is_query(alert.condition)) {
         const auto rule = manager_.rules().find(key.rule);
@@ -390,6 +395,7 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
           parsed->second = *rule->second.condition;
         if (!parsed->second.query) parsed->second.query = rules::Condition::Query();
         parsed->second.query->title = rules::title_of(alert.condition);
+        parsed->second.hours = rules::hours_of(alert.condition);
       }
     }
     const Wording::Series named{parsed->second, key.node, device, key.series};
@@ -401,7 +407,10 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
                           wording_.sensor(named),
                           wording_.reading(named, alert.value),
                           wording_.summary(named, alert.value, Wording::tense_of(alert, notified)),
-                          alert.state == rules::State::withdrawn && wording_.is_retired(named)};
+                          alert.state == rules::State::withdrawn && wording_.is_retired(named),
+                          alert.state == rules::State::ok && parsed->second.hours &&
+                              (parsed->second.query || !parsed->second.is_missing()) &&
+                              !parsed->second.hours->includes(alert.episode.ended)};
     notifications[key] = {alert, message_of(subject, alert, notified, notifier.channel().audience)};
   };
   const auto notifies = [&](const ManagedRule& rule) {
@@ -558,6 +567,7 @@ void Alerts::show_problems(const Result<void>& last_pass) {
         notifies = silence_of(one, manager_.nodes().now.utc) == nullptr;
       }
       if (!notifies) firing->cause += " It is silenced.";
+      if (notifies && rule.channels.empty()) firing->cause += " It notifies nobody.";
       shown.push_back(*std::move(firing));
     }
     // The devices of a rule may belong to the cells of another gateway, or may be yet to come.

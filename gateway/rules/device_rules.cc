@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/core/log/summary_stream.h"
+#include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {
 
@@ -17,7 +18,9 @@ constexpr Duration kGapNoticedWithin = std::chrono::seconds(10);
 
 }  // namespace
 
-void DeviceRules::follow(const std::set<std::string>& conditions, const Moment& now) {
+void DeviceRules::follow(const std::set<std::string>& conditions, const Moment& now,
+                         std::shared_ptr<const series::Corrections> corrections) {
+  corrections_ = std::move(corrections);
   const Duration offset = Duration(now.utc) - now.mono.time_since_epoch();
   const Duration step = offset - std::exchange(clock_offset_, offset);
   // The clock was stale since the boot, and its correction is no time that has passed. Episodes
@@ -43,7 +46,8 @@ void DeviceRules::follow(const std::set<std::string>& conditions, const Moment& 
 }
 
 void DeviceRules::start(const std::string& condition, const Moment& now) {
-  const Result<rules::Condition> parsed = rules::Condition::parse(condition);
+  const Result<rules::Condition> parsed = corrections_ ? present_condition(condition, *corrections_)
+                                                       : rules::Condition::parse(condition);
   if (parsed.ok()) hosted_.insert_or_assign(condition, Hosted{{*parsed, now.utc, {}}});
 }
 

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "common/rules/catch_up.h"
+#include "common/series/corrections/correction.h"
 #include "common/series/reading.h"
 #include "gateway/rules/limit_tables.h"
 
@@ -49,7 +50,9 @@ class DeviceRules {
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. Starts
   // all anew if the gateway's clock has jumped back. Nothing is tested while that clock is not set.
-  void follow(const std::set<std::string>& conditions, const Moment& now);
+  // A condition follows the renames among `corrections` when it starts or restarts.
+  void follow(const std::set<std::string>& conditions, const Moment& now,
+              std::shared_ptr<const series::Corrections> corrections = {});
   std::map<std::string, Hosted>& hosted() { return hosted_; }  // by condition
   // Replaces the engine of a condition, so that it needs the stored readings again.
   void restart(const std::string& condition, const Moment& now);
@@ -93,8 +96,9 @@ class DeviceRules {
   bool in_grace(Hosted& hosted, const Observation& observed) const;
 
   std::map<std::string, Hosted> hosted_;
-  Duration clock_offset_{};   // UTC minus monotonic time
-  Duration anchor_offset_{};  // of the last Moment, like `confirmed_`
+  std::shared_ptr<const series::Corrections> corrections_;  // may be null
+  Duration clock_offset_{};                                 // UTC minus monotonic time
+  Duration anchor_offset_{};                                // of the last Moment, like `confirmed_`
   std::optional<Duration> skew_;
   bool summarises_ = false, has_clock_ = true, confirmed_ = true;
   Instant deaf_at_{};  // when the gateway last could not hear the device

@@ -3,6 +3,7 @@
 #include "common/api/auth/limited_clients.h"
 #include "common/security/bundle.h"
 #include "gateway/rules/channel_endpoints.h"
+#include "gateway/rules/default_rules.h"
 #include "gateway/rules/past_episodes.h"
 #include "gateway/rules/rule_endpoints.h"
 
@@ -20,8 +21,10 @@ Feature rules_feature(config::Table& root) {
       .start = [=](Context& context) -> Result<void> {
         DUNLIN_ASSIGN(const auto membership,
                       security::load_membership(context.config().database.data_dir));
-        ChannelStore store(channels, context.config().database.data_dir,
-                           !membership || membership->certificate.member()->may_manage());
+        const bool manages = !membership || membership->certificate.member()->may_manage();
+        ChannelStore store(channels, context.config().database.data_dir, manages);
+        if (manages && context.config().follower.empty())
+          context.keep(std::make_unique<DefaultRules>(context));
         Alerts& alerts = context.keep(std::make_unique<Alerts>(
             context.database(), context.node(), *context.tables(), *context.find<Controller>(),
             context.config(), store.channels(), context.inputs));

@@ -11,6 +11,7 @@
 #include "common/query/views.h"
 #include "common/rules/query_rule.h"
 #include "common/series/snapshot.h"
+#include "gateway/manage/corrected_rules.h"
 #include "gateway/rules/formula_parser.h"
 
 namespace dunlin::rules {
@@ -94,6 +95,12 @@ class Schema {
       }
     });
     return refusal("no stream or view has the field " + name + config::did_you_mean(name, known));
+  }
+
+  Result<series::Corrections> corrections() {
+    series::Corrections all;
+    DUNLIN_TRY(scan([&](const series::Catalog& catalog) { all = catalog.corrections(); }));
+    return all;
   }
 
   // Returns the ids of the devices with this name or id.
@@ -375,6 +382,12 @@ class Translator {
       for (std::size_t i = 0; i < keys.size() && !found.truncated; ++i)
         source.present[keys[i]].insert(std::get<std::string>(row[i]));
     }
+    // After a rename, a selector may have a former value too. Pairs need the one that is in use.
+    std::erase_if(source.selector, [&](const Condition::TagTest& test) {
+      const std::set<std::string>& values = source.present[test.key];
+      return source.operand->renamed && test.equal && !values.empty() &&
+             !values.contains(test.value);
+    });
     // A stream keeps the tags of corrected readings only until somebody undoes the correction.
     std::erase_if(source.tags, [&](const auto& tag) {
       return !relation.is_view && source.present[tag.first] == std::set<std::string>{""} &&
@@ -635,9 +648,50 @@ class Translator {
   Texts keys_{kDevice};                 // of all sources
 };
 
-Result<ParsedFormula> parse_formula(Schema& schema, const std::string& text) {
+Result<ParsedFormula> parse_formula(Schema& schema, const std::string& text,
+                                    const series::Corrections& corrections) {
   return ParsedFormula::parse(
-      text, [&schema](const std::string& name) { return schema.find(name).relation != nullptr; });
+      text, [&schema](const std::string& name) { return schema.find(name).relation != nullptr; },
+      corrections);
+}
+
+Result<ParsedFormula> parse_formula(Schema& schema, const std::string& text) {
+  DUNLIN_ASSIGN(const series::Corrections corrections, schema.corrections());
+  return parse_formula(schema, text, corrections);
+}
+
+// Returns the formula from which the Translator has written a query or a view, or "".
+std::string formula_in(std::string_view sql) {
+  sql.remove_prefix(std::min(sql.find_first_not_of(" \n"), sql.size()));
+  const std::size_t end = sql.find('\n');
+  if (!sql.starts_with("-- ") || end == sql.npos) return "";
+  std::string_view rest = sql.substr(end + 1);
+  if (rest.starts_with("for ")) rest.remove_prefix(rest.find('\n') + 1);
+  const bool is_ours =
+      rest.starts_with("WITH a AS MATERIALIZED") || rest.starts_with("SELECT a.time,");
+  return is_ours ? std::string(sql.substr(3, end - 3)) : "";
+}
+
+// Returns the last argument of bucket_arguments() in a view, if that is a zone.
+std::string zone_in(const std::string& view) {
+  const std::size_t end = view.find("', 'increase', 'linear')");
+  if (end == view.npos) return "";
+  const std::size_t quote = view.rfind('\'', end - 1);
+  return view[quote - 1] == '(' ? "" : view.substr(quote + 1, end - quote - 1);
+}
+
+// Appends this machine's zone to hours without one, so that all nodes read them alike.
+Result<std::string> with_zone(const std::string& text, const std::optional<Hours>& hours) {
+  if (!hours || hours->names_zone) return text;
+  const std::string zone = local_zone_name();
+  for (std::size_t at = text.size(); !zone.empty() && at != 0 && at != text.npos;
+       at = text.rfind(' ', at - 1)) {
+    const std::string made = text.substr(0, at) + " in " + zone + text.substr(at);
+    const Result<Condition> plain = Condition::parse(made);
+    const Result<ParsedFormula> formula = ParsedFormula::parse(made, [](auto&) { return false; });
+    if (plain.ok() || formula.ok()) return made;
+  }
+  return refusal("name the zone of the hours, as in \"between 22:00 and 06:00 in Europe/Berlin\"");
 }
 
 Result<std::string> checked_query(query::Reader& reader, const std::string& text) {
@@ -692,12 +746,66 @@ Result<Texts> result_columns(query::Reader& reader, const std::string& sql) {
   return std::move(empty.columns);
 }
 
-Result<std::string> condition_to_save(query::Reader& reader, const std::string& text) {
-  if (is_query(text)) return checked_query(reader, text);
+std::optional<Hours> hours_of(const std::string& condition) {
+  if (const Result<Condition> plain = Condition::parse(condition); plain.ok()) return plain->hours;
+  const Result<ParsedFormula> formula = ParsedFormula::parse(
+      is_query(condition) ? formula_in(condition) : condition, [](auto&) { return false; });
+  return formula.ok() ? formula->hours : std::nullopt;
+}
+
+Result<std::string> present_query(query::Reader& reader, const std::string& condition) {
+  std::string present = condition;
+  if (const std::string text = formula_in(condition); !text.empty()) {
+    Schema schema(reader);
+    DUNLIN_ASSIGN(const series::Corrections corrections, schema.corrections());
+    const auto formula =
+        corrections.empty() ? Result(ParsedFormula()) : parse_formula(schema, text, corrections);
+    // The saved SQL has the names of its day, which an undo may have taken back.
+    const auto is_concerned = [&](const Operand& operand) {
+      return std::ranges::any_of(corrections, [&](const series::Correction& each) {
+        return each.is_standing() && std::ranges::any_of(each.streams, [&](const auto& stream) {
+                 return operand.renamed || operand.name.starts_with(stream + ".");
+               });
+      });
+    };
+    if (formula.ok() && std::ranges::any_of(formula->operands, is_concerned)) {
+      const Result<std::string> made = query_of_formula(reader, schema, text, *formula);
+      if (made.ok()) present = *made;  // else the saved SQL shows what is wrong
+    }
+  }
+  DUNLIN_ASSIGN(QueryRule rule, QueryRule::parse(present));
+  return std::move(rule.sql);
+}
+
+bool is_formula(const std::string& sql) {
+  return !formula_in(sql).empty();
+}
+
+Result<std::string> renamed_view(query::Reader& reader, const std::string& sql,
+                                 const series::Corrections& before) {
+  const std::string text = formula_in(sql);
+  if (text.empty()) return text;
+  Schema schema(reader);
+  DUNLIN_ASSIGN(const ParsedFormula now, parse_formula(schema, text));
+  const auto is_same = [&before](const Operand& present) {
+    const auto former = ParsedFormula::parse(
+        present.text, [](auto&) { return true; }, before);
+    return former.ok() && former->operands[0].name == present.name &&
+           former->operands[0].selector == present.selector;
+  };
+  if (std::ranges::all_of(now.operands, is_same)) return std::string();
+  DUNLIN_ASSIGN(Translation made, Translator(reader, schema, text, now).value(zone_in(sql)));
+  return std::move(made.view);
+}
+
+Result<std::string> condition_to_save(query::Reader& reader, const std::string& given) {
+  if (is_query(given)) return checked_query(reader, given);
+  DUNLIN_ASSIGN(const std::string text, with_zone(given, hours_of(given)));
   if (query::kind_of_statement(text) != query::StatementKind::reads && !Condition::parse(text).ok())
     return refusal("the query of a rule may only read");
   Schema schema(reader);
-  const Result<Condition> plain = Condition::parse(text);
+  DUNLIN_ASSIGN(const series::Corrections corrections, schema.corrections());
+  const Result<Condition> plain = gateway::present_condition(text, corrections);
   const Meaning meaning = plain.ok() ? meaning_of_plain(schema, *plain) : Meaning::formula;
   if (meaning == Meaning::plain) return text;
   const Result<ParsedFormula> formula = parse_formula(schema, text);
@@ -718,8 +826,17 @@ Result<std::string> condition_to_save(query::Reader& reader, const std::string& 
   if (plain->like_formulas.empty() && !formula.ok())
     return refusal("a rule on a view compares numbers, without \"missing\", \"until\" or limit()");
   if (plain->like_formulas.empty()) return made;
-  return refusal(made.error().context + "; if " + plain->subjects[plain->like_formulas[0]] +
-                 " is one name, put it in quotes");
+  const auto unknown = std::ranges::find_if(plain->like_formulas, [&](std::size_t each) {
+    return schema.find(plain->subjects[each]).relation == nullptr;
+  });
+  const std::string& name =
+      plain->subjects[unknown == plain->like_formulas.end() ? plain->like_formulas[0] : *unknown];
+  const bool is_clock =
+      name.starts_with("time.") || name.starts_with("now.") || name.starts_with("date.");
+  return refusal((is_clock ? "give a rule its hours like \"door.open == true between 22:00 and "
+                             "06:00 on Mon-Fri\""
+                           : made.error().context) +
+                 "; if " + name + " is one name, put it in quotes");
 }
 
 Result<Translation> translate_formula(query::Reader& reader, const std::string& text,

@@ -4,7 +4,9 @@
 #include <charconv>
 #include <cmath>
 
+#include "common/base/units.h"
 #include "common/base/utf8.h"
+#include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::rules {
 
@@ -31,9 +33,7 @@ class FormulaParser {
 
   Result<ParsedFormula> parse() {
     DUNLIN_ASSIGN(const Term whole, joined("or"));
-    if (whole.is_truth && take_word("for")) {
-      DUNLIN_ASSIGN(out_.hold, duration());
-    }
+    if (whole.is_truth) DUNLIN_TRY(ending());
     if (!rest_.empty()) return expected("an operator or the end");
     if (out_.operands.empty()) return bad_formula("name a field, such as water.total");
     out_.sql = whole.sql;
@@ -71,6 +71,21 @@ class FormulaParser {
     if (!term.ok()) return term.error();
     if (term->is_truth) return bad_formula("a comparison is no number; join two with \"and\"");
     return term->sql;
+  }
+
+  // Reads the duration and the hours of a condition, in any order.
+  Result<void> ending() {
+    DUNLIN_ASSIGN(out_.hours, Hours::parse(rest_));
+    if (take_word("for")) {
+      DUNLIN_ASSIGN(out_.hold, duration());
+    }
+    if (!out_.hours) {
+      DUNLIN_ASSIGN(out_.hours, Hours::parse(rest_));
+    }
+    const Result<Duration> hold = parse_duration(out_.hold);
+    if (out_.hours && hold.ok() && !out_.hours->has_room_for(*hold))
+      return bad_formula("the duration must be shorter than the hours of the rule");
+    return {};
   }
 
   Result<Term> joined(std::string_view word) {
@@ -261,11 +276,23 @@ class FormulaParser {
 
 }  // namespace
 
-Result<ParsedFormula> ParsedFormula::parse(std::string_view text, const Exists& exists) {
+Result<ParsedFormula> ParsedFormula::parse(std::string_view text, const Exists& exists,
+                                           const series::Corrections& corrections) {
   const auto is_unfit = [](unsigned char c) { return c < ' ' || c == 0x7f; };
   if (text.size() > kFormulaBytesMax || !is_utf8(text) || std::ranges::any_of(text, is_unfit))
     return bad_formula("a formula is one line of at most 512 bytes of UTF-8");
-  return FormulaParser(text, exists).parse();
+  const Exists exists_now = [&](const std::string& name) {
+    return exists(gateway::present_subject({name}, corrections).subject);
+  };
+  DUNLIN_ASSIGN(ParsedFormula formula, FormulaParser(text, exists_now).parse());
+  for (Operand& each : formula.operands) {
+    const gateway::SubjectName written{each.name, each.selector},
+        present = gateway::present_subject(written, corrections);
+    each.renamed = present != written;
+    each.name = present.subject;
+    each.selector = present.selector;
+  }
+  return formula;
 }
 
 }  // namespace dunlin::rules

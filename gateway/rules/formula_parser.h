@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/rules/condition.h"
+#include "common/series/corrections/correction.h"
 
 namespace dunlin::rules {
 
@@ -16,6 +17,7 @@ struct ParsedFormula {
     bool may_rest = false;    // ifnull() replaces it while the sensor is silent
     std::size_t side = 0;     // operands of one side of a comparison have the same number
     std::string text = {};    // the name and the selector, as they were written
+    bool renamed = false;     // `name` or `selector` differ from `text`
   };
   struct Side {
     std::string text, sql;
@@ -30,6 +32,7 @@ struct ParsedFormula {
   };
   std::vector<Comparison> comparisons;
   std::string hold;  // the duration after `for`, or ""
+  std::optional<Hours> hours;
 
   // Returns the mark of an operand's value, or with `test` that of its test `unchanged`.
   static std::string mark_of(std::size_t operand, bool test = false) {
@@ -37,9 +40,11 @@ struct ParsedFormula {
   }
 
   // Names may contain - and /, so an operand is the longest name that `exists` knows. If it knows
-  // none, the operand gets the longest one. Returns `invalid_argument` with advice.
+  // none, the operand gets the longest one. Operands have the present names that `corrections`
+  // give them. Returns `invalid_argument` with advice.
   using Exists = std::function<bool(const std::string& name)>;
-  static Result<ParsedFormula> parse(std::string_view text, const Exists& exists);
+  static Result<ParsedFormula> parse(std::string_view text, const Exists& exists,
+                                     const series::Corrections& corrections = {});
 };
 
 }  // namespace dunlin::rules

@@ -196,20 +196,22 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
   const std::string sensor = subject.sensor.empty() ? subject.device : subject.sensor;
   const std::string reading = subject.reading.empty() ? alert.value : subject.reading;
   const std::string summary =
-      subject.retired ? query::printable(sensor) + " was retired."
+      subject.retired     ? query::printable(sensor) + " was retired."
+      : subject.off_hours ? "The hours of the rule have ended for " + query::printable(sensor) + "."
       : !subject.summary.empty()
           ? subject.summary
           : sensor + ": " + (reading.empty() ? rules::title_of(alert.condition) : reading) + ".";
   const UtcMicros changed =
       alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
   const std::string heading = heading_of(rules::state_name(alert.state), subject.rule);
-  Message message{
-      episode + "-" + rules::state_name(alert.state),
-      query::printable(heading + ": " + summary +
-                       meaning_of(rules::state_name(alert.state), repeat, subject.retired) +
-                       details_of(alert, unnotified, audience.zone)),
-      {},
-      query::printable(sensor.empty() ? heading : heading + " on " + sensor)};
+  Message message{episode + "-" + rules::state_name(alert.state),
+                  query::printable(heading + ": " + summary +
+                                   (subject.off_hours ? ""
+                                                      : meaning_of(rules::state_name(alert.state),
+                                                                   repeat, subject.retired)) +
+                                   details_of(alert, unnotified, audience.zone)),
+                  {},
+                  query::printable(sensor.empty() ? heading : heading + " on " + sensor)};
   // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
   // outdated message of another gateway. The time of the previous message tells them apart.
   if (notified != nullptr) message.id += "-" + std::to_string(notified->recorded);

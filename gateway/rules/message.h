@@ -31,6 +31,7 @@ struct Subject {
   std::string sensor = {}, reading = {};
   std::string summary = {};  // one sentence; it defaults to one of the sensor and the reading
   bool retired = false;      // the alert is withdrawn because its sensor is retired
+  bool off_hours = false;    // the alert has ended with the hours of its rule
 };
 // Where the readers of a channel are.
 struct Audience {

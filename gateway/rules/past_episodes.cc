@@ -5,6 +5,7 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
+#include "gateway/manage/corrected_rules.h"
 #include "gateway/rules/backtest.h"
 #include "gateway/rules/formula.h"
 #include "gateway/rules/query_rules.h"
@@ -70,9 +71,9 @@ SqlResult no_episodes() {
 // A query reads what it likes, so only its present rows are known.
 Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
                                  const http::Request& request, Wording& wording) {
-  DUNLIN_ASSIGN(const auto parsed, rules::QueryRule::parse(rule.condition));
-  reader.read_set() = {};
-  DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, parsed.sql));
+  DUNLIN_ASSIGN(AlertRows rows, AlertRows::read(reader, rule.condition));
+  const std::optional<rules::Hours> hours = rules::hours_of(rule.condition);
+  if (hours && !hours->includes(utc_now())) rows.values.clear();
   if (rows.unmatched)
     return {Errc::not_found, "the condition matches no series; check its streams, fields and tags"};
   const auto [first, last] = request.query.equal_range("device");
@@ -83,6 +84,7 @@ Result<SqlResult> present_alerts(query::Reader& reader, const TestedRule& rule,
     all.push_back({condition, id.first.to_string(), rows.names[id.first], id.second});
   DUNLIN_TRY(wording.read_fields(all));
   SqlResult table = no_episodes();
+  table.truncated = !rows.skipped.empty();
   for (std::size_t i = 0; const auto& [id, values] : rows.values) {
     const Wording::Series& series = all[i++];
     const auto is_it = [&](const auto& each) {
@@ -209,7 +211,8 @@ Result<SqlResult> PastEpisodes::find(query::Reader& reader, const http::Request&
   DUNLIN_TRY(wording.read_metadata());
   is_query = rules::is_query(rule.condition);
   if (is_query) return present_alerts(reader, rule, request, wording);
-  DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(rule.condition));
+  DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(log_file_in(data_dir_)).get());
+  DUNLIN_ASSIGN(const rules::Condition condition, present_condition(rule.condition, *corrections));
   const LimitTables limits = LimitTables::read(data_dir_, condition);
   if (!limits.error().empty()) return {Errc::invalid_argument, limits.error()};
   rules::Selection selection{.condition = condition, .nodes = rule.nodes, .time_max = kTestTimeMax};

@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "common/node/completeness.h"
 #include "common/series/snapshot.h"
+#include "gateway/rules/formula.h"
 #include "gateway/rules/rule_manager.h"
 
 namespace dunlin::gateway {
@@ -26,6 +27,8 @@ constexpr Duration kRetryAfter = std::chrono::seconds(1);
 constexpr Duration kHoldBackShown = std::chrono::minutes(2);
 constexpr std::size_t kNodeIdDigits = 32;
 constexpr char kNoRow[] = "no row";
+constexpr char kLongTags[] = "the rule skips a series whose tags take over 4,096 bytes";
+constexpr char kManyRows[] = "the query returns over 1,000 rows, so the rule skips some";
 
 std::string saved_key_of(const std::string& rule, const std::string& condition) {
   return " query " + rule + " " + condition;
@@ -82,34 +85,14 @@ bool has_arrived(const std::future<Value>& future) {
 
 }  // namespace
 
-Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql) {
-  DUNLIN_ASSIGN(const query::Table table, reader.query(sql, {}, {.rows_max = kQueryRowsMax}));
-  const query::ColumnTypes types = reader.column_types();
+Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& condition) {
+  DUNLIN_ASSIGN(const std::string sql, rules::present_query(reader, condition));
   AlertRows rows;
   std::map<std::string, NodeId> nodes;  // by name and by id
-  const auto read_names = [&](series::Snapshot& snapshot) -> Result<void> {
-    for (const series::Catalog::Log& log : snapshot.catalog->logs()) {
-      DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(log.node));
-      nodes.insert({{log.node, node}, {log.name, node}});
-      rows.names[node] = log.name;
-      for (const series::DeviceName& former : log.names) nodes.emplace(former.name, node);
-    }
-    for (const std::string& name : snapshot.read_set.streams.listed()) {
-      const auto found = snapshot.catalog->tables().find(name);
-      rows.streams.push_back(found == snapshot.catalog->tables().end() ? name
-                                                                       : found->second.declared);
-    }
-    return {};
-  };
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, read_names));
+  std::map<NodeId, std::size_t> counts;
   std::map<Id, SqlValue> times;
-  for (const SqlValues& cells : table.rows) {
-    AlertRow row;
-    for (std::size_t i = 0; i < cells.size(); ++i) row.add(table.columns[i], types[i], cells[i]);
+  const auto add = [&](AlertRow row) -> Result<void> {
     const bool is_stale = row.no_data.index() != 0;
-    // A formula sorts its stale rows last, so that many dead sensors do not break it.
-    if (table.truncated && &cells == &table.rows.back() && !is_stale)
-      return {Errc::too_large, "it returns over 1,000 rows; return one row for each alert"};
     rows.unmatched = rows.unmatched || row.no_data == SqlValue(std::string("no series"));
     const auto device = nodes.find(nodes.contains(row.node) ? row.node : row.device);
     const bool has_device = device != nodes.end() && !device->first.empty();
@@ -117,18 +100,65 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& sql)
     std::erase_if(row.tags, [](const auto& tag) { return tag.second.empty(); });
     const Id id{has_device ? device->second : kNoDevice,
                 rules::series_key(Tags(row.tags.begin(), row.tags.end()))};
-    if (id.second.size() > rules::kSeriesKeyBytesMax)
-      return {Errc::too_large, "the texts of a row take over 4,096 bytes"};
-    if (is_stale) {
+    // Each device has a share of its own, so that it cannot silence the alerts of others.
+    const bool is_long = id.second.size() > rules::kSeriesKeyBytesMax;
+    if (is_long || (!times.contains(id) && ++counts[id.first] > kQueryRowsMax)) {
+      // A formula sorts its stale rows last, so that many dead sensors do not displace an alert.
+      if (is_stale) return {};
+      if (!is_long && !has_device)
+        return {Errc::too_large, "it returns over 1,000 rows; return one row for each alert"};
+      if (is_long) rows.skipped.emplace(id.first, kLongTags);
+      if (!is_long) rows.skipped[id.first] = kManyRows;
+    } else if (is_stale) {
       rows.stale.insert(id);
-      continue;
+    } else if (const auto [newest, is_new] = times.try_emplace(id, row.time);
+               is_new || row.time > newest->second) {
+      newest->second = row.time;  // of the rows of one alert, the newest gives the values
+      rows.values[id] = row.values;
     }
-    // Of the rows of one alert, the newest gives the values.
-    const auto [newest, is_new] = times.try_emplace(id, row.time);
-    if (!is_new && row.time <= newest->second) continue;
-    newest->second = row.time;
-    rows.values[id] = row.values;
-  }
+    return {};
+  };
+  const auto time_max = query::QueryLimits().time_max;
+  const auto deadline = thread_processor_time() + time_max;
+  const auto take = [&](const query::Table& part) -> Result<void> {
+    if (thread_processor_time() > deadline) return {Errc::timeout, "it takes over 5 s"};
+    const query::ColumnTypes& types = reader.column_types();
+    for (const SqlValues& cells : part.rows) {
+      AlertRow row;
+      for (std::size_t i = 0; i < cells.size(); ++i) row.add(part.columns[i], types[i], cells[i]);
+      DUNLIN_TRY(add(std::move(row)));
+    }
+    return {};
+  };
+  const auto read_names = [&](series::Snapshot& snapshot) -> Result<void> {
+    for (const series::Catalog::Log& log : snapshot.catalog->logs()) {
+      DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(log.node));
+      nodes.insert({{log.node, node}, {log.name, node}});
+      rows.names[node] = log.name;
+      for (const series::DeviceName& former : log.names) nodes.emplace(former.name, node);
+    }
+    return {};
+  };
+  const auto read_streams = [&](series::Snapshot& snapshot) -> Result<void> {
+    for (const std::string& name : snapshot.read_set.streams.listed()) {
+      const auto found = snapshot.catalog->tables().find(name);
+      rows.streams.push_back(found == snapshot.catalog->tables().end() ? name
+                                                                       : found->second.declared);
+    }
+    const auto is_read = [&](const std::string& name) {
+      return std::ranges::count(rows.streams, name) > 0;
+    };
+    for (const series::Correction& each : snapshot.catalog->corrections()) {
+      if (!is_read(each.new_name) && std::ranges::none_of(each.streams, is_read)) continue;
+      rows.corrected_at = each.time;
+      rows.corrections += each.undone ? 2U : 1U;
+    }
+    return {};
+  };
+  DUNLIN_TRY(reader.scan(time_max, read_names));
+  reader.read_set() = {};
+  DUNLIN_TRY(reader.export_rows(sql, time_max, take));
+  DUNLIN_TRY(reader.scan(time_max, read_streams));
   return rows;
 }
 
@@ -156,6 +186,7 @@ rules::Engine& QueryRules::engine_of(Hosted& hosted, const NodeId& node, UtcMicr
   condition.comparisons = {{.test = rules::Condition::Test::unequal, .value = std::string(kNoRow)}};
   condition.fires = {0};
   condition.hold = hosted.query.hold;
+  condition.hours = hosted.hours;
   return hosted.engines
       .try_emplace(node, condition, now, rules::Engine::Options{.bytes_max = kQueryEngineBytesMax})
       .first->second;
@@ -167,6 +198,7 @@ QueryRules::Hosted& QueryRules::host(const ManagedRule& rule, rules::SavedStates
       hosted_.try_emplace(rule.name(), Hosted{rule.condition_text(), *rule.query});
   Hosted& hosted = entry->second;
   if (!is_new) return hosted;
+  hosted.hours = rules::hours_of(hosted.condition);
   const std::string key = saved_key_of(rule.name(), hosted.condition);
   std::erase_if(saved, [&](const auto& each) {
     const Result<NodeId> node = NodeId::from_string(each.first.substr(0, kNodeIdDigits));
@@ -238,18 +270,18 @@ void QueryRules::start_due(const std::map<std::string, ManagedRule>& rules, cons
     hosted.time = time;
     hosted.started = now.mono;
     hosted.running = std::async(std::launch::async, &QueryRules::run, this, rule->name(),
-                                hosted.query.sql, !rule->channels.empty(), hosted.stop.get_token());
+                                hosted.condition, !rule->channels.empty(), hosted.stop.get_token());
   }
 }
 
-QueryRules::Run QueryRules::run(const std::string& rule, const std::string& sql, bool notifies,
-                                std::stop_token stop) {
+QueryRules::Run QueryRules::run(const std::string& rule, const std::string& condition,
+                                bool notifies, std::stop_token stop) {
   using Gap = node::MissingReadings::Gap;
   node::MissingReadings missing = *missing_.get();
   Result<query::Reader> reader = query::Reader::open(log_path_);
   if (!reader.ok()) return {reader.error()};
   reader->stop_at(std::move(stop));
-  Run done{AlertRows::read(*reader, sql)};
+  Run done{AlertRows::read(*reader, condition)};
   done.took = std::chrono::duration_cast<Duration>(thread_processor_time());
   if (!done.rows.ok()) return done;
   const series::ReadSet& asked = reader->read_set();
@@ -290,6 +322,13 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
   hosted.holds_back = false;
   hosted.names = run.rows->names;
   hosted.streams = run.rows->streams;
+  hosted.skipped = run.rows->skipped;
+  const bool recounted =
+      std::exchange(hosted.corrections, run.rows->corrections).value_or(run.rows->corrections) !=
+      run.rows->corrections;
+  for (const auto& [node, why] : hosted.skipped) {
+    if (rule.selects(node)) engine_of(hosted, node, hosted.time);
+  }
   // Test each alert that the rows, an engine or a channel knows.
   std::set<AlertRows::Id> ids = run.notified, active;
   for (const auto& [id, values] : run.rows->values) ids.insert(id);
@@ -309,8 +348,13 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
     const bool is_stale = !is_met && (hosted.unmatched || run.rows->stale.contains(id));
     // The values of a device with a schedule are old between its sends.
     if (is_stale && !hosted.unmatched && run.scheduled.contains(node)) continue;
+    if (!is_met && hosted.skipped.contains(node) && hosted.skipped.at(node) == kManyRows) continue;
     rules::Engine& engine = engine_of(hosted, node, hosted.time);
-    const bool fires = engine.series().contains(key) && engine.series().at(key).firing();
+    const auto known = engine.series().find(key);
+    const bool fires = known != engine.series().end() && known->second.firing();
+    // A row that a correction has taken away or renamed does not show that all is well again.
+    const UtcMicros met_at = known == engine.series().end() ? 0 : known->second.alert.last_met_at;
+    const bool is_void = !is_met && (recounted || run.rows->corrected_at > met_at);
     const bool is_late = node == kNoDevice
                              ? run.incomplete
                              : run.silent.contains(node) || run.behind.contains(node) ||
@@ -331,7 +375,8 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
       }
     }
     rules::FieldValues values(1);
-    if (!is_stale) values[0] = rules::TimedValue{hosted.time, is_met ? row->second : kNoRow};
+    if (!is_stale && !is_void)
+      values[0] = rules::TimedValue{hosted.time, is_met ? row->second : kNoRow};
     engine.test_result(key, std::move(values), hosted.time);
   }
   for (auto& [node, engine] : hosted.engines) engine.sweep(hosted.time);
@@ -360,7 +405,7 @@ void QueryRules::show(const Hosted& hosted, ManagedRule& rule, const Moment& now
       if (state.state == rules::State::ok && (series.values.empty() || !series.values[0]))
         state.state = rules::State::withdrawn;
     }
-    instance.problem() = engine.problem();
+    instance.problem() = hosted.skipped.contains(node) ? hosted.skipped.at(node) : engine.problem();
   }
   rule.has_run = hosted.has_run;
   rule.undecided = hosted.unmatched || hosted.holds_back;

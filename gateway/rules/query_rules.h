@@ -25,8 +25,14 @@ struct AlertRows {
   std::map<NodeId, std::string> names;        // of the devices with readings
   std::vector<std::string> streams;           // those that the query has read
 
-  // Runs a query. Has the errors of Reader::query(), and `too_large` for over 1,000 alerts.
-  static Result<AlertRows> read(query::Reader& reader, const std::string& sql);
+  std::map<NodeId, std::string> skipped;  // why some rows of a device are left out
+  // The newest correction of these streams, and a number that changes with each one and each undo.
+  UtcMicros corrected_at = 0;
+  std::size_t corrections = 0;
+
+  // Runs the query of a condition. Has the errors of Reader::query(), and `too_large` for over
+  // 1,000 alerts without a device.
+  static Result<AlertRows> read(query::Reader& reader, const std::string& condition);
 };
 
 // Runs the rules that are queries, each on a thread of its own, and passes their rows to engines
@@ -62,6 +68,9 @@ class QueryRules {
     std::map<NodeId, rules::Engine> engines = {};
     std::map<NodeId, std::string> names = {};
     std::vector<std::string> streams = {};
+    std::map<NodeId, std::string> skipped = {};        // see AlertRows
+    std::optional<std::size_t> corrections = {};       // of the last run; see AlertRows
+    std::optional<rules::Hours> hours = {};            // of a formula
     std::map<AlertRows::Id, Instant> held_since = {};  // the changes that wait for readings
     std::optional<Error> failure = {};                 // of the last run
     bool has_run = false;                              // without an error, and since the start
@@ -76,7 +85,8 @@ class QueryRules {
   Hosted& host(const ManagedRule& rule, rules::SavedStates& saved, UtcMicros now);
   void retire(Hosted& hosted);
   void start_due(const std::map<std::string, ManagedRule>& rules, const Moment& now);
-  Run run(const std::string& rule, const std::string& sql, bool notifies, std::stop_token stop);
+  Run run(const std::string& rule, const std::string& condition, bool notifies,
+          std::stop_token stop);
   void take(Hosted& hosted, const ManagedRule& rule, const Run& run, const node::NodeReport& nodes);
   static rules::Engine& engine_of(Hosted& hosted, const NodeId& node, UtcMicros now);
   static void show(const Hosted& hosted, ManagedRule& rule, const Moment& now);

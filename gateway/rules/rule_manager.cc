@@ -30,18 +30,10 @@ constexpr Duration kClockError = std::chrono::minutes(1);
 // Once the series of all rules take this much memory, each rule keeps only a few for each device.
 constexpr std::size_t kAllSeriesBytesMax = 64 << 20, kFewSeriesBytes = 16 << 10;
 
-std::vector<std::string> channels_in(const std::string& notify) {
-  std::vector<std::string> names;
-  std::istringstream list(notify);
-  for (std::string name; std::getline(list >> std::ws, name, ',');) {
-    name.erase(name.find_last_not_of(' ') + 1);
-    if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
-  }
-  return names;
-}
-
-ManagedRule managed_rule_of(const fleet::Plan::ScopedRule& row) {
-  ManagedRule rule{row, rules::Condition::parse(row.rule.condition), channels_in(row.notify)};
+ManagedRule managed_rule_of(const fleet::Plan::ScopedRule& row,
+                            const series::Corrections& corrections) {
+  ManagedRule rule{row, present_condition(row.rule.condition, corrections),
+                   channels_in(row.notify)};
   if (rules::is_query(row.rule.condition)) {
     const Result<rules::QueryRule> query = rules::QueryRule::parse(row.rule.condition);
     rule.condition = query.ok() ? Result(rules::Condition()) : query.error();
@@ -137,6 +129,16 @@ rules::SavedStates::node_type extract_engine(rules::SavedStates& states, const s
 
 }  // namespace
 
+std::vector<std::string> channels_in(const std::string& notify) {
+  std::vector<std::string> names;
+  std::istringstream list(notify);
+  for (std::string name; std::getline(list >> std::ws, name, ',');) {
+    name.erase(name.find_last_not_of(' ') + 1);
+    if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
+  }
+  return names;
+}
+
 RuleManager::RuleManager(LogDatabase& database, node::NodeView& node, Controller& controller,
                          const LogDatabaseOptions& options, OwnInputs own_inputs)
     : database_(database),
@@ -163,7 +165,7 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
   if (replacements_ != view.replacements) note_changed_table("");  // limits go by name
   replacements_ = view.replacements;
   for (const fleet::Plan::ScopedRule& each : view.plan.rules)
-    rules_.emplace(each.rule.name, managed_rule_of(each));
+    rules_.emplace(each.rule.name, managed_rule_of(each, *view.corrections));
   std::erase_if(evaluators_, [&](const auto& each) {
     return !view.devices.contains(each.first) && !view.gateways.contains(each.first);
   });
@@ -193,7 +195,7 @@ void RuleManager::list_instances(const FleetView& view, const Moment& now) {
       rule.instances.emplace(node, *std::move(found));
     }
     if (conditions.empty()) evaluators_.erase(node);
-    if (!conditions.empty()) evaluators_[node].follow(conditions, now);
+    if (!conditions.empty()) evaluators_[node].follow(conditions, now, view.corrections);
     for (const std::string& condition : conditions) {
       if (now.plausible())
         evaluators_.at(node).presume(condition, presumed.contains(condition), now);
@@ -397,9 +399,6 @@ Result<void> RuleManager::update(bool fresh) {
   for (auto& [name, rule] : rules_) {
     if (!rule.condition.ok()) continue;
     if (!corrections_->empty()) check_reported_episodes(rule, now);
-    const std::string former = former_name_in(*rule.condition, *corrections_, rule.row.time);
-    if (!former.empty())
-      rule.problems.push_back(former + " was renamed; add the rule again with the present name");
     if (const auto found = unmatched_.find(rule.condition_text()); found != unmatched_.end())
       rule.problems.push_back(found->second);
     for (auto& [node, each] : rule.instances) {

@@ -25,6 +25,9 @@ struct AlertInstance {
   const std::string& problem() const { return series.at("").problem; }
 };
 
+// Splits Plan::ScopedRule::notify.
+std::vector<std::string> channels_in(const std::string& notify);
+
 struct ManagedRule {
   fleet::Plan::ScopedRule row;
   Result<rules::Condition> condition;
@@ -65,6 +68,8 @@ class RuleManager {
   const std::map<std::string, ManagedRule>& rules() const { return rules_; }  // by name
   const node::NodeReport& nodes() const { return nodes_; }  // see Node::Logs::with_gaps
   const series::Replacements& devices() const { return replacements_; }
+  // Returns the corrections of the last update().
+  const series::Corrections& corrections() const { return *corrections_; }
   // Returns the name of the device that a board is or was part of.
   std::string name_of(const replication::NodeStatus& board) const;
   // Returns the limits that a rule takes from tables, or null.

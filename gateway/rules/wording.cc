@@ -182,10 +182,13 @@ Result<void> Wording::read_fields(const std::vector<Series>& all) {
     Formula& formula = entry->second;
     if (is_new) {
       // The catalog lacks views, so the name of their field ends at the first sign.
-      const auto parsed = Formula::parse(entry->first, [&](const std::string& name) {
-        return has_field_named(catalog, name) ||
-               name.find_first_of("-/", name.find('.')) == name.npos;
-      });
+      const auto parsed = Formula::parse(
+          entry->first,
+          [&](const std::string& name) {
+            return has_field_named(catalog, name) ||
+                   name.find_first_of("-/", name.find('.')) == name.npos;
+          },
+          catalog.corrections());
       if (parsed.ok()) formula = {*parsed};
       for (const Formula::Operand& each : formula.operands)
         formula.is_computed.push_back(!has_field_named(catalog, each.name));

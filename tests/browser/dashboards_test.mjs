@@ -64,19 +64,20 @@ scenario('every gateway shows the pinned panels in the chosen order', async (fle
   await shows(other, '.chart-axes button, .dashboard b', ['°C', '°F', '20 °C', '68 °F', '20 °C']);
 });
 
-scenario('a panel says that a rename took one of its names', async (fleet, browser) => {
+scenario('a panel follows renames, and the preview names the SQL that cannot', async (fleet, browser) => {
   const gateway = await fleet.gateway();
-  await gateway.write(['left', 'right'].map((side) => `tank,side=${side} level=3 ${Date.now()}`));
-  await eventually(() => addPanel(gateway, 'all', 'value', 'stream=tank&field=level'));
-  await addPanel(gateway, 'both', 'chart', 'stream=tank&field=level&tag.side=left&tag.side=right');
+  await gateway.write([`tank,side=left level=3 ${Date.now()}`, `tank,side=right level=4 ${Date.now()}`]);
+  await eventually(() => addPanel(gateway, 'left', 'value', 'stream=tank&field=level&tag.side=left'));
   await addPanel(gateway, 'count', 'sql', "SELECT count(*) FROM tank WHERE side = 'left'");
   const page = await browser.open(`${gateway.url}#/dashboards`);
   await shows(page, '.dashboard td', ['1']);
-  gateway.dunlin('stream', 'rename', 'tank', '--tag', 'side=left', 'port', '--yes');
-  await shows(page, '.dashboard-tools .warning',
-    Array(2).fill('“left” is now “port”, so this panel may lack readings. Pin it again.'));
-  gateway.dunlin('stream', 'rename', 'tank', '--tag', 'side=port', 'left', '--yes');
-  await shows(page, '.dashboard-tools .warning', []);
+  const preview = await post(gateway.port, '/v1/corrections', { action: 'rename_tag', streams: ['tank'],
+    tags: { side: ['left'] }, set: { side: "'port'" } });
+  assert.match(preview.warning, /will break until you change them: the panel "count"\.$/);
+  gateway.dunlin('stream', 'rename', 'tank', '--field', 'level', 'depth', '--yes');
+  gateway.dunlin('stream', 'rename', 'tank', 'cistern', '--yes');
+  await gateway.write([`tank,side=left level=5 ${Date.now()}`]);
+  await shows(page, '.dashboard b', ['5']);
 }, { alone: true });
 
 scenario('a panel never writes with the rights of its viewer', async (fleet, browser) => {

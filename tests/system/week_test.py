@@ -1,7 +1,8 @@
 """Lives through an ordinary week in a home and a fleet, with default settings.
 
-Nothing in this week needs a person. So each evening every status must be empty, and every answer
-must be right, complete and without a warning. The test lists all false alarms before it fails.
+Two freezers get warm and one sensor dies for a while. The phone must get exactly these alerts.
+Nothing else in this week needs a person. So each evening every status must be empty, and every
+answer must be right, complete and without a warning. The test lists all false alarms before it fails.
 
 The readings carry the times of the past week, and time passes as it does. So a problem must end
 with its cause, and cannot just grow old.
@@ -42,6 +43,12 @@ id = "polled"
 stream = "polled"
 command = ["echo", '{{"level": 3}}']
 interval = "10s"
+[[input]]
+type = "exec"
+id = "freezers"
+format = "line_protocol"
+command = ["cat", "{folder}/freezers-{site}"]
+interval = "1s"
 """
 
 
@@ -61,6 +68,31 @@ class Site:
         self.times = collections.defaultdict(list)  # by the room that the sensor sends
         self.renamed = {}
         self.has_expired = False
+        self.freezers, self.true_alerts = {}, []
+        self.set_freezers(left=-20, worn=-20, doomed=-20)
+        url, self.messages = self.rig.receiver()
+        gateway.ask("/v1/channels/phone", {"type": "webhook", "url": url, "group_wait": "0s"}, method="PUT")
+
+    def set_freezers(self, **temperatures):
+        """None lets a sensor fall silent."""
+        self.freezers |= temperatures
+        draft = self.rig.folder / "draft"
+        draft.write_text("".join(f"cold,unit={unit} t={t}\n" for unit, t in self.freezers.items() if t is not None))
+        draft.rename(self.rig.folder / f"freezers-{type(self).__name__.lower()}")
+
+    def has_alerts(self, *further):
+        self.true_alerts += further
+        self.rig.eventually(lambda: same(f"the alerts of {self.gateway.name}", sorted(
+            f"{each['rule']} {each['state']} {each['tags'].get('unit', each['text'])}"
+            for body in map(json.loads, self.messages) for each in body.get("alerts", [body])), sorted(self.true_alerts)))
+
+    def rename_and_replace_freezers(self):
+        self.gateway.dunlin("stream", "rename", "cold", "--tag", "unit=left", "cellar", "--yes")
+        self.set_freezers(worn=None, spare=-20)
+        (device,), = self.gateway.sql("SELECT DISTINCT device FROM cold")
+        sensor, history = ({"stream": "cold", "device": device, "tags": {"unit": unit}} for unit in ("spare", "worn"))
+        self.rig.eventually(self.gateway.ask, "/v1/sensors/attach", {"sensor": sensor, "history": history})
+        self.gateway.dunlin("stream", "rename", "cold", "--field", "t", "celsius", "--yes")
 
     def measure(self, room, times):
         self.times[room] += times
@@ -181,7 +213,7 @@ class Home(Site):
             url = "mqtt://127.0.0.1:{self.broker_port}"
             topics = ["air/{{room}}", "bell"]
             time = "time"
-            """ + INPUTS.format(folder=rig.folder)).start())
+            """ + INPUTS.format(folder=rig.folder, site="home")).start())
         self.script, self.logger = (
             Client(self.gateway.port, {"Authorization": "Bearer " + self.gateway.dunlin("token", "add", name, "--write")})
             for name in ("script", "logger"))
@@ -212,7 +244,7 @@ class Fleet(Site):
     def __init__(self, rig):
         super().__init__(Server(rig).start())
         (rig.folder / "pond/agent.d").mkdir(parents=True)
-        (rig.folder / "pond/agent.d/inputs.toml").write_text(INPUTS.format(folder=rig.folder))
+        (rig.folder / "pond/agent.d/inputs.toml").write_text(INPUTS.format(folder=rig.folder, site="fleet"))
         for name in "pond", "van":
             rig.dunlin("join", self.gateway.token, "--name", name, "--dir", name, "--no-start")
             self.nodes[name] = Client(f"{rig.folder}/{name}/agent/dunlin.sock")
@@ -253,6 +285,8 @@ def all_is_set_up(rig, home, fleet):
     for site in home, fleet:
         rig.eventually(site.gateway.sql, "SELECT 1 FROM polled")
         site.gateway.dunlin("rule", "add", "full", "polled.level > 10")
+        site.gateway.dunlin("rule", "add", "warm", "cold.t{unit=left, unit=worn} > -12", "--notify", "phone")
+        site.gateway.dunlin("rule", "add", "silent", "cold missing for 25s", "--notify", "phone")
         site.write_a_plug()
 
 
@@ -266,6 +300,8 @@ def old_readings_are_imported_and_a_room_is_renamed(rig, home, fleet):
     home.rename("kitchn", "kitchen")
     fleet.import_last_month()
     fleet.rename("frigde", "fridge")
+    home.rename_and_replace_freezers()
+    fleet.rename_and_replace_freezers()
     home.let_the_plug_expire()
     fleet.let_the_plug_expire()
 
@@ -294,6 +330,12 @@ def the_gateways_restart(rig, home, fleet):
     home.gateway.start()
     fleet.gateway.stop()
     fleet.gateway.start()
+    for site in home, fleet:
+        site.set_freezers(left=-3, spare=-3, doomed=None)
+    for site in home, fleet:
+        site.has_alerts("warm firing cellar", "warm firing spare", "silent firing doomed")
+        site.set_freezers(left=-20, spare=-20, doomed=-20)
+        site.has_alerts("warm ok cellar", "warm ok spare", "silent ok doomed")
 
 
 def strangers_knock_and_a_script_sends_a_bad_line(rig, home, fleet):
@@ -374,4 +416,6 @@ def test_an_ordinary_week_raises_no_alarm(rig):
     events = str(home.gateway.ask("/v1/timeline"))
     expect("writes_refused" in events and "lines_refused" in events, f"the events lack a refusal: {events}")
     expect("readings_refused" not in events, f"the broker's restart counts as a loss: {events}")
+    home.has_alerts()
+    fleet.has_alerts()
     assert not false_alarms, "\n".join(false_alarms)

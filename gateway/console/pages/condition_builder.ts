@@ -6,7 +6,7 @@ import { button, fill, h, muted } from "../dom";
 import { undisputed } from "../firing";
 import { isAlone, members } from "../fleet";
 import { DAY, HOUR, MINUTE, duration, symbol } from "../format";
-import { inQuotes } from "../formula";
+import { inQuotes, localZone } from "../formula";
 import { describe, fieldLabel, sensorLabel, stateName, tagLabels } from "../metadata";
 import { usualSilence } from "../sensor_history";
 import { Condition, inOrder, parseTags } from "../tags";
@@ -15,7 +15,10 @@ import { SIGNS } from "./formula_form";
 // One comparison. `test` is a sign or "missing", and `hold` is a duration such as "10m" or "".
 export interface Comparison {
   stream: string; field: string; test: string; limit: string; hold: string; tags: Condition[];
+  hours?: Hours;
 }
+// Times such as "22:00", days such as "Mon-Fri", and the name of a zone. "" sets no limit.
+interface Hours { from: string; to: string; days: string; zone: string }
 type Catalog = Map<string, Field[]>;
 
 const TESTS: [string, string][] = [...SIGNS, ["==", "is"], ["!=", "is not"], ["missing", "is silent"]];
@@ -23,6 +26,8 @@ const HOLDS = Object.entries({
   "": 0, "30s": MINUTE / 2, "2m": 2 * MINUTE, "10m": 10 * MINUTE, "30m": 30 * MINUTE, "1h": HOUR,
   "3h": 3 * HOUR, "6h": 6 * HOUR, "1d": DAY, "3d": 3 * DAY, "14d": 14 * DAY,
 });
+const DAYS: [string, string][] =
+  [["", "Every day"], ["Mon-Fri", "Monday to Friday"], ["Sat-Sun", "Saturday and Sunday"]];
 const ANY = "*";
 
 const word = (text: string) => (/^[\w./-]+$/.test(text) ? text : inQuotes(text));
@@ -36,6 +41,11 @@ function fieldsOf(catalog: Catalog, stream: string) {
   return all.filter(each => !isTag(each) && each.name !== "_ns");
 }
 
+function hoursText({ from, to, days, zone }: Hours) {
+  const words = [from && to && `between ${from} and ${to}`, days && `on ${days}`];
+  return [...words, words.some(Boolean) && zone && `in ${zone}`];
+}
+
 export function conditionText(catalog: Catalog, parts: Comparison) {
   const { stream, test, limit, hold, tags } = parts;
   const known = fieldsOf(catalog, stream).find(each => each.name === parts.field);
@@ -44,14 +54,18 @@ export function conditionText(catalog: Catalog, parts: Comparison) {
   return [
     subjectOf(stream, parts.field) + (selector && `{${selector}}`), test,
     test !== "missing" && (isText ? inQuotes(limit) : limit), hold && `for ${hold}`,
+    ...parts.hours ? hoursText(parts.hours) : [],
   ].filter(Boolean).join(" ");
 }
 
 // Reverses conditionText(). Returns nothing for any text that the controls would not write.
 export function comparisonIn(catalog: Catalog, text: string): Comparison | undefined {
+  const [, start, from = "", to = "", days = "", zone = ""] =
+    /^([^]*?)(?: between (\d\d:\d\d) and (\d\d:\d\d))?(?: on ([\w,-]+))?(?: in ([\w/+:-]+))?$/
+      .exec(text)!;
   const match =
     /^(.+?)(?:\{(.*)\})? (missing|[<>]=?|[=!]=)(?: (?!for )('.*'|".*"|\S+))?(?: for (\w+))?$/
-      .exec(text);
+      .exec(start);
   if (!match) return undefined;
   const [, subject, selector = "", test, limit = "", hold = ""] = match;
   const tags = [...selector.matchAll(/([^=]+)=('[^']*'|"[^"]*"|[^,]+)(?:, |$)/g)]
@@ -61,7 +75,8 @@ export function comparisonIn(catalog: Catalog, text: string): Comparison | undef
     const names = ["", ...fieldsOf(catalog, stream).map(each => each.name)];
     const name = names.find(each => subjectOf(stream, each) === subject);
     if (name === undefined || (!name && test !== "missing")) continue;
-    const parts = { stream, field: name, test, limit: unquoted(limit), hold, tags };
+    const parts = { stream, field: name, test, limit: unquoted(limit), hold, tags,
+      hours: { from, to, days, zone } };
     const hasControls = new Map(tags).size === tags.length && tags.every(([, value]) => value);
     if (hasControls && conditionText(catalog, parts) === text) return parts;
   }
@@ -109,10 +124,13 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   const state = select([]), unit = h("span");
   const limitField = field("Limit", limit, unit), stateField = field("State", state);
   const tagFields = h("div", { class: "rule-tags" });
+  const from = h("input", { type: "time" }), to = h("input", { type: "time" }), days = select(DAYS);
+  let zone = "";
   const controls = h("fieldset", { class: "rule-builder", "aria-label": "Comparison" },
     h("div", { class: "rule-comparison" }, field("Stream", stream), field("Field", name),
       field("Test", test), limitField, stateField, field("For", hold)),
-    tagFields);
+    tagFields,
+    h("div", { class: "rule-tags" }, field("Only from", from), field("Until", to), field("Days", days)));
   const note = h("div", { class: "row rule-note" });
   let tags: ReturnType<typeof tagControl>[] = [];
   let suggestion = 0;  // the timer of the latest suggestSilence(), or 0 if the user has set `hold`
@@ -120,6 +138,7 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
   const read = (): Comparison => ({
     stream: stream.value, field: name.value, test: test.value, limit: limit.value.trim(),
     hold: hold.value,
+    hours: { from: from.value, to: to.value, days: days.value, zone: zone || localZone() },
     tags: tags.map(tag => tag.read()).filter(([, value]) => value),
   });
 
@@ -215,6 +234,12 @@ export function conditionBuilder(catalog: Catalog, initial: string) {
       hold.append(h("option", {}, parts.hold));
     }
     hold.value = parts.hold;
+    const hours = parts.hours!;
+    if (![...days.options].some(option => option.value === hours.days)) {
+      days.length = DAYS.length;
+      days.append(h("option", {}, hours.days));
+    }
+    [from.value, to.value, days.value, zone] = [hours.from, hours.to, hours.days, hours.zone];
     showLimit();
   }
 

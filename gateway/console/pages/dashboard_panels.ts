@@ -1,5 +1,5 @@
 // Shows one row of fleet_dashboards: a chart, latest values, or the result of a query.
-import { Field, Value, anySql, sql } from "../api";
+import { Field, Value, anySql } from "../api";
 import { optionsOf, subjectsOf } from "../chart_query";
 import { Filter, axisOf, disputeWarning, fieldByNode, fieldsOf, withNames } from "../chart_sources";
 import { periodAround, periodText } from "../counter";
@@ -115,45 +115,6 @@ function rangeCaption(window: TimeWindow) {
     `${new URLSearchParams(window.params)}` === `${kept}` ? window.text
       : button("Reset the zoom", () => window.read(kept))));
   return element;
-}
-
-interface Rename { time: number; streams: string[]; nodes?: string[]; from: string[]; to: string }
-
-// Returns the renames that are in force, in their order (docs/internals/corrections.md).
-export async function allRenames(): Promise<Rename[]> {
-  const { rows } = await sql<[number, string, string]>(`
-    SELECT time, streams, details FROM tables.fleet_corrections
-    WHERE action GLOB 'rename_*' AND json_valid(streams) AND json_valid(details)
-      AND id NOT IN (SELECT ifnull(details, '') FROM tables.fleet_corrections WHERE action = 'undo')
-    ORDER BY time, id`);
-  return rows.flatMap(([time, names, details]) => {
-    const { nodes, old_name, new_name, set = [], tags = [], columns = [] } = JSON.parse(details);
-    const scope = { time, nodes, streams: JSON.parse(names) };
-    if (new_name) return [{ ...scope, from: old_name ? [old_name] : scope.streams, to: new_name }];
-    return set.map(([column, to]: string[]) => {
-      const key = columns.find(([name]: string[]) => name === column)?.[2] || column;
-      return { ...scope, from: new Map(tags).get(key) ?? [], to };
-    });
-  });
-}
-
-// Returns a warning if a rename has taken a name that the panel uses, or "".
-export function renameWarning({ kind, query, time = 0 }: Pinned, renames: Rename[]) {
-  const isSql = kind.startsWith("sql"), params = new URLSearchParams(isSql ? "" : query);
-  const used = new Set(isSql
-    ? [...query.matchAll(/'((?:''|[^'])*)'|"([^"]*)"|(?:stream_)?([\p{L}\d_]+)/gu)]
-      .map(([, text, name, word]) => text?.replaceAll("''", "'") ?? name ?? word)
-    : [...params].flatMap(([name, value]) => [value, ...name.match(/^tag\.(.*)/)?.slice(1) ?? []]));
-  const nodes = params.getAll("node"), lost = new Map<string, string>();
-  for (const each of renames.filter(rename => rename.time >= time)) {
-    for (const [name, present] of lost) if (each.from.includes(present)) lost.set(name, each.to);
-    const elsewhere = nodes.length && each.nodes?.length && !each.nodes.some(id => nodes.includes(id));
-    if (elsewhere || !each.streams.some(stream => used.has(stream))) continue;
-    for (const name of each.from) if (used.has(name)) lost.set(name, each.to);
-  }
-  const [name, present] = [...lost].find(([, to]) => !used.has(to)) ?? [];
-  return name === undefined ? ""
-    : `“${name}” is now “${present}”, so this panel may lack readings. Pin it again.`;
 }
 
 // Returns the panel's element, which must go into the document at once. It ends with `life`.

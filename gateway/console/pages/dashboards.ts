@@ -8,7 +8,7 @@ import { now } from "../fleet";
 import { DAY, SECOND, count, moment } from "../format";
 import { usesRange } from "../formula";
 import { Page } from "../page";
-import { allRenames, panelOf, renameWarning } from "./dashboard_panels";
+import { panelOf } from "./dashboard_panels";
 import { Pinned, addressOf, allPinned, dashboardChoice, endOf, store, viewChoice } from "./pin";
 import { TimeWindow } from "./time_window";
 import "./dashboards.css";
@@ -93,7 +93,6 @@ export function dashboards(page: Page) {
   const grid = h("div", { class: "dashboard" }), rest = h("section");
   const cells = new Map<string, { element: HTMLElement; tools: HTMLElement; life: Page }>();
   let name = page.params.get("name") ?? "", all: Pinned[] = [];
-  let renames: Awaited<ReturnType<typeof allRenames>> = [];
   let label = page.params.get("label") ?? "";
   const labels: HTMLSelectElement = h("select", { "aria-label": "Label", hidden: true, onchange() {
     label = labels.value;
@@ -163,8 +162,7 @@ export function dashboards(page: Page) {
       element.dataset.columns = String((panel.kind === "value" ? 1 : 2) * (panel.wide ? 2 : 1));
       if (grid.children[index] !== element) grid.insertBefore(element, grid.children[index] ?? null);
       if (element.contains(focused)) focused.focus();  // moving an element takes its focus
-      const renamed = renameWarning(panel, renames);
-      update(tools, renamed && h("span", { class: "warning" }, renamed),
+      update(tools,
         label && !followsLabel(all.find(each => each.id === panel.id)!) &&
           muted(`This panel does not follow the label ${label}.`),
         editing && toolsOf(panel, index, shown.length));
@@ -195,7 +193,8 @@ export function dashboards(page: Page) {
           show();
         }),
         button("Wall screen", () => setWall(true))]);
-    showPanels(own.slice(0, PANELS_SHOWN).map(panel => forLabel(panel, label)));
+    showPanels(own.slice(0, PANELS_SHOWN)
+      .map(panel => forLabel({ ...panel, query: panel.present ?? panel.query }, label)));
     update(rest, own.length > PANELS_SHOWN &&
       placeholder(`A dashboard shows ${PANELS_SHOWN} panels`, `This one has ${own.length}.`),
     !own.length && placeholder(name ? `There is no dashboard ${name}` : "No dashboards yet",
@@ -204,7 +203,7 @@ export function dashboards(page: Page) {
   }
 
   const load = page.task(async () => {
-    [all, renames] = await Promise.all([allPinned(), allRenames(), loadGroups()]);
+    [all] = await Promise.all([allPinned(), loadGroups()]);
     if (page.signal.aborted) return;
     const last = localStorage.getItem("dashboard") ?? "";
     name ||= namesOf(all).includes(last) ? last : all[0]?.dashboard ?? "";

@@ -38,6 +38,7 @@ function headline(tally?: Tally) {
   const reports = !devices ? "No devices yet" : reporting < devices
     ? `${number(reporting)} of ${count(devices, "device reports", "devices report")}`
     : count(reporting, "device reports", "devices report");
+  if (firing) return `${reports}; ${count(firing, "alarm")}`;
   if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
   if (silent) return `${reports}; ${count(silent, "sensor is", "sensors are")} silent`;
   if (problems_total) return `${reports}; ${count(problems_total, "note")}`;

@@ -1,5 +1,5 @@
 // The panels of dashboards, which are the rows of the shared table fleet_dashboards.
-import { records, sql } from "../api";
+import { Rows, records, request, sql } from "../api";
 import { PERIODS } from "../counter";
 import { ask, field, notify, select } from "../dialog";
 import { h } from "../dom";
@@ -9,16 +9,12 @@ import { PRESETS, TimeWindow } from "./time_window";
 export type Kind = "chart" | "value" | "sql" | "sql-chart";
 export interface Pinned {
   id: string; dashboard: string; position: number; kind: Kind; title: string; query: string;
-  wide: number; time?: number;
+  wide: number;
+  present?: string;  // `query` with the names that renames have left
 }
 
-// Returns all panels in their order. Anybody may have written the rows with SQL, so the query
-// gives each column its type.
-export const allPinned = async () => records<Pinned>(await sql(`
-  SELECT id, ifnull(dashboard, '') AS dashboard, ifnull(position, 0) AS position,
-    ifnull(kind, '') AS kind, ifnull(title, '') AS title, ifnull(query, '') AS query,
-    ifnull(wide, 0) AS wide, ifnull(time, 0) AS time
-  FROM tables.fleet_dashboards ORDER BY 2, 3, id`));
+// Returns all panels in their order.
+export const allPinned = async () => records<Pinned>(await request<Rows>("GET", "v1/panels"));
 
 export async function store(panels: Pinned[]) {
   await sql(`

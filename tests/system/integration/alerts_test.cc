@@ -263,21 +263,21 @@ TEST(Alerts, GatewaysOverruleADeviceThatKnowsNoCorrections) {
   EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond,"));
 }
 
-TEST(Alerts, ARuleSaysThatARenameTookOneOfItsNames) {
+TEST(Alerts, ARuleOfADeviceFollowsRenames) {
   DUNLIN_OPEN_FLEET(fleet);
   const test::Desk desk(fleet);
   test::Member& agent = fleet.add_agent("pond");
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(agent.say("air,room=hall t=1\nair,room=shed t=1\nsoil t=1\n"));
   ASSERT_TRUE(desk.sees({"sql", "SELECT 'n=' || count(*) FROM air, soil"}, "n=2"));
-  ASSERT_TRUE(desk.does({"rule", "add", "rooms", "air.t{room=hall,room=shed} > 5"}));
-  ASSERT_TRUE(desk.does({"rule", "add", "all", "*.t > 5"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "rooms", "air.t{room=hall} > 5"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "all", "*.t > 50"}));
   ASSERT_TRUE(desk.does({"stream", "rename", "air", "--tag", "room=hall", "lobby", "--yes"}));
-  EXPECT_TRUE(desk.sees({"rule", "list"}, "hall was renamed"));
   ASSERT_TRUE(desk.does({"stream", "rename", "soil", "--field", "t", "warmth", "--yes"}));
-  EXPECT_TRUE(desk.sees({"rule", "list"}, "t was renamed"));
   ASSERT_TRUE(desk.does({"stream", "rename", "air", "climate", "--yes"}));
-  EXPECT_TRUE(desk.sees({"rule", "list"}, "air was renamed"));
+  ASSERT_TRUE(agent.say("air,room=hall t=9\nair,room=shed t=9\nsoil t=60\n"));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (lobby),"));
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond (soil),"));
 }
 
 TEST(Alerts, ADeviceTestsItsStoredValuesAndCombinesFields) {

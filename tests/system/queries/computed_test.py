@@ -394,7 +394,7 @@ def test_a_query_alerts_once_and_a_failure_resolves_nothing(fleet):
     alerts = gate.records("/v1/alerts?rule=low")
     expect(alerts[0]["acknowledged_by"], alerts)
     gate.sql("ALTER TABLE stock RENAME COLUMN amount TO rest")
-    put_rule(gate, "wide", "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n")
+    put_rule(gate, "wide", "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i || '' FROM n")
     fleet.await_rule("wide", "broken", "over 1,000 rows")
     gate.stop()
     gate.start()

@@ -1,0 +1,100 @@
+#include "gateway/corrections/dependents.h"
+
+#include <algorithm>
+
+#include "common/base/problem.h"
+#include "common/base/telemetry/log.h"
+#include "common/base/text.h"
+#include "common/query/views.h"
+#include "common/rules/condition.h"
+#include "gateway/rules/formula.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using series::Correction;
+
+// Returns whether SQL has a name as a whole word, also inside a text such as '$.room'.
+bool mentions(const std::string& sql, const std::string& name) {
+  const std::string text = " " + lower(sql) + " ", word = lower(name);
+  const auto joins = [](unsigned char c) { return std::isalnum(c) != 0 || c == '_' || c >= 0x80; };
+  for (std::size_t at = 0; (at = text.find(word, at + 1)) < text.size() - word.size();) {
+    const bool begins = !joins(static_cast<unsigned char>(text[at - 1])) ||
+                        std::string_view(text).substr(0, at).ends_with("stream_");
+    if (begins && !joins(static_cast<unsigned char>(text[at + word.size()]))) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+Result<std::string> breakage_warning(query::Reader& reader, const Correction& correction) {
+  std::vector<std::string> former, broken;
+  if (correction.action == Correction::Action::rename_stream) former = correction.streams;
+  if (correction.action == Correction::Action::rename_field) former = {correction.old_name};
+  for (const Correction::Assignment& each : correction.set) {
+    const Correction::Column* const column = correction.column(each.column);
+    for (const auto& [key, values] : correction.tags) {
+      if (correction.is_standing() && column != nullptr && column->declared == key)
+        former.insert(former.end(), values.begin(), values.end());
+    }
+  }
+  std::erase(former, "");
+  if (former.empty()) return std::string();
+  DUNLIN_ASSIGN(const query::Table saved, reader.query(R"sql(
+SELECT 'rule', name, CAST(ifnull(condition, '') AS TEXT) FROM tables.fleet_rules UNION ALL
+SELECT 'panel', ifnull(title, ''), CAST(ifnull(query, '') AS TEXT) FROM tables.fleet_dashboards
+  WHERE kind GLOB 'sql*' UNION ALL
+SELECT type, name, sql FROM tables.dunlin_schema WHERE name NOT GLOB 'fleet_*' ORDER BY 1, 2)sql"));
+  for (const SqlValues& row : saved.rows) {
+    const auto text = [&row](std::size_t column) {
+      return std::holds_alternative<std::string>(row[column]) ? std::get<std::string>(row[column])
+                                                              : "";
+    };
+    const std::string kind = text(0), name = text(1), sql = text(2);
+    const auto is_in_sql = [&sql](const std::string& each) { return mentions(sql, each); };
+    // A table follows nothing. One with limits or prices has a column with the name of the tag.
+    const auto is_in_table = [&](const series::TagCondition& tag) {
+      return is_in_sql(tag.key) && std::ranges::any_of(former, [&](const std::string& value) {
+               const auto found =
+                   reader.query("SELECT 1 FROM tables." + double_quoted(name) + " t WHERE t." +
+                                    double_quoted(tag.key) + " = ? LIMIT 1",
+                                SqlValues{value});
+               return found.ok() && !found->rows.empty();
+             });
+    };
+    const bool follows = (kind == "rule" && !rules::is_query(sql)) || kind == "index" ||
+                         rules::is_formula(sql.substr(std::min(sql.find("-- "), sql.size())));
+    if (kind == "table" ? std::ranges::any_of(correction.tags, is_in_table)
+                        : !follows && std::ranges::any_of(former, is_in_sql) &&
+                              std::ranges::any_of(correction.streams, is_in_sql))
+      broken.push_back("the " + kind + " " + foreign_text(name, 80));
+  }
+  if (broken.empty()) return std::string();
+  return "These keep the former name, and will break until you change them: " +
+         joined(broken, ", ") + ".";
+}
+
+void renew_formulas(query::Reader& reader, const CorrectionWriter& writer,
+                    const series::Corrections& before) {
+  const Result<query::Table> views =
+      reader.query("SELECT name, sql FROM tables.dunlin_schema WHERE type = 'view'");
+  for (const SqlValues& row : views.ok() ? views->rows : std::vector<SqlValues>()) {
+    const std::string &name = std::get<std::string>(row[0]), &sql = std::get<std::string>(row[1]);
+    const auto renew = [&]() -> Result<void> {
+      const std::string saved = sql.substr(std::min(sql.find("-- "), sql.size()));
+      DUNLIN_ASSIGN(const std::string query, rules::renamed_view(reader, saved, before));
+      if (query.empty()) return {};
+      DUNLIN_TRY(writer.tables.write_as(writer.user,
+                                        "DROP VIEW " + double_quoted(name) + "; CREATE VIEW " +
+                                            double_quoted(name) + " AS\n" + query,
+                                        {}));
+      return {};
+    };
+    if (const Result<void> done = renew(); !done.ok())
+      telemetry::warn("formula_not_renewed", {{"view", name}, {"error", done.error().message()}});
+  }
+}
+
+}  // namespace dunlin::gateway

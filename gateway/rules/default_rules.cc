@@ -1,0 +1,131 @@
+#include "gateway/rules/default_rules.h"
+
+#include "common/api/request_body.h"
+#include "common/base/telemetry/log.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
+#include "common/core/log/internal_stream.h"
+#include "common/fleet/fleet_tables.h"
+#include "common/rules/stored_samples.h"
+#include "common/series/snapshot.h"
+#include "gateway/rules/rule_manager.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr Duration kLookEvery = std::chrono::seconds(2);
+// A device chooses the names of its streams, so it must not get any number of rules.
+constexpr std::size_t kDefaultRulesMax = 20;
+
+// Returns the conditions by the names of their rules.
+std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
+  constexpr std::pair<std::string_view, const char*> kAlarms[] = {
+      {"smoke", "smoke"}, {"water_leak", "water-leak"}, {"battery_low", "low-battery"}};
+  std::map<std::string, std::string> found;
+  for (const auto& [name, stream] : catalog.streams()) {
+    if (is_internal_stream(name)) continue;
+    std::set<std::string> battery_units;
+    for (const series::Catalog::Shape* const shape : stream.shapes) {
+      for (const Field& field : shape->fields) {
+        // A concentration of smoke is no alarm.
+        const bool is_flag = field.type == FieldType::boolean ||
+                             (field.type == FieldType::int64 && field.unit.empty());
+        for (const auto& [alarm, rule] : kAlarms) {
+          if (is_flag && field.name == alarm) found[rule] = "*." + field.name + " == true";
+        }
+        if (field.name == "battery") battery_units.insert(field.unit);
+      }
+    }
+    // Another stream may have its `battery` in volts, so each stream gets a rule of its own.
+    battery_units.erase("");
+    if (battery_units == std::set<std::string>{"%"} && api::is_name_in_plan("low-battery-" + name))
+      found["low-battery-" + name] = name + ".battery < 10 until > 20";
+  }
+  return found;
+}
+
+}  // namespace
+
+DefaultRules::DefaultRules(Context& context) : context_(context) {
+  context.on_readings([this](auto&&...) {
+    const std::lock_guard lock(mutex_);
+    if (!std::exchange(has_news_, true)) wake_.notify_all();
+  });
+  thread_ = std::jthread(std::bind_front(&DefaultRules::run, this));
+}
+
+void DefaultRules::run(const std::stop_token& stop) {
+  Result<storage::Connection> log =
+      storage::Connection::open(context_.log_path(), SQLITE_OPEN_READONLY);
+  std::int64_t definitions = 0;  // as long as their number stays, no field is new
+  Duration pause = kLookEvery;
+  std::unique_lock lock(mutex_);
+  while (log.ok() && !wake_.wait_for(lock, stop, pause, [&] { return stop.stop_requested(); }) &&
+         wake_.wait(lock, stop, [this] { return has_news_; })) {
+    has_news_ = false;
+    lock.unlock();
+    const Instant began = steady_now();
+    const Result<std::int64_t> count = log->query_integer("SELECT count(*) FROM streams");
+    const Result<bool> waits = !count.ok()             ? count.error()
+                               : *count == definitions ? Result(false)
+                                                       : add_due();
+    if (waits.ok() && !*waits) definitions = *count;
+    pause = kLookEvery + std::min<Duration>(200 * (steady_now() - began), std::chrono::minutes(1));
+    lock.lock();
+    // A detector may never send a second reading, so an error must not wait for one.
+    has_news_ = has_news_ || !waits.ok();
+  }
+}
+
+Result<bool> DefaultRules::add_due() {
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context_.log_path()));
+  std::map<std::string, std::string> due;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& snapshot) {
+    due = rules_for(*snapshot.catalog);
+    return Result<void>();
+  }));
+  if (due.empty()) return false;
+  const node::NodeReport report = context_.node().gaps_report();
+  if (table_wait_.lasts(report) || context_.tables()->is_catching_up())
+    return {Errc::backpressure, "the tables may lack a deletion"};
+  const UtcMicros now = utc_now();
+  DUNLIN_ASSIGN(const fleet::Plan plan, fleet::read_plan(context_.config().database.data_dir, now));
+  std::size_t count = 0;
+  for (auto [row, end] = plan.settings.equal_range(fleet::kDefaultRulesScope); row != end; ++row) {
+    due.erase(row->second.key);
+    ++count;
+  }
+  std::vector<std::string> channels;
+  for (const fleet::Plan::ScopedRule& each : plan.rules) {
+    // The owner's own rule serves as well.
+    std::erase_if(due, [&each](const auto& rule) {
+      return each.rule.name == rule.first ||
+             (each.scope == "fleet" && each.rule.condition.starts_with(rule.second));
+    });
+    for (const std::string& channel : channels_in(each.notify)) {
+      if (each.scope == "fleet" && std::ranges::count(channels, channel) == 0)
+        channels.push_back(channel);
+    }
+  }
+  bool waits = false;
+  for (const auto& [name, text] : due) {
+    DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(text));
+    if (!condition.any_stream && count >= kDefaultRulesMax) continue;
+    // A rule for an imported history would match no series.
+    DUNLIN_ASSIGN(const rules::LastValues recent,
+                  rules::read_last_values(reader, {.condition = condition,
+                                                   .from = now - rules::kRecent.count(),
+                                                   .to = now + kUtcDay,
+                                                   .series_max = 1}));
+    waits = waits || recent.series.empty();
+    if (recent.series.empty()) continue;
+    const fleet::PlanWriter writer{*context_.tables(), "dunlin", now};
+    DUNLIN_TRY(writer.put_default_rule({{name, text, ""}, "fleet", joined(channels, ",")}));
+    telemetry::info("default_rule_added", {{"rule", name}, {"condition", text}});
+    ++count;
+  }
+  return waits;
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,172 @@
+"""Tests that alarms ring: default rules, hours, odd series and renames. Each test counts all messages."""
+# check: medium packages=tzdata
+import json
+import time
+from urllib.parse import urlencode
+
+import pytest
+
+from tests.support.rig import Node, Refused, expect, same
+
+TRACK = '[[track]]\nname = "samples"\nflush_interval = "50ms"\n'
+
+
+class Home:
+    def __init__(self, rig, settings=""):
+        url, self.messages = rig.receiver()
+        channel = f'[[channel]]\nname = "ops"\ntype = "webhook"\nurl = "{url}"\ngroup_wait = 0\n'
+        self.rig, self.gate = rig, Node(rig, "gateway", "gate", settings + channel + TRACK).start()
+
+    def add(self, name, condition, scope="fleet"):
+        body = {"condition": condition, "scope": scope, "notify": "ops"}
+        return self.gate.ask(f"/v1/rules/{name}", body, method="PUT")["condition"]
+
+    def rules(self, column="state"):
+        return {each["rule"]: each[column] for each in self.gate.records("/v1/rules")}
+
+    def has(self, column, **wanted):
+        self.rig.eventually(lambda: same(column, {name: self.rules(column).get(name) for name in wanted}, wanted))
+
+    def write(self, lines, stream, count):
+        self.gate.write(lines)
+        self.rig.eventually(lambda: same(stream, self.gate.sql(f"SELECT count(*) FROM {stream}"), [[count]]))
+
+    def hears(self, rule, *wanted):
+        """Waits for exactly these alerts, each as its state and the values of its tags."""
+        def found():
+            alerts = [each for body in map(json.loads, self.messages) for each in body.get("alerts", [body])]
+            return [" ".join([each["state"], *each["tags"].values()]) for each in alerts if each["rule"] == rule]
+        self.rig.eventually(lambda: same(f"the messages of {rule}", sorted(found()), sorted(wanted)))
+
+    def rename(self, **body):
+        return self.gate.ask("/v1/corrections", body)
+
+
+def test_default_rules_come_once(rig):
+    home = Home(rig)
+    long_ago = (int(time.time()) - 90 * 86400) * 10**6
+    home.write(f"old water_leak=true {long_ago}\nair smoke=0.3\ncar battery=3.1", "car", 1)
+    home.gate.write("hall smoke=true")
+    home.has("state", smoke="firing")
+    same("the rules", home.rules("condition"), {"smoke": "*.smoke == true"})
+    rig.eventually(lambda: expect("It notifies nobody." in str(home.gate.problems("rule_firing")), "no word of it"))
+
+    home.add("silent", "hall missing for 1d")
+    home.gate.dunlin("rule", "remove", "smoke")
+    home.gate.stop()
+    home.gate.start()
+    home.gate.write("attic smoke=true\nsump water_leak=true")
+    home.gate.ask("/v1/readings", {"stream": "zigbee", "columns": ["battery"], "units": {"battery": "%"}, "rows": [[4]]})
+    home.hears("water-leak", "firing")
+    home.hears("low-battery-zigbee", "firing")
+    same("the rules", sorted(home.rules()), ["low-battery-zigbee", "silent", "water-leak"])
+    expect("default_rules" not in str(home.gate.ask("/v1/timeline")), "the record shows as a setting")
+
+
+def test_a_rule_keeps_its_hours(rig):
+    home = Home(rig)
+    home.write("door open=false,level=0", "door", 1)
+
+    def zone(hour):
+        return f"{(hour - time.gmtime().tm_hour + 36) % 24 - 12:+03d}:00"
+    for name, hour in ("night", 2), ("noon", 12):
+        home.add(name, f"door.open == true between 22:00 and 06:00 in {zone(hour)}")
+        home.add(name + "_sum", f"door.level + 1 > 5 between 22:00 and 06:00 in {zone(hour)}")
+    home.has("state", night="ok", noon="ok")
+    home.gate.write("door open=true")
+    home.hears("night", "firing")
+    home.gate.write("door open=false,level=9")
+    home.hears("night", "firing", "ok")
+    home.gate.stop()  # formulas run at the start
+    home.gate.start()
+    home.hears("night_sum", "firing")
+    home.has("state", noon="ok", noon_sum="ok")
+    home.hears("noon")
+    home.hears("noon_sum")
+
+
+def test_a_condition_is_refused_if_it_would_never_fire(rig):
+    home = Home(rig)
+    home.write("pump flags=1i,flow\\ rate=2", "pump", 1)
+    for condition, advice in {
+            "pump.flags & 1 == 1": "put it in quotes", "pump.flags|1 > 0": "put it in quotes",
+            "not pump.flags == 1": "put it in quotes", "time.hour >= 22": "between 22:00 and 06:00",
+            "pump.flags == 1 and time.hour >= 22": "between 22:00 and 06:00",
+            "pump.flags == 1 for 9h between 22:00 and 06:00 in UTC": "shorter than the hours",
+            "pump.flags == 1 between 22 and 6": "write the hours like"}.items():
+        with pytest.raises(Refused, match=advice):
+            home.add("odd", condition)
+    for waits in "pump.pressure > 1", "pump.flow rate > 1", "'time'.hour > 1", "pump.'flags & 1' == 1":
+        same("the saved condition", home.add("fine", waits), waits)
+
+
+def test_odd_series_of_one_device_stop_no_rule(rig):
+    port = rig.free_port()
+    rig.start_open_broker(port)
+    broker = f'[broker]\nurl = "mqtt://127.0.0.1:{port}"\n'
+    home = Home(rig, broker)
+    baker = Node(rig, "agent", "baker", broker + TRACK).start()
+    baker.write("water" + "".join(f",t{n}=" + "x" * 250 for n in range(20)) + " total=999\n" +
+                "\n".join(f"water,n={n} total=999" for n in range(1100)))
+    home.write("water total=500", "water", 1102)
+    home.add("own", "water.total * 2 > 300", "device:gate")
+    home.hears("own", "firing")
+    home.has("problems", own="")
+    home.gate.ask("/v1/rules/all", {"condition": "water.total * 2 > 300", "scope": "fleet"}, method="PUT")
+    home.has("problems", all="baker: the query returns over 1,000 rows, so the rule skips some")
+    expect("gate" in {each["device"] for each in home.gate.records("/v1/alerts?rule=all")}, "the leak is lost")
+
+
+def test_rules_and_formulas_follow_renames(rig):
+    home = Home(rig)
+    gate = home.gate
+    home.write("cold,unit=left t=-3\ncold,unit=right t=-20", "cold", 2)
+    home.add("plain", "cold.t{unit=left} > -12")
+    home.add("any", "*.t > -12")
+    home.add("formula", "cold.t{unit=left} - cold.t{unit=right} > 5")
+    home.add("own", "every 1s SELECT unit, t FROM cold('latest') WHERE unit = 'left' AND t > -12")
+    gate.sql("CREATE VIEW warmer AS\n" + gate.ask("/v1/formula", {"formula": "cold.t{unit=left} + 1"})["view"])
+    gate.sql("CREATE TABLE highest(unit TEXT PRIMARY KEY, t REAL)")
+    gate.sql("INSERT INTO highest VALUES ('left', 1)")
+    for rule in "plain", "any", "own":
+        home.hears(rule, "firing left")
+    home.hears("formula", "firing")
+
+    answer = home.rename(action="rename_tag", streams=["cold"], tags={"unit": ["left"]}, set={"unit": "'cellar'"})
+    same("the preview", answer["warning"], "These keep the former name, and will break until you change them: "
+         'the rule "own", the table "highest".')
+    home.hears("own", "firing left", "withdrawn left")
+    for rule in "plain", "any":
+        home.hears(rule, "firing left", "withdrawn left", "firing cellar")
+    gate.dunlin("rule", "remove", "own")
+    gate.sql("ALTER TABLE cold RENAME COLUMN t TO celsius")
+    last = home.rename(action="rename_stream", streams=["cold"], new_name="freezer")
+    same("the view", gate.sql("SELECT DISTINCT value FROM warmer"), [[-2]])
+    gate.stop()
+    gate.start()
+    home.has("state", plain="firing", any="firing", formula="firing")
+    home.has("problems", plain="", any="", formula="")
+    same("the test of a rule", {each["sensor"] for each in gate.records("/v1/episodes?" + urlencode({"rule": "plain"}))},
+         {"cellar"})
+    home.hears("formula", "firing")
+    gate.write("cold,unit=left t=-19")
+    home.hears("plain", "firing left", "withdrawn left", "firing cellar", "ok cellar")
+
+    gate.ask("/v1/corrections/undo", {"id": last["id"]})
+    expect(gate.sql("SELECT count(*) FROM warmer") != [[0]], "the view does not follow the undo")
+    gate.write("cold,unit=left t=-2")
+    home.hears("plain", "firing left", "withdrawn left", "firing cellar", "ok cellar", "firing cellar")
+
+
+def test_a_rule_follows_a_replaced_sensor_and_then_the_new_owner_of_its_name(rig):
+    home = Home(rig)
+    home.write("cold,unit=old t=-20", "cold", 1)
+    home.add("warm", "cold.t{unit=old} > -12")
+    home.write("cold,unit=new t=-3\ncold,unit=other t=-20", "cold", 3)
+    sensor, history = ({"stream": "cold", "device": "gate", "tags": {"unit": unit}} for unit in ("new", "old"))
+    home.gate.ask("/v1/sensors/attach", {"sensor": sensor, "history": history})
+    home.hears("warm", "firing new")
+    home.rename(action="rename_tag", streams=["cold"], tags={"unit": ["other"]}, set={"unit": "'old'"})
+    home.hears("warm", "firing new", "withdrawn new")
+    home.gate.write("cold,unit=other t=0")
+    home.hears("warm", "firing new", "withdrawn new", "firing old")
