@@ -77,6 +77,10 @@ Intake::Intake(const InputFormat& format, std::string place, SelfDefiningStreams
       streams_(streams),
       sink_(sink) {}
 
+void Intake::report(const std::string& where, const Error& error) {
+  if (!quiet_) sink_.report(where, error);
+}
+
 Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& line) {
   const auto where = [&] { return number == 0 ? place_ : place_ + ":" + std::to_string(number); };
   if (line.ok() && !shown_ && !without_blanks(*line).empty()) sink_.received(place_, *line);
@@ -86,9 +90,9 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
   Stamp& stamp = *piece_arrival_;
   const Result<std::span<Reading>> readings =
       line.ok() ? parser_->parse(*line, {stream_, stamp.time_us}) : line.error();
-  if (const std::optional<Error> dropped = parser_->take_dropped()) sink_.report(where(), *dropped);
+  if (const std::optional<Error> dropped = parser_->take_dropped()) report(where(), *dropped);
   if (!readings.ok()) {
-    sink_.report(where(), readings.error());
+    report(where(), readings.error());
     parsed_ = readings.error();
     return {};
   }
@@ -103,7 +107,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
       stamp = sink_.now();
     const bool timed = streams_.has_own_time(reading, stamp);
     if (!timed && clock_is_set_ && reading.time_us > stamp.time_us) {
-      sink_.report(where(),
+      report(where(),
                    {Errc::too_large, "readings over " + std::to_string(kDatedAheadMax.count()) +
                                          " days ahead are left out"});
       continue;
@@ -119,7 +123,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
     if (!taken.ok()) reading.complain(taken.error());
     if (!reading.complaint) continue;
     const std::string stream = readings->size() > 1 ? ", stream " + excerpt(reading.stream) : "";
-    sink_.report(where() + stream, *reading.complaint);
+    report(where() + stream, *reading.complaint);
   }
   return sink_.shows_messages() ? streams_.flush(sink_) : Result<void>();
 }
@@ -141,7 +145,7 @@ Result<void> Intake::finish() {
   Result<void> state;
   lines_.finish(taker(state));
   if (const Result<void> ended = parser_->finish(); !ended.ok())
-    sink_.report(place_, ended.error());
+    report(place_, ended.error());
   return state;
 }
 

@@ -68,6 +68,9 @@ class Intake {
   // Says that the caller has passed the message to InputSink::received() itself.
   void set_shown() { shown_ = true; }
 
+  // Makes the intake report no errors.
+  void set_quiet() { quiet_ = true; }
+
   // Skips the first line, which may be incomplete.
   void begin_in_the_middle() { skip_ = true; }
 
@@ -84,6 +87,7 @@ class Intake {
   Result<void> read_all(int fd, const std::stop_token& stop);
 
  private:
+  void report(const std::string& where, const Error& error);
   // Returns a function that takes lines until one fails, and puts that error into `state`.
   LineSplitter::OnLine taker(Result<void>& state);
   // `number` is that of the line, or 0 for a whole message.
@@ -101,7 +105,7 @@ class Intake {
   IsNew is_new_;
   std::optional<bool> new_;  // the answer of `is_new_`
   Result<void> parsed_;
-  bool skip_ = false, shown_ = false;
+  bool skip_ = false, shown_ = false, quiet_ = false;
   bool clock_is_set_ = false;  // a reading of the message keeps its own time
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };

@@ -292,12 +292,12 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
     return {Errc::malformed,
             "the time reads as " + utc_text(*reading.time_us) +
                 ", so the row is left out; check the time format and the clock of the logger"};
-  if (!sink.cleans()) return add_clean(reading, stamp, sink);
+  if (!sink.cleans() && !keeps_) return add_clean(reading, stamp, sink);
   Reading copy = reading;  // parsers use the fields of their reading again
   Result<void> added;
-  if (sink.clean(copy)) {
+  if (!sink.cleans() || sink.clean(copy)) {
     check_time(copy, stamp);  // the deadband must not believe a clock that is not set
-    if (sink.is_news(copy, stamp)) added = add_clean(copy, stamp, sink);
+    if ((!keeps_ || keeps_(copy)) && sink.is_news(copy, stamp)) added = add_clean(copy, stamp, sink);
     if (!added.ok()) sink.forget_news();
   }
   reading.complaint = std::move(copy.complaint);

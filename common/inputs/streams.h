@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -39,6 +40,9 @@ class SelfDefiningStreams {
 
   // Sets whether subsequent readings may duplicate stored ones; see InputSink::append_new().
   void set_repeated(bool repeated) { repeated_ = repeated; }
+  // Sets a function that sees each cleaned reading. It may remove values, and returns false to
+  // drop the reading.
+  void keep_if(std::function<bool(Reading&)> keeps) { keeps_ = std::move(keeps); }
   RepeatedHour& repeated_hour() { return repeated_hour_; }
 
   static constexpr std::size_t kTextBytesMax = 16 * 1024;  // limit for the text of one reading
@@ -107,6 +111,7 @@ class SelfDefiningStreams {
   const Times times_;
   std::string source_;
   bool repeated_ = false;
+  std::function<bool(Reading&)> keeps_;
   std::optional<Error> refusal_;
   std::uint64_t stamped_ = 0;
   RepeatedHour repeated_hour_;

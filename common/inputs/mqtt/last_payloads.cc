@@ -5,6 +5,7 @@
 #include <fstream>
 #include <utility>
 
+#include "common/inputs/reading_filter.h"
 #include "common/inputs/recent_messages.h"
 #include "common/security/private_file.h"
 
@@ -30,6 +31,28 @@ bool LastPayloads::note(std::string_view topic, std::string_view payload) {
   if (known != hashes_.end()) return std::exchange(known->second, hash) != hash;
   if (hashes_.size() < kTopicsMax) hashes_.emplace(key, hash);
   return true;
+}
+
+std::vector<NamedValue> LastPayloads::note_states(std::string_view topic, const Reading& reading) {
+  std::vector<NamedValue> news;
+  std::string series = std::string(topic) + '\0' + reading.stream + '\0';
+  for (const NamedValue& value : reading.values) {
+    if (!value.is_tag()) continue;
+    series += value.text + '\0';
+    news.push_back(value);
+  }
+  const std::size_t tags = news.size();
+  for (const NamedValue& value : reading.values) {
+    if (value.is_tag() || value.cell.kind == Cell::Kind::missing) continue;
+    // A word in a field with a unit, such as "unavailable", is no state.
+    const bool is_state =
+        value.field.kind == FieldKind::state ||
+        (value.field.kind == FieldKind::unknown && value.field.unit.empty() &&
+         (value.cell.kind == Cell::Kind::boolean || value.cell.kind == Cell::Kind::text));
+    if (is_state && note(series + value.field.name, spelling_of(value))) news.push_back(value);
+  }
+  if (news.size() == tags) news.clear();
+  return news;
 }
 
 }  // namespace dunlin::inputs

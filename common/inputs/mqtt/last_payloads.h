@@ -5,12 +5,12 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "dunlin/result.h"
+#include "common/formats/reading.h"
 
 namespace dunlin::inputs {
 
-// Remembers a hash of the last payload on each MQTT topic. With it, an input recognises a retained
-// message that it has stored before. For one thread.
+// Remembers a hash of the last payload, or of the last states, on each MQTT topic. With it, an
+// input recognises a retained message that it has stored before. For one thread.
 class LastPayloads {
  public:
   static constexpr std::size_t kTopicsMax = 16'384;  // further topics are not remembered
@@ -22,6 +22,12 @@ class LastPayloads {
 
   // Notes a payload. Returns false if it equals the last one on its topic.
   bool note(std::string_view topic, std::string_view payload);
+  // Notes the states of a reading, which are its booleans, texts and fields of the kind `state`.
+  // Returns those that differ from the last ones on the topic, with the reading's tags. Returns
+  // nothing if no state differs.
+  std::vector<formats::NamedValue> note_states(std::string_view topic,
+                                               const formats::Reading& reading);
+  bool empty() const { return hashes_.empty(); }
 
  private:
   std::unordered_map<std::uint64_t, std::uint64_t> hashes_;  // by the hash of the topic

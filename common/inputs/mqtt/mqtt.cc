@@ -229,7 +229,7 @@ class MqttInput final : public Input {
     if (home.trial) link = trial_link();
     trial_ = home.trial;
     DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(link));
-    const bool remembers = options_.retained && !home.folder.empty();
+    const bool remembers = !home.folder.empty();
     const std::string file =
         home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
     if (remembers) last_payloads_.take_from(file);
@@ -261,9 +261,8 @@ class MqttInput final : public Input {
     Mailbox mailbox(sink, outage, [&](std::string_view topic, bool retained) {
       if (options_.announcements.arrive_on(topic)) return true;
       if (is_ignored(topic)) return false;
-      if (!retained || options_.retained || trial_) return true;
-      sink.may_be_quiet(kKnownSensorQuiet);
-      return false;
+      if (retained && !options_.retained) sink.may_be_quiet(kKnownSensorQuiet);
+      return true;
     });
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
     Result<void> state =
@@ -273,7 +272,7 @@ class MqttInput final : public Input {
     if (state.ok()) state = store(mailbox.take(stop), true, sink);
     if (state.ok()) save_recent(true, sink);
     // position() waits until the readings are on the disk.
-    if (state.ok() && remembers && sink.position(file).ok()) {
+    if (state.ok() && remembers && !last_payloads_.empty() && sink.position(file).ok()) {
       const Result<void> saved = last_payloads_.save_to(file);
       if (!saved.ok()) sink.report(file, saved.error());
     }
@@ -470,7 +469,7 @@ class MqttInput final : public Input {
         survey.emplace(trial_link());
     } while (!stop.stop_requested());
     if (retained && !options_.retained)
-      sink.hint("The broker had kept these messages. Once saved, the input stores only new ones.");
+      sink.hint("The broker had kept these messages. Once saved, the input takes only their states.");
     if (fits) return {};
     if (!connected_at) return {Errc::timeout, options_.transport.url + " does not answer"};
     if (!announced_.empty()) {
@@ -509,9 +508,10 @@ class MqttInput final : public Input {
       Result<void> taken = take(message, *pattern, sink);
       if (taken.ok()) continue;
       if (taken.error().code == Errc::closed) return taken;
-      sink.report("topic " + excerpt(message.topic), taken.error());
+      if (!gives_only_states(message)) sink.report("topic " + excerpt(message.topic), taken.error());
     }
     DUNLIN_TRY(streams_.flush(sink));
+    if (streams_.take_refusal()) last_payloads_ = {};  // the log lacks some of them
     if (std::exchange(order_unsaved_, false)) save_recent(false, sink);
     return {};
   }
@@ -527,6 +527,22 @@ class MqttInput final : public Input {
     streams_.set_repeated(repeated != Repeated::no);
     sink.doubt_copies(repeated == Repeated::perhaps);
     return {};
+  }
+
+  // The age of a retained message is unknown. Its states still hold, but its measurements do not.
+  bool gives_only_states(const Message& message) const {
+    return message.retained && !options_.retained && !trial_;
+  }
+
+  // Notes the states of a cleaned reading. Returns whether to store what is left of the reading.
+  bool keeps(const Message& message, Reading& reading) {
+    if (options_.retained) return true;
+    std::vector<NamedValue> news = last_payloads_.note_states(message.topic, reading);
+    if (!gives_only_states(message)) return true;
+    if (news.empty()) return false;
+    // A reading with its own time stays whole, so that the log can recognise a copy.
+    if (!reading.time_us) reading.values = std::move(news);
+    return true;
   }
 
   Result<void> take(const Message& message, const TopicPattern& pattern, InputSink& sink) {
@@ -561,6 +577,8 @@ class MqttInput final : public Input {
     Intake intake({FieldMap::applied(options_.map, options_.format, envelope), stream},
                   "topic " + excerpt(message.topic), streams_, sink);
     intake.set_shown();
+    if (gives_only_states(message)) intake.set_quiet();  // old junk is no fault of the input
+    streams_.keep_if([&](Reading& reading) { return keeps(message, reading); });
     intake.amend_with([&](Reading& reading) {
       if (!parts.field.empty()) name_fields(reading, parts.field);
       const bool names_stream = options_.format.names_streams || reading.stream != stream;
@@ -586,7 +604,10 @@ class MqttInput final : public Input {
         DUNLIN_TRY(set_repeated(Repeated::perhaps, sink));
       return true;
     });
-    DUNLIN_TRY(intake.take_message(message.payload, message.stamp, std::move(parts.tags)));
+    const Result<void> taken =
+        intake.take_message(message.payload, message.stamp, std::move(parts.tags));
+    streams_.keep_if({});
+    DUNLIN_TRY(taken);
     if (message.delayed && streams_.stamped() > stamped &&
         options_.transport.session_expiry == kSessionExpiry)
       sink.doubt_times("messages that waited at the broker got the time of their arrival");

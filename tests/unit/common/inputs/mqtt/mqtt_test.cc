@@ -444,6 +444,33 @@ TEST_F(MqttInputTest, DoubtsCopiesAfterACrashUnlessTheyAreRetained) {
   EXPECT_EQ(sink.doubted_rows, 1U);
 }
 
+TEST_F(MqttInputTest, StoresARetainedStateOnlyIfItHasChanged) {
+  SinkWithFolder sink;
+  using Messages = std::vector<std::pair<std::string, bool>>;  // with their flag `retained`
+  const auto stored_of = [&](const Messages& messages) {
+    const auto before = std::ssize(sink.log.lines());
+    const auto made = input("stream = 's'\nclean.topic.drop = true\nclean.mode.kind = 'state'\n");
+    {
+      const std::jthread run(
+          [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+      connected();
+      for (const auto& [payload, retained] : messages)
+        bus_.publish("zigbee2mqtt/x", payload, retained);
+    }
+    std::vector<std::string> lines = sink.log.lines();
+    lines.erase(lines.begin(), lines.begin() + before);
+    for (std::string& line : lines) line.erase(0, line.find(' ', 2) + 1);
+    return lines;
+  };
+  const std::string dry = R"({"wet":false,"mode":1,"t":20})", wet = R"({"wet":true,"mode":1,"t":9})";
+  EXPECT_THAT(stored_of({{dry, true}}), ElementsAre("wet=false mode=1"));
+  EXPECT_THAT(stored_of({{dry, true}, {R"({"t":5})", true}, {"{", true}}), IsEmpty());
+  EXPECT_THAT(stored_of({{wet, true}}), ElementsAre("wet=true"));
+  // The broker sends its retained message again after each reconnection.
+  EXPECT_THAT(stored_of({{dry, false}, {dry, true}, {wet, true}, {wet, true}}),
+              ElementsAre("wet=false mode=1 t=20", "wet=true"));
+}
+
 TEST_F(MqttInputTest, SaysWhenItGuessesTheTimesOfABacklog) {
   SinkWithFolder sink;
   const auto doubts = [&](int hours_away, bool live, const std::string& time,
