@@ -21,7 +21,7 @@ set(features
 dunlin_library(rollup_builder SOURCES rollup_builder.cc DEPS dunlin::series)
 
 dunlin_library(gateway
-  SOURCES feature.cc remote_server.cc
+  SOURCES declared_names.cc feature.cc remote_server.cc
   DEPS dunlin::api dunlin::fleet dunlin::inputs dunlin::query_views dunlin::remote_node dunlin::retention dunlin::rollup_builder dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 

@@ -107,9 +107,8 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
       stamp = sink_.now();
     const bool timed = streams_.has_own_time(reading, stamp);
     if (!timed && clock_is_set_ && reading.time_us > stamp.time_us) {
-      report(where(),
-                   {Errc::too_large, "readings over " + std::to_string(kDatedAheadMax.count()) +
-                                         " days ahead are left out"});
+      report(where(), {Errc::too_large, "readings over " + std::to_string(kDatedAheadMax.count()) +
+                                            " days ahead are left out"});
       continue;
     }
     if (is_new_ && timed) {
@@ -144,8 +143,7 @@ Result<void> Intake::feed(std::string_view bytes) {
 Result<void> Intake::finish() {
   Result<void> state;
   lines_.finish(taker(state));
-  if (const Result<void> ended = parser_->finish(); !ended.ok())
-    report(place_, ended.error());
+  if (const Result<void> ended = parser_->finish(); !ended.ok()) report(place_, ended.error());
   return state;
 }
 

@@ -297,7 +297,8 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   Result<void> added;
   if (!sink.cleans() || sink.clean(copy)) {
     check_time(copy, stamp);  // the deadband must not believe a clock that is not set
-    if ((!keeps_ || keeps_(copy)) && sink.is_news(copy, stamp)) added = add_clean(copy, stamp, sink);
+    if ((!keeps_ || keeps_(copy)) && sink.is_news(copy, stamp))
+      added = add_clean(copy, stamp, sink);
     if (!added.ok()) sink.forget_news();
   }
   reading.complaint = std::move(copy.complaint);

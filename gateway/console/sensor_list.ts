@@ -144,6 +144,21 @@ function nameAll(sensors: Sensor[], keys: string[], manyNodes: boolean) {
 
 type Row = [stream: string, node: string, tags: string, field: string, value: Value, time: number];
 
+// The gateway lists such a value among the metadata, as the name of its sensor.
+const isName = (field: string, value: Value) => field === "friendly_name" && typeof value === "string";
+const namesSeen = new Map<string, Value>();
+
+// Loads the metadata again if a source has renamed a sensor, because no table changes then.
+async function followNames(rows: Row[]) {
+  let changed = false;
+  for (const [stream, node, tags, field, value] of rows) {
+    if (!isName(field, value) || namesSeen.get(node + tags + stream) === value) continue;
+    namesSeen.set(node + tags + stream, value);
+    changed = true;
+  }
+  if (changed) await loadMetadata(true);
+}
+
 // Indexes the fields by name, because a stream may have a thousand.
 const indexOf = (known: Catalog) => new Map([...known].map(([stream, all]) => [stream, {
   keys: all.filter(isTag).map(each => each.name),
@@ -231,14 +246,16 @@ export async function loadSensors({ node, stream = "*" }: { node?: string; strea
       iif(typeof(value) = 'text', substr(value, 1, 200), value), time
     FROM latest(?, '*', 'stored') ${node ? "WHERE node = ?" : ""} LIMIT ${VALUES_MAX}`;
   const body = JSON.stringify({ sql, params: node ? [stream, node] : [stream] });
-  const [{ rows }, known] = await Promise.all(
+  const [{ rows: all }, known] = await Promise.all(
     [request<Rows<Row>>("POST", "v1/sql", body, signal), catalog(), loadMetadata(), loadGroups()]);
+  await followNames(all);
+  const rows = all.filter(([, , , field, value]) => !isName(field, value));
   let fields = indexOf(known);
   if (rows.some(([stream, , , name]) => !fields.get(stream)?.fields.has(name))) {
     fields = indexOf(await catalog(known.truncated ? 60 * SECOND : 0));
   }
   return Object.assign(sensorsOf(rows, fields, await ownFields(rows, fields)),
-    { truncated: rows.length === VALUES_MAX });
+    { truncated: all.length === VALUES_MAX });
 }
 
 // A grouping is "none", "type", "stream", "device", "label" or "tag.KEY". Returns "" for no group.

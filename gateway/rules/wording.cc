@@ -241,6 +241,7 @@ Result<void> Wording::read_fields(const std::vector<Series>& all) {
   declared_ = std::move(found);
   if (formulas_.size() < kKnownFormulasMax) formulas.merge(formulas_);
   formulas_ = std::move(formulas);
+  DUNLIN_ASSIGN(names_, read_declared_names(reader));
   return {};
 }
 
@@ -267,6 +268,12 @@ series::Metadata::Sensor Wording::described(const Series& series, const std::str
     const auto said = metadata_.sensor(stream, device, tags);
     if (all.label.empty()) all.label = said.label;
     if (all.room.empty()) all.room = said.room;
+  }
+  Tags own = tags;
+  std::erase_if(own, [](const auto& tag) { return tag.first == rules::kStreamTag; });
+  for (const std::string& stream : streams_of(series)) {
+    const auto named = names_.find({stream, "", series.device, own});
+    if (all.label.empty() && named != names_.end()) all.label = named->second;
   }
   return all;
 }

@@ -7,6 +7,7 @@
 #include "common/rules/alert_state.h"
 #include "common/rules/condition.h"
 #include "common/series/metadata.h"
+#include "gateway/declared_names.h"
 #include "gateway/rules/formula_parser.h"
 
 namespace dunlin::gateway {
@@ -83,6 +84,7 @@ class Wording {
   const std::string log_path_;
   const bool alone_;
   series::Metadata metadata_;
+  DeclaredNames names_;
   bool has_retired_ = false;
   std::map<NodeSubject, Declared> declared_;
   std::map<std::string, Formula> formulas_;  // by the title of the query

@@ -116,6 +116,8 @@ Announcements Announcements::from(config::Table& input, std::vector<std::string>
   if (out.filters_.empty() || !std::ranges::all_of(out.filters_, daemon::is_subscription))
     keys.add_error("topics", "should be a list of topic filters");
   out.field_member_ = keys.text("field");
+  out.address_member_ = keys.text("address");
+  if (out.has_addresses()) out.naming_members_.push_back(out.address_member_);
   out.describes_ = keys.required_text("describes");
   const auto note = [&](const std::string& name) {
     out.naming_members_.push_back(name);
@@ -136,8 +138,7 @@ bool Announcements::arrive_on(std::string_view topic) const {
 }
 
 Result<void> Announcements::learn(const std::vector<std::string_view>& levels,
-                                  std::string_view json,
-                                  const std::function<bool(const std::string&)>& wanted) {
+                                  std::string_view json, const Wanted& wanted) {
   Result<void> state;
   Scanner scanner(*this, [&](Scanner::Members& members, const std::string& fields) {
     const auto value_of = [&](const std::string& name) {
@@ -145,7 +146,7 @@ Result<void> Announcements::learn(const std::vector<std::string_view>& levels,
       return level && *level < levels.size() ? std::string(levels[*level]) : members[name];
     };
     const auto topic = fill_placeholders(describes_, value_of);
-    if (!topic || !wanted(*topic)) return;
+    if (!topic || !wanted(*topic, has_addresses() ? members[address_member_] : "")) return;
     // A placeholder must not be empty, so an absent member becomes a blank.
     std::string group = fill_placeholders(group_, [&](const std::string& name) {
                           return value_of(name) + " ";

@@ -25,9 +25,12 @@ class Announcements {
   bool arrive_on(std::string_view topic) const;
 
   // Reads a message, given the levels of its topic. Skips what it says about topics that are not
-  // `wanted`. Returns `malformed`, or `too_large` if the memory would exceed kBytesMax.
+  // `wanted`, which also gets the device's address, or "". Returns `malformed`, or `too_large` if
+  // the memory would exceed kBytesMax.
+  using Wanted = std::function<bool(const std::string& topic, const std::string& address)>;
   Result<void> learn(const std::vector<std::string_view>& levels, std::string_view json,
-                     const std::function<bool(const std::string& topic)>& wanted);
+                     const Wanted& wanted);
+  bool has_addresses() const { return !address_member_.empty(); }
 
   // Returns whether an announcement could describe this topic, but none has done so.
   bool awaited_for(const std::string& topic) const;
@@ -39,9 +42,9 @@ class Announcements {
   class Scanner;
 
   std::vector<std::string> filters_, members_;
-  std::string describes_, field_member_, group_;
+  std::string describes_, field_member_, group_, address_member_;
   std::string described_pattern_;            // `describes_` with stars for its placeholders
-  std::vector<std::string> naming_members_;  // the placeholders of `describes_` and `group_`
+  std::vector<std::string> naming_members_;  // of `describes_`, `group_` and the address
   std::map<std::string, std::size_t> group_sizes_;
   // For each topic, its group, and "\nFIELD\tVALUE\tVALUE\t" for each field. Thousands must fit
   // into an agent.

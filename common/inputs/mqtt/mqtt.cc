@@ -21,6 +21,7 @@
 #include "common/inputs/field_map.h"
 #include "common/inputs/intake.h"
 #include "common/inputs/mqtt/announcements.h"
+#include "common/inputs/mqtt/first_tags.h"
 #include "common/inputs/mqtt/last_payloads.h"
 #include "common/inputs/mqtt/topic_survey.h"
 #include "common/inputs/name_pattern.h"
@@ -62,6 +63,7 @@ struct Message {
   bool delayed = false;  // the broker has probably kept it during a long outage
   std::chrono::steady_clock::time_point held_until =
       std::chrono::steady_clock::now() + kAnnouncementWait;
+  std::optional<FirstTags::Device> device = {};  // the owner of the topic at the arrival
 };
 
 std::vector<std::string_view> levels_of(std::string_view topic) {
@@ -95,6 +97,16 @@ void add_topic_tag(Reading& reading, const std::string& topic) {
   while (std::ranges::any_of(values, has_key)) key = "mqtt_" + key;
   reading.add_tag(key, topic);
   std::rotate(values.begin(), values.end() - 1, values.end());
+}
+
+// Adds the present name of a renamed device, with the channel that the map has added to its tag.
+void add_name(Reading& reading, const FirstTags::Device& device) {
+  std::string channel;
+  for (const NamedValue& value : reading.values) {
+    if (value.is_tag() && value.field.name == "sensor" && value.text.starts_with(device.tag))
+      channel = value.text.substr(device.tag.size());
+  }
+  reading.add_text("friendly_name", device.name + channel);
 }
 
 // Passes messages from the transport's thread to the driver's. Drops new messages when full.
@@ -233,6 +245,8 @@ class MqttInput final : public Input {
     const std::string file =
         home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
     if (remembers) last_payloads_.take_from(file);
+    if (options_.announcements.has_addresses()) names_.open(home.folder, link.url);
+    await_names();
     std::vector<Transport::Subscription> subscriptions;
     for (const std::string& filter : options_.announcements.filters()) {
       const auto has_it = [&](const TopicPattern& each) { return covers(each, filter); };
@@ -347,8 +361,14 @@ class MqttInput final : public Input {
   }
 
   void learn(const Message& message, InputSink& sink) {
-    const auto wanted = [&](const std::string& topic) {
-      const bool fits = pattern_of(topic) != nullptr;
+    std::vector<FirstTags::Device> listed;
+    const auto wanted = [&](const std::string& topic, const std::string& address) {
+      const TopicPattern* const pattern = pattern_of(topic);
+      const bool fits = pattern != nullptr;
+      if (fits && !address.empty()) {
+        const std::string name(tag_value(pattern->split(topic).tags, "sensor"));
+        if (!name.empty()) listed.push_back({address, topic, name});
+      }
       std::set<std::string>& shown = fits ? announced_ : announced_elsewhere_;
       if (trial_ && !is_ignored(topic) && shown.size() < kAnnouncedShownMax) shown.insert(topic);
       if (fits && !is_ignored(topic)) sink.may_be_quiet(kKnownSensorQuiet);
@@ -364,6 +384,22 @@ class MqttInput final : public Input {
     const Result<void> learnt =
         options_.announcements.learn(levels_of(message.topic), message.payload, wanted);
     if (!learnt.ok()) sink.report("topic " + excerpt(message.topic), learnt.error());
+    if (!options_.announcements.has_addresses() || message.payload.empty() ||
+        (!learnt.ok() && learnt.error().code == Errc::malformed))
+      return;
+    names_outdated_ = false;
+    const Result<void> saved = names_.take_list(message.topic, listed);
+    if (!saved.ok()) sink.report("topic " + excerpt(message.topic), saved.error());
+  }
+
+  // Lets messages wait for the list of devices, because names may change while the input is away.
+  void await_names() {
+    names_outdated_ = options_.announcements.has_addresses();
+    if (names_outdated_) unannounced_.clear();
+  }
+
+  bool awaits_announcement(const std::string& topic) const {
+    return options_.announcements.awaited_for(topic) || names_outdated_;
   }
 
   // Reads the announcements among `arrived`. Returns the other messages, including earlier ones,
@@ -373,21 +409,22 @@ class MqttInput final : public Input {
       if (options_.announcements.arrive_on(message.topic)) {
         learn(message, sink);
       } else {
+        const FirstTags::Device* const device = names_.on(message.topic);
+        if (device != nullptr && !names_outdated_) message.device = *device;
         held_.push_back(std::move(message));
       }
     }
     const auto now = std::chrono::steady_clock::now();
     for (const Message& message : held_) {
       if (now >= message.held_until && unannounced_.size() < kUnannouncedMax &&
-          options_.announcements.awaited_for(message.topic))
+          awaits_announcement(message.topic))
         unannounced_.insert(std::hash<std::string>()(message.topic));
     }
     std::deque<Message> ready, waiting;
     for (std::size_t bytes = 0; !held_.empty(); held_.pop_back()) {
       Message& message = held_.back();
       const bool waits = !all && now < message.held_until && bytes < kHeldBytesMax &&
-                         waiting.size() < kHeldMessagesMax &&
-                         options_.announcements.awaited_for(message.topic) &&
+                         waiting.size() < kHeldMessagesMax && awaits_announcement(message.topic) &&
                          !unannounced_.contains(std::hash<std::string>()(message.topic));
       if (waits) bytes += message.topic.size() + message.payload.size();
       (waits ? waiting : ready).push_front(std::move(message));
@@ -421,6 +458,7 @@ class MqttInput final : public Input {
       Mailbox::Content content =
           held_.empty() ? mailbox.take(stop) : mailbox.take(stop, held_.front().held_until);
       if (content.problem) sink.report(options_.transport.url, *content.problem);
+      if (content.problem) await_names();
       if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
       if (content.connected) {
         unconnected.reset();
@@ -469,7 +507,8 @@ class MqttInput final : public Input {
         survey.emplace(trial_link());
     } while (!stop.stop_requested());
     if (retained && !options_.retained)
-      sink.hint("The broker had kept these messages. Once saved, the input takes only their states.");
+      sink.hint(
+          "The broker had kept these messages. Once saved, the input takes only their states.");
     if (fits) return {};
     if (!connected_at) return {Errc::timeout, options_.transport.url + " does not answer"};
     if (!announced_.empty()) {
@@ -508,7 +547,8 @@ class MqttInput final : public Input {
       Result<void> taken = take(message, *pattern, sink);
       if (taken.ok()) continue;
       if (taken.error().code == Errc::closed) return taken;
-      if (!gives_only_states(message)) sink.report("topic " + excerpt(message.topic), taken.error());
+      if (!gives_only_states(message))
+        sink.report("topic " + excerpt(message.topic), taken.error());
     }
     DUNLIN_TRY(streams_.flush(sink));
     if (streams_.take_refusal()) last_payloads_ = {};  // the log lacks some of them
@@ -553,6 +593,17 @@ class MqttInput final : public Input {
     }
     TopicPattern::Parts parts = pattern.split(message.topic);
     if (!is_utf8(message.topic)) return {Errc::malformed, "the topic is not UTF-8"};
+    const FirstTags::Device* const device =
+        message.device ? &*message.device : names_.on(message.topic);
+    for (auto& [key, value] : parts.tags) {
+      if (key != "sensor") continue;
+      if (device != nullptr) {
+        value = device->tag;
+      } else if (names_.is_former_name(value)) {
+        if (message.retained) return {};  // the renamed device has left it behind
+        value = message.topic;            // a group must not join the series of that device
+      }
+    }
     // A preset joins the topics of one sensor on purpose.
     bool joins_topics = options_.has_preset && !parts.tags.empty();
     DUNLIN_ASSIGN(const std::string stream,
@@ -581,6 +632,7 @@ class MqttInput final : public Input {
     streams_.keep_if([&](Reading& reading) { return keeps(message, reading); });
     intake.amend_with([&](Reading& reading) {
       if (!parts.field.empty()) name_fields(reading, parts.field);
+      if (device != nullptr && device->renamed) add_name(reading, *device);
       const bool names_stream = options_.format.names_streams || reading.stream != stream;
       if (!joins_topics &&
           pattern.has_unused_level(message.topic, options_.topics,
@@ -619,6 +671,8 @@ class MqttInput final : public Input {
   std::deque<Message> held_;           // wait for an announcement; the oldest is first
   std::set<std::size_t> unannounced_;  // hashes of the topics that have waited in vain
   LastPayloads last_payloads_;
+  FirstTags names_;
+  bool names_outdated_ = false;  // no list of devices has come on this connection
   RecentMessages recent_;
   std::string recent_file_;
   bool order_unsaved_ = false;  // the log cannot tell how far a series is in the repeated hour

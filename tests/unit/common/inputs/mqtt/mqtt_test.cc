@@ -462,13 +462,75 @@ TEST_F(MqttInputTest, StoresARetainedStateOnlyIfItHasChanged) {
     for (std::string& line : lines) line.erase(0, line.find(' ', 2) + 1);
     return lines;
   };
-  const std::string dry = R"({"wet":false,"mode":1,"t":20})", wet = R"({"wet":true,"mode":1,"t":9})";
+  const std::string dry = R"({"wet":false,"mode":1,"t":20})",
+                    wet = R"({"wet":true,"mode":1,"t":9})";
   EXPECT_THAT(stored_of({{dry, true}}), ElementsAre("wet=false mode=1"));
   EXPECT_THAT(stored_of({{dry, true}, {R"({"t":5})", true}, {"{", true}}), IsEmpty());
-  EXPECT_THAT(stored_of({{wet, true}}), ElementsAre("wet=true"));
+  EXPECT_THAT(stored_of({{R"({"wet":false,"mode":2})", true}}), ElementsAre("mode=2"));
   // The broker sends its retained message again after each reconnection.
   EXPECT_THAT(stored_of({{dry, false}, {dry, true}, {wet, true}, {wet, true}}),
               ElementsAre("wet=false mode=1 t=20", "wet=true"));
+}
+
+TEST_F(MqttInputTest, KeepsTheFirstTagOfEachAddress) {
+  SinkWithFolder sink;
+  using Names = std::map<std::string, std::string>;  // by address
+  const auto list = [&](const Names& names) {
+    std::string text;
+    for (const auto& [address, name] : names)
+      text += R"(,{"ieee_address":")" + address + R"(","friendly_name":")" + name + "\"}";
+    bus_.publish("zigbee2mqtt/bridge/devices", "[" + text.substr(1) + "]", true);
+  };
+  const auto send = [&](const std::string& name) {
+    bus_.publish("zigbee2mqtt/" + name, R"({"co2":1})");
+  };
+  // Starts the input anew, and returns the tag and the name of each reading.
+  const auto stored_of = [&](const std::function<void()>& publish) {
+    const auto before = std::ssize(sink.log.lines());
+    const auto made = test::make_input("preset = 'zigbee2mqtt'\nurl = 'testbus://x'").input;
+    {
+      const std::jthread run(
+          [&](const std::stop_token& stop) { EXPECT_TRUE(made->run(sink, stop).ok()); });
+      connected();
+      publish();
+    }
+    std::vector<std::string> lines = sink.log.lines();
+    lines.erase(lines.begin(), lines.begin() + before);
+    for (std::string& line : lines) {
+      line.erase(0, line.find('\''));
+      for (const std::string part : {" co2=1", "friendly_name="}) {
+        if (const auto at = line.find(part); at != line.npos) line.erase(at, part.size());
+      }
+    }
+    return lines;
+  };
+  const auto swap = [&] {
+    list({{"0x1", "A"}, {"0x2", "B"}});
+    send("A");
+    list({{"0x1", "B"}, {"0x2", "A"}});
+    send("A");
+  };
+  EXPECT_THAT(stored_of(swap), ElementsAre("'A'", "'B' 'A'"));
+  EXPECT_THAT(stored_of([&] { send("B"); }), ElementsAre("'A' 'B'"));  // the broker lacks the list
+  const auto rename_while_down = [&] {
+    send("A");
+    list({{"0x1", "C"}, {"0x2", "D"}, {"0x3", "A"}});
+    send("C");
+    send("B");
+    bus_.publish("zigbee2mqtt/B", R"({"smoke":true})", true);
+  };
+  EXPECT_THAT(stored_of(rename_while_down),
+              ElementsAre("'A 0x3' 'A'", "'A' 'C'", "'zigbee2mqtt/B'"));
+  const auto replace = [&] {
+    list({{"0x2", "D"}, {"0x4", "0x4"}});
+    list({{"0x2", "B"}, {"0x4", "C"}});
+    send("C");
+    send("B");
+    list({{"0x1", "E"}, {"0x2", "A"}, {"0x4", "C"}});  // the old device serves elsewhere
+    send("E");
+    send("A");
+  };
+  EXPECT_THAT(stored_of(replace), ElementsAre("'A' 'C'", "'B' 'B'", "'E'", "'B' 'A'"));
 }
 
 TEST_F(MqttInputTest, SaysWhenItGuessesTheTimesOfABacklog) {
