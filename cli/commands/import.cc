@@ -397,27 +397,6 @@ class ImportTarget {
     return {};
   }
 
-  // Fails for a stream that was attached to a sensor, because all its readings go to that sensor's
-  // stream. A client that may not read cannot tell.
-  Result<void> refuse_attached(const std::string& stream) {
-    if (force_ || !checked_streams_.insert(stream).second) return {};
-    const Result<nlohmann::json> found = node_->ask(
-        "/v1/sql",
-        {{"sql",
-          "SELECT present_stream(node, epoch, s.id) AS present FROM streams s, fleet_corrections c"
-          " WHERE s.name = ?1 AND present <> ?1 AND c.action = 'rename_stream'"
-          " AND instr(c.id, '.') AND c.streams = json_array(?1) LIMIT 1"},
-         {"params", nlohmann::json::array({stream})}});
-    if (!found.ok()) return {};
-    DUNLIN_ASSIGN(const SqlResult renames, rows_in(*found));
-    DUNLIN_ASSIGN(const NamedColumn present, column_of(renames, "present"));
-    if (renames.rows.empty()) return {};
-    return {Errc::invalid_argument,
-            "the stream " + formats::excerpt(stream) + " is attached to a sensor of " +
-                formats::excerpt(present.text(renames.rows.front())) +
-                ", which would get these readings; choose another name with --stream"};
-  }
-
   Result<nlohmann::json> post(const std::string& parameters, std::string body,
                               decltype(client::Request::headers) headers) {
     DUNLIN_ASSIGN(const client::Answer sent,
@@ -448,7 +427,6 @@ class ImportTarget {
   std::shared_ptr<NodeClient> node_;
   std::string node_id_, id_;
   std::set<std::string> devices_;  // the names and ids that the node knows
-  std::set<std::string> checked_streams_;
   std::uint64_t uncertain_ = 0;
   bool is_agent_ = false, marked_ = false, stored_ = false, includes_known_ = false,
        warned_ = false;
@@ -502,7 +480,6 @@ Result<void> import_csv(const NodeArguments& args, InputFile& file, ImportOption
   const auto store = [&](const StreamSchema& schema, const Rows& rows,
                          const std::vector<std::uint32_t>& copies) -> Result<std::size_t> {
     if (!target.is_open()) DUNLIN_TRY(target.open(args, Needs::agent));
-    DUNLIN_TRY(target.refuse_attached(schema.name));
     return post_new(target, schema, rows, copies);
   };
   options.uncertain = [&target] { return target.uncertain(); };

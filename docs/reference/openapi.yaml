@@ -878,7 +878,6 @@ paths:
                     tags: {type: object, additionalProperties: {type: string}}
                 history: *sensor
                 fields: {type: object, additionalProperties: {type: string}}
-                whole_stream: {type: boolean}
                 reason: {type: string}
                 dry_run: {type: boolean}
       responses: *object

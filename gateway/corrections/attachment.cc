@@ -1,11 +1,13 @@
 #include "gateway/corrections/attachment.h"
 
 #include <algorithm>
+#include <cmath>
 #include <set>
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/field_metadata.h"
+#include "common/core/log/import_marks.h"
 #include "common/core/log/points.h"
 #include "common/series/cursor.h"
 #include "common/series/metadata.h"
@@ -19,11 +21,19 @@ Error cannot_attach(std::string why) {
   return {Errc::invalid_argument, std::move(why)};
 }
 
+Error only_rollups(const std::string& field) {
+  return {Errc::invalid_argument,
+          "retention has rolled up some hours of the history's " + field +
+              ", and only readings can be copied to another stream; delete those hours first",
+          "retention"};
+}
+
 // The values that one field of a sensor has in some range of time.
 struct FieldExtent {
   TimeSpan times = {};
   std::optional<double> first = {}, last = {};
-  double rise = 0;  // the sum of its steps upwards
+  double rise = 0;         // the sum of its steps upwards
+  bool rolled_up = false;  // retention has deleted some of the values
 
   void add(TimeSpan when, const series::Datum& from, const series::Datum& to) {
     times.extend(when);
@@ -40,7 +50,6 @@ struct SensorExtent {
   std::map<std::string, FieldExtent> fields = {};  // those with values
   TimeSpan times = {};
   std::string node = {};
-  std::set<std::string> others = {};  // the node and the tags of each other series of the stream
 };
 
 // Returns one spelling for those that sources give to the same unit.
@@ -66,22 +75,31 @@ class AttachmentPlanner {
                            "; export it, import it on " + sensor_.device +
                            " with `dunlin reading import`, and attach that");
     }
-    if (in_one_stream() && sensor_.tags == history_.tags)
+    if (!request_.copies() && sensor_.tags == history_.tags)
       return cannot_attach("the history is the sensor itself");
     DUNLIN_ASSIGN(const SensorExtent own, whole_extent(sensor_));
-    DUNLIN_ASSIGN(const SensorExtent past, whole_extent(history_));
+    DUNLIN_ASSIGN(SensorExtent past, whole_extent(history_));
     node_ = own.node;
     if (past.node != node_)
       return cannot_attach("several devices are called " + sensor_.device + "; rename one of them");
     DUNLIN_TRY(match_fields(request_.fields, past, own));
-    if (!in_one_stream()) DUNLIN_TRY(check_stream_can_move(past, own));
+    if (request_.copies()) {
+      DUNLIN_TRY(choose_schema());
+      keep_chosen(past);
+    }
     DUNLIN_TRY(choose_times(past, own));
-    add_steps(past);
+    if (!request_.copies()) add_steps();
     return std::move(out_);
   }
 
  private:
-  bool in_one_stream() const { return sensor_.stream == history_.stream; }
+  // A copy leaves the other fields of the history alone, so their times do not count.
+  void keep_chosen(SensorExtent& of_history) const {
+    std::erase_if(of_history.fields,
+                  [this](const auto& each) { return !out_.fields.contains(each.first); });
+    of_history.times = {};
+    for (const auto& [field, values] : of_history.fields) of_history.times.extend(values.times);
+  }
 
   Result<SensorExtent> extent(const SensorName& name, TimeSpan times) {
     DUNLIN_ASSIGN(const series::ChosenFields fields,
@@ -95,7 +113,6 @@ class AttachmentPlanner {
         out.node = each.node;
         return {std::string()};
       }
-      out.others.insert(std::string(each.node) + std::string(each.tags));
       return {std::nullopt};
     };
     const auto take = [&](const series::Batch& batch) -> Result<void> {
@@ -109,7 +126,9 @@ class AttachmentPlanner {
         }
       };
       batch.in_order(add_readings, [&](const series::Rollup& each) {
-        out.fields[fields.column(each.field).declared].add(each.times, each.first, each.last);
+        FieldExtent& field = out.fields[fields.column(each.field).declared];
+        field.add(each.times, each.first, each.last);
+        field.rolled_up = field.rolled_up || each.expired;
       });
       return {};
     };
@@ -147,6 +166,8 @@ class AttachmentPlanner {
       const auto found = std::ranges::find(shape.fields, field, &Field::name);
       if (log.node != node_ || found == shape.fields.end() || !is_of_sensor(shape)) continue;
       merge_metadata(merged, *found);
+      merged.type = found->type;
+      merged.decimals = found->decimals;
     }
     return context_.metadata->describe(name.stream, name.device, name.tags, merged);
   }
@@ -165,10 +186,12 @@ class AttachmentPlanner {
       if (!own.fields.contains(to))
         return cannot_attach("the sensor has no field " + to + ", only " + names_of(own));
       const auto is_rival = [&name = to](const auto& each) { return each.second == name; };
-      if ((from != to && past.fields.contains(to)) || std::ranges::count_if(wanted, is_rival) > 1)
+      const bool meets_its_own = !request_.copies() && from != to && past.fields.contains(to);
+      if (meets_its_own || std::ranges::count_if(wanted, is_rival) > 1)
         return cannot_attach("two fields of the history would be called " + to);
     }
     for (const auto& [from, values] : past.fields) {
+      if (request_.copies() && !wanted.empty() && !wanted.contains(from)) continue;
       const std::string& to = wanted.contains(from) ? wanted.at(from) : from;
       if (!own.fields.contains(to)) continue;
       if (values.first.has_value() != own.fields.at(to).first.has_value())
@@ -187,39 +210,43 @@ class AttachmentPlanner {
                          ") continues in which field of the sensor (" + names_of(own) + ")");
   }
 
-  // A correction can only move a whole stream.
-  Result<void> check_stream_can_move(const SensorExtent& past, const SensorExtent& own) const {
-    const std::string &from = history_.stream, &to = sensor_.stream;
-    if (!past.others.empty() && !request_.whole_stream) {
-      return Error{Errc::invalid_argument,
-                   "the stream " + from + " also has " +
-                       count_of(past.others.size(), "other sensor") + ". They would move to " + to +
-                       " with their tags and fields, and queries of " + from +
-                       " would find nothing. To avoid that, export this sensor, import it as a "
-                       "stream of its own, and attach that",
-                   "shared_stream"};
+  // A copy goes into this node's log. It takes the sensor's types, so that the stream keeps them.
+  Result<void> choose_schema() {
+    if (node_ != request_.gateway) {
+      return cannot_attach("a history from another stream is copied, and only " + sensor_.device +
+                           " can write readings of its sensors; export the history, and import it "
+                           "there with the sensor's stream, tags and fields");
     }
-    std::set<std::string> moving = past.others, staying = own.others;
-    staying.insert(node_ + tags_json(sensor_.tags));
-    moving.insert(node_ + tags_json(history_.tags));
-    const auto meets = [&](const std::string& each) { return staying.contains(each); };
-    // Of a stream of its own, no reading keeps its tags.
-    if (!past.others.empty() && std::ranges::any_of(moving, meets))
-      return cannot_attach(from + " and " + to +
-                           " have sensors with the same tags, which would be joined");
-    if (past.others.empty() && past.times.last > own.times.last)
-      return cannot_attach(
-          "the history has newer readings than the sensor, so it may still be in use");
-    if (tag_value(history_.tags, kDatabaseTag).empty() &&
-        !tag_value(sensor_.tags, kDatabaseTag).empty())
-      return cannot_attach(
-          "the sensor belongs to a database; import the history into that database, too");
+    out_.schema.name = sensor_.stream;
+    for (const auto& [key, value] : sensor_.tags)
+      out_.schema.fields.push_back({key, FieldType::tag});
+    for (const auto& [from, to] : out_.fields) {
+      const Field field = described(sensor_, to);
+      out_.schema.fields.push_back({to, field.type, "", field.decimals});
+    }
+    // A rename also covers later writes, so it would take the copy away from the sensor.
+    for (const Correction& each : context_.catalog->corrections()) {
+      using Action = Correction::Action;
+      if (each.undone || !std::ranges::binary_search(each.streams, sensor_.stream)) continue;
+      if (each.action == Action::rename_stream ||
+          (each.action == Action::rename_field &&
+           std::ranges::count(out_.schema.fields, each.old_name, &Field::name) > 0) ||
+          (each.action == Action::rename_tag && matches(sensor_.tags, each.tags))) {
+        return cannot_attach("the correction " + each.id + " (" + each.describe() +
+                             ") would also rename the copied readings");
+      }
+    }
     return {};
   }
 
   // The history ends where the sensor's own readings begin, so that no time counts twice.
   Result<void> choose_times(const SensorExtent& past, const SensorExtent& own) {
-    DUNLIN_ASSIGN(const SensorExtent later, extent(sensor_, {past.times.first, kAllTimes.last}));
+    // An earlier copy may have become a rollup, which counts at the start of its hour.
+    const bool by_hours =
+        request_.copies() &&
+        std::ranges::any_of(own.fields, [](const auto& each) { return each.second.rolled_up; });
+    const UtcMicros begin = by_hours ? series::start_of_hour(past.times.first) : past.times.first;
+    DUNLIN_ASSIGN(const SensorExtent later, extent(sensor_, {begin, kAllTimes.last}));
     TimeSpan taken, all;
     for (const auto& [from, to] : out_.fields) {
       all.extend(own.fields.at(to).times);
@@ -235,8 +262,12 @@ class AttachmentPlanner {
     if (overlaps && all.first < past.times.first &&
         end_ - past.times.first < past.times.last - end_)
       return covered;
-    DUNLIN_ASSIGN(const SensorExtent attached, extent(history_, {kAllTimes.first, end_ - 1}));
+    DUNLIN_ASSIGN(SensorExtent attached, extent(history_, {kAllTimes.first, end_ - 1}));
+    if (request_.copies()) keep_chosen(attached);
     if (attached.fields.empty()) return covered;
+    for (const auto& [field, values] : attached.fields) {
+      if (request_.copies() && values.rolled_up) return only_rollups(field);
+    }
     out_.times = attached.times;
     if (overlaps) out_.overlap = end_;
     for (const auto& [from, to] : out_.fields) {
@@ -281,20 +312,12 @@ class AttachmentPlanner {
     return out;
   }
 
-  void add_steps(const SensorExtent& past) {
+  void add_steps() {
     using Action = Correction::Action;
-    const auto add = [this](Correction step) { out_.steps.push_back({std::move(step), true}); };
-    // A stream of its own moves with all its names. In a shared one, only this series changes.
-    const bool alone = !in_one_stream() && past.others.empty();
-    if (alone && out_.overlap) {
-      Correction overlap = of_history(Action::remove);
-      overlap.time_min = end_;
-      add(std::move(overlap));
-    }
     CorrectionRequest moved{of_history(Action::update), true};
     moved.correction.time_max = end_ - 1;
     for (const auto& [from, to] : out_.fields) {
-      if (from == to || alone) continue;
+      if (from == to) continue;
       moved.new_fields[to] = from;
       moved.correction.set.push_back({to, double_quoted(from)});
       moved.correction.set.push_back({from, "NULL"});
@@ -311,21 +334,7 @@ class AttachmentPlanner {
       if (value != tag_value(history_.tags, key))
         retagged.set.push_back({key, single_quoted(value)});
     }
-    out_.counting_step = out_.steps.size();
-    if (!retagged.set.empty()) add(std::move(retagged));
-    if (in_one_stream()) return;
-    const bool counts = out_.counting_step < out_.steps.size();
-    for (const auto& [from, values] : past.fields) {
-      if (alone && out_.fields.contains(from) && out_.fields.at(from) != from)
-        add({.action = Action::rename_field,
-             .streams = {history_.stream},
-             .old_name = from,
-             .new_name = out_.fields.at(from)});
-    }
-    if (!counts) out_.counting_step = out_.steps.size();
-    add({.action = Action::rename_stream,
-         .streams = {history_.stream},
-         .new_name = sensor_.stream});
+    out_.steps.push_back({std::move(retagged), true});
   }
 
   Snapshot& context_;
@@ -336,7 +345,99 @@ class AttachmentPlanner {
   Attachment out_;
 };
 
+// Adds a value in the type of its field, as far as that can hold the value.
+Result<void> add_as(const Field& field, const series::Datum& value, Rows& rows) {
+  const std::optional<double> number = value.as_number();
+  if (value.is_null()) {
+    rows.add_missing();
+  } else if (value.kind == series::Datum::Kind::text) {
+    rows.add_text(value.text());
+  } else if (field.type == FieldType::boolean) {
+    if (number != 0 && number != 1)
+      return cannot_attach("the sensor's " + field.name + " is a switch, but the history has " +
+                           "other values than 0 and 1");
+    rows.add_boolean(number == 1);
+  } else if (value.kind == series::Datum::Kind::integer && field.type == FieldType::int64) {
+    rows.add_integer(value.integer);
+  } else if (const auto mantissa = series::mantissa_of(*number, field.decimals);
+             mantissa && field.type != FieldType::float64) {
+    rows.add_integer(*mantissa);
+  } else {
+    rows.add_real(*number);
+  }
+  return {};
+}
+
 }  // namespace
+
+Result<void> copy_history(Reader& reader, const AttachmentRequest& request, const Attachment& plan,
+                          const std::function<Result<void>(Rows)>& take) {
+  constexpr std::size_t kCopyRowsMax = 5000;
+  const Tags& tags = request.sensor.tags;
+  Rows newest_first(plan.schema.fields.size());
+  const auto hand_over = [&]() -> Result<void> {
+    Rows rows(newest_first.fields());
+    for (std::size_t row = newest_first.size(); row-- > 0;) rows.add_row(newest_first, row);
+    newest_first.clear();
+    return rows.empty() ? Result<void>() : take(std::move(rows));
+  };
+  return reader.scan(std::chrono::minutes(10), [&](Snapshot& context) -> Result<void> {
+    std::vector<std::string> names;
+    for (const auto& [from, to] : plan.fields) names.push_back(from);
+    DUNLIN_ASSIGN(const series::ChosenFields fields,
+                  series::choose_fields(*context.catalog, request.history.stream, names));
+    series::Selector selector{
+        .nodes = {request.gateway}, .time_min = plan.times.first, .time_max = plan.times.last};
+    selector.label = [own = tags_json(request.history.tags)](
+                         const series::SeriesName& each) -> Result<std::optional<std::string>> {
+      return each.tags == own ? std::optional(std::string()) : std::nullopt;
+    };
+    series::SeriesCursor cursor(context, selector, fields,
+                                {.order = series::SeriesCursor::Order::newest_first});
+    DUNLIN_ASSIGN(const bool found, cursor.next_group());
+    while (found) {
+      DUNLIN_ASSIGN(const series::Batch* const batch, cursor.next());
+      if (batch == nullptr) break;
+      for (std::size_t row = 0; row < batch->size(); ++row) {
+        if (newest_first.size() >= kCopyRowsMax && newest_first.times().back() != batch->times[row])
+          DUNLIN_TRY(hand_over());
+        newest_first.begin_row(batch->times[row]);
+        for (const auto& [key, value] : tags) newest_first.add_text(value);
+        for (std::size_t i = 0; i < names.size(); ++i)
+          DUNLIN_TRY(
+              add_as(plan.schema.fields[tags.size() + i], batch->fields[i][row], newest_first));
+      }
+    }
+    return hand_over();
+  });
+}
+
+Result<Correction> deletion_of_import(Reader& reader, std::int64_t import) {
+  const SqlValue values[] = {import};
+  const Result<query::Table> marks = reader.query(
+      "SELECT lower(hex(l.node)) || '/' || m.epoch || '/' || m.track, m.seq, m.stream, m.time, "
+      "m.last FROM " +
+          double_quoted(std::string("stream_") + kImportMarks) +
+          " m CROSS JOIN logs l WHERE m.import = ? AND l.track = m.track AND printf('%016x', "
+          "l.epoch) = m.epoch",
+      values, {.rows_max = 1'000'000, .bytes_max = 256 << 20});
+  if (!marks.ok() && marks.error().reason != query::kNoSuchTable) return marks.error();
+  if (!marks.ok() || marks->rows.empty()) return {Errc::not_found, "there is no such import"};
+  Correction out{.action = Correction::Action::remove};
+  std::set<std::string> streams;
+  TimeSpan times;
+  for (const SqlValues& row : marks->rows) {
+    DUNLIN_ASSIGN(const LogId log, LogId::from_string(std::get<std::string>(row[0])));
+    const auto seq = static_cast<Seq>(std::get<std::int64_t>(row[1]));
+    out.entries[log].insert(Interval{seq, seq});
+    streams.insert(std::get<std::string>(row[2]));
+    times.extend({std::get<std::int64_t>(row[3]), std::get<std::int64_t>(row[4])});
+  }
+  out.streams.assign(streams.begin(), streams.end());
+  out.time_min = times.first;
+  out.time_max = times.last;
+  return out;
+}
 
 Result<Attachment> plan_attachment(Reader& reader, const AttachmentRequest& request) {
   Attachment plan;

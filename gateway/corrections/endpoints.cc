@@ -1,10 +1,12 @@
 #include "gateway/corrections/endpoints.h"
 
+#include <mutex>
 #include <nlohmann/json.hpp>
 
 #include "common/api/read/queries.h"
 #include "common/api/request_body.h"
 #include "common/base/json.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/limits.h"
 #include "common/core/log/points.h"
@@ -265,11 +267,14 @@ corrections::SensorName sensor_in(Body& body, const std::string& member) {
   return out;
 }
 
-// Gives a sensor the name and the room of its history, unless it has its own. Keeps it from
-// inheriting the retirement.
-Result<void> pass_on_name(const series::Metadata& before,
-                          const corrections::AttachmentRequest& attached,
+// Gives a sensor the name and the room of its history, unless it has its own.
+Result<void> pass_on_name(query::Reader& reader, const corrections::AttachmentRequest& attached,
                           const CorrectionWriter& writer) {
+  series::Metadata before;
+  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+    before = *context.metadata;
+    return Result<void>();
+  }));
   const corrections::SensorName &from = attached.history, &to = attached.sensor;
   const series::Metadata::Sensor old = before.sensor(from.stream, from.device, from.tags),
                                  own = before.sensor(to.stream, to.device, to.tags);
@@ -280,44 +285,74 @@ Result<void> pass_on_name(const series::Metadata& before,
              places = own.room.empty() && !old.room.empty();
   if (names) row.label = old.label;
   if (places) row.unit = old.room;
-  if (old.retired) row.states = series::Metadata::states_for(own.retired);
-  if (!names && !places && !old.retired) return {};
+  if (!names && !places) return {};
   return fleet::PlanWriter{writer.tables, writer.user, utc_now()}.put_metadata(before, key, row);
 }
 
-Result<json> attach_history(query::Reader& reader, const CorrectionWriter& writer,
-                            const http::Request& request) {
-  using Fields = std::map<std::string, std::string>;
-  Body body(request);
-  corrections::AttachmentRequest wanted{sensor_in(body, "sensor"), sensor_in(body, "history"),
-                                        body.get<Fields>("fields", Fields()),
-                                        body.get<bool>("whole_stream", false)};
-  const auto reason = body.get<std::string>("reason", "");
-  const bool dry_run = body.get<bool>("dry_run", false);
-  body.require(reason.size() <= kReasonBytesMax, "a reason has at most 1,000 bytes");
-  DUNLIN_TRY(body.check());
+json describe(const corrections::Attachment& plan, const json& id) {
+  return {{"id", id},
+          {"first", plan.times.first},
+          {"last", plan.times.last},
+          {"fields", plan.fields},
+          {"rolled_up_hours", 0},
+          {"overlap_from", plan.overlap ? json(*plan.overlap) : json()}};
+}
+
+// Copies a history from another stream, as an import.
+Result<json> attach_copy(feature::Appender& appender, query::Reader& reader,
+                         const CorrectionWriter& writer,
+                         const corrections::AttachmentRequest& wanted, bool dry_run) {
+  // The plan of a second request must see the first one's copy, and so refuse to repeat it.
+  static std::mutex copying;
+  std::unique_lock lock(copying, std::defer_lock);
+  if (!dry_run && !lock.try_lock())
+    return Error{Errc::backpressure, "another history is being attached; try again", "busy"};
+  if (!dry_run) DUNLIN_TRY(appender.flush());
+  DUNLIN_ASSIGN(const corrections::Attachment plan, corrections::plan_attachment(reader, wanted));
+  const std::string id = new_id(utc_now());
+  json answer = describe(plan, dry_run ? json() : json(id));
+  // This pass also finds the values that do not fit, before any is stored.
+  std::uint64_t readings = 0;
+  DUNLIN_TRY(corrections::copy_history(reader, wanted, plan, [&](const Rows& rows) {
+    readings += rows.size();
+    return Result<void>();
+  }));
+  answer["readings"] = readings;
+  // Only a node that may make corrections can undo the copy.
+  DUNLIN_TRY(writer.tables.dry_run_as(writer.user, kInsertCorrection,
+                                      {id, utc_now(), "delete", "[]", "{}", "", SqlValue()}));
+  if (dry_run) return answer;
+  DUNLIN_TRY(pass_on_name(reader, wanted, writer));
+  Result<void> copied =
+      corrections::copy_history(reader, wanted, plan, [&](Rows rows) -> Result<void> {
+        DUNLIN_TRY(appender.append({.schema = plan.schema,
+                                    .rows = std::move(rows),
+                                    .import = number_from<std::int64_t>(id, 16).value_or(0)}));
+        return {};
+      });
+  if (copied.ok()) copied = appender.flush();
+  if (copied.ok()) return answer;
+  Error error = copied.error();
+  error.context += "; the import " + id + " may have a part of the history, so attach it again";
+  return error;
+}
+
+// Gives a history in the sensor's stream the sensor's tags and fields.
+Result<json> attach_by_corrections(query::Reader& reader, const CorrectionWriter& writer,
+                                   corrections::AttachmentRequest wanted, const std::string& reason,
+                                   bool dry_run) {
   const std::string id = new_id(utc_now());
   json rows, answer;
   const auto prepare = [&](bool whole_hours) -> Result<void> {
     wanted.whole_hours = whole_hours;
     DUNLIN_ASSIGN(const corrections::Attachment plan, corrections::plan_attachment(reader, wanted));
     rows = json::array();
-    answer = {{"id", dry_run ? json() : json(id + ".1")},
-              {"first", plan.times.first},
-              {"last", plan.times.last},
-              {"fields", plan.fields},
-              {"overlap_from", plan.overlap ? json(*plan.overlap) : json()}};
-    std::uint64_t deleted = 0;
+    answer = describe(plan, dry_run ? json() : json(id + ".1"));
     for (const corrections::CorrectionRequest& each : plan.steps) {
       DUNLIN_ASSIGN(const corrections::Preview step, prepare_correction(reader, writer, each));
       const Correction& made = step.correction;
-      if (made.action == Correction::Action::remove) deleted = step.readings;
-      // The preview of a stream's rename does not know of the deletion before it.
-      if (rows.size() == plan.counting_step) {
-        answer["readings"] =
-            step.readings - (made.has_time_range() ? 0 : std::min(deleted, step.readings));
-        answer["rolled_up_hours"] = step.summarised_hours;
-      }
+      answer["readings"] = step.readings;
+      answer["rolled_up_hours"] = step.summarised_hours;
       rows.push_back({id + "." + std::to_string(rows.size() + 1), made.action_name(),
                       json_text(made.streams), made.details(), step.readings});
     }
@@ -336,14 +371,38 @@ Result<json> attach_history(query::Reader& reader, const CorrectionWriter& write
   const SqlValues values{utc_now(), reason, json_text(rows)};
   DUNLIN_TRY(writer.tables.dry_run_as(writer.user, kInsertCorrections, values));
   if (dry_run) return answer;
-  series::Metadata described;
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
-    described = *context.metadata;
-    return Result<void>();
-  }));
-  DUNLIN_TRY(pass_on_name(described, wanted, writer));
+  DUNLIN_TRY(pass_on_name(reader, wanted, writer));
   DUNLIN_TRY(writer.tables.write_as(writer.user, kInsertCorrections, values));
   return answer;
+}
+
+Result<json> attach_history(Context& context, query::Reader& reader, const CorrectionWriter& writer,
+                            const http::Request& request) {
+  using Fields = std::map<std::string, std::string>;
+  Body body(request);
+  const corrections::AttachmentRequest wanted{sensor_in(body, "sensor"), sensor_in(body, "history"),
+                                              body.get<Fields>("fields", Fields()),
+                                              context.database().node_id()};
+  const auto reason = body.get<std::string>("reason", "");
+  const bool dry_run = body.get<bool>("dry_run", false);
+  body.require(reason.size() <= kReasonBytesMax, "a reason has at most 1,000 bytes");
+  DUNLIN_TRY(body.check());
+  return wanted.copies() ? attach_copy(*context.appender, reader, writer, wanted, dry_run)
+                         : attach_by_corrections(reader, writer, wanted, reason, dry_run);
+}
+
+// Deletes the readings of an import, such as an attached copy.
+Result<json> undo_import(query::Reader& reader, const CorrectionWriter& writer,
+                         const std::string& id, const std::string& reason) {
+  Result<Correction> deletion =
+      corrections::deletion_of_import(reader, number_from<std::int64_t>(id, 16).value_or(0));
+  if (!deletion.ok() && deletion.error().code == Errc::not_found)
+    return {Errc::not_found, "there is no correction " + id};
+  DUNLIN_TRY(deletion);
+  deletion->reason = reason.empty() ? "undo the import " + id : reason;
+  DUNLIN_ASSIGN(const MadeCorrection made,
+                make_correction(reader, writer, {*std::move(deletion)}, false));
+  return json{{"id", id}, {"description", made.preview.correction.describe()}};
 }
 
 Result<series::Corrections> corrections_of(query::Reader& reader) {
@@ -366,6 +425,7 @@ Result<json> settle_correction(const std::string& action, query::Reader& reader,
   DUNLIN_TRY(body.check());
   DUNLIN_ASSIGN(const series::Corrections all, corrections_of(reader));
   const auto found = std::ranges::find(all, id, &Correction::id);
+  if (found == all.end() && action == "undo") return undo_import(reader, writer, id, reason);
   if (found == all.end()) return {Errc::not_found, "there is no correction " + id};
   if (found->purged || found->undone) {
     return {Errc::invalid_argument,
@@ -491,7 +551,7 @@ void add_correction_endpoints(Context& context) {
     context.route("POST", path, Permission::write, handler);
   };
   posts("/v1/corrections", post_correction);
-  posts("/v1/sensors/attach", attach_history);
+  posts("/v1/sensors/attach", std::bind_front(attach_history, std::ref(context)));
   posts("/v1/corrections/undo", std::bind_front(settle_correction, "undo"));
   posts("/v1/corrections/purge", std::bind_front(settle_correction, "purge"));
   context.route("GET", "/v1/corrections", Permission::read,

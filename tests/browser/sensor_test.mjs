@@ -107,13 +107,12 @@ scenario('an imported history is attached in one step, and undone', async (fleet
   await page.getByRole('img', { name: /temperature.*gaps: 0/ }).waitFor();
   await look(page, 'attached');
   await page.getByRole('link', { name: 'Overview' }).click();
-  await shows(page, '.sensor h3', ['gate', '0x12', 'counter']);
-  await undo.click();
   await shows(page, '.sensor h3', ['gate', '0x12', 'counter', 'freezer']);
-  assert.equal(await stored(), 97);
+  await undo.click();
+  await eventually(async () => assert.equal(await stored(), 97));
 }, { alone: true });
 
-scenario('a history that shares its stream moves only after a confirmation', async (fleet, browser) => {
+scenario('a history that shares its stream leaves the other sensors alone', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await shop(gateway);
   await gateway.write(halfHours(60, 40, (age, time) =>
@@ -123,14 +122,12 @@ scenario('a history that shares its stream moves only after a confirmation', asy
   await click(page, 'Attach a history');
   await page.getByRole('radio', { name: /freezer/ }).check();
   await page.getByLabel('value becomes').selectOption('temperature');
-  await shows(page, 'dialog .caution', /^The stream old also has 1 other sensor/);
-  assert(await page.getByRole('button', { name: 'Attach', exact: true }).isDisabled());
-  await page.getByLabel('Move the other sensors').check();
   await shows(page, '.correction', /^This attaches 24 readings.*stay out/);
   await look(page, 'shared');
   await confirm(page, 'Attach');
   assert.deepEqual(await gateway.sql(
     "SELECT count(temperature) FROM stream_zigbee WHERE sensor = '0x12'"), [[97 + 24]]);
+  assert.deepEqual(await gateway.sql('SELECT count(*) FROM stream_old'), [[82]]);
 }, { alone: true });
 
 scenario('a retired sensor leaves Overview, and comes back', async (fleet, browser) => {

@@ -1,5 +1,5 @@
 // The dialog that makes an imported or former sensor's readings a part of another sensor.
-import { Refusal, send } from "../api";
+import { send } from "../api";
 import { Chart } from "../chart";
 import { ask, field, notify, select } from "../dialog";
 import { fill, h, muted, prose, update } from "../dom";
@@ -80,16 +80,13 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
   const list = h("div", { class: "sensor-choices", role: "radiogroup", "aria-label": "History" });
   const matching = h("div", { class: "sensor-matching" });
   const preview = h("div", { class: "correction", role: "status" }), picture = h("div");
-  const wholeStream = h("input", { type: "checkbox", onchange: () => showPreview() });
-  const sharing = h("div", { class: "field" });
   let chosen: Sensor | undefined, chart: Chart | undefined, turn = 0;
   let targets = new Map<Latest, HTMLSelectElement>();
 
   const pairs = () => [...targets].flatMap(([old, { value }]) =>
     own.filter(each => each.field.name === value).map(present => ({ old, present })));
   const body = () => ({ sensor: keyOf(sensor), history: keyOf(chosen!), fields: Object.fromEntries(
-    pairs().map(({ old, present }) => [old.field.name, present.field.name])),
-  whole_stream: wholeStream.checked });
+    pairs().map(({ old, present }) => [old.field.name, present.field.name])) });
 
   function showList() {
     const terms = search.value.toLowerCase().split(/\s+/);
@@ -112,14 +109,13 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
 
   function choose(history: Sensor) {
     chosen = history;
-    wholeStream.checked = false;
-    fill(sharing);
     const guessed = guessFields(fieldsOf(history), own);
     targets = new Map(fieldsOf(history).map(old => {
-      // Fields of equal names always join, unless the old one goes to another field.
+      // Within a stream, fields of equal names always join, unless the old one goes to another field.
       const isNew = own.every(each => each.field.name !== old.field.name);
+      const rest = history.stream !== sensor.stream ? "nothing" : isNew && "a field of its own";
       const control = select([...own.map((each): [string, string] => [each.field.name, withUnit(each)]),
-        ...isNew ? [["", "a field of its own"] as [string, string]] : []],
+        ...rest ? [["", rest] as [string, string]] : []],
       guessed.get(old)?.field.name ?? (isNew ? "" : old.field.name));
       control.onchange = showPreview;
       return [old, control];
@@ -151,33 +147,31 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
     dropChart();
     const mine = turn;
     confirm.disabled = true;
+    if (chosen!.stream !== sensor.stream && !pairs().length) {
+      return update(preview, muted("Choose the fields to copy."));
+    }
     update(preview, muted("Counting the readings…"));
     try {
       const effect = await send<Effect>("POST", "v1/sensors/attach", { ...body(), dry_run: true });
       if (mine !== turn) return;
-      const hasOwnStream = chosen!.stream !== sensor.stream &&
-        all.every(({ history }) => history === chosen || history.stream !== chosen!.stream);
       const minute = (micros: number) => moment(micros / 1000).slice(0, -3);
       update(preview, h("p", {}, h("b", {}, `This attaches ${count(effect.readings, "reading")}`),
         effect.readings > 0 && `, from ${minute(effect.first)} to ${minute(effect.last)}`, "."),
       effect.overlap_from !== null && muted(`Its readings from ${minute(effect.overlap_from)} on ` +
-        `${hasOwnStream ? "are deleted" : "stay out"}, because this sensor has its own.`));
+        "stay out, because this sensor has its own."),
+      chosen!.stream !== sensor.stream && h("p", {}, muted("The sensor gets a copy, and the history stays.")));
       confirm.disabled = false;
       if (effect.readings) await showChart(mine, effect);
     } catch (error) {
       if (mine !== turn) return;
-      const { reason, message } = error as Refusal, text = prose(sentence(message));
-      update(preview, reason !== "shared_stream" && h("p", { class: "error" }, text));
-      if (reason !== "shared_stream") return;
-      fill(sharing, h("p", { class: "caution" }, text),
-        h("label", { class: "row" }, wholeStream, "Move the other sensors, too"));
+      update(preview, h("p", { class: "error" }, prose(sentence((error as Error).message))));
     }
   }
 
   const { confirm, form } = ask({
     title: `Attach a history to ${titleOf(sensor)}`, action: "Attach", wide: true, secret: true,
     body: [h("p", {}, "The readings of an imported or former sensor become readings of this one. " +
-      "You can undo that."), search, list, matching, sharing, preview, picture],
+      "You can undo that."), search, list, matching, preview, picture],
     async submit() {
       const { id, readings, first } = await send<Effect>("POST", "v1/sensors/attach", body());
       changed(first / 1000);

@@ -250,10 +250,10 @@ TEST_F(AttachedHistory, AnImportJoinsUpToTheSensorsOwnReadings) {
   EXPECT_EQ(rows_at(gateway_,
                     "SELECT count, CAST(sum AS INT) FROM series('zig', 't', '1d') ORDER BY tags"),
             "[[4,33],[1,99]]");
-  EXPECT_THAT(gateway_.get("/query?db=old&q=SELECT+sum(t)+FROM+zig+WHERE+id='a'").body,
-              HasSubstr(",33]"));
+  EXPECT_THAT(attach("°C", tags, fields).value("detail", ""), HasSubstr("must begin before"));
+  EXPECT_EQ(rows_at(gateway_, "SELECT count(*) FROM \"°C\""), "[[3]]");
   EXPECT_THAT(gateway_.get("/v1/metadata").body, Not(HasSubstr(R"(["zig","","","",)")));
-  EXPECT_EQ(gateway_.get_json("/v1/corrections")["rows"].size(), 1U);
+  EXPECT_EQ(gateway_.get_json("/v1/corrections")["rows"].size(), 0U);
   EXPECT_EQ(undo(made)["status"], 200);
   EXPECT_EQ(all(), before);
 
@@ -279,45 +279,31 @@ TEST_F(AttachedHistory, OtherSensorsKeepTheirFieldsAndValues) {
               HasSubstr(R"("{\"id\":\"a\"}","","Freezer",null,null,null,null,"Hall")"));
   EXPECT_EQ(values(), "[[5],[10]]");
   const json tags{{"entity", "cold"}, {"_db", "old"}};
-  EXPECT_EQ(attach("°C", tags, {{"fields", {{"value", "t"}}}})["reason"], "shared_stream");
-  describe({{"stream", "°C"}, {"tags", {{"entity", "warm"}}}, {"label", "Oven"}});
-  const json imported = attach("°C", tags, {{"fields", {{"value", "t"}}}, {"whole_stream", true}});
+  const json imported = attach("°C", tags, {{"fields", {{"value", "t"}}}});
   ASSERT_EQ(imported["status"], 200) << imported;
-  EXPECT_THAT(gateway_.get("/v1/metadata").body,
-              HasSubstr(R"(["zig","","{\"entity\":\"warm\"}","","Oven")"));
+  EXPECT_EQ(rows_at(gateway_, "SELECT count(*) FROM \"°C\""), "[[2]]");
   EXPECT_EQ(values(), "[[1],[5],[10]]");
   EXPECT_EQ(rows_at(gateway_,
                     "SELECT field, CAST(value AS INT) FROM samples WHERE value NOT NULL AND stream "
                     "= 'zig' AND tags "
                     "<> '{\"id\":\"a\"}' ORDER BY 2"),
-            R"([["temp",6],["value",77],["temp",99]])");
+            R"([["temp",6],["temp",99]])");
   EXPECT_EQ(undo(imported)["status"], 200);
   EXPECT_EQ(undo(former)["status"], 200);
   EXPECT_EQ(all(), before);
 }
 
-TEST_F(AttachedHistory, ALaterImportDoesNotFeedTheSensor) {
-  const test::TempDir folder;
-  const auto import = [&](int value) {
-    std::ofstream(folder.file("old.csv"))
-        << "time,id,t\n2020-01-0" << value << "T00:00:00Z,a," << value << "\n";
-    return gateway_
-        .dunlin({"reading", "import", folder.file("old.csv"), "--stream", "old", "--tag", "id",
-                 "--yes"})
-        .text;
-  };
-  stores({{"zig,id=a t=10", 100}});
-  import(1);
-  describe({{"stream", "old"}, {"tags", {{"id", "a"}}}, {"retired", true}});
-  const json made = attach("old", {{"id", "a"}});
+TEST_F(AttachedHistory, ACopyKeepsTheSensorsTypesAndIsAnImport) {
+  stores({{"zig,id=a t=true", 100}});
+  stores({{"door,entity=x value=1,t=7", 0}, {"door,entity=x value=0", 10}}, true);
+  const json tags{{"entity", "x"}, {"_db", "old"}};
+  EXPECT_THAT(attach("door", tags).value("detail", ""), HasSubstr("other values than 0 and 1"));
+  const json made = attach("door", tags, {{"fields", {{"value", "t"}}}});
   ASSERT_EQ(made["status"], 200) << made;
-  // The row about this device's sensor outranks the inherited one, and says "not retired".
-  EXPECT_THAT(gateway_.get("/v1/metadata").body, HasSubstr("null,0]"));
-  EXPECT_THAT(import(2), HasSubstr("is attached to a sensor of"));
-  EXPECT_EQ(values(), "[[1],[10]]");
-  ASSERT_EQ(undo(made)["status"], 200);
-  import(2);
-  EXPECT_EQ(rows_at(gateway_, "SELECT count(*) FROM old"), "[[2]]");
+  EXPECT_EQ(values(), "[[1],[0],[1]]");
+  EXPECT_THAT(gateway_.get("/v1/fields").body, HasSubstr(R"(["zig","t","bool")"));
+  gateway_.dunlin({"reading", "delete", "--import", made["id"].get<std::string>(), "--yes"});
+  EXPECT_EQ(values(), "[[1]]");
 }
 
 TEST_F(AttachedHistory, AnotherMetersReadingIsNoConsumption) {
