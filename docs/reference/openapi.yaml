@@ -95,7 +95,7 @@ paths:
         - name: values
           in: query
           explode: false
-          description: Any aggregates that /v1/aggregates lists, such as mean or percentile(95).
+          description: Any aggregates that /v1/aggregates lists, such as mean or percentile(95). Or `changes` alone, for the changes of states.
           schema: {$ref: "#/components/schemas/Texts"}
         - $ref: "#/components/parameters/from"
         - {name: to, in: query, schema: {$ref: "#/components/schemas/Time"}}

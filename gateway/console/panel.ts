@@ -1,6 +1,7 @@
 // A live chart of one field, which loads its own data. Explore and dashboards consist of panels.
 import { Field, session } from "./api";
 import { bandDrawing } from "./band";
+import { ChangeList, Listed } from "./changes";
 import { Chart } from "./chart";
 import {
   Aggregates, Options, Subject, aggregates, mayBeCorrected, membersOf, optionsOf, paramsOf,
@@ -25,9 +26,9 @@ import { describe, fieldLabel } from "./metadata";
 import { Page } from "./page";
 import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
-import { Range, Series, bucketFor, countSeries } from "./series";
+import { Range, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
 import { Condition, inOrder } from "./tags";
-import { timelineDrawing } from "./timeline";
+import { Swatch, timelineDrawing } from "./timeline";
 
 export interface PanelOptions {
   title?: Child;  // replaces the name of the field
@@ -98,6 +99,8 @@ export class Panel {
   private parts: Part[] = [];
   private unknown: Field[] = [];
   private readonly axisButtons = h("div", { class: "row chart-axes" });
+  private readonly changeList = new ChangeList();
+  private changes: Listed[] = [];
   private readonly note = h("p", { class: "chart-note" });
   private readonly meaning = h("p", { class: "chart-meaning" });
   private readonly loading = this.life.task(() => this.load());
@@ -119,7 +122,7 @@ export class Panel {
     this.element = this.chart.element;
     this.element.setAttribute("aria-busy", "true");
     this.element.firstElementChild!.after(this.axisButtons);
-    this.element.append(this.life.errors, this.note, this.meaning);
+    this.element.append(this.changeList.element, this.life.errors, this.note, this.meaning);
     if (extras.title) fill(this.chart.heading, extras.title);
     fill(this.chart.buttons, extras.buttons);
     page.signal.addEventListener("abort", () => this.destroy(), { signal: this.life.signal });
@@ -287,6 +290,15 @@ export class Panel {
     // A period that begins at the end of the range lies outside of it.
     this.lines = this.linesOf(period ? -Infinity : range[0] - bucket,
       period || asBars ? range[1] - 1 : range[1], group.length > 0);
+    const { lines: drawn } = this;
+    const listed = parts.filter(part => asStates && !part.field.computed).map(async part => {
+      const { stream, name } = part.field;
+      const byId = new Map(drawn.filter(line => line.stream === stream && line.field.name === name)
+        .map(line => [idOf(line), line]));
+      return (await loadChanges(selection(part), range))
+        .flatMap(change => (byId.has(idOf(change)) ? { ...change, line: byId.get(idOf(change))! } : []));
+    });
+    this.changes = (await Promise.all(listed)).flat().sort((a, b) => (b.time ?? 0) - (a.time ?? 0));
   }
 
   private linesOf(after: number, until: number, joined: boolean): SourceLine[] {
@@ -304,7 +316,10 @@ export class Panel {
           .filter(({ time }) => time > after && time <= until),
       }));
     }).filter(line => line.points.length && axisOf(line.field) === axis);
+    const mixesStates = axis === "state" && new Set(all.map(line => fieldLabel(line.field))).size > 1;
     return withNames(all).map(line => {
+      const label = fieldLabel(line.field);
+      if (mixesStates && !line.name.split(" · ").includes(label)) line.name += ` · ${label}`;
       const params = paramsOf([{ stream: line.stream, field: line.field.name, others: [] }],
         { ...this.options, ...line.filter });
       const href = `#/explore?${new URLSearchParams([...params, ...this.window.params])}`;
@@ -321,7 +336,7 @@ export class Panel {
   }
 
   // Returns the drawing, and sentences that say what it shows.
-  private drawingOf(shown: Shown, unit: string): [Drawing, string] {
+  private drawingOf(shown: Shown, unit: string): [Drawing & { swatch?: Swatch }, string] {
     const { aggregate, period, bucket } = shown;
     const lines = this.lines.slice(0, SERIES_SHOWN.get(aggregate));
     const { range } = this.window, { group, byDevice } = this.options;
@@ -392,6 +407,7 @@ export class Panel {
       this.axes.map(axis => toggle(axis, axis === axisOf(this.field!), () => this.showAxis(axis)))]);
     this.element.classList.toggle("increase", ["increase", "rate"].includes(this.shown.aggregate));
     this.chart.show(drawing);
+    this.changeList.show(this.lines.length ? this.changes : [], this.lines.length > 1, drawing.swatch);
     this.chart.shade(Math.min(...all.map(each => each.changesFrom)));
     update(this.note, [
       ...this.unknown.map(each =>

@@ -105,6 +105,23 @@ export async function countSeries(selection: Selection, [from, to]: Range) {
   return series.sources.length;
 }
 
+// A state that began at `time`, or before the range. `until` is null if it outlasts the range, and
+// `length` is its time within the range. The value is null where retention has taken the changes.
+export interface Change extends Source {
+  time: number | null; value: Value; until: number | null; length: number;
+}
+export const CHANGES_MAX = 1000;  // the node sends only the newest ones
+
+export async function loadChanges(selection: Selection, [from, to]: Range): Promise<Change[]> {
+  const query = queryOf(selection, [Math.floor(from), to], 1, {});
+  query.set("values", "changes");
+  type Stay = [number | null, string, string, string, Value, number | null, number, string];
+  const { rows } = await request<Rows<Stay>>("GET", `v1/series?${query}`);
+  return rows.filter(row => selection.fields.includes(row[3]))
+    .map(([time, node, , , value, until, seconds, tags]) => ({ node, tags: parseTags(tags), value,
+      time: time && time / 1000, until: until && until / 1000, length: seconds * SECOND }));
+}
+
 function pointOf([micros, , , , count, value, ...more]: Row,
   aggregate?: string): Point | undefined {
   if (value === null) return undefined;

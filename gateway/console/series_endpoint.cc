@@ -9,6 +9,7 @@
 #include "common/query/sql/column_types.h"
 #include "common/query/views.h"
 #include "common/series/device_labels.h"
+#include "gateway/console/state_changes.h"
 
 namespace dunlin::gateway {
 
@@ -276,6 +277,11 @@ Result<void> send_series(const http::Request& request, query::Reader& reader, Re
                          std::size_t rows_in_memory) {
   DUNLIN_ASSIGN(const auto view, find_view(reader, request.parameter("stream").value_or("")));
   DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request, view));
+  if (request.parameter("values") == "changes") {
+    if (view || question.group_by)
+      return {Errc::invalid_argument, "a view or a group has no list of changes"};
+    return send_changes(reader, question, out.rows());
+  }
   std::vector<std::string> names =
       items_of(request.parameter("values").value_or("count,mean,min,max"));
   DUNLIN_ASSIGN(const std::vector<std::size_t> columns, ask_for(names, question));

@@ -36,9 +36,12 @@ function spansOf(points: Point[], bucket: number, label: (state: string) => stri
   return spans;
 }
 
+// Returns the class that colours one value of a field.
+export type Swatch = (value: string, field: Field) => string;
+
 // Draws lines whose points have `states` for buckets of this length.
 export function timelineDrawing(all: (Line & { field: Field })[], range: Range,
-  bucket: number): Drawing {
+  bucket: number): Drawing & { swatch: Swatch } {
   const label = (state: string, field: Field) => stateName(state, field) ?? (state || "(empty)");
   const lanes = all.map(line => ({
     ...line, spans: spansOf(line.points, bucket, state => label(state, line.field))
@@ -52,13 +55,17 @@ export function timelineDrawing(all: (Line & { field: Field })[], range: Range,
     return [...sums].sort((a, b) => b[1] - a[1]);
   };
   const states = totals(lanes.flatMap(lane => lane.spans)).map(([state]) => state);
-  // Switches are grey while they are off, if they agree on the name of that state.
-  const [off, ...further] =
-    new Set(all.map(({ field }) => field.type === "bool" && label("0", field)));
-  const grey = off && !further.length ? [off] : [];
-  const coloured = states.filter(state => state !== grey[0]).slice(0, COLOURS).sort(inOrder);
-  const swatch = (state: string) =>
-    (coloured.includes(state) ? `line-${coloured.indexOf(state)}` : "state-off");
+  // A switch is grey while it is off, so that colour means that something happens. The presets'
+  // `contact` is true while a door is closed.
+  const resting = (field: Field) =>
+    (field.type === "bool" ? label(field.name === "contact" && field.states ? "1" : "0", field) : undefined);
+  const active = totals(lanes.flatMap(({ spans, field }) =>
+    spans.filter(({ state }) => state !== resting(field)))).map(([state]) => state);
+  const coloured = active.slice(0, COLOURS).sort(inOrder);
+  const grey = [...new Set(all.flatMap(({ field }) => resting(field) ?? [])),
+    ...active.length > COLOURS ? ["others"] : []].join(", ");
+  const swatch = (state: string, field: Field) => (state !== resting(field) && coloured.includes(state)
+    ? `line-${coloured.indexOf(state)}` : "state-off");
   const stateAt = (spans: Span[], time?: number) => (time === undefined
     ? spans[spans.length - 1]
     : spans.find(({ from, to }) => time >= from && time < to));
@@ -68,26 +75,27 @@ export function timelineDrawing(all: (Line & { field: Field })[], range: Range,
     return `${name}: ${parts.join(", ")}.`;
   };
   return {
+    swatch: (value, field) => swatch(label(value, field), field),
     range, lines: [], lanes: Math.max(1, lanes.length), scale: [0, Math.max(1, lanes.length)],
-    paint: ({ context, x, y, colour }) => lanes.forEach(({ name, spans }, index) => {
+    paint: ({ context, x, y, colour }) => lanes.forEach(({ name, spans, field }, index) => {
       const top = y(lanes.length - index);
       context.font = "12px Inter, system-ui, sans-serif";
       context.fillStyle = colour("--muted");
       context.fillText(name, x(range[0]) + 4, top + 13);
-      // Short spans come last and get a whole pixel, so that no change is hidden.
+      // Short spans come last and get two pixels, so that no change is hidden.
       const longestFirst = [...spans].sort((a, b) => (b.to - b.from) - (a.to - a.from));
       for (const { from, to, state } of longestFirst) {
-        const left = Math.max(x(from), x(range[0])), width = Math.max(1, x(to) - left);
-        context.fillStyle = colour(`--${swatch(state)}`);
+        const left = Math.max(x(from), x(range[0])), width = Math.max(2, x(to) - left);
+        context.fillStyle = colour(`--${swatch(state, field)}`);
         context.fillRect(left, top + 17, width, 19);
-        context.fillStyle = colour(coloured.includes(state) ? "--on-solid" : "--text");
+        context.fillStyle = colour(swatch(state, field) === "state-off" ? "--text" : "--on-solid");
         const fits = width > 20 && context.measureText(state).width + 12 < width;
         if (fits) context.fillText(state, left + 6, top + 31);
       }
     }),
     legend: time => [
-      ...[...coloured, ...grey].map(name => ({ name, swatch: swatch(name), value: "" })),
-      ...(states.length > COLOURS ? [{ name: "others", swatch: "state-off", value: "" }] : []),
+      ...coloured.map((name, index) => ({ name, swatch: `line-${index}`, value: "" })),
+      ...grey ? [{ name: grey, swatch: "state-off", value: "" }] : [],
       ...lanes.map(({ name, href, spans }) =>
         ({ name, href, swatch: "state-none", value: stateAt(spans, time)?.state ?? "–" }))],
     description: states.length ? lanes.map(describe).join(" ") : "",

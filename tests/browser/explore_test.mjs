@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { click, isAccessible, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';
+import { post } from './network.mjs';
 
 const MINUTE = 60_000, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
 const START = Date.UTC(2025, 9, 24), ALONE = { alone: true };
@@ -166,6 +167,45 @@ scenario('counters get bars, states lanes, and many series a band', async (fleet
   await isAccessible(page);
   await page.getByRole('link', { name: 'f17' }).click();
   await describes(page, /cold. f17: from 6 to 90/);
+}, ALONE);
+
+scenario('a chart of states lists their exact changes', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  // The door opens twice within one bucket of the chart, and repeats its state.
+  await gateway.write([
+    ...[[-DAY, true], [2 * DAY + 5000, false], [2 * DAY + 9000, false], [2 * DAY + 25_000, true],
+      [2 * DAY + MINUTE, false], [2 * DAY + 3 * MINUTE, true], [5 * DAY, false], [6 * DAY, true],
+      [8 * DAY, false]].map(([time, closed]) => `home,sensor=Door contact=${closed} ${START + time}`),
+    ...[[-DAY, false], [3 * DAY, true], [3.5 * DAY, false]].flatMap(([time, wet]) => [
+      `home,sensor=Cellar water_leak=${wet},smoke=false ${START + time}`,
+      `home,sensor=Boiler mode="${wet ? 'away' : 'eco'}" ${START + time + DAY / 2}`])]);
+  for (const [field, label, yes, no] of [['contact', 'Contact', 'Closed', 'Open'],
+    ['water_leak', 'Leak', 'Wet', 'Dry'], ['smoke', 'Smoke', 'Smoke', 'Clear']]) {
+    await post(gateway.port, '/v1/metadata', { stream: 'home', field, label, states: { true: yes, false: no } });
+  }
+  const week = `${gateway.url}#/explore?span=${7 * DAY}&end=${START + 7 * DAY}&stream=home&field=contact`;
+  const page = await browser.open(week, { timezoneId: 'UTC' });
+  const look = async (name) => {
+    for (const [screen, width] of [['phone', 375], ['desktop', 1280]]) {
+      await page.setViewportSize({ width, height: 900 });
+      await eventually(() => isAccessible(page));
+      await page.locator('.chart').screenshot({ path: `shots/states-${name}-${screen}.png` });
+    }
+  };
+  await click(page, 'Show all 7 changes');
+  await shows(page, '.changes b', ['Closed', 'Open', 'Closed', 'Open', 'Closed', 'Open', 'Closed']);
+  await shows(page, '.changes li .muted', ['at least 1 day', '1 day', '2 days 23 hours', '2 minutes',
+    '35 seconds', '20 seconds', 'at least 2 days']);
+  await shows(page, '.changes li:nth-last-child(-n + 2) time',
+    [new Date(START + 2 * DAY + 5000).toISOString().slice(0, 19).replace('T', ' '), 'Before this range']);
+  await look('one');
+
+  await page.goto(week + ['water_leak', 'smoke', 'mode'].map((name) => `&with=home&with_field=${name}`).join(''));
+  await shows(page, '.changes b', ['Closed', 'Open', 'eco', 'Dry', 'away']);
+  await shows(page, '.change-name',
+    ['Door · Contact', 'Door · Contact', 'Boiler · mode', 'Cellar · Leak', 'Boiler · mode']);
+  await look('several');
+  await shows(page, '.legend li:has(.state-off)', ['Dry, Clear, Closed ']);
 }, ALONE);
 
 scenario('the node names the aggregates, and a stray 0 gets a note', async (fleet, browser) => {

@@ -68,6 +68,16 @@ scenario('a sensor gets a name and a room, and its alert leads to its page', asy
   await shows(page, '.sensor-group :is(h2, h3)', ['Bakery ', 'Freezer', 'Others ', 'counter']);
 }, { alone: true });
 
+scenario('a sensor shows the name that its source declares', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await shop(gateway);
+  const page = await browser.open(gateway.url);
+  await shows(page, '.sensor h3', ['0x12', 'counter']);
+  await gateway.write(['zigbee,sensor=0x12 temperature=-19,friendly_name="Cellar freezer"']);
+  await open(page, 'Cellar freezer');
+  await shows(page, '.chart h2', ['temperature zigbee', 'battery zigbee']);
+}, { alone: true });
+
 scenario('the charts of a sensor show the limits of its own rules', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await shop(gateway);
