@@ -289,13 +289,17 @@ Result<json> ServerLink::answer_sync(const http::Request& request) {
   if (!body.is_object()) return {Errc::malformed, "the body must be a JSON object"};
   const json returned = std::exchange(body["credentials"], nullptr);
   body["gateway"] = sender->node().to_string();
-  if (!body.contains("token") && sender->member()->manages && !is_from_server(request)) {
+  DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
+  // The authority refuses every gateway that is not a server's.
+  Result<json> said = ask_socket("POST", kSyncPath, body);
+  // Our copy of the list lags behind a join, so a server is unknown only if the authority refuses
+  // it.
+  if (!said.ok() && said.error().code == Errc::untrusted && !body.contains("token") &&
+      sender->member()->manages && !is_from_server(request)) {
     const std::lock_guard lock(mutex_);
     unlisted_ = {sender->member()->name, steady_now()};
   }
-  DUNLIN_ASSIGN(const json stamped, ask_socket("GET", kStampPath));
-  // The authority refuses every gateway that is not a server's.
-  DUNLIN_ASSIGN(json answer, ask_socket("POST", kSyncPath, body));
+  DUNLIN_ASSIGN(json answer, std::move(said));
   if (body.contains("token")) {  // `dunlin server --join` needs no credentials
     const std::lock_guard lock(mutex_);
     unlisted_ = {};
