@@ -15,6 +15,7 @@
 #include "common/daemon/backup_request.h"
 #include "common/http/json_text.h"
 #include "common/node/local_socket.h"
+#include "common/security/bundle.h"
 
 namespace dunlin::gateway {
 
@@ -46,10 +47,9 @@ Result<json> exchange(const FileDescriptor& socket, BackupRequest request,
 // Decides when a backup is due, and asks for it. The gateway itself never opens a backup.
 class BackupSchedule {
  public:
-  // An empty `folder` turns the nightly backups off.
-  BackupSchedule(Context& context, fs::path folder)
+  BackupSchedule(Context& context, bool nightly)
       : context_(context),
-        folder_(std::move(folder)),
+        nightly_(nightly),
         thread_(background_thread(std::bind_front(&BackupSchedule::run, this))) {}
 
   // With `start`, first begins a backup unless one is running.
@@ -57,7 +57,7 @@ class BackupSchedule {
     const std::lock_guard lock(mutex_);
     wanted_ = wanted_ || start;
     wake_.notify_all();
-    const json state{{"nightly", !folder_.empty()},
+    const json state{{"nightly", nightly_},
                      {"running", wanted_},
                      {"saved", saved_ * 1'000'000},
                      {"folder", place_},
@@ -115,7 +115,7 @@ class BackupSchedule {
     const std::string last =
         saved_ == 0 ? "No backup was found."
                     : "The last backup is from " + utc_second_text(saved_ * 1'000'000) + ".";
-    if (!folder_.empty())
+    if (nightly_)
       context_.problems().set(
           "backup", make_problem("backup_failed", "The backup has failed: " + error + ". " + last));
     return false;
@@ -136,8 +136,7 @@ class BackupSchedule {
       std::optional<BackupRequest> request;
       if (first || (saved_ != 0 && free < low && most_free - free >= 1 << 20))
         request = BackupRequest::prune;
-      if (!folder_.empty() && date != done && steady_now() >= retry_at)
-        request = BackupRequest::nightly;
+      if (nightly_ && date != done && steady_now() >= retry_at) request = BackupRequest::nightly;
       if (const std::lock_guard lock(mutex_); wanted_) request = BackupRequest::now;
       const Result<json> answer = request ? ask(*request, stop) : json();
       // The program may be starting.
@@ -159,7 +158,7 @@ class BackupSchedule {
   }
 
   Context& context_;
-  const fs::path folder_;
+  const bool nightly_;
   const fs::path data_dir_ = fs::path(context_.log_path()).parent_path();
   const fs::path socket_ = environment_variable(daemon::kBackupSocketVariable);
   std::mutex mutex_;  // guards the next five members; only `thread_` writes the last four
@@ -175,17 +174,22 @@ class BackupSchedule {
 // Asks for a backup each night, and when a user wants one (docs/guides/operate.md).
 Feature backup_feature(config::Table& root) {
   config::Table table = root.table("backup");
-  const std::string folder = table.path("folder");
+  // Without the key, a server uses the default folder of `dunlin __backup`.
+  const std::optional<bool> wanted =
+      table.has("folder") ? std::optional(!table.path("folder").empty()) : std::nullopt;
   (void)table.integer("keep", 7, 1, 10'000);  // `dunlin __backup` applies it
-  if (folder.empty() && table.has("keep")) table.add_error("keep", "needs a folder");
-  return {.start = [folder](Context& context) -> Result<void> {
-    BackupSchedule& schedule = context.keep(std::make_unique<BackupSchedule>(context, folder));
+  if (wanted != true && table.has("keep") && !root.has("authority"))
+    table.add_error("keep", "needs a folder");
+  return {.start = [wanted](Context& context) -> Result<void> {
+    DUNLIN_ASSIGN(const auto member, security::load_membership(context.config().database.data_dir));
+    const bool nightly = wanted.value_or(
+        member && member->addresses.servers.find(member->certificate.node()) != nullptr);
+    BackupSchedule& schedule = context.keep(std::make_unique<BackupSchedule>(context, nightly));
     context.route("GET", "/v1/backup", Permission::read,
                   [&schedule](const http::Request&) { return schedule.describe(false); });
     context.route("POST", "/v1/backup", Permission::admin,
                   [&schedule](const http::Request&) { return schedule.describe(true); });
-    if (!folder.empty())
-      context.on_metrics(std::bind_front(&BackupSchedule::add_metrics, &schedule));
+    if (nightly) context.on_metrics(std::bind_front(&BackupSchedule::add_metrics, &schedule));
     return {};
   }};
 }

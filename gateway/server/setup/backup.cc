@@ -489,6 +489,14 @@ std::string prefix_of_backups(const Installation& of) {
   return "dunlin-" + to_hex(sha256(as_bytes(identity))).substr(0, 8) + "-";
 }
 
+// Returns the folder that [backup] names, or the default one if the gateway could change that.
+fs::path wanted_folder(const Installation& from, fs::path named) {
+  if (named.empty() || (foreign_user(from.gateway) != kNoUser && is_within(named, from.gateway)))
+    named = from.backups;
+  std::error_code ignored;
+  return (fs::absolute(named, ignored) / "").lexically_normal().parent_path();
+}
+
 // Nothing that the gateway can write decides the folder or the number of backups.
 Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlohmann::json& out) {
   DUNLIN_ASSIGN(config::Document document, daemon::load_document(from.config));
@@ -497,9 +505,7 @@ Result<void> fulfil(const Installation& from, daemon::BackupRequest request, nlo
   fs::path named = table.path("folder");
   if (named.string().find("${") != std::string::npos)
     return {Errc::config, "the folder of [backup] uses a variable that root does not have"};
-  std::error_code ignored;
-  if (named.empty() || (user != kNoUser && is_within(named, from.gateway))) named = from.backups;
-  named = (fs::absolute(named, ignored) / "").lexically_normal().parent_path();
+  named = wanted_folder(from, named);
   if (request == daemon::BackupRequest::prune && !is_present(named)) return {};
   const Result<fs::path> wanted =
       named == from.backups ? default_folder(from) : safe_folder(named, user);
@@ -552,6 +558,11 @@ Installation Installation::of(const std::string& data_dir, const std::string& co
   if (paths.ok() && config == paths->config / "gateway.toml") return of(*paths);
   const fs::path data = fs::absolute(data_dir, none);
   return {config, data, data / "backups", {}};
+}
+
+Result<fs::path> nightly_folder(const Installation& of) {
+  DUNLIN_ASSIGN(config::Document document, daemon::load_document(of.config));
+  return wanted_folder(of, document.root().table("backup").path("folder"));
 }
 
 Result<void> check_room_for_backup(const std::string& config, const std::string& data_dir,

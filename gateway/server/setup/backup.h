@@ -19,6 +19,9 @@ struct Installation {
   std::filesystem::path authority;  // need not exist; empty if the folder of `config` is not ours
 };
 
+// Returns the folder of the nightly backups, or the error of reading the configuration.
+Result<std::filesystem::path> nightly_folder(const Installation& of);
+
 // Returns `storage_full` if a snapshot in `folder` would stop the node's recording. Assumes the
 // defaults if it cannot read the configuration file `config`.
 Result<void> check_room_for_backup(const std::string& config, const std::string& data_dir,

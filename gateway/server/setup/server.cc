@@ -34,6 +34,7 @@
 #include "gateway/server/authority/owned_folder.h"
 #include "gateway/server/broker/broker.h"
 #include "gateway/server/host/command.h"
+#include "gateway/server/setup/backup.h"
 #include "gateway/server/setup/supervisor.h"
 
 namespace dunlin::server {
@@ -547,10 +548,15 @@ class FleetServer {
     const client::NodeClient gateway(socket, name);
     DUNLIN_ASSIGN(const nlohmann::json session, gateway.ask("/v1/session"));
     DUNLIN_ASSIGN(const nlohmann::json servers, gateway.ask("/v1/servers"));
+    DUNLIN_ASSIGN(const nlohmann::json backup, gateway.ask("/v1/backup"));
+    DUNLIN_ASSIGN(const fs::path backups, nightly_folder(Installation::of(paths_)));
     const std::string code = text_of(session, "setup_code");
     DUNLIN_TRY(from_hex(code));
     DUNLIN_ASSIGN(const std::string joining, how_to_join());
     warn_of_stranded_devices(servers);
+    if (backup.value("nightly", false))
+      std::printf("Each night saves a backup in %s. Copy that folder to another machine.\n",
+                  backups.c_str());
     const security::Server entry = local_.entry();
     const std::string ports = local_.public_port != 0
                                   ? "port " + std::to_string(local_.public_port)

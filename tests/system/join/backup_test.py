@@ -101,6 +101,13 @@ def test_a_restored_home_records_with_its_passwords(rig):
     same("problems", home.ask("/v1/status")["problems"], [])
 
 
+def test_an_empty_folder_turns_a_servers_nightly_backups_off(rig):
+    server = Server(rig)
+    server.dir.mkdir()
+    server.config.write_text('node.data_dir = "gateway"\nbackup.folder = ""\n')
+    expect("backup in" not in server.start().said and not server.ask("/v1/backup")["nightly"], server.said)
+
+
 def reconfigure(server, folder):
     server.stop()
     (server.dir / "gateway.d/backup.toml").write_text(f'backup.folder = "{folder}"\n')
@@ -113,7 +120,9 @@ def as_gateway(*command):
                            "--clear-groups", *command], capture_output=True).returncode == 0
 
 
-def test_the_button_needs_no_configuration(server):
+def test_a_server_makes_backups_without_configuration(server):
+    nightly = finished(server)
+    expect(nightly["nightly"] and f"a backup in {only_backup(nightly).parent}." in server.said, server.said)
     saved = only_backup(press_button(server))
     server.rig.dunlin("server", "backup", "whole", "--dir", server.dir)
     same("the files", files_in(server.rig.folder / "whole"), files_in(saved))
