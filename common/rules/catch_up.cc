@@ -61,7 +61,7 @@ class CatchUpRun {
     selection.boards_apart = !condition_.is_missing();
     selection.time_max = request_.time_max;
     selection.series_max = request_.series_max;
-    selection.counts = condition_.is_missing();
+    selection.counts = selection.without_imports = condition_.is_missing();
     return selection;
   }
 

@@ -2,6 +2,7 @@
 
 #include <deque>
 
+#include "common/core/log/import_marks.h"
 #include "common/core/log/points.h"
 #include "common/query/aggregate_scan.h"
 #include "common/rules/alert_state.h"
@@ -139,7 +140,7 @@ Result<void> read_together(series::Snapshot& context, const Selection& request,
 }
 
 Result<void> read_newest(series::Snapshot& context, const Selection& request,
-                         const TestedFields& tested, LastValues& state) {
+                         const TestedFields& tested, const Imports& imports, LastValues& state) {
   std::size_t found = state.series.size();
   const auto has_room = [&](const SeriesId& id) {
     if (request.is_wanted && !request.is_wanted(id)) return false;
@@ -160,6 +161,7 @@ Result<void> read_newest(series::Snapshot& context, const Selection& request,
     const std::span<const series::NearValue> points = cursor.latest(*newest);
     for (std::size_t i = 0; i < points.size(); ++i) {
       const series::Point& last = points[i];
+      if (imports.entries.contains({last.from.log, last.from.seq})) continue;
       FieldValues values;
       if (!request.condition.put(values, tested.subjects[i], {last.time, last.value})) continue;
       auto series = state.series.find(id);
@@ -221,6 +223,29 @@ Result<void> scan_selection(query::Reader& reader, const Selection& selection,
 
 }  // namespace
 
+Result<Imports> read_imports(series::Snapshot& context) {
+  Imports imports;
+  if (!context.catalog->streams().contains(kImportMarks)) return imports;
+  DUNLIN_ASSIGN(const auto chosen,
+                series::choose_fields(*context.catalog, kImportMarks, {"stream"}));
+  series::SeriesCursor cursor(context, {}, chosen, {});
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, cursor.next_group());
+    if (!more) return imports;
+    while (true) {
+      DUNLIN_ASSIGN(const series::Batch* const batch, cursor.next());
+      if (batch == nullptr) break;
+      for (std::size_t i = 0; i < batch->size(); ++i) {
+        const series::Provenance& from = batch->from[i];
+        imports.entries.emplace(from.log, from.seq);
+        const series::Value stream = batch->fields[0][i].value();
+        if (const auto* const name = std::get_if<std::string>(&stream))
+          imports.streams.emplace(from.log->node, *name);
+      }
+    }
+  }
+}
+
 std::string mismatch_of(const Condition& condition, const series::Catalog& catalog) {
   std::vector<std::set<std::string>> tags(condition.subjects.size());
   std::vector<bool> found(tags.size());
@@ -246,8 +271,10 @@ std::string mismatch_of(const Condition& condition, const series::Catalog& catal
 Result<LastValues> read_last_values(query::Reader& reader, const Selection& selection) {
   LastValues last;
   const auto read = [&](series::Snapshot& context) -> Result<void> {
+    DUNLIN_ASSIGN(const Imports imports,
+                  selection.without_imports ? read_imports(context) : Imports());
     for (const TestedFields& tested : tested_fields(*context.catalog, selection.condition)) {
-      DUNLIN_TRY(read_newest(context, selection, tested, last));
+      DUNLIN_TRY(read_newest(context, selection, tested, imports, last));
       if (selection.counts) DUNLIN_TRY(count_readings(context, selection, tested, last));
     }
     return {};

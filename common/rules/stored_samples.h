@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <map>
+#include <set>
 
 #include "common/query/query.h"
 #include "common/rules/engine.h"
@@ -29,7 +30,15 @@ struct Selection {
   std::chrono::milliseconds time_max{10'000};
   std::size_t series_max = 100'000;  // limits read_last_values()
   bool counts = false;               // read_last_values() also counts the readings
+  bool without_imports = false;      // it leaves out a last value that was imported
 };
+
+// The entries with imported readings (log/import_marks.h).
+struct Imports {
+  std::set<std::pair<const series::Catalog::Log*, Seq>> entries;
+  std::set<std::pair<std::string, std::string>> streams;  // devices, and names as they were written
+};
+Result<Imports> read_imports(series::Snapshot& context);
 
 // Returns why no series can have all fields of a condition, or "".
 std::string mismatch_of(const Condition& condition, const series::Catalog& catalog);

@@ -16,6 +16,20 @@ constexpr Duration kSlack = std::chrono::minutes(1);
 // The gateway notices a gap at most this long after it has taken the readings that follow it.
 constexpr Duration kGapNoticedWithin = std::chrono::seconds(10);
 
+// The sensors of imported history may be long gone. So an imported reading makes a `missing` rule
+// expect nothing. A recent one is a sign of life of a series that the rule expects already.
+void observe_imported(rules::Engine& engine, const rules::Engine::Input& sign, UtcMicros now) {
+  const rules::Condition& condition = engine.condition();
+  if (Duration(sign.logged - sign.time) > std::max(rules::kLagMax, condition.hold)) return;
+  const std::string key = rules::series_key(condition.series_tags(sign.stream, sign.tags));
+  const bool expects_stream = engine.series().at("").met_since.has_value();
+  if (key.empty() ? expects_stream : engine.series().contains(key))
+    return engine.observe(sign, now);
+  // The rule may expect only the stream as a whole.
+  if (expects_stream && engine.series().size() == 1 && !condition.any_stream)
+    engine.observe({sign.stream, {}, sign.fields, sign.time, sign.logged, sign.words}, now);
+}
+
 }  // namespace
 
 void DeviceRules::follow(const std::set<std::string>& conditions, const Moment& now,
@@ -165,7 +179,7 @@ void DeviceRules::take(const series::Reading& reading, const Moment& now) {
 }
 
 void DeviceRules::observe(const series::Reading& reading, const Moment& now, bool is_summary) {
-  expect(reading.stream, now);
+  if (!reading.imported) expect(reading.stream, now);
   // If the reading has no time, the device's logical clock is useless too.
   rules::Engine::Input input{reading.stream, reading.tags, reading.fields,
                              now.utc,        now.utc,      reading.words};
@@ -193,10 +207,10 @@ void DeviceRules::observe(const series::Reading& reading, const Moment& now, boo
   sign.time -= std::max(skew_.value_or(Duration()) - correction(), Duration()).count();
   for (auto& [text, hosted] : hosted_) {
     const rules::Condition& condition = hosted.engine.condition();
-    // Imported history has series that ended long ago. They must not count as missing from now on.
-    if (condition.is_missing() && reading.imported &&
-        Duration(input.logged - input.time) > std::max(rules::kLagMax, condition.hold))
+    if (condition.is_missing() && reading.imported) {
+      observe_imported(hosted.engine, sign, now.utc);
       continue;
+    }
     if (condition.is_missing() && condition.has_selector() && !condition.any_stream &&
         condition.concerns(reading.stream) && condition.selects(reading.tags))
       hosted.engine.expect("", now.utc);

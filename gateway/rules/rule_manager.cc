@@ -4,6 +4,7 @@
 
 #include "common/base/telemetry/log.h"
 #include "common/base/wall_clock.h"
+#include "common/core/log/import_marks.h"
 #include "common/fleet/input_states.h"
 #include "common/fleet/micro_devices.h"
 #include "common/query/sql/samples_table.h"
@@ -509,12 +510,29 @@ Result<void> RuleManager::read_streams(bool has_new) {
   };
   if (evaluators_.empty() && std::ranges::none_of(rules_, has_several_fields)) return {};
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database_.path()));
-  std::map<NodeId, std::set<std::string>> streams;
-  DUNLIN_TRY(reader.scan(std::chrono::seconds(10), [&](series::Snapshot& context) {
+  std::map<NodeId, std::set<std::string>> streams, imported;
+  const bool has_missing = std::ranges::any_of(rules_, [](const auto& each) {
+    return each.second.condition.ok() && each.second.condition->is_missing();
+  });
+  DUNLIN_TRY(reader.scan(std::chrono::seconds(10), [&](series::Snapshot& context) -> Result<void> {
+    DUNLIN_ASSIGN(const auto imports,
+                  has_missing ? rules::read_imports(context) : rules::Imports());
     for (const series::Catalog::Log& log : context.catalog->logs()) {
       const Result<NodeId> node = NodeId::from_string(log.node);
       if (!node.ok() || !evaluators_.contains(*node)) continue;
-      for (const auto& [id, shape] : *log.definitions) streams[*node].insert(shape->stream->name);
+      const bool has_imports = std::ranges::any_of(
+          *log.definitions, [](const auto& each) { return each.second->written == kImportMarks; });
+      for (const auto& [id, shape] : *log.definitions) {
+        const std::string& name = shape->stream->name;
+        streams[*node].insert(name);
+        // An import defines its stream before its readings and their marks are stored.
+        const bool is_fresh =
+            has_imports &&
+            steady_now() <
+                kStreamsEvery + defined_at_.try_emplace({*node, name}, steady_now()).first->second;
+        if (is_fresh || imports.streams.contains({log.node, shape->written}))
+          imported[*node].insert(name);
+      }
     }
     for (const auto& each : rules_) {
       if (!has_several_fields(each)) continue;
@@ -524,7 +542,8 @@ Result<void> RuleManager::read_streams(bool has_new) {
     return Result<void>();
   }));
   if (!unmatched_.empty()) streams_at_ = steady_now() + kStreamsSoon;
-  // A stream with deleted readings may have been dropped, so only its stored series count.
+  // A stream with deleted readings may have been dropped, and one with imported readings may never
+  // have had others. So only their stored series count.
   std::set<std::string> deleted_from;
   for (const series::Correction& each : *corrections_) {
     if (each.action == series::Correction::Action::remove && !each.undone)
@@ -542,7 +561,8 @@ Result<void> RuleManager::read_streams(bool has_new) {
   std::map<std::string, rules::CatchUp> requests;  // by condition
   for (auto& [node, evaluator] : evaluators_) {
     for (const std::string& stream : streams[node]) {
-      if (!deleted_from.contains(stream)) evaluator.expect(stream, now);
+      if (!deleted_from.contains(stream) && !imported[node].contains(stream))
+        evaluator.expect(stream, now);
     }
     evaluator.request_stored(node.to_string(), streams[node], requests);
   }

@@ -148,6 +148,7 @@ class RuleManager {
   std::shared_ptr<series::Tail> readings_;
   std::map<std::string, UtcMicros> missed_;  // see Tail::take_missed()
   Instant streams_at_{};                     // when to ask again which devices have which streams
+  std::map<std::pair<NodeId, std::string>, Instant> defined_at_;  // of streams that may be imported
   Instant skip_at_{};  // when to skip the readings that wait for an evaluator in vain
   const Instant started_at_;
   std::uint64_t connects_ = 0;

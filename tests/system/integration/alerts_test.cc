@@ -3,6 +3,8 @@
 // check: medium -- AlertsOfOneGateway.Corr*
 #include <gmock/gmock.h>
 
+#include <fstream>
+
 #include "common/base/wall_clock.h"
 #include "tests/support/lone_gateway.h"
 #include "tests/system/integration/desk.h"
@@ -118,6 +120,29 @@ TEST_F(AlertsOfOneGateway, ReadingsFromBeforeARuleCount) {
   ASSERT_TRUE(prints({"rule", "list", "-o", "csv"}, ",ok,1,"));
   failing.status = 200;
   EXPECT_TRUE(test::eventually([&] { return failing.heard().ends_with("warm ok on home; "); }));
+}
+
+TEST_F(AlertsOfOneGateway, AnImportedHistoryIsNeverMissing) {
+  start(webhook_.channel("ops"));
+  const auto import = [&](const std::string& stream, const std::string& room, int ago) {
+    std::ofstream(folder_.file("old.csv"))
+        << "time,room,t\n"
+        << utc_text(utc_now() - ago * std::int64_t{1'000'000}) << "," << room << ",1\n";
+    run({"reading", "import", folder_.file("old.csv"), "--stream", stream, "--tag", "room",
+         "--yes"});
+  };
+  import("air", "attic", 86'400);
+  import("soil", "garden", 100 * 86'400);
+  write("air,room=hall t=9", 2 * 86'400);
+  run({"rule", "add", "air", "air missing for 1s", "--notify", "ops"});
+  run({"rule", "add", "soil", "soil missing for 1s", "--notify", "ops"});
+  run({"rule", "add", "wind", "wind missing for 1s", "--notify", "ops"});
+  ASSERT_TRUE(hears("air firing on home/hall; "));
+  import("air", "cellar", 60);
+  import("wind", "roof", 60);
+  ASSERT_TRUE(prints({"rule", "list"}, "wind"));
+  write("air,room=porch t=9");
+  ASSERT_TRUE(hears("air firing on home/porch; "));
 }
 
 TEST_F(AlertsOfOneGateway, LimitsComeFromATable) {

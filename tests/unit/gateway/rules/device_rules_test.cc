@@ -176,6 +176,26 @@ TEST_F(GatewayRules, DoesNotMissTheSeriesOfImportedHistory) {
   EXPECT_EQ(firing(1011), "");
 }
 
+TEST_F(GatewayRules, ARecentImportIsASignOfLifeOnlyOfWhatTheRuleExpects) {
+  follow("air missing for 10m");
+  const auto import = [&](const std::string& room, int now) {
+    series::Reading row{at(now).utc, "air", "", "", {{"t", 0.0}}};
+    row.logged = static_cast<std::uint64_t>(at(now).utc / 1000) << 16;
+    row.tags = {{"room", room}};
+    row.imported = true;
+    evaluator_.take(row, at(now));
+  };
+  import("attic", 1);
+  EXPECT_EQ(firing(100), "");
+  evaluator_.expect("air", at(100));
+  import("attic", 109);
+  EXPECT_EQ(firing(115), "");
+  arrives_from("hall", 115, 0);
+  import("hall", 124);
+  EXPECT_EQ(firing(130), "");
+  EXPECT_EQ(firing(135), "hall");
+}
+
 TEST_F(GatewayRules, RefusesToTestTheNanosecondsOfPoints) {
   follow("air._ns > 5");
   point_arrives(1, 1, 0);
