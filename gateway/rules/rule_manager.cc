@@ -8,6 +8,7 @@
 #include "common/fleet/input_states.h"
 #include "common/fleet/micro_devices.h"
 #include "common/query/sql/samples_table.h"
+#include "common/security/bundle.h"
 #include "gateway/manage/corrected_rules.h"
 
 namespace dunlin::gateway {
@@ -25,6 +26,7 @@ constexpr Duration kSaveValuesEvery = std::chrono::minutes(5);
 // Alerts are saved at once, but flapping ones write at most 100 kB a second.
 constexpr Duration kSavePausePerByte = std::chrono::microseconds(10);
 constexpr std::size_t kNodeHexDigits = 32;
+constexpr Duration kServersEvery = std::chrono::seconds(10);
 constexpr Duration kCheckVoidEvery = std::chrono::seconds(5);
 // The clock of a device may be off by this much.
 constexpr Duration kClockError = std::chrono::minutes(1);
@@ -338,6 +340,15 @@ void RuleManager::observe_broker() {
   const node::BrokerState& broker = nodes_.broker;
   stayed_ = std::exchange(connects_, broker.connects) == broker.connects && nodes_.listens();
   if (!stayed_) listening_since_ = nodes_.now.mono;
+  if (broker.configured && nodes_.now.mono >= servers_at_) {
+    servers_at_ = nodes_.now.mono + kServersEvery;
+    if (const auto member = security::load_membership(options_.data_dir); member.ok() && *member) {
+      servers_.clear();
+      for (const auto& each : (*member)->addresses.servers.servers)
+        servers_.push_back(each.gateway);
+    }
+  }
+  lost_servers_.observe(servers_, nodes_);
 }
 
 Result<void> RuleManager::follow_evaluated(Instant now) {
@@ -445,15 +456,16 @@ Result<void> RuleManager::evaluate(const Moment& now) {
       evaluators_.at(node.node).set_skew(node.skew.value_or(Duration()));
     // The gateway's own readings do not pass the broker. They only wait in a buffer.
     const bool local = node.node == nodes_.self;
-    DeviceRules::Observation observed{.now = node::Node::now(),
-                                      .up = local || node.state == replication::PeerState::up ||
-                                            node.state == replication::PeerState::asleep,
-                                      .listening = local || stayed_,
-                                      .read_all = read_all,
-                                      .local = local,
-                                      .silence_max = node.silence_max,
-                                      .summarises = node.link && node.link->summary_seconds > 0,
-                                      .listening_since = local ? started_at_ : listening_since_};
+    DeviceRules::Observation observed{
+        .now = node::Node::now(),
+        .up = local || node.state == replication::PeerState::up ||
+              node.state == replication::PeerState::asleep,
+        .listening = local || (stayed_ && lost_servers_.watches(node.node)),
+        .read_all = read_all,
+        .local = local,
+        .silence_max = node.silence_max,
+        .summarises = node.link && node.link->summary_seconds > 0,
+        .listening_since = local ? started_at_ : listening_since_};
     if (local) observed.delay = buffered + std::chrono::seconds(1);
     // No peer runs our rules itself, as a device does. But a neighbour sends each flush at once.
     if (!local && nodes_.group && observed.up)

@@ -5,6 +5,7 @@
 #include "common/series/follow/tail.h"
 #include "gateway/manage/controller.h"
 #include "gateway/rules/device_rules.h"
+#include "gateway/rules/lost_servers.h"
 #include "gateway/rules/query_rules.h"
 #include "gateway/rules/wording.h"
 
@@ -67,6 +68,7 @@ class RuleManager {
   Result<void> update(bool fresh);
   const std::map<std::string, ManagedRule>& rules() const { return rules_; }  // by name
   const node::NodeReport& nodes() const { return nodes_; }  // see Node::Logs::with_gaps
+  const LostServers& lost_servers() const { return lost_servers_; }
   const series::Replacements& devices() const { return replacements_; }
   // Returns the corrections of the last update().
   const series::Corrections& corrections() const { return *corrections_; }
@@ -154,6 +156,9 @@ class RuleManager {
   std::uint64_t connects_ = 0;
   Instant listening_since_;  // since when the link to the broker has been up
   bool stayed_ = false;      // the link has been up since the previous update
+  std::vector<NodeId> servers_;
+  Instant servers_at_{};  // when to read `servers_` again
+  LostServers lost_servers_;
 
   // These two maps are by condition.
   std::map<std::string, std::shared_ptr<const LimitTables>> limits_;
