@@ -11,9 +11,13 @@ namespace dunlin {
 
 Problem make_problem(ProblemCode code, std::string cause, ProblemDetails details) {
   if (details.advice.empty()) details.advice = code.kind.advice;
-  return {code.kind.severity, std::string(code.kind.code),
-          std::move(cause),   std::move(details.advice),
-          details.since,      details.node};
+  return {code.kind.severity,
+          std::string(code.kind.code),
+          std::move(cause),
+          std::move(details.advice),
+          details.since,
+          details.node,
+          std::move(details.subject)};
 }
 
 Problem notice_unless(bool needs_action, Problem problem) {

@@ -27,6 +27,9 @@ struct Problem {
   // The node that has the problem. If it is empty, the problem is the local node's own, and an
   // agent reports it to its gateways.
   std::optional<NodeId> node = {};
+  // Tells the problems of one node and code apart, such as "sink lake". It stays the same while the
+  // cause changes its words.
+  std::string subject = {};
   bool operator==(const Problem&) const = default;
 };
 

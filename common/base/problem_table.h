@@ -224,6 +224,7 @@ struct ProblemDetails {
   UtcMicros since = 0;              // as in Problem
   std::optional<NodeId> node = {};  // as in Problem
   std::string advice = {};          // replaces the table's, where this cause needs exact steps
+  std::string subject = {};         // as in Problem
 };
 
 // Makes a problem with the severity and the advice of its code. `cause` has whole sentences.

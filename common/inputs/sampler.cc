@@ -890,9 +890,12 @@ void Sampler::supervise() {
       runner->check_for_hang();
       reads_files = reads_files || runner->reads_file();
       behind = behind || runner->behind();
+      const std::size_t first = problems.size();
       if (std::optional<Problem> problem = runner->problem())
         problems.push_back(*std::move(problem));
       runner->add_cleaning_problems(problems);
+      for (Problem& each : std::span(problems).subspan(first))
+        each.subject = "input " + runner->id();
       asleep.merge(runner->sleeping_streams());
     }
   }

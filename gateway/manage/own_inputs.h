@@ -30,6 +30,7 @@ class OwnInputs {
             std::function<void(const std::string&)> done);
 
   std::string describe(bool with_log) const { return inputs::describe_system(sampler_, with_log); }
+  fleet::InputStates states() const { return sampler_.states(); }
   const std::string& outline() const { return outline_; }
   fleet::Settings running() const;
   std::string refusal() const;  // why running() lacks some settings; else empty

@@ -69,6 +69,10 @@ bool contradicts(const AlertInstance& mine, const rules::AlertState& alert_state
           notified.episode.id >= alert_state.episode.id);
 }
 
+bool is_broken(const ManagedRule& rule) {
+  return !rule.condition.ok() || rule.failed;
+}
+
 std::string some_of(std::vector<std::string> names) {
   std::ranges::sort(names);
   std::string text;
@@ -179,7 +183,14 @@ Result<void> Alerts::pass(const std::set<std::string>& changed) {
   for (const std::string& table : changed) manager_.note_changed_table(table);
   // Go on even if the deliveries cannot be recorded, because a full disk must not stop alerts.
   const Result<void> recorded = record(steady_now());
-  DUNLIN_TRY(manager_.update(rules_changed));
+  if (const Result<void> updated = manager_.update(rules_changed); !updated.ok()) {
+    // The channels must learn that no rule runs.
+    for (auto& [name, notifier] : notifiers_) {
+      if (updated.error().code != Errc::backpressure)
+        notifier.offer(problems_for(name), rank_in(manager_.nodes(), name), steady_now());
+    }
+    return updated;
+  }
   manager_.save(false);
   metadata_changed_ =
       metadata_changed_ || has("fleet_metadata") || has("fleet_corrections") || rules_changed;
@@ -379,8 +390,35 @@ bool Alerts::is_forgotten(const Watched& watched, const rules::Alert& notified) 
   return now.mono >= connected_at_ + kHearSeriesWithin && notified.recorded < now.utc - kUtcDay;
 }
 
+void Alerts::observe_problems(const node::NodeReport& report, const std::vector<Problem>& problems,
+                              std::set<std::string> undecided) {
+  const std::lock_guard lock(work_mutex_);
+  for (const auto& [name, rule] : manager_.rules()) {
+    if (is_broken(rule)) undecided.insert(ProblemAlerts::subject_of_rule(name));
+  }
+  problem_alerts_.observe(report, problems, undecided, manager_.lost_servers());
+}
+
+Notifier::Notifications Alerts::problems_for(const std::string& channel) const {
+  const Notifier& notifier = notifiers_.at(channel);
+  const bool is_of_fleet = std::ranges::any_of(manager_.rules(), [&](const auto& each) {
+    return each.second.row.scope == "fleet" &&
+           std::ranges::count(each.second.channels, channel) > 0;
+  });
+  const auto admits = [&](const Subject& subject) {
+    return is_of_fleet && std::ranges::none_of(silences_, [&](const rules::Silence& each) {
+             return !each.acknowledges && each.until > manager_.nodes().now.utc &&
+                    each.selects({subject.rule, subject.node, subject.device, subject.series});
+           });
+  };
+  return problem_alerts_.notifications_for(
+      {options_.fleet, channel, notifier.channel().audience, admits,
+       std::bind_front(&Notifier::is_resend_due, &notifier)},
+      notified_);
+}
+
 Notifier::Notifications Alerts::notifications_for(const std::string& channel) const {
-  Notifier::Notifications notifications;
+  Notifier::Notifications notifications = problems_for(channel);
   const Notifier& notifier = notifiers_.at(channel);
   std::map<std::string, rules::Condition> conditions;  // an alert may be older than its rule
   const auto add = [&](const fleet::AlertKey& key, const std::string& device,
@@ -576,7 +614,20 @@ void Alerts::show_problems(const Result<void>& last_pass) {
       shown.push_back(notice_unless(
           !unused, make_problem("rule_problem", "The rule " + name + " has a problem: " +
                                                     foreign_text(problem, 300))));
+      // A channel that knows of a lesser problem must still learn that the rule cannot run.
+      shown.back().subject =
+          (is_broken(rule) ? "broken " : "") + ProblemAlerts::subject_of_rule(name);
+      for (const auto& [channel, notifier] : notifiers_) {
+        if (problem == notifier.problem(name))
+          shown.back().subject = ProblemAlerts::subject_of_channel(channel);
+      }
     }
+  }
+  for (const auto& [channel, notifier] : notifiers_) {
+    if (const std::string problem = notifier.problem(kProblemRule); !problem.empty())
+      shown.push_back(make_problem("rule_problem",
+                                   "A message about a problem waits: " + foreign_text(problem, 300),
+                                   {.subject = ProblemAlerts::subject_of_channel(channel)}));
   }
   problems_.set("rules", std::move(shown));
 }

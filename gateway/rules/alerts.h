@@ -3,6 +3,7 @@
 #include "common/fleet/fleet_tables.h"
 #include "gateway/feature.h"
 #include "gateway/rules/notifier.h"
+#include "gateway/rules/problem_alerts.h"
 #include "gateway/rules/rule_manager.h"
 #include "gateway/rules/wording.h"
 
@@ -30,6 +31,9 @@ class Alerts {
   Result<SqlResult> list_limits(const http::Request& request, const series::DeviceScope& scope);
   // Replaces the channels. A changed one takes over the messages that wait. Any thread may call it.
   void set_channels(const Channels& channels);
+  // Takes the problems of the status; see ProblemAlerts::observe(). Any thread may call it.
+  void observe_problems(const node::NodeReport& report, const std::vector<Problem>& problems,
+                        std::set<std::string> undecided);
   // Calls `read` with the state of each rule, while the evaluation waits. Any thread may call it.
   void read_rules(const std::function<void(const ManagedRule&)>& read) {
     const std::lock_guard lock(work_mutex_);
@@ -51,6 +55,7 @@ class Alerts {
   // Deletes the oldest rows about series that have ended, if the table has many of them.
   Result<void> prune();
   Notifier::Notifications notifications_for(const std::string& channel) const;
+  Notifier::Notifications problems_for(const std::string& channel) const;
   // One series that a rule watches, or has watched.
   struct Watched {
     const ManagedRule& rule;
@@ -100,6 +105,7 @@ class Alerts {
   fleet::NotifiedAlerts notified_;             // the last delivered alerts, including `unrecorded_`
   fleet::NotifiedAlerts unrecorded_;           // delivered alerts that are not in the table yet
   std::vector<rules::Silence> silences_;
+  ProblemAlerts problem_alerts_;
   std::map<std::pair<std::string, NodeId>, Instant> unconfirmed_since_;  // by rule and device
   Instant offered_at_{};   // the time of the manager's state that the notifiers were last offered
   UtcMicros horizon_ = 0;  // see horizon_of()

@@ -106,8 +106,10 @@ std::vector<Problem> ChannelStore::problems() const {
         "file_damaged",
         "Dunlin cannot read channels.json, so the channels of the console send nothing."));
   for (const auto& [name, why] : unused_)
-    all.push_back(make_problem("rule_problem", "The channel " + foreign_text(name) +
-                                                   " of the console is unused: " + why + "."));
+    all.push_back(make_problem(
+        "rule_problem",
+        "The channel " + foreign_text(name) + " of the console is unused: " + why + ".",
+        {.subject = "unused channel " + name}));
   return all;
 }
 

@@ -1,13 +1,46 @@
 #include "gateway/feature.h"
 
 #include "common/api/auth/limited_clients.h"
+#include "common/api/status/problems.h"
+#include "common/api/status/replaced_nodes.h"
 #include "common/security/bundle.h"
+#include "gateway/manage/own_inputs.h"
 #include "gateway/rules/channel_endpoints.h"
 #include "gateway/rules/default_rules.h"
 #include "gateway/rules/past_episodes.h"
 #include "gateway/rules/rule_endpoints.h"
 
 namespace dunlin::gateway {
+
+namespace {
+
+// Shows the alerts the gateway's problems every few seconds, until `stop` is requested.
+void watch_problems(Context& context, Alerts& alerts, const OwnInputs& inputs,
+                    const std::stop_token& stop) {
+  std::mutex mutex;
+  std::condition_variable_any never;
+  while (!stop.stop_requested()) {
+    const node::NodeReport report =
+        api::in_service(context.node().gaps_report(), context.log_path());
+    std::vector<Problem> problems = api::own_problems(report);
+    const auto self = std::ranges::find(report.nodes, report.self, &replication::NodeStatus::node);
+    if (self != report.nodes.end())
+      std::ranges::move(api::problems_of(*self, false, report), std::back_inserter(problems));
+    std::ranges::move(context.status().problems, std::back_inserter(problems));
+    std::ranges::copy(report.problems, std::back_inserter(problems));
+    // After a restart, only a reading shows that an input works again.
+    std::set<std::string> undecided;
+    for (const fleet::InputState& input : inputs.states()) {
+      if (input.readings == 0) undecided.insert("input " + input.id);
+    }
+    alerts.observe_problems(report, problems, std::move(undecided));
+    std::unique_lock lock(mutex);
+    never.wait_for(lock, stop, std::chrono::seconds(3) + node::routine_pause(report.nodes.size()),
+                   [] { return false; });
+  }
+}
+
+}  // namespace
 
 Feature rules_feature(config::Table& root) {
   const Channels channels = read_channels(root);
@@ -48,7 +81,13 @@ Feature rules_feature(config::Table& root) {
                       std::bind_front(&PastEpisodes::answer, &past),
                       {"condition", "rule", "device", "from", "to"});
         return {};
-      }};
+      },
+      .serve =
+          [](Context& context) {
+            context.keep(std::make_unique<std::jthread>(std::bind_front(
+                watch_problems, std::ref(context), std::ref(*context.find<Alerts>()),
+                std::cref(*context.find<OwnInputs>()))));
+          }};
 }
 
 }  // namespace dunlin::gateway

@@ -38,6 +38,8 @@ std::string listed(const std::vector<std::string>& texts, const char* separator)
 }
 
 std::string heading_of(const std::string& state, const std::string& rule) {
+  if (rule == kProblemRule)
+    return state == "firing" ? "PROBLEM" : state == "ok" ? "RESOLVED" : "WITHDRAWN";
   return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule;
 }
 
@@ -64,6 +66,7 @@ nlohmann::json link_to_alerts(const Audience& audience, const std::string& rule)
   static const TextTemplate kPage =
       TextTemplate::parse("#/alerts{{#rule}}?rule={{rule}}{{/rule}}", {"rule"}).value();
   if (audience.console_url.empty()) return nullptr;
+  if (rule == kProblemRule) return audience.console_url;
   return audience.console_url + kPage.render({{"rule", rule}}, TextTemplate::Escape::url);
 }
 
@@ -111,21 +114,25 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
   std::vector<const nlohmann::json*> objects;
   std::vector<std::string> lines;
   std::string ids;
+  const bool of_problems = alerts.at(0).value("rule", "") == kProblemRule;
   for (const nlohmann::json& each : alerts) {
     objects.push_back(&each);
     ids += each.value("id", "");
     const nlohmann::json& value = each.at("reading");
-    lines.push_back(own_texts ? each.value("text", "")
-                              : each.value("sensor", "") +
-                                    (value.is_null() ? ""
-                                                     : ": " + cut_to(value.get<std::string>(),
-                                                                     kListedReadingBytesMax)));
+    lines.push_back(own_texts || of_problems
+                        ? each.value("text", "")
+                        : each.value("sensor", "") + (value.is_null()
+                                                          ? ""
+                                                          : ": " + cut_to(value.get<std::string>(),
+                                                                          kListedReadingBytesMax)));
   }
   nlohmann::json facts = shared_facts(objects, list);
   const nlohmann::json& first = alerts.at(0);
   const std::string state = first.value("state", "");
-  const std::string title = heading_of(state, first.value("rule", "")) + " on " +
-                            std::to_string(alerts.size()) + " sensors";
+  const std::string heading = heading_of(state, first.value("rule", ""));
+  const std::string count = std::to_string(alerts.size());
+  const std::string title =
+      heading + (of_problems ? " (" + count + ")" : " on " + count + " sensors");
   const std::string change = state == "ok" ? "ended" : "began";
   const nlohmann::json* earliest = nullptr;
   for (const nlohmann::json* each : objects) {
@@ -141,7 +148,8 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
   if (own_texts) about.clear();
   facts["id"] = short_hash(ids) + "-" + state;
   facts["title"] = query::printable(title);
-  facts["text"] = query::printable(title + ": " + about + listed(lines, "; "));
+  facts["text"] = query::printable(of_problems ? listed(lines, " ")
+                                               : title + ": " + about + listed(lines, "; "));
   if (!own_texts) facts["text"] = cut_to(facts.value("text", ""), kGroupTextBytesMax);
   facts["count"] = alerts.size();
   facts["alerts"] = alerts;
@@ -204,14 +212,19 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
   const UtcMicros changed =
       alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
   const std::string heading = heading_of(rules::state_name(alert.state), subject.rule);
+  const std::string title = sensor.empty() ? heading : heading + " on " + sensor;
+  // Other problems may remain, so the end of one does not say that all is well.
+  const std::string text =
+      subject.rule == kProblemRule
+          ? title + ": " + summary
+          : heading + ": " + summary +
+                (subject.off_hours
+                     ? ""
+                     : meaning_of(rules::state_name(alert.state), repeat, subject.retired));
   Message message{episode + "-" + rules::state_name(alert.state),
-                  query::printable(heading + ": " + summary +
-                                   (subject.off_hours ? ""
-                                                      : meaning_of(rules::state_name(alert.state),
-                                                                   repeat, subject.retired)) +
-                                   details_of(alert, unnotified, audience.zone)),
+                  query::printable(text + details_of(alert, unnotified, audience.zone)),
                   {},
-                  query::printable(sensor.empty() ? heading : heading + " on " + sensor)};
+                  query::printable(title)};
   // An episode can have one state in several messages: in a repeat, after a withdrawal, or after an
   // outdated message of another gateway. The time of the previous message tells them apart.
   if (notified != nullptr) message.id += "-" + std::to_string(notified->recorded);

@@ -12,6 +12,9 @@
 
 namespace dunlin::gateway {
 
+// The rule of the messages about problems. No user's rule can have this name.
+inline constexpr char kProblemRule[] = "@problems";
+
 // One alert, or a group of them, ready for a channel.
 struct Message {
   std::string id;          // the same on every gateway and in every attempt

@@ -161,13 +161,15 @@ void Sinks::add_status(feature::Status& status) const {
                     {"lag_seconds", sink.lag / std::chrono::seconds(1)},
                     {"replay_entries", sink.replay_entries}});
     const std::string subject = "The sink " + sink.name;
+    const ProblemDetails details{.subject = "sink " + sink.name};
     if (!sink.error.empty()) {
-      out.push_back(make_problem("sink_down", subject + " is down: " + sink.error));
+      out.push_back(make_problem("sink_down", subject + " is down: " + sink.error, details));
     } else if (sink.lag > kSinkLagMax) {
-      out.push_back(make_problem("sink_down", subject + " is more than ten minutes behind."));
+      out.push_back(
+          make_problem("sink_down", subject + " is more than ten minutes behind.", details));
     }
     if (!sink.problem.empty())
-      out.push_back(make_problem("sink_problem", subject + " reports: " + sink.problem));
+      out.push_back(make_problem("sink_problem", subject + " reports: " + sink.problem, details));
     for (const std::string& failure : sink.not_corrected)
       out.push_back(make_notice("sink_not_corrected", subject + " " + failure + "."));
     if (!sink.rewritten.empty())
