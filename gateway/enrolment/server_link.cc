@@ -43,6 +43,20 @@ bool needs_list(const replication::NodeStatus& status, const ServerList& list) {
          status.speaks != nullptr && !is_micro(status);
 }
 
+// Two machines may have the same name, which on each leads to itself. A server that knocked there
+// would refuse its own connections, and warn of that client.
+Server without_own_name(Server other, const Server* own) {
+  char buffer[256] = {};
+  ::gethostname(buffer, sizeof buffer - 1);
+  const auto is_own = [name = lower(buffer)](const std::string& host) {
+    return host == name || host == name + ".local";
+  };
+  if (own != nullptr && own->https_port == other.https_port &&
+      !std::ranges::all_of(other.hosts, is_own))
+    std::erase_if(other.hosts, is_own);
+  return other;
+}
+
 }  // namespace
 
 ServerLink::ServerLink(Context& context, security::Membership membership)
@@ -358,7 +372,8 @@ void ServerLink::find_lost_servers(const std::stop_token& stop) {
       const bool bridged = is_bridged(each.gateway);
       if (each.gateway == self_ || (bridged && delivered[each.gateway] == list.version)) continue;
       const json body{{"servers", write_server_list(list)}};
-      const bool reached = send_to(each, {"POST", "/v1/servers", body.dump(), {}, stop}).ok();
+      const Server other = without_own_name(each, list.find(self_));
+      const bool reached = send_to(other, {"POST", "/v1/servers", body.dump(), {}, stop}).ok();
       if (reached) delivered[each.gateway] = list.version;
       const std::lock_guard lock(mutex_);
       unreachable_[each.gateway] = bridged && !reached ? unreachable_[each.gateway] + 1 : 0;

@@ -3,10 +3,13 @@
 Each machine has a network namespace. Once a device has joined, the test only feeds it readings,
 or cuts its power.
 After each step, both servers must have each reading once, and know who is there.
+The channel must hear once of each dead sensor, device and server, and of nothing that has worked.
 In a second story, two machines of the same name run with default settings and DHCP.
 """
 # check: long root packages=iproute2,util-linux
 import collections
+import contextlib
+import datetime
 import json
 import os
 import re
@@ -28,6 +31,9 @@ OBSERVER, PASSWORD = "10.7.0.254", "three herons wade"
 ADDRESSES = {"one": "10.7.0.1", "two": "10.7.0.2", "spare": "10.7.0.3", "north": "10.7.0.10",
              "south": "10.7.0.11"}
 NAMES = {"one": "one.example.org new.example.org", "spare": "spare.example.org"}
+# The names of the gateways. The first one keeps its name on the spare machine.
+FIRST, SECOND = "server", "gate"
+DELAY_SECONDS = 120  # of the rule `silent`, and of the messages about problems
 pytestmark = pytest.mark.isolated
 
 
@@ -75,12 +81,15 @@ class Device:
         (self.folder / "agent.d/air.toml").write_text('[[input]]\ntype = "stdin"\nformat = "line_protocol"\n')
         self.command = [*on(machine), rig.programs / "dunlin", "join", token, "--name", name,
                         "--dir", self.folder, "--foreground"]
+        self.measures = True
         self.boot()
 
     def boot(self):
         self.process = self.rig.start(self.name, *self.command, options={"stdin": subprocess.PIPE})
 
     def measure(self):
+        if not self.measures:
+            return
         self.count += 1
         self.process.stdin.write(f"air n={self.count}i,heat={self.heat}\n".encode())
         self.process.stdin.flush()
@@ -97,6 +106,7 @@ class Fleet:
     def __init__(self, rig):
         self.rig, self.devices, self.revoked, self.feeding = rig, [], set(), threading.Lock()
         self.url, self.posted = rig.receiver(host=OBSERVER)
+        self.outages = []
 
     def feed(self):
         while True:
@@ -135,11 +145,59 @@ class Fleet:
         except urllib.error.HTTPError as refusal:
             return refusal.code, refusal.read().decode()
 
+    def alerts(self):
+        """Returns the alerts in the posted messages, by their rule or code, and their device."""
+        found = collections.defaultdict(list)
+        for message in map(json.loads, list(self.posted)):
+            for each in message.get("alerts") or [message]:
+                found[each["tags"].get("code", each["rule"]), each["device"]].append(each)
+        return found
+
+    def hears(self, what, name, *states):
+        """Waits until the channel has got exactly these states, and returns the last alert."""
+        deadline = time.monotonic() + DELAY_SECONDS
+        while len(self.alerts()[what, name]) < len(states) and time.monotonic() < deadline:
+            time.sleep(1)
+        self.rig.eventually(lambda: same(f"messages {what} about {name}",
+                                         tuple(each["state"] for each in self.alerts()[what, name]), states))
+        return self.alerts()[what, name][-1]
+
     def alerts_once(self, device):
-        def messages():
-            return [each["state"] for each in map(json.loads, self.posted) if device.name in json.dumps(each)]
         for device.heat, states in (50, ["firing"]), (0, ["firing", "ok"]):
-            self.rig.eventually(lambda: same(f"messages about {device.name}", messages(), states))
+            self.hears("hot", device.name, *states)
+
+    @contextlib.contextmanager
+    def outage(self, *names):
+        """Notes that these devices or gateways may be out of order meanwhile."""
+        began = time.time()
+        yield
+        self.outages.append((names, began, time.time()))
+
+    def has_got_no_false_alarm(self):
+        """Each alarm must begin in outages that were long enough, and must not come twice."""
+        for (what, name), alerts in self.alerts().items():
+            print(f"  {what} {name}: {[each['state'] for each in alerts]}")
+            expect(what in ("hot", "silent", "offline", "server_unusable"), alerts)
+            same(f"alarms {what} about {name}", [each["state"] == "firing" for each in alerts],
+                 [n % 2 == 0 for n in range(len(alerts))])
+            for alarm in alerts[::2] if what != "hot" else []:
+                began = datetime.datetime.fromisoformat(alarm["began"]).timestamp()
+                # A silence begins with the last reading that has arrived.
+                later = [(begin - 5, end) for names, begin, end in self.outages if name in names and end >= began]
+                expect(later and later[0][0] <= began and sum(end - begin for begin, end in later) >= DELAY_SECONDS,
+                       f"a false alarm: {alarm['text']}")
+
+    def cut_power(self, device, server):
+        """Kills a device once the server has all its readings."""
+        with self.feeding:
+            self.rig.eventually(lambda: same("newest", server.sql(
+                f"SELECT max(n) FROM air WHERE device = '{device.name}'"), [[device.count]]))
+            device.measures = False
+            self.rig.kill(device.name)
+
+    def restore_power(self, device):
+        device.boot()
+        device.measures = True
 
     def revoke(self, server, device):
         with self.feeding:
@@ -156,6 +214,7 @@ class Fleet:
         one.ask("/v1/users", {"name": "ada", "role": "administrator", "password": PASSWORD})
         one.ask("/v1/channels/ops", {"type": "webhook", "url": self.url, "plain": True}, "PUT")
         one.dunlin("rule", "add", "hot", "air.heat > 40", "--notify", "ops")
+        one.dunlin("rule", "add", "silent", f"air missing for {DELAY_SECONDS}s", "--notify", "ops")
         self.is_whole(one)
 
 
@@ -237,6 +296,7 @@ def a_second_server_joins(fleet, one, two):
     join_the_second_server(one, two)
     expect(not (two.dir / "authority/authority.key").exists(), "the second server has the authority's key")
     all_know(one, "one.example.org", "gate")
+    same("warnings of a restore", one.problems("server_unusable"), [])
     fleet.is_whole(one, two)
     fleet.alerts_once(fleet.devices[0])
 
@@ -263,25 +323,49 @@ def users_and_tokens_work_at_both(rig, fleet, one, two):
 
 
 def the_first_server_is_killed(rig, fleet, one, two):
-    kill(one)
-    gets_live_readings(two, fleet.devices)
-    rig.eventually(counts_peers, two, len(fleet.devices), 0)
-    fleet.alerts_once(fleet.devices[1])
-    expect(not fleet.devices[0].renews(), "a renewal works without the authority")
-    start(one)
-    fleet.is_whole(one, two)
+    """A sensor dies meanwhile."""
+    broken = fleet.devices[4]
+    with fleet.outage(FIRST, broken.name):
+        kill(one)
+        gets_live_readings(two, fleet.devices)
+        rig.eventually(counts_peers, two, len(fleet.devices), 0)
+        broken.measures = False
+        fleet.alerts_once(fleet.devices[1])
+        expect(not fleet.devices[0].renews(), "a renewal works without the authority")
+        text = fleet.hears("offline", FIRST, "firing")["text"]
+        expect("device" not in text, f"the second server watches all devices, but says: {text}")
+        fleet.hears("silent", broken.name, "firing")
+        start(one)
+        broken.measures = True
+        fleet.is_whole(one, two)
+    fleet.hears("silent", broken.name, "firing", "ok")
+    fleet.hears("offline", FIRST, "firing", "ok")
 
 
 def the_second_server_is_unplugged(rig, fleet, one, two):
-    cut("two", "one", "north", "south")
-    gets_live_readings(one, fleet.devices)
-    rig.eventually(counts_peers, one, len(fleet.devices), 0)
-    rig.eventually(counts_peers, two, 0, 0)
-    stale = metrics(two)['dunlin_staleness_seconds_max{cell="default"}']
-    expect(stale > 20, f"the unplugged server thinks that it lacks only {stale} s")
-    fleet.alerts_once(fleet.devices[2])
-    cut("two", "one", "north", "south", mend=True)
-    fleet.is_whole(one, two)
+    """It still reaches the channel, and hears no device. One device really dies meanwhile."""
+    dead = fleet.devices[5]
+    with fleet.outage(FIRST, SECOND, dead.name):
+        cut("two", "one", "north", "south")
+        gets_live_readings(one, fleet.devices)
+        rig.eventually(counts_peers, one, len(fleet.devices), 0)
+        rig.eventually(counts_peers, two, 0, 0)
+        stale = metrics(two)['dunlin_staleness_seconds_max{cell="default"}']
+        expect(stale > 20, f"the unplugged server thinks that it lacks only {stale} s")
+        fleet.alerts_once(fleet.devices[2])
+        fleet.cut_power(dead, one)
+        fleet.hears("offline", SECOND, "firing")
+        text = fleet.hears("offline", FIRST, "firing", "ok", "firing")["text"]
+        expect(f"{len(fleet.devices)} devices" in text, text)
+        fleet.hears("silent", dead.name, "firing")
+        cut("two", "one", "north", "south", mend=True)
+        rig.eventually(counts_peers, two, len(fleet.devices) - 1, 1)
+        fleet.restore_power(dead)
+        fleet.is_whole(one, two)
+    fleet.hears("silent", dead.name, "firing", "ok")
+    fleet.hears("offline", SECOND, "firing", "ok")
+    fleet.hears("offline", FIRST, "firing", "ok", "firing", "ok")
+    same("alerts so far", sum(map(len, fleet.alerts().values())), 3 * 2 + 2 * 2 + 3 * 2)
 
 
 def the_servers_are_partitioned(rig, fleet, one, two):
@@ -293,12 +377,9 @@ def the_servers_are_partitioned(rig, fleet, one, two):
     rig.eventually(counts_peers, two, len(south), 0)
     fleet.alerts_once(south[-1])
     # The brokers now retain Hellos of different runs of these devices, which they will swap.
-    with fleet.feeding:
-        for device, server in (north[-1], one), (south[-2], two):
-            rig.eventually(lambda: same("newest", server.sql(
-                f"SELECT max(n) FROM air WHERE device = '{device.name}'"), [[device.count]]))
-            rig.kill(device.name)
-            device.boot()
+    for device, server in (north[-1], one), (south[-2], two):
+        fleet.cut_power(device, server)
+        fleet.restore_power(device)
     gets_live_readings(two, south)
     cut("one", "two", mend=True)
     fleet.is_whole(one, two)
@@ -371,7 +452,7 @@ def the_first_server_is_restored_elsewhere(rig, fleet, one, two, spare):
     fleet.is_whole(one, two)
     one.dunlin("rule", "add", "later", "air.heat > 99")
     rig.eventually(lambda: same("devices with the rules", [each["devices"] for each in two.records("/v1/rules")],
-                                [len(fleet.devices)] * 2))
+                                [len(fleet.devices)] * 3))
     fleet.revoke(one, stolen)
     is_locked_out(stolen, "two")
     kill(one)
@@ -471,18 +552,25 @@ def test_two_servers_on_a_mountain_keep_one_fleet(rig, fleet):
     users_and_tokens_work_at_both(rig, fleet, one, two)
     the_first_server_is_killed(rig, fleet, one, two)
     the_second_server_is_unplugged(rig, fleet, one, two)
-    the_servers_are_partitioned(rig, fleet, one, two)
-    the_first_server_gets_a_new_name(rig, fleet, one, two)
-    the_second_server_gets_a_new_address(rig, fleet, one, two)
-    the_first_server_is_restored_elsewhere(rig, fleet, one, two, spare)
+    # The next outages last about two minutes, so they may or may not raise an alarm.
+    with fleet.outage(FIRST, SECOND):
+        the_servers_are_partitioned(rig, fleet, one, two)
+    with fleet.outage(FIRST, SECOND, *(each.name for each in fleet.devices if each.machine == "south")):
+        the_first_server_gets_a_new_name(rig, fleet, one, two)
+    with fleet.outage(FIRST, SECOND):
+        the_second_server_gets_a_new_address(rig, fleet, one, two)
+        the_first_server_is_restored_elsewhere(rig, fleet, one, two, spare)
     the_second_server_is_revoked(rig, fleet, spare)
-    same("messages", len(fleet.posted), 8)
+    same("messages of the rule hot", sum(len(each) for (what, _), each in fleet.alerts().items() if what == "hot"), 8)
+    fleet.has_got_no_false_alarm()
 
 
 def test_two_servers_at_home_keep_one_fleet(rig, fleet):
     one, two = (Server(rig, name, on(name)) for name in ("one", "two"))
     fleet.start(one, 3)
-    a_backup_is_older_than_the_second_server(rig, fleet, one, two)
-    the_second_server_tells_of_the_first_ones_new_address(fleet, one, two)
-    a_wrong_host_is_corrected(rig, fleet, one, two)
-    devices_find_a_lone_server_by_its_local_name(rig, fleet, one, two)
+    with fleet.outage(FIRST, SECOND):
+        a_backup_is_older_than_the_second_server(rig, fleet, one, two)
+        the_second_server_tells_of_the_first_ones_new_address(fleet, one, two)
+        a_wrong_host_is_corrected(rig, fleet, one, two)
+        devices_find_a_lone_server_by_its_local_name(rig, fleet, one, two)
+    fleet.has_got_no_false_alarm()
