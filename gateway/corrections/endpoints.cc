@@ -295,6 +295,7 @@ json describe(const corrections::Attachment& plan, const json& id) {
           {"last", plan.times.last},
           {"fields", plan.fields},
           {"rolled_up_hours", 0},
+          {"warning", nullptr},
           {"overlap_from", plan.overlap ? json(*plan.overlap) : json()}};
 }
 
@@ -353,6 +354,8 @@ Result<json> attach_by_corrections(query::Reader& reader, const CorrectionWriter
       const Correction& made = step.correction;
       answer["readings"] = step.readings;
       answer["rolled_up_hours"] = step.summarised_hours;
+      DUNLIN_ASSIGN(const std::string broken, breakage_warning(reader, made));
+      if (!broken.empty()) answer["warning"] = broken;
       rows.push_back({id + "." + std::to_string(rows.size() + 1), made.action_name(),
                       json_text(made.streams), made.details(), step.readings});
     }

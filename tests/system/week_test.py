@@ -401,6 +401,8 @@ def evening(rig, sites, false_alarms):
 
 def test_an_ordinary_week_raises_no_alarm(rig):
     (rig.folder / "sys/class/thermal").mkdir(parents=True)
+    for site in "home", "fleet":
+        (rig.folder / f"freezers-{site}").write_text("cold,unit=left t=-20\n")
     home, fleet, false_alarms = Home(rig), Fleet(rig), {}
     for today, morning in enumerate((
             all_is_set_up, the_brokers_restart, old_readings_are_imported_and_a_room_is_renamed,

@@ -12,7 +12,10 @@ import { inOrder } from "../tags";
 import { sentence } from "./rule_preview";
 
 // Times are in microseconds. The readings of the history from `overlap_from` on stay out.
-interface Effect { id: string; readings: number; first: number; last: number; overlap_from: number | null }
+interface Effect {
+  id: string; readings: number; first: number; last: number; overlap_from: number | null;
+  warning: string | null;
+}
 
 const LISTED_MAX = 50, LIKELY_MAX = 5;
 
@@ -159,6 +162,7 @@ export async function attachHistory(sensor: Sensor, signal: AbortSignal,
         effect.readings > 0 && `, from ${minute(effect.first)} to ${minute(effect.last)}`, "."),
       effect.overlap_from !== null && muted(`Its readings from ${minute(effect.overlap_from)} on ` +
         "stay out, because this sensor has its own."),
+      effect.warning && h("p", { class: "rule-warning" }, effect.warning),
       chosen!.stream !== sensor.stream && h("p", {}, muted("The sensor gets a copy, and the history stays.")));
       confirm.disabled = false;
       if (effect.readings) await showChart(mine, effect);
