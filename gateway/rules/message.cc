@@ -214,13 +214,12 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
   const std::string heading = heading_of(rules::state_name(alert.state), subject.rule);
   const std::string title = sensor.empty() ? heading : heading + " on " + sensor;
   // Other problems may remain, so the end of one does not say that all is well.
-  const std::string text =
-      subject.rule == kProblemRule
-          ? title + ": " + summary
-          : heading + ": " + summary +
-                (subject.off_hours
-                     ? ""
-                     : meaning_of(rules::state_name(alert.state), repeat, subject.retired));
+  const std::string text = subject.rule == kProblemRule
+                               ? title + ": " + summary
+                               : heading + ": " + summary +
+                                     (subject.off_hours ? ""
+                                                        : meaning_of(rules::state_name(alert.state),
+                                                                     repeat, subject.retired));
   Message message{episode + "-" + rules::state_name(alert.state),
                   query::printable(text + details_of(alert, unnotified, audience.zone)),
                   {},

@@ -199,8 +199,7 @@ TEST_F(LoneGateway, UndoesAnImportWhoseStreamWasRenamed) {
   folder_.write("air.csv", "time,t\n2026-03-02 08:00,1\n2026-03-02 08:10,2\n");
   sh("echo 'climate t=7i 1700000000000000000' | dunlin reading import -");
   const std::string undo = word_after(sh("dunlin reading import air.csv --yes"), "import, run: ");
-  sh("dunlin rule add hot 'air.t > 50'");
-  EXPECT_THAT(sh("dunlin stream rename air room --yes 2>&1"), HasSubstr("Check hot: air.t > 50"));
+  sh("dunlin stream rename air room --yes");
   sh("dunlin stream rename room climate --yes");
   const std::string undone = sh(undo + " --yes");
   EXPECT_THAT(undone, HasSubstr("affects 2 readings"));

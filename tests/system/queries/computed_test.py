@@ -463,7 +463,7 @@ def test_a_formula_speaks_in_the_words_of_the_owner(fleet):
     condition = gate.ask("/v1/formula", {"formula": "increase(water.total, 1h) > 300"})["condition"]
     put_rule(gate, "leak", condition.replace("\n", "\nevery 1s\n", 1), notify="quick")
     same("reading", fleet.await_messages("leak", ["firing"])[0]["reading"], "total rose by 600 L within 1 hour")
-    gate.sql(f"UPDATE water SET total = 8200 WHERE time > {last - 80 * MINUTE}")  # the meter stands still
+    write(gate, "water", "total", [(last + SECOND, 8500)])  # the meter corrects itself
     same("end", fleet.await_messages("leak", ["firing", "ok"])[1]["summary"],
          "Water meter (Cellar): the increase of total within 1 hour is no longer above 300 L.")
 

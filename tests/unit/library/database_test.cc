@@ -51,10 +51,12 @@ TEST(Handle, ACallbackGetsEarlierEventsAndCannotCloseItsHandle) {
   std::promise<std::pair<std::string, Errc>> seen;
   bool is_first = true;
   DUNLIN_ASSERT_OK(database->on_event([&](const Event& event) {
-    if (event.kind != Event::Kind::change || event.subject != "kv" || !*database->get("valve"))
+    // A later event may come while the handle closes.
+    if (!is_first || event.kind != Event::Kind::change || event.subject != "kv" ||
+        !*database->get("valve"))
       return;
-    if (std::exchange(is_first, false))
-      seen.set_value({**database->get("valve"), database->close().error().code});
+    is_first = false;
+    seen.set_value({**database->get("valve"), database->close().error().code});
   }));
   EXPECT_EQ(seen.get_future().get(), std::pair(std::string("open"), Errc::invalid_argument));
   DUNLIN_ASSERT_OK(database->close());
