@@ -7,6 +7,7 @@
 #include <sqlite3.h>
 #include "cli/commands/commands.h"
 #include "common/node/transport/mqtt/proxy.h"
+#include "gateway/formulas/value.h"
 
 namespace {
 
@@ -28,5 +29,6 @@ int main(int argc, char** argv) {
   std::signal(SIGPIPE, on_broken_pipe);
   dunlin::hide_proxies_from_paho();
   sqlite3_hard_heap_limit64(256 << 20);  // a query may use views that another node has defined
+  dunlin::formulas::enable();
   return dunlin::cli::run_dunlin({argv + 1, argv + argc});
 }

@@ -5,6 +5,7 @@ set(features
   history
   consensus
   manage
+  formulas
   rules
   corrections
   influxql
@@ -20,9 +21,11 @@ set(features
 # Compaction makes rollups, and the preview of retention tries them. This is compiled for speed.
 dunlin_library(rollup_builder SOURCES rollup_builder.cc DEPS dunlin::series)
 
+dunlin_library(corrected_rules SOURCES corrected_rules.cc DEPS dunlin::fleet dunlin::rules)
+
 dunlin_library(gateway
-  SOURCES declared_names.cc feature.cc remote_server.cc
-  DEPS dunlin::api dunlin::fleet dunlin::inputs dunlin::query_views dunlin::remote_node dunlin::retention dunlin::rollup_builder dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
+  SOURCES feature.cc remote_server.cc
+  DEPS dunlin::api dunlin::corrected_rules dunlin::fleet dunlin::inputs dunlin::query_views dunlin::remote_node dunlin::retention dunlin::rollup_builder dunlin::rule_engine dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 
 # Each folder becomes the library dunlin::gateway_NAME, and may use the features before it.

@@ -17,6 +17,7 @@
 #include "common/node/node.h"
 #include "common/tables/service/table_service.h"
 #include "gateway/feature.h"
+#include "gateway/formulas/value.h"
 #include "gateway/list.h"
 #include "gateway/manage/own_inputs.h"
 #include "gateway/users/accounts.h"
@@ -178,6 +179,7 @@ int main(int argc, char** argv) {
   // Let the threads share one heap for each core. With glibc's default of eight for each core,
   // each thread has its own, and no other thread can use what it has freed.
   mallopt(M_ARENA_MAX, static_cast<int>(std::max(2U, std::thread::hardware_concurrency())));
+  formulas::enable();
   inputs::RunningInputs running;
   const daemon::Program program{"dunlin-gateway", Role::gateway,
                                 std::bind_front(gateway::configure, std::ref(running)),

@@ -21,6 +21,7 @@ constexpr std::pair<const char*, const char*> kNouns[] = {
     {"retention", "Choose how long the gateways keep readings"},
     {"table", "Manage the replicated tables"},
     {"kv", "Share keys and values with the whole fleet"},
+    {"formula", "Compute values that no sensor measures"},
     {"rule", "Watch readings, send alerts and switch outputs"},
     {"sink", "Check the sinks, which copy readings to other systems"},
     {"fleet", "Show lag and gaps, and manage the fleet's authority"},
@@ -100,7 +101,8 @@ std::unique_ptr<CLI::App> make_parser(Command& chosen) {
                          add_fleet_commands,      add_device_commands,     add_enrol_commands,
                          add_user_commands,       add_token_commands,      add_image_commands,
                          add_backup_commands,     add_quarantine_commands, add_context_commands,
-                         add_input_commands,      add_group_commands,      add_shell_commands})
+                         add_input_commands,      add_group_commands,      add_formula_commands,
+                         add_shell_commands})
     add(*app, chosen);
   return app;
 }

@@ -49,6 +49,7 @@ void add_input_commands(CLI::App& app, Command& chosen);
 void add_settings_commands(CLI::App& app, Command& chosen);
 void add_run_commands(CLI::App& app, Command& chosen);
 void add_link_commands(CLI::App& app, Command& chosen);
+void add_formula_commands(CLI::App& app, Command& chosen);
 void add_rule_commands(CLI::App& app, Command& chosen);
 void add_sink_commands(CLI::App& app, Command& chosen);
 void add_update_command(CLI::App& app, Command& chosen);

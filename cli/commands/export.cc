@@ -8,6 +8,7 @@
 #include "cli/commands/completeness.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
+#include "common/base/time_parser.h"
 #include "common/base/time_zone.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/output/export_format.h"
@@ -17,7 +18,7 @@ namespace dunlin::cli {
 namespace {
 
 struct ExportOptions {
-  std::string every, aggregate, fill, hold;
+  std::string every, aggregate, fill, hold, delimiter, decimal;
   std::string from, to, timezone, format = "csv", compression = "none";
   std::vector<std::string> devices, tags, group_by;
 };
@@ -35,6 +36,9 @@ Result<nlohmann::json> export_request(const ExportOptions& options, const NodeAr
       {"stream", args.stream},        {"original", args.original},
       {"devices", options.devices},   {"every", options.every},
       {"timezone", options.timezone}, {"format", args.format == "json" ? "jsonl" : options.format}};
+  if (!options.delimiter.empty())
+    request["delimiter"] = options.delimiter == "tab" ? "\t" : options.delimiter;
+  if (!options.decimal.empty()) request["decimal"] = options.decimal;
   std::optional<TimeZone> zone;
   if (!options.timezone.empty()) {
     DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
@@ -53,6 +57,11 @@ Result<nlohmann::json> export_request(const ExportOptions& options, const NodeAr
   query::TimeSpan range{request.value("from", INT64_MIN),
                         options.to.empty() ? INT64_MAX : request["to"].get<UtcMicros>() - 1};
   if (range.empty()) return {Errc::invalid_argument, "--from must be earlier than --to"};
+  // Only the node knows the zone of a view or a computed value.
+  for (const auto& [key, text] : {std::pair("from", options.from), std::pair("to", options.to)}) {
+    if (!zone && text.find('-') != text.npos && TimeParser(TimeZone()).parse(text))
+      request[key] = text;
+  }
   if (query::SeriesRequest periods; !options.every.empty()) {
     if (!periods.set_buckets(options.every, zone).ok())
       return {Errc::invalid_argument, "write --every like 10s, 15m, 1h, 1d, 1w, 1mo or 1y"};
@@ -104,7 +113,8 @@ void add_export_command(CLI::App& app, Command& chosen) {
                   "Print the readings of a stream, or their aggregates, for other "
                   "programs. The rows are sorted by device and time",
                   [options](const NodeArguments& args) { return export_readings(*options, args); })
-          .with("stream", &NodeArguments::stream, "Name of the stream")
+          .with("stream", &NodeArguments::stream,
+                "Name of the stream, the view or the computed value")
           .with_original()
           .with_json();
   add_wait_complete(exporting);
@@ -142,8 +152,13 @@ void add_export_command(CLI::App& app, Command& chosen) {
       ->allow_extra_args(false);
   command
       ->add_option("-o,--format", options->format,
-                   "Print csv, jsonl, or line for InfluxDB (default: csv)")
-      ->check(CLI::IsMember({"csv", "jsonl", "line"}));
+                   "Print csv, wide for CSV with a column for each sensor, jsonl, or line for "
+                   "InfluxDB (default: csv)")
+      ->check(CLI::IsMember({"csv", "wide", "jsonl", "line"}));
+  command->add_option("--delimiter", options->delimiter,
+                      "Separate the cells of CSV with a comma, a semicolon or tab");
+  command->add_option("--decimal", options->decimal,
+                      "Write numbers with this sign. A comma makes the delimiter a semicolon");
   command->add_option("--compression", options->compression, "Compress with gzip or zstd")
       ->check(CLI::IsMember({"gzip", "zstd", "none"}));
 }

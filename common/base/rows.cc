@@ -10,7 +10,8 @@ namespace dunlin {
 
 namespace {
 constexpr std::string_view kTypeNames[] = {"double", "int64", "decimal", "bool", "text", "tag"};
-constexpr std::string_view kFieldKindNames[] = {"", "measurement", "counter", "direction", "state"};
+constexpr std::string_view kFieldKindNames[] = {"",          "measurement", "counter",
+                                                "direction", "state",       "amount"};
 }  // namespace
 
 std::string_view to_string(FieldType type) {
@@ -33,8 +34,8 @@ Result<FieldKind> field_kind_from(std::string_view name) {
   for (std::size_t i = 0; i < std::size(kFieldKindNames); ++i) {
     if (kFieldKindNames[i] == name) return static_cast<FieldKind>(i);
   }
-  return {Errc::invalid_argument,
-          "unknown kind \"" + std::string(name) + "\" (measurement, counter, direction, state)"};
+  return {Errc::invalid_argument, "unknown kind \"" + std::string(name) +
+                                      "\" (measurement, counter, direction, state, amount)"};
 }
 
 // These functions fill the cell in place, because copying a cell just written stalls the processor.

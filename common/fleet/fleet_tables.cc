@@ -366,6 +366,22 @@ Result<void> PlanWriter::put_default_rule(const Plan::ScopedRule& rule) const {
   return {};
 }
 
+Result<void> PlanWriter::put_formula(const std::string& name, const std::string& formula) const {
+  DUNLIN_TRY(tables.write_as(
+      user, "REPLACE INTO fleet_settings(scope, key, value, time) VALUES(?, ?, ?, ?)",
+      {series::kFormulaScope, name, formula, now}));
+  return {};
+}
+
+Result<std::string> PlanWriter::remove_formula(const std::string& name) const {
+  const std::string row = " FROM fleet_settings WHERE scope = ? AND key = ?";
+  const SqlValues key{series::kFormulaScope, name};
+  DUNLIN_ASSIGN(const SqlResult found, tables.query("SELECT value" + row, key));
+  if (found.rows.empty()) return {Errc::not_found, "no computed value is called " + name};
+  DUNLIN_TRY(tables.write_as(user, "DELETE" + row, key));
+  return text_in(found.rows[0][0]);
+}
+
 Result<Plan::ScopedRule> PlanWriter::remove_rule(const std::string& name) const {
   DUNLIN_ASSIGN(const Plan::ScopedRule before, existing_rule(tables, name));
   DUNLIN_TRY(tables.write_as(user, "DELETE FROM fleet_rules WHERE name = ?", {name}));

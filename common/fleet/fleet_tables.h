@@ -72,6 +72,10 @@ struct PlanWriter {
   Result<std::optional<Plan::ScopedRule>> put_rule(const Plan::ScopedRule& rule) const;
   // Adds a rule, and notes for good that Dunlin has added it (kDefaultRulesScope).
   Result<void> put_default_rule(const Plan::ScopedRule& rule) const;
+  // Saves a computed value, which the caller has checked.
+  Result<void> put_formula(const std::string& name, const std::string& formula) const;
+  // Returns the removed formula, or `not_found`.
+  Result<std::string> remove_formula(const std::string& name) const;
   // Returns the removed rule, or `not_found`.
   Result<Plan::ScopedRule> remove_rule(const std::string& name) const;
   // Replaces the silence or acknowledgement with the same rule, device and tags. Returns

@@ -11,13 +11,14 @@ dunlin_library(query CORE
     sql/latest_table.cc sql/samples_table.cc sql/series_functions.cc sql/series_table.cc
     sql/table_function.cc
   COLD
-    field_kinds.cc inspect.cc request.cc warnings_json.cc sql/case_check.cc sql/column_types.cc
-    sql/constraints.cc sql/labels_table.cc sql/operands.cc sql/statement.cc sql/time_rewrite.cc
+    computed.cc field_kinds.cc inspect.cc request.cc warnings_json.cc sql/case_check.cc
+    sql/column_types.cc sql/constraints.cc sql/labels_table.cc sql/operands.cc sql/statement.cc
+    sql/time_rewrite.cc
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
-# Only charts, exports and rules take a view for a stream.
+# Only charts, exports and rules take a view for a stream, and name sensors.
 dunlin_library(query_views
-  COLD views.cc
+  COLD declared_names.cc views.cc
   DEPS dunlin::query
   PRIVATE_DEPS nlohmann_json::nlohmann_json)

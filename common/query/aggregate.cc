@@ -33,7 +33,7 @@ Aggregate auto_aggregate() {
 }
 
 Aggregate aggregate_for(FieldKind kind) {
-  constexpr const char* kByKind[] = {"mean", "mean", "increase", "circular_mean", "last"};
+  constexpr const char* kByKind[] = {"mean", "mean", "increase", "circular_mean", "last", "sum"};
   return *parse_aggregate(kByKind[static_cast<std::size_t>(kind)]);
 }
 

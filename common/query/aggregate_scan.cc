@@ -34,7 +34,7 @@ std::optional<SeriesCursor::Hints::Buckets> archive_buckets(BucketLayout& layout
     const std::int64_t unit = !request.zone ? kDayMicros : kHourMicros / (hours ? 1 : 4);
     step = std::gcd(std::gcd(step, request.offset), unit);
   }
-  if (step % 1000 != 0) return std::nullopt;
+  if (step % 1000 != 0 || !request.edges.empty()) return std::nullopt;
   return {{step, std::bind_front(&BucketLayout::bucket_at, &layout)}};
 }
 
@@ -48,29 +48,45 @@ bool picks_values(const SeriesRequest& request) {
          });
 }
 
+bool uses_held_values(const Aggregate& aggregate) {
+  const std::string_view name = aggregate.type->name;
+  return name == "mean" || name == "min" || name == "max";
+}
+
 }  // namespace
 
 AggregateScan::AggregateScan(Snapshot& context, SeriesRequest request, ChosenFields fields)
     : context_(context),
       fields_(std::move(fields)),
+      computed_(ComputedValues::of(context, *fields_.stream)),
       request_(with_labels(with_choices(std::move(request)))),
       layout_(request_, fields_.columns.size()),
       shared_(layout_, context.read_set) {
   if (request_.stored) fields_.show_all_as_stored();
+  shared_.computed = computed_ != nullptr;
 }
 
 // ---- kinds ----
 
-// Appends each aggregate that `auto` may stand for.
+// Appends each aggregate that `auto` may stand for, and the mean of a computed value that holds.
 SeriesRequest AggregateScan::with_choices(SeriesRequest request) {
+  named_ = request.aggregates.size();
   for (const Aggregate& each : request.aggregates) named_inputs_ |= bit_of(each.type->input);
-  if (!request.has_auto()) return request;
-  std::set<FieldKind> possible = kinds_.emplace(context_, fields_).possible(request);
-  if (*possible.rbegin() == FieldKind::measurement) kinds_.reset();
-  if (possible.size() > 1 && request.group_by) possible.insert(FieldKind::measurement);
-  for (const FieldKind kind : possible) {
-    choices_[kind] = request.aggregates.size();
-    request.aggregates.push_back(aggregate_for(kind));
+  ComputedValue::Traits traits{.kind = FieldKind::unknown, .holds = false};
+  if (computed_ != nullptr) traits = computed_->traits(context_).value_or(traits);
+  if (request.has_auto()) {
+    std::set<FieldKind> possible = kinds_.emplace(context_, fields_, traits.kind).possible(request);
+    if (*possible.rbegin() == FieldKind::measurement) kinds_.reset();
+    if (possible.size() > 1 && request.group_by) possible.insert(FieldKind::measurement);
+    for (const FieldKind kind : possible) {
+      choices_[kind] = request.aggregates.size();
+      request.aggregates.push_back(aggregate_for(kind));
+    }
+  }
+  if (traits.holds && std::ranges::any_of(request.aggregates, uses_held_values)) {
+    held_mean_ = request.aggregates.size();
+    request.aggregates.push_back(*parse_aggregate("time_mean"));
+    named_inputs_ |= bit_of(Input::weighted);
   }
   return request;
 }
@@ -117,11 +133,11 @@ void AggregateScan::choose_kinds(const Batch& batch, Member& of_series) {
 // ---- passes ----
 
 Result<void> AggregateScan::start() {
-  const std::size_t named = request_.aggregates.size() - choices_.size();
-  for (const Aggregate& aggregate : std::span(request_.aggregates).first(named)) {
+  for (const Aggregate& aggregate : std::span(request_.aggregates).first(named_)) {
     if (request_.fill == SeriesRequest::Fill::linear && !aggregate.type->linear)
       return {Errc::invalid_argument, aggregate.type->name + " takes no linear fill"};
   }
+  if (computed_ != nullptr) return read_computed();
   if (request_.hold > 0 && !layout_.holds() && !layout_.fills) {
     return {Errc::invalid_argument,
             "hold applies only to time_mean, integral, durations, and a previous or linear fill"};
@@ -146,11 +162,28 @@ Result<void> AggregateScan::start() {
   return {};
 }
 
+Result<void> AggregateScan::read_computed() {
+  by_key_.emplace();
+  DUNLIN_ASSIGN(computed_cursor_,
+                computed_->open(context_, request_, ComputedValue::Use::aggregates));
+  while (true) {
+    DUNLIN_ASSIGN(const Batch* const batch, computed_cursor_->next());
+    if (batch == nullptr) break;
+    DUNLIN_TRY(add_ordered(*batch));
+    const UtcMicros time = batch->size() > 0 ? batch->times[0] : batch->rollups[0].time();
+    if (layout_.needs(Input::totals) && request_.range().contains(time))
+      DUNLIN_TRY(add_totals(*batch));
+  }
+  const UtcMicros end = end_of_holding();
+  for (Member& each : std::exchange(members_, {})) finish(each, end);
+  return {};
+}
+
 AggregateScan::Member& AggregateScan::member(std::uint32_t series) {
   if (series >= members_.size()) members_.resize(series + 1);
   Member& found = members_[series];
   if (found.group != nullptr) return found;
-  const Series& of = cursor_->series(series);
+  const Series& of = cursor_ ? cursor_->series(series) : computed_cursor_->series(series);
   GroupBuckets*& group =
       by_key_ ? (*by_key_)[request_.label ? of.label : of.log->node + of.tags] : found.group;
   if (group == nullptr) {
@@ -246,11 +279,12 @@ void AggregateScan::open_ordered() {
     hints.after = {1, kHourMicros};
   Selector selector = request_;
   if (layout_.needs(Input::counter)) {
-    // The step to a reading right after the range still counts. Whether a value is an outlier
-    // depends on its neighbours, which may be outliers too. A jump back may follow the range.
+    // The steps across both ends of the range count in part. Whether a value is an outlier depends
+    // on its neighbours, which may be outliers too. A jump back may follow the range.
     if (!is_open_end(selector.time_max)) selector.time_max += 1;
     hints.before = {ReboundDetector::kValuesMax + 1};
-    hints.after = {ReboundDetector::kValuesMax + (linear ? 2U : 1U)};
+    hints.after = {ReboundDetector::kValuesMax + 2};
+    hints.silent_series = true;
   }
   cursor_.emplace(context_, std::move(selector), fields_, std::move(hints));
 }
@@ -330,6 +364,9 @@ Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
   const Aggregate& named = request_.aggregates[aggregate];
   const Aggregate& asked = named.is_auto() ? chosen(cell) : named;
   const AggregateType& type = *asked.type;
+  if (held_mean_ && uses_held_values(asked)) {
+    if (Value held = held_value(type.name, cell); held.index() != 0) return held;
+  }
   if (type.input == Input::first) return current_->first[cell].value;
   if (type.input == Input::last) return current_->last[cell].value;
   if ((current_->cells[cell].unknown & bit_of(type.input)) != 0) return {};
@@ -344,6 +381,14 @@ Value AggregateScan::value(std::size_t aggregate, std::size_t cell) const {
     return *filled;
   const bool stands = filled && request_.fill == SeriesRequest::Fill::previous;
   return stands && type.filled == AggregateType::Filled::zero ? 0.0 : Value();
+}
+
+// Returns NULL if no value holds in the bucket.
+Value AggregateScan::held_value(std::string_view aggregate, std::size_t cell) const {
+  const Totals& totals = current_->totals[cell];
+  if (totals.min > totals.max) return {};
+  if (aggregate != "mean") return aggregate == "min" ? totals.min : totals.max;
+  return value(*held_mean_, cell);
 }
 
 // Gives a row to each bucket of the range up to the present. A range without a start begins with

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/query/computed.h"
 #include "common/query/field_kinds.h"
 #include "common/query/window_state.h"
 #include "common/series/cursor.h"
@@ -10,6 +11,9 @@ namespace dunlin::query {
 //
 // Totals take one pass in any order, and all else one pass in the order of time. If a request needs
 // both, all its buckets are in memory at once.
+//
+// A computed value has a reading whenever one of its operands has. So its mean, minimum and maximum
+// are those of the values as they hold, or else the operand that reports most often would decide.
 //
 // Errors: those of SeriesCursor, `too_large`, and `invalid_argument` for settings that do not go
 // together.
@@ -43,6 +47,7 @@ class AggregateScan {
   void find_kinds(const Series& series, Member& found);
   void choose_kinds(const Batch& batch, Member& of_series);
   Result<void> start();
+  Result<void> read_computed();
   void open_totals();
   void open_ordered();
   Member& member(std::uint32_t series);
@@ -52,11 +57,15 @@ class AggregateScan {
   void finish(Member& of_series, UtcMicros end);
   Result<GroupBuckets*> read_group();
   Result<void> fill(std::size_t field);
+  Value held_value(std::string_view aggregate, std::size_t cell) const;
   Value value_between(const Point& before, const Point& after, UtcMicros time) const;
 
   Snapshot& context_;
   ChosenFields fields_;
+  const ComputedValue* const computed_;  // null for a stream
   // with_choices() sets the members before `request_`.
+  std::size_t named_ = 0;                     // how many of the `aggregates` the caller has named
+  std::optional<std::size_t> held_mean_;      // the one that stands in for the mean
   std::optional<FieldKinds> kinds_;           // empty unless kinds matter
   std::map<FieldKind, std::size_t> choices_;  // the last of the `aggregates`, which serve `auto`
   Inputs named_inputs_ = 0;                   // those of the other aggregates
@@ -66,7 +75,8 @@ class AggregateScan {
 
   bool started_ = false;
   std::optional<SeriesCursor> cursor_;  // empty once all groups are complete
-  std::deque<Member> members_;          // by the id of the series
+  std::unique_ptr<ComputedCursor> computed_cursor_;
+  std::deque<Member> members_;  // by the id of the series
   std::size_t states_ = 0;
   std::deque<GroupBuckets> groups_;
   // Joins the series of a group, and those of two passes. A single pass for totals needs neither.

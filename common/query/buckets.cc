@@ -34,8 +34,10 @@ UtcMicros BucketLayout::place_expired(UtcMicros time) {
 
 UtcMicros BucketLayout::place(GroupBuckets& group, const Rollup& rollup) {
   if (!rollup.expired) return rollup.times.first;
-  if (request.bucket > 0 && request.bucket < kHourMicros && request.range().contains(rollup.time()))
-    group.hourly.add(rollup.times.first);
+  if (request.range().contains(rollup.time())) {
+    group.has_expired = true;
+    if (request.bucket > 0 && request.bucket < kHourMicros) group.hourly.add(rollup.times.first);
+  }
   return place_expired(rollup.times.first);
 }
 

@@ -43,6 +43,7 @@ struct GroupBuckets {
   };
   std::vector<Choice> choices = {};
   HourlyPoints hourly = {};
+  bool has_expired = false;  // rollups stand in for some deleted readings
 };
 
 // Says what the cells of a request hold, and keeps their memory within limits.

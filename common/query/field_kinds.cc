@@ -11,8 +11,8 @@ const Metadata& metadata_in(const Snapshot& context) {
 
 }  // namespace
 
-FieldKinds::FieldKinds(const Snapshot& context, const ChosenFields& fields)
-    : catalog_(*context.catalog), metadata_(metadata_in(context)) {
+FieldKinds::FieldKinds(const Snapshot& context, const ChosenFields& fields, FieldKind usual)
+    : catalog_(*context.catalog), metadata_(metadata_in(context)), usual_(usual) {
   const auto found = catalog_.streams().find(fields.stream->declared);
   stream_ = found != catalog_.streams().end() ? &found->second : fields.stream;
   for (std::size_t i = 0; i < fields.columns.size(); ++i)
@@ -35,7 +35,7 @@ const std::vector<Field>& FieldKinds::declared_by(const std::string& node) {
   }
   for (const std::string& name : names_) {
     const Field* const best = counting[name];
-    known->second.push_back(best != nullptr ? *best : Field{name});
+    known->second.push_back(best != nullptr ? *best : Field{.name = name, .kind = usual_});
   }
   return known->second;
 }
@@ -43,7 +43,7 @@ const std::vector<Field>& FieldKinds::declared_by(const std::string& node) {
 FieldKind FieldKinds::kind_in(const std::string& device, const Tags& tags,
                               const Field& declared) const {
   return std::max(FieldKind::measurement,
-                  metadata_.describe(stream_->name, device, tags, declared).kind);
+                  metadata_.describe(stream_->declared, device, tags, declared).kind);
 }
 
 std::vector<FieldKind> FieldKinds::of(const Catalog::Log& log, const std::string& tags) {
@@ -74,7 +74,7 @@ std::set<FieldKind> FieldKinds::possible(const Selector& selector) {
   std::set<FieldKind> kinds;
   for (std::size_t i = 0; i < names_.size(); ++i) {
     for (const auto& [shapes, fields] : declared_) kinds.insert(kind_in("", {}, fields[i]));
-    for (const auto* const row : metadata_.rows_of(stream_->name, names_[i])) {
+    for (const auto* const row : metadata_.rows_of(stream_->declared, names_[i])) {
       const auto passes = [&](const TagCondition& test) {
         return allows(test.values, tag_value(row->first.tags, test.key));
       };

@@ -10,7 +10,9 @@ namespace dunlin::query {
 // declares holds only for its own series. It must not outlive the snapshot's transaction.
 class FieldKinds {
  public:
-  FieldKinds(const Snapshot& context, const ChosenFields& fields);
+  // `usual` is the kind of a field that no device declares, as that of a computed value.
+  FieldKinds(const Snapshot& context, const ChosenFields& fields,
+             FieldKind usual = FieldKind::unknown);
 
   // Returns the kind of each field in one series. `tags` is JSON.
   std::vector<FieldKind> of(const Catalog::Log& log, const std::string& tags);
@@ -23,6 +25,7 @@ class FieldKinds {
 
   const Catalog& catalog_;
   const Metadata& metadata_;
+  const FieldKind usual_;
   const Catalog::Stream* stream_ = nullptr;
   std::vector<std::string> names_;
   std::map<std::vector<const Catalog::Shape*>, std::vector<Field>> declared_;

@@ -7,6 +7,7 @@
 #include "common/core/codec/log_state_codec.h"
 #include "common/core/log/internal_stream.h"
 #include "common/core/log/points.h"
+#include "common/query/computed.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/corrections/corrector.h"
 #include "common/series/cursor.h"
@@ -58,7 +59,12 @@ Result<DevicesAndTags> series_of(Snapshot& context, const Catalog::Stream& strea
 Result<bool> describes_a_series(Snapshot& context, const Metadata::Key& key,
                                 std::map<std::string, DevicesAndTags>& known) {
   const auto stream = context.catalog->streams().find(key.stream);
-  if (stream == context.catalog->streams().end()) return false;
+  if (stream == context.catalog->streams().end()) {
+    const ComputedValue* const computed =
+        ComputedValues::find(context, key.stream).value_or(nullptr);
+    return computed != nullptr && key.device.empty() && key.tags.empty() &&
+           computed->traits(context).value_or(ComputedValue::Traits()).series > 0;
+  }
   if (!key.field.empty() &&
       std::ranges::count(stream->second.columns, key.field, &Catalog::Column::name) == 0)
     return false;

@@ -32,6 +32,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/summary_stream.h"
+#include "common/query/computed.h"
 #include "common/query/sql/case_check.h"
 #include "common/query/sql/column_types.h"
 #include "common/query/sql/labels_table.h"
@@ -195,11 +196,12 @@ Result<storage::Statement> prepare_one(storage::Sandbox& db, const std::string& 
 
 // Returns whether a statement may read readings or the names of streams. No correction touches the
 // reports, so devices can be managed without them.
-bool needs_corrections(const SqlOutline& outline, const Catalog& catalog) {
+bool needs_corrections(const SqlOutline& outline, const Catalog& catalog,
+                       const ComputedValues& computed) {
   static const std::set<std::string_view> kReaders = {"samples", "series",   "latest",
                                                       "gaps",    "value_at", "present_stream"};
   for (const storage::Word& word : outline.words) {
-    if (kReaders.contains(word.text)) return true;
+    if (kReaders.contains(word.text) || computed.formulas().contains(word.text)) return true;
     if (catalog.tables().contains("stream_" + word.text)) return true;
     if (catalog.tables().contains(word.text) && word.text != "stream_@reports") return true;
   }
@@ -408,6 +410,9 @@ struct Reader::Impl {
   Result<storage::Statement> compile_noting_reads(const std::string& sql, ReadColumns& reads);
   bool hides_tables(const std::string& sql) const;
   SqlOutline outline_of(const std::string& sql) const;
+  bool has_stream(const std::string& name) const {
+    return catalog->tables().contains("stream_" + name) || computed.formulas().contains(name);
+  }
   std::string prefer_streams(std::string sql);
   Result<void> check_names(const SqlOutline& outline);
   Result<void> check_streams(const SqlOutline& outline, bool compiles);
@@ -430,6 +435,7 @@ struct Reader::Impl {
   std::chrono::nanoseconds used_before{};  // the thread's processor time at `began`
   std::chrono::nanoseconds time_max{};
   bool timed_out = false;
+  bool runs_saved_sql = false;
   bool executing = false;  // a user's statement runs, so its time counts
   std::stop_token stop;
   RowSink* sink = nullptr;   // set during stream_rows()
@@ -439,6 +445,7 @@ struct Reader::Impl {
   std::unique_ptr<const Catalog> catalog;
   std::string catalog_sql;           // the statement for which a partial catalog was loaded
   std::set<std::string> registered;  // the tables of the catalog that SQLite knows
+  std::set<std::string> registered_computed;
   CatalogCounts counts;
   std::int64_t data_version = -1;     // when the catalog was last found current
   std::uint64_t catalog_changes = 0;  // likewise; see storage::count_catalog_changes()
@@ -446,10 +453,11 @@ struct Reader::Impl {
   // What we have read from tables.db.
   std::string tables_path;
   ino_t tables_inode = 0;            // of the file that is open; 0 for none
-  std::int64_t tables_version = -1;  // its data_version when we read the next three members
+  std::int64_t tables_version = -1;  // its data_version when we read the next four members
   Replacements replacements;
   Metadata metadata;
   DeviceLabels labels;
+  ComputedValues computed;
   std::int64_t views_version = -1;           // its schema_version when we created the views
   std::map<std::string, std::string> views;  // the texts by name
   std::set<std::string> weak_names;          // the tables and views that cannot win over a stream
@@ -496,11 +504,13 @@ Result<void> Reader::Impl::configure(storage::Connection file) {
   for (const AggregateType& type : aggregate_types()) {
     if (type.input == AggregateType::Input::numbers) rules.functions.push_back(type.name);
   }
+  rules.functions.insert(rules.functions.end(), {"first", "last", "mean"});
   DUNLIN_ASSIGN(db, Sandbox::enter(std::move(file), std::move(rules)));
 
   context.db = &db;
   context.metadata = &metadata;
   context.labels = &labels;
+  context.computed = &computed;
   context.expired = [this] { return expired(); };
   DUNLIN_TRY(register_device_collation(context));
   DUNLIN_TRY(register_samples(context));
@@ -713,8 +723,10 @@ Result<void> Reader::Impl::read_fleet_tables() {
   DUNLIN_ASSIGN(Replacements new_replacements, Replacements::read(file, schema));
   Result<DeviceLabels> new_labels = DeviceLabels::read(file, schema, new_replacements);
   Result<Metadata> new_metadata = Metadata::read(file, schema);
+  const Result<bool> new_formulas = computed.read(file, schema);
+  if (new_formulas.value_or(false)) invalidate_catalog();  // that declares their tables anew
   // After a failure the version stays, so the next query tries again.
-  if (new_labels.ok() && new_metadata.ok()) tables_version = version;
+  if (new_labels.ok() && new_metadata.ok() && new_formulas.ok()) tables_version = version;
   // Old labels might show a device that has lost its label. Old metadata can stay.
   labels = new_labels.ok() ? *std::move(new_labels) : DeviceLabels();
   if (new_metadata.ok()) metadata = *std::move(new_metadata);
@@ -800,6 +812,7 @@ Result<void> Reader::Impl::begin_current(int kibibytes, const std::string* sql) 
 // Ends the transaction, unless a failed statement already did.
 void Reader::Impl::end() {
   context.cache.reset();
+  computed.forget();
   if (!sqlite3_get_autocommit(db.raw())) (void)db.execute("ROLLBACK");
 }
 
@@ -863,6 +876,8 @@ Result<void> Reader::Impl::replace_catalog(const std::string* only_for) {
   // The virtual tables point into the old catalog, so they must go before it does.
   for (const std::string& name : registered) DUNLIN_TRY(register_table(context, name, false));
   registered.clear();
+  for (const std::string& name : std::exchange(registered_computed, {}))
+    DUNLIN_TRY(register_table(context, name, false));
   catalog = std::move(fresh);
   context.catalog = catalog.get();
 
@@ -872,6 +887,10 @@ Result<void> Reader::Impl::replace_catalog(const std::string* only_for) {
       registered.insert(name);
       DUNLIN_TRY(register_table(context, name, true));
     }
+  }
+  for (const auto& [name, formula] : computed.formulas()) {
+    if (catalog->is_partial() || catalog->tables().contains("stream_" + name)) continue;
+    DUNLIN_TRY(register_table(context, *registered_computed.insert("stream_" + name).first, true));
   }
   counts = now;
   catalog_sql = only_for != nullptr ? *only_for : "";
@@ -950,7 +969,13 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
   const bool may_name_streams =
       statement.ok() ? access.beyond_tables : !statement.error().reason.empty();
   if (may_name_streams) DUNLIN_TRY(check_streams(outline, statement.ok()));
-  if (!statement.ok()) return statement.error();
+  if (!statement.ok()) {
+    Error error = statement.error();
+    if (const std::string advice = advice_on_spelling(outline);
+        !advice.empty() && error.reason != kNoSuchTable)
+      error.context += "; " + advice;
+    return error;
+  }
 
   // SQLite names a column after its expression, so we take the names before any rewrite.
   Prepared prepared{*std::move(statement)};
@@ -958,7 +983,8 @@ Result<Reader::Impl::Prepared> Reader::Impl::prepare(std::string sql,
     prepared.columns.emplace_back(sqlite3_column_name(prepared.statement.raw(), i));
 
   Operands operands(outline, parameters, column_finder(context, reads));
-  DUNLIN_ASSIGN(const RewrittenSql rewritten, rewrite_times(outline, operands, &context.read_set));
+  DUNLIN_ASSIGN(const RewrittenSql rewritten,
+                rewrite_times(outline, operands, &context.read_set, runs_saved_sql));
   prepared.types = result_types(outline, operands, prepared.columns);
   if (rewritten.has_times) access.beyond_tables = true;  // keeps the statement out of the cache
   DUNLIN_TRY(apply_rewrite(rewritten, sql, prepared));
@@ -1013,7 +1039,7 @@ std::string Reader::Impl::prefer_streams(std::string sql) {
     if (!weak_names.contains(word.text)) continue;
     const bool has_schema = outline.is(*at - 1, ".");
     if (has_schema || outline.subqueries.contains(word.text)) continue;
-    if (catalog->tables().contains("stream_" + word.text)) sql.insert(word.begin, " main.");
+    if (has_stream(word.text)) sql.insert(word.begin, " main.");
   }
   return sql;
 }
@@ -1024,7 +1050,7 @@ Result<void> Reader::Impl::check_names(const SqlOutline& outline) {
     const std::string& name = outline.words[at].text;
     if (!weak_names.contains(name) || outline.is(at - 1, ".")) continue;
     access.beyond_tables = true;  // the stream may still come, so do not cache the statement
-    if (!catalog->tables().contains("stream_" + name)) continue;
+    if (!has_stream(name)) continue;
     const char* const schema = views.contains(name) ? "temp." : "tables.";
     return {Errc::invalid_argument, "both a stream and a shared table or view have the name " +
                                         name + "; write stream_" + name + " or " + schema + name};
@@ -1035,7 +1061,7 @@ Result<void> Reader::Impl::check_names(const SqlOutline& outline) {
 // Refuses a statement that needs pending corrections, or that spells a stream ambiguously.
 Result<void> Reader::Impl::check_streams(const SqlOutline& outline, bool compiles) {
   // A correction may also be the rename that the statement needs to compile.
-  if (!corrections_known.ok() && (!compiles || needs_corrections(outline, *catalog)))
+  if (!corrections_known.ok() && (!compiles || needs_corrections(outline, *catalog, computed)))
     return corrections_known.error();
 
   const auto is_ordinary = [this](const std::string& table) {
@@ -1211,15 +1237,24 @@ Result<void> Reader::stream_rows(const std::string& sql, std::span<const Value> 
 }
 
 Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
-  DUNLIN_ASSIGN(const std::optional<Span> raw, span_of_one(stream));
-  // The summaries of withheld readings are a stream of their own.
-  const std::string name = summary_stream_of(stream);
-  if (!impl_->catalog->streams().contains(name)) return raw;
-  DUNLIN_ASSIGN(const std::optional<Span> summarised, span_of_one(name));
-  if (!raw) return summarised;
-  if (!summarised) return raw;
-  const Span both{std::min(raw->first, summarised->first), std::max(raw->last, summarised->last)};
-  return std::optional(both);
+  std::set<std::string> streams{stream};
+  DUNLIN_TRY(scan(QueryLimits().time_max, [&](Snapshot& context) -> Result<void> {
+    DUNLIN_ASSIGN(const ComputedValue* const computed, ComputedValues::find(context, stream));
+    if (computed != nullptr) streams = computed->reads;
+    // The summaries of withheld readings are a stream of their own.
+    for (const std::string& each : std::set(streams)) {
+      if (context.catalog->streams().contains(summary_stream_of(each)))
+        streams.insert(summary_stream_of(each));
+    }
+    return {};
+  }));
+  std::optional<Span> all;
+  for (const std::string& each : streams) {
+    DUNLIN_ASSIGN(const std::optional<Span> one, span_of_one(each));
+    if (one && all) all = {std::min(all->first, one->first), std::max(all->last, one->last)};
+    if (!all) all = one;
+  }
+  return all;
 }
 
 Result<std::optional<Reader::Span>> Reader::span_of_one(const std::string& stream) {
@@ -1295,6 +1330,10 @@ Result<void> Reader::show_originals(bool shown) {
   if (shown != impl_->originals && !impl_->corrections->empty()) impl_->invalidate_catalog();
   impl_->originals = shown;
   return {};
+}
+
+void Reader::run_saved_sql() {
+  impl_->runs_saved_sql = true;
 }
 
 void Reader::limit_series(std::size_t series_max) {

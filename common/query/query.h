@@ -112,6 +112,9 @@ class Reader {
   // `untrusted` if the reader is limited to some devices.
   Result<void> show_originals(bool shown);
 
+  // Makes later statements only warn of what rewrite_times() does not list, as views do.
+  void run_saved_sql();
+
   // Lets later questions by series ask these archives. Their time does not count against a query.
   void use_archives(std::vector<Archive> archives);
 
@@ -124,7 +127,8 @@ class Reader {
   void stop_at(std::stop_token stop);
 
   // Returns the time range of a stream's readings in UTC microseconds, or nothing if none has a UTC
-  // timestamp. Includes the times of which only summaries remain.
+  // timestamp. Includes the times of which only summaries remain. A computed value has the span of
+  // its streams.
   struct Span {
     std::int64_t first = 0, last = 0;
   };

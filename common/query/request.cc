@@ -89,6 +89,11 @@ Result<std::string> read_option(const std::string& text, SeriesRequest& request,
 }  // namespace
 
 TimeSpan SeriesRequest::bucket_at(UtcMicros time) const {
+  if (!edges.empty()) {
+    const auto next = std::ranges::upper_bound(edges, time);
+    return {next == edges.begin() ? INT64_MIN : next[-1],
+            next == edges.end() ? INT64_MAX : *next - 1};
+  }
   if ((!zone && months == 0 && !from_monday) || is_open_end(time)) {
     std::int64_t rest = floor_mod(time, bucket);
     if (offset != 0) rest = floor_mod(rest - offset, bucket);
@@ -100,16 +105,16 @@ TimeSpan SeriesRequest::bucket_at(UtcMicros time) const {
   const std::int64_t origin = from_monday ? kFirstMonday : 0;
   // Returns the UTC at which the bucket with this number begins.
   const auto start = [&](std::int64_t number) {
-    const std::int64_t local =
+    const std::int64_t shown =
         months > 0 ? start_of_month(number * months) : number * bucket + origin;
-    if (!zone) return local + offset;
-    return zone->to_utc(floor_div(local, kSecondMicros)) * kSecondMicros +
-           floor_mod(local, kSecondMicros) + offset;
+    if (!zone) return shown + offset;
+    return zone->to_utc(floor_div(shown, kSecondMicros)) * kSecondMicros +
+           floor_mod(shown, kSecondMicros) + offset;
   };
-  const std::int64_t local =
+  const std::int64_t clock =
       time - offset + (zone ? zone->offset_at(time / kSecondMicros) * kSecondMicros : 0);
   std::int64_t number =
-      months > 0 ? floor_div(month_of(local), months) : floor_div(local - origin, bucket);
+      months > 0 ? floor_div(month_of(clock), months) : floor_div(clock - origin, bucket);
   // The guess may be wrong near a change of the clocks.
   UtcMicros first = start(number), next = start(number + 1);
   while (first > time) next = std::exchange(first, start(--number));
@@ -130,7 +135,7 @@ bool SeriesRequest::has_whole_hours(UtcMicros time) const {
 }
 
 Result<void> SeriesRequest::set_buckets(std::string_view length,
-                                        const std::optional<TimeZone>& local) {
+                                        const std::optional<TimeZone>& in) {
   months = count_before(length, "mo") + 12 * count_before(length, "y");
   from_monday = count_before(length, "w") > 0;
   const Result<std::int64_t> micros = months > 0 ? 31 * kDayMicros * months : parse_length(length);
@@ -141,6 +146,12 @@ Result<void> SeriesRequest::set_buckets(std::string_view length,
   if (*micros % 1000 != 0)
     return {Errc::invalid_argument, "a bucket is a whole number of milliseconds"};
   bucket = *micros;
+  set_zone(in);
+  return {};
+}
+
+void SeriesRequest::set_zone(const std::optional<TimeZone>& in) {
+  local = in;
   // Short buckets keep their length when the clocks change. Hours cannot where the clocks move by
   // half an hour, as on Lord Howe Island.
   const bool moves_by_hours =
@@ -149,7 +160,6 @@ Result<void> SeriesRequest::set_buckets(std::string_view length,
   const bool is_short = bucket < kHourMicros || (bucket == kHourMicros && moves_by_hours);
   zone = is_short ? std::nullopt : local;
   offset = is_short && local ? -local->offset_at(kUsualSecond) * kSecondMicros % bucket : 0;
-  return {};
 }
 
 bool select_buckets(SeriesRequest& request) {

@@ -23,6 +23,10 @@ struct SeriesRequest : Selector {
   // If set, buckets follow the local time of this zone. They must last an hour or more.
   std::optional<TimeZone> zone = {};
   std::int64_t offset = 0;  // moves all buckets by this many microseconds; less than `bucket`
+  std::optional<TimeZone> local = {};  // the zone that the request names, also for short buckets
+  // If these sorted times are given, the buckets begin at them. `bucket` then only says which
+  // resolution the caller shows. They must outlive the request.
+  std::span<const UtcMicros> edges = {};
 
   std::vector<Aggregate> aggregates = {};
   Fill fill = Fill::none;
@@ -48,7 +52,8 @@ struct SeriesRequest : Selector {
 
   // Sets the buckets from a duration such as "15m" or "1d", or from weeks, months or years such as
   // "1w", "3mo" or "1y". Returns `invalid_argument` for other texts.
-  Result<void> set_buckets(std::string_view length, const std::optional<TimeZone>& local = {});
+  Result<void> set_buckets(std::string_view length, const std::optional<TimeZone>& in = {});
+  void set_zone(const std::optional<TimeZone>& in);  // needs `bucket`
 };
 
 // Narrows the time range of a request to the buckets that begin in it. Returns false if none does.

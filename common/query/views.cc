@@ -5,6 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/text.h"
+#include "common/query/computed.h"
+#include "common/series/metadata.h"
 #include "common/series/snapshot.h"
 #include "common/storage/sql_words.h"
 
@@ -54,6 +56,7 @@ Result<bool> read_view_columns(Reader& reader, View& view) {
   for (std::size_t i = 0; i < empty.columns.size(); ++i) {
     const std::string name = lower(empty.columns[i]);
     if (name == "time" && types[i].name == "text") return false;
+    if (name == "time") view.zone = types[i].zone;
     if (name == "device" || name == "node") {
       (name == "node" ? view.has_node : view.has_device) = true;
     } else if (name != "time" && types[i].name != "time") {
@@ -202,6 +205,25 @@ Result<void> check_view_request(const View& view, const SeriesRequest& request) 
   return {};
 }
 
+// Returns the aggregates of a field. Only a kind that a person has set can stand for `auto`.
+Result<std::vector<Aggregate>> aggregates_of(Reader& reader, const View& view,
+                                             const std::string& field,
+                                             const SeriesRequest& request) {
+  std::vector<Aggregate> aggregates = request.aggregates;
+  if (!request.has_auto()) return aggregates;
+  FieldKind kind = FieldKind::unknown;
+  DUNLIN_TRY(reader.scan(kViewTimeMax, [&](Snapshot& context) {
+    kind = context.metadata->describe(view.name, "", {}, Field{field}).kind;
+    return Result<void>();
+  }));
+  if (kind == FieldKind::unknown || kind == FieldKind::counter)
+    return {Errc::invalid_argument, "nothing says whether the rows of " + view.name + "." + field +
+                                        " add up; choose an aggregate such as sum or mean"};
+  std::ranges::replace_if(aggregates, &Aggregate::is_auto, aggregate_for(kind));
+  aggregates.push_back(aggregate_for(kind));  // names the choice
+  return aggregates;
+}
+
 }  // namespace
 
 Result<std::optional<View>> find_view(Reader& reader, const std::string& name) {
@@ -218,6 +240,18 @@ Result<std::optional<View>> find_view(Reader& reader, const std::string& name) {
   if (!has_time)
     return {Errc::invalid_argument, "the view " + name + " has no column time with microseconds"};
   return std::optional(std::move(view));
+}
+
+Result<std::string> own_zone(Reader& reader, const std::string& name) {
+  DUNLIN_ASSIGN(const std::optional<View> view, find_view(reader, name));
+  if (view || reader.catalog().streams().contains(name)) return view ? view->zone : "";
+  std::string zone;
+  DUNLIN_TRY(reader.scan(kViewTimeMax, [&](Snapshot& context) -> Result<void> {
+    DUNLIN_ASSIGN(const ComputedValue* const computed, ComputedValues::find(context, name));
+    if (computed != nullptr) zone = computed->zone;
+    return {};
+  }));
+  return zone;
 }
 
 Result<Table> list_views(Reader& reader) {
@@ -264,6 +298,10 @@ Result<Table> series_of_view(Reader& reader, const View& view, const SeriesReque
   DUNLIN_TRY(check_view_request(view, request));
   View chosen = view;
   if (!request.fields.empty()) chosen.fields = request.fields;
+  std::vector<std::vector<Aggregate>> aggregates;  // by field
+  for (const std::string& field : chosen.fields) {
+    DUNLIN_ASSIGN(aggregates.emplace_back(), aggregates_of(reader, view, field, request));
+  }
   const bool by_device =
       !request.group_by || request.by_device || std::ranges::count(*request.group_by, "device") > 0;
   using Key = std::tuple<UtcMicros, std::string, std::string, Tags>;  // with device and node
@@ -283,7 +321,7 @@ Result<Table> series_of_view(Reader& reader, const View& view, const SeriesReque
       if (whole == nullptr && real == nullptr) continue;
       if (!fields.contains(i)) bytes += 2 * sizeof(ViewCell);
       bytes += fields[i].add(row.time, real != nullptr ? *real : static_cast<double>(*whole),
-                             request.aggregates);
+                             std::span(aggregates[i]).first(request.aggregates.size()));
     }
     return bytes <= kAccumulatorBytesMax;
   };
@@ -298,8 +336,8 @@ Result<Table> series_of_view(Reader& reader, const View& view, const SeriesReque
       SqlValues& row = table.rows.emplace_back(
           SqlValues{time, or_null(node), or_null(device), chosen.fields[field], tags_json(tags)});
       for (std::size_t i = 0; i < request.aggregates.size(); ++i)
-        row.push_back(cell.finish(i, request.aggregates[i].type->name));
-      if (request.has_auto()) row.emplace_back("mean");
+        row.push_back(cell.finish(i, aggregates[field][i].type->name));
+      if (request.has_auto()) row.emplace_back(aggregates[field].back().type->name);
     }
   }
   return table;

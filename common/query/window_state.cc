@@ -21,6 +21,19 @@ UtcMicros time_of_step(UtcMicros from, UtcMicros to) {
 
 }  // namespace
 
+void SilenceWatch::warn(ReadSet& read_set, const std::string& field) const {
+  constexpr double kTimesTheMean = 20, kEnoughPauses = 10;
+  const double others = count_ - 1, longest = static_cast<double>(longest_);
+  if (longest_ <= (others < kEnoughPauses ? kDayMicros : kHourMicros) ||
+      longest * others < kTimesTheMean * (micros_ - longest))
+    return;
+  read_set.warn(
+      Warning::Code::approximate,
+      "A sensor was silent for unusually long, and the answer counts its last value for all that "
+      "time. Set a limit such as hold=15m. The silence began at",
+      utc_second_text(longest_from_) + " for " + field);
+}
+
 WindowState::Shared::Shared(BucketLayout& cells, ReadSet& said)
     : layout(cells),
       read_set(said),
@@ -116,9 +129,13 @@ void WindowState::add(const Batch& batch, std::size_t begin, std::size_t end) {
   };
   if (layout_.holds() || needs(Input::counter)) {
     for (std::size_t row = begin; row < end; ++row) {
-      if (!column.has(row)) continue;
-      leave_hour(batch.times[row]);
-      move_to(sample(row));
+      if (column.has(row)) {
+        leave_hour(batch.times[row]);
+        move_to(sample(row));
+      } else if (shared_.computed) {
+        hold_until(batch.times[row]);
+        last_.reset();
+      }
     }
     keep_text();
   }
@@ -176,6 +193,7 @@ void WindowState::finish(UtcMicros end) {
   warn_of_silence();
   accept_pending();
   flush_rise();
+  warn_of_spreading();
   if (numbers_cell_ && !layout_.request.label)
     layout_.finish(group_, *numbers_cell_, bit_of(Input::numbers));
 }
@@ -250,54 +268,38 @@ void WindowState::move_to(const Sample& sample) {
 
 inline void WindowState::hold_until(UtcMicros until) {
   if (!layout_.holds() || !last_) return;
-  until = std::min(until, last_->time + shared_.hold);
+  if (!shared_.computed) until = std::min(until, last_->time + shared_.hold);
   if (last_->value.is_null()) return mark_unknown({last_->time, until - 1}, kHeldInputs);
-  note_pause(std::min(until, shared_.range.last + 1));
+  // Many sensors rest at zero, as an inverter does at night.
+  const double number = last_->value.as_number().value_or(0);
+  silence_.add(last_->time, std::min(until, shared_.range.last + 1),
+               until > shared_.range.first && number != 0);
   for_each_share(last_->time, until, [&](std::size_t cell, UtcMicros from, UtcMicros to) {
     layout_.feed(group_, cell, kHeldInputs, [&](Accumulator& each) {
       each.hold(last_->value, static_cast<double>(to - from));
     });
+    if (!shared_.computed || !layout_.needs(Input::totals)) return;
+    Totals& totals = group_.totals[cell];
+    totals.min = std::min(totals.min, number);
+    totals.max = std::max(totals.max, number);
   });
 }
 
-void WindowState::note_pause(UtcMicros until) {
-  if (until <= last_->time) return;
-  const std::int64_t pause = until - last_->time;
-  pauses_.count += 1;
-  pauses_.micros += static_cast<double>(pause);
-  // Many sensors rest at zero, as an inverter does at night.
-  if (pause <= pauses_.longest || until <= shared_.range.first ||
-      last_->value.as_number().value_or(0) == 0)
-    return;
-  pauses_.longest = pause;
-  pauses_.longest_from = last_->time;
-}
-
-// Warns of a value that has held far longer than the others, unless the request limits that.
 void WindowState::warn_of_silence() {
-  constexpr double kTimesTheMean = 20, kEnoughPauses = 10;
   // Durations do not warn, because a state may well last for weeks.
   const auto is_area = [](const Aggregate& each) {
     const std::string_view name = each.type->name;
     return name == "integral" || name == "time_mean";
   };
-  if (layout_.request.hold > 0 || std::ranges::none_of(layout_.request.aggregates, is_area)) return;
-  const double others = pauses_.count - 1, longest = static_cast<double>(pauses_.longest);
-  if (pauses_.longest <= (others < kEnoughPauses ? kDayMicros : kHourMicros) ||
-      longest * others < kTimesTheMean * (pauses_.micros - longest))
-    return;
-  shared_.read_set.warn(
-      Warning::Code::approximate,
-      "A sensor was silent for unusually long, and the answer counts its last value for all that "
-      "time. Set a limit such as hold=15m. The silence began at",
-      utc_second_text(pauses_.longest_from) + " for " + name_);
+  if (layout_.request.hold == 0 && !shared_.computed &&
+      std::ranges::any_of(layout_.request.aggregates, is_area))
+    silence_.warn(shared_.read_set, name_);
 }
 
 // Lets the values of a rollup hold, except the last one.
 void WindowState::hold_within(const Rollup& rollup, UtcMicros at) {
   const auto span = static_cast<double>(rollup.times.last - rollup.times.first);
-  if (rollup.pause > 0) pauses_.count += span / static_cast<double>(rollup.pause);
-  pauses_.micros += span;
+  silence_.add_usual(rollup.pause > 0 ? span / static_cast<double>(rollup.pause) : 0, span);
   const Totals& totals = rollup.totals;
   double micros = span;
   if (rollup.pause > shared_.hold) {  // only the longest pause is known, so this is an estimate
@@ -349,6 +351,8 @@ void WindowState::add_sequence(const Rollup& rollup, UtcMicros at, bool whole) {
   const double from = first.value.number(), to = last.value.number();
   if (rollup.resets == 0) steady_ = std::minmax(from, to);
   add_rise(at, {to - from + rollup.resets, micros, first.value.decimals});
+  if (rollup.pause > 0)
+    steps_.add(micros / static_cast<double>(rollup.pause), to - from + rollup.resets, micros);
 }
 
 // Adds values that lie among those of a rollup, so that their order is lost. The increase does not
@@ -395,8 +399,7 @@ void WindowState::accept_pending() {
   pending_.reset();
   if (!before) return;
   const std::int64_t pause = next.time - before->time;
-  const bool spreads =
-      layout_.request.fill == SeriesRequest::Fill::linear && pause > 0 && pause <= shared_.hold;
+  const bool spreads = pause > 0 && pause <= shared_.hold;
   const UtcMicros time = time_of_step(before->time, next.time);
   if (!before->number || !next.number)
     return mark_unknown({spreads ? before->time : time, time}, bit_of(Input::counter));
@@ -415,12 +418,17 @@ void WindowState::accept_pending() {
   }
   const double amount = is_reset(from, to) ? to : to - from;
   const std::uint8_t decimals = std::max(before->decimals, next.decimals);
+  steps_.add(1, amount, static_cast<double>(pause));
   if (!spreads) {
     if (shared_.range.contains(at)) add_rise(at, {amount, static_cast<double>(pause), decimals});
     return;
   }
   for_each_share(before->time, next.time, [&](std::size_t, UtcMicros begin, UtcMicros end) {
     const auto micros = static_cast<double>(end - begin);
+    if (end - begin < pause && amount != 0 && static_cast<double>(pause) > divided_.micros) {
+      divided_ = {1, std::abs(amount), static_cast<double>(pause)};
+      divided_from_ = before->time;
+    }
     add_rise(place(begin), {amount * (micros / static_cast<double>(pause)), micros,
                             end - begin == pause ? decimals : kNoDecimals});
   });
@@ -440,6 +448,20 @@ void WindowState::flush_rise() {
   layout_.feed(group_, rise_place_.cell, bit_of(Input::counter),
                [this](Accumulator& each) { each.rise(rise_); });
   rise_ = {};
+}
+
+// A counter may rest, as that of an inverter does at night. Its next step is then an ordinary one.
+void WindowState::warn_of_spreading() {
+  constexpr double kTimesTheMean = 5;
+  const double others = steps_.count - 1;
+  if (divided_.micros <= static_cast<double>(others < 1 ? kDayMicros : kHourMicros) ||
+      divided_.micros * others < kTimesTheMean * (steps_.micros - divided_.micros) ||
+      divided_.amount * others < kTimesTheMean * (steps_.amount - divided_.amount))
+    return;
+  shared_.read_set.warn(Warning::Code::approximate,
+                        "A counter had a long pause, and the answer spreads its increase evenly "
+                        "over that time. The pause began at",
+                        utc_second_text(divided_from_) + " for " + name_);
 }
 
 void WindowState::warn(const char* sentence, const CounterValue& value) {

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "common/query/buckets.h"
+#include "common/query/silence_watch.h"
 #include "common/series/rollups/counter.h"
-#include "common/series/warnings/read_set.h"
 
 namespace dunlin::query {
 
@@ -19,6 +19,8 @@ class WindowState {
     ReadSet& read_set;
     const TimeSpan range;
     const std::int64_t hold;
+    // The values are those of a ComputedCursor, which has applied `hold` to its operands.
+    bool computed = false;
     std::vector<double> numbers = {};  // room to work in
   };
   // All arguments must outlive the state. `inputs` are those of the layout that the field needs.
@@ -74,7 +76,6 @@ class WindowState {
   bool is_behind(const Sample& sample) const;
   void move_to(const Sample& sample);
   void hold_until(UtcMicros until);
-  void note_pause(UtcMicros until);
   void warn_of_silence();
   void add_sequence(const Rollup& rollup, UtcMicros at, bool whole);
   void hold_within(const Rollup& rollup, UtcMicros at);
@@ -84,6 +85,7 @@ class WindowState {
   void accept_pending();
   void add_rise(UtcMicros time, const Accumulator::Rise& rise);
   void flush_rise();
+  void warn_of_spreading();
   void warn(const char* sentence, const CounterValue& value);
 
   Shared& shared_;
@@ -102,13 +104,7 @@ class WindowState {
   std::vector<TimeSpan> expired_;
   UtcMicros last_raw_ = kAllTimes.first;
 
-  // The pauses between the values, which tell a dead sensor from a slow one.
-  struct Pauses {
-    double count = 0, micros = 0;
-    std::int64_t longest = 0;  // of those that add to an integral
-    UtcMicros longest_from = 0;
-  };
-  Pauses pauses_;
+  SilenceWatch silence_;
 
   // A value of a counter is pending until the next one tells whether it is an outlier.
   std::optional<CounterValue> accepted_, pending_;
@@ -118,6 +114,17 @@ class WindowState {
   std::optional<std::pair<double, double>> steady_;
   Place rise_place_;
   Accumulator::Rise rise_;  // of this series at `rise_place_`
+  // All steps, and the longest one that an edge of a bucket or of the range divides.
+  struct Steps {
+    double count = 0, amount = 0, micros = 0;
+    void add(double more, double rise, double length) {
+      count += more;
+      amount += std::abs(rise);
+      micros += length;
+    }
+  };
+  Steps steps_, divided_;
+  UtcMicros divided_from_ = 0;
 };
 
 }  // namespace dunlin::query

@@ -41,7 +41,8 @@ enum class Verdict {
   no_limit,  // a table has no usable limit for the series
 };
 
-// Returns whether the condition of a rule is SQL (query_rule.h). Condition::parse() refuses it.
+// Returns whether the condition of a rule is SQL (query_rule.h), or a formula after "=". Only
+// gateways run these, and Condition::parse() refuses them.
 bool is_query(std::string_view condition);
 // Returns a condition as lists and messages show it. That of a query is its first comment, or else
 // its beginning on one line.

@@ -40,12 +40,13 @@ std::optional<QueryParts> parts_of_query(std::string_view text) {
 }  // namespace
 
 bool is_query(std::string_view condition) {
-  return parts_of_query(condition).has_value();
+  return condition.starts_with('=') || parts_of_query(condition).has_value();
 }
 
 std::string title_of(std::string_view condition) {
   if (!is_query(condition)) return std::string(condition);
-  condition.remove_prefix(condition.find_first_not_of(kBlanks));
+  if (condition.starts_with('=')) condition.remove_prefix(1);
+  condition.remove_prefix(std::min(condition.find_first_not_of(kBlanks), condition.size()));
   if (condition.starts_with("--")) condition = condition.substr(2, condition.find('\n') - 2);
   std::string title;
   for (const char c : condition) {
@@ -57,16 +58,21 @@ std::string title_of(std::string_view condition) {
   return title;
 }
 
+Result<QueryRule> QueryRule::with_durations(std::string_view every, std::string_view hold) {
+  const Result<Duration> interval = parse_duration(every.empty() ? "1m" : every);
+  if (!interval.ok() || *interval < std::chrono::seconds(1) || *interval > std::chrono::days(1))
+    return {Errc::invalid_argument, "write the interval like \"every 5m\", from 1s to 1d"};
+  const Result<Duration> length = parse_duration(hold.empty() ? "0" : hold);
+  if (!length.ok() || *length < Duration() || *length > std::chrono::days(366))
+    return {Errc::invalid_argument, "write the duration like \"for 10m\", and at most 366d"};
+  return QueryRule{"", *interval, *length};
+}
+
 Result<QueryRule> QueryRule::parse(std::string_view text) {
   const std::optional<QueryParts> parts = parts_of_query(text);
   if (!parts || text.size() > kQueryBytesMax || !is_utf8(text))
     return {Errc::invalid_argument, "a rule's query is a SELECT of at most 12 KiB of UTF-8"};
-  const Result<Duration> every = parse_duration(parts->every.empty() ? "1m" : parts->every);
-  if (!every.ok() || *every < std::chrono::seconds(1) || *every > std::chrono::days(1))
-    return {Errc::invalid_argument, "write the interval like \"every 5m\", from 1s to 1d"};
-  const Result<Duration> hold = parse_duration(parts->hold.empty() ? "0" : parts->hold);
-  if (!hold.ok() || *hold < Duration() || *hold > std::chrono::days(366))
-    return {Errc::invalid_argument, "write the duration like \"for 10m\", and at most 366d"};
+  DUNLIN_ASSIGN(QueryRule rule, with_durations(parts->every, parts->hold));
   const std::vector<storage::Word> words = storage::words_of(parts->sql);
   for (std::size_t i = 0; i < words.size(); ++i) {
     if (storage::is(words, i, ";") || words[i].depth < 0)
@@ -75,7 +81,8 @@ Result<QueryRule> QueryRule::parse(std::string_view text) {
       return {Errc::invalid_argument,
               "a rule has no parameters such as :from; write time > now() - hours(1)"};
   }
-  return QueryRule{std::string(parts->sql.substr(0, words.back().end)), *every, *hold};
+  rule.sql = parts->sql.substr(0, words.back().end);
+  return rule;
 }
 
 }  // namespace dunlin::rules

@@ -14,9 +14,11 @@ struct QueryRule {
   Duration every = std::chrono::minutes(1);
   Duration hold{};  // a row fires once the query has returned it for this long
 
-  // Takes a text for which is_query() is true. Returns `invalid_argument` with advice. It does not
-  // compile the SQL.
+  // Takes a text for which is_query() is true, except a formula. Returns `invalid_argument` with
+  // advice. It does not compile the SQL.
   static Result<QueryRule> parse(std::string_view text);
+  // Returns a rule without SQL. An empty text leaves the default.
+  static Result<QueryRule> with_durations(std::string_view every, std::string_view hold);
 };
 
 }  // namespace dunlin::rules

@@ -118,6 +118,7 @@ class ValueColumn {
   Appended append(const FieldColumn& cells, const Field& declared, bool numeric, std::size_t begin,
                   std::size_t end);
   void append(const ValueColumn& other, std::span<const std::uint32_t> rows);
+  void append(const Datum& value);
   void append_missing(std::size_t count);
   void clear();
   std::size_t bytes() const { return 9 * bits_.size() + texts_.size(); }
@@ -125,7 +126,6 @@ class ValueColumn {
  private:
   // Lower types are the places of a decimal, whose mantissa keeps sums exact.
   enum Type : std::uint8_t { kInteger = 32, kBoolean, kReal, kText, kMissing };
-  void append(const Datum& value);
 
   std::vector<std::int64_t> bits_;
   std::vector<std::uint8_t> types_;

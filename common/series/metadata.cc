@@ -315,6 +315,15 @@ bool Metadata::is_retired(const std::vector<StateName>& states) {
   return states == states_for(true);
 }
 
+std::string symbol_of_unit(const std::string& unit) {
+  constexpr std::pair<std::string_view, const char*> kSymbols[] = {
+      {"Cel", "°C"}, {"%RH", "%"}, {"1", ""}, {"/", ""}, {"By", "B"}, {"m3", "m³"}};
+  for (const auto& [name, symbol] : kSymbols) {
+    if (name == unit) return symbol;
+  }
+  return unit;
+}
+
 bool names_a_direction(std::string_view field) {
   const std::string name = lower(field) + "_";
   const auto has = [&name](const char* part) { return name.find(part) != name.npos; };

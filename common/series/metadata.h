@@ -77,6 +77,12 @@ class Metadata {
   std::size_t invalid_ = 0;
 };
 
+// The rows of fleet_settings with this scope have the name and the formula of a computed value.
+inline constexpr char kFormulaScope[] = "formulas";
+
+// Returns how people write a unit, such as "°C" for "Cel". The console has the same symbols.
+std::string symbol_of_unit(const std::string& unit);
+
 // Returns whether a name such as "winddir" or "heading" suggests a direction.
 bool names_a_direction(std::string_view field);
 

@@ -7,6 +7,10 @@
 #include "common/series/scan/archive.h"
 #include "common/series/warnings/read_set.h"
 
+namespace dunlin::query {
+class ComputedValues;
+}
+
 namespace dunlin::series {
 
 class Metadata;
@@ -24,9 +28,10 @@ struct Snapshot {
   std::function<bool()> expired;  // whether the statement has used up its time
   const Archives* archives = nullptr;
   std::map<std::string, Catalog::Log> archived_devices = {};  // names those that the catalog lacks
-  std::shared_ptr<ScanCache> cache = {};  // null on an agent, and outside of a transaction
-  const Metadata* metadata = nullptr;     // null stands for no rows
-  const DeviceLabels* labels = nullptr;   // never null in the snapshot of a Reader
+  std::shared_ptr<ScanCache> cache = {};      // null on an agent, and outside of a transaction
+  const Metadata* metadata = nullptr;         // null stands for no rows
+  const DeviceLabels* labels = nullptr;       // never null in the snapshot of a Reader
+  query::ComputedValues* computed = nullptr;  // only queries above the cursor use them
   // The names of all columns that the running SQL reads, if they are known.
   std::optional<std::set<std::string>> read_columns = {};
 

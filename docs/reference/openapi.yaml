@@ -132,12 +132,17 @@ paths:
             example: {stream: air}
             schema:
               type: object
-              required: [stream]
               properties:
                 stream: {type: string}
-                format: {type: string, enum: [csv, jsonl, line], default: csv}
-                from: {type: integer, format: int64}
-                to: {type: integer, format: int64}
+                sql: {type: string}
+                format: {type: string, enum: [csv, wide, jsonl, line], default: csv}
+                delimiter: {type: string}
+                decimal: {type: string}
+                fields: {$ref: "#/components/schemas/Texts"}
+                labels: {$ref: "#/components/schemas/Texts"}
+                columns: {type: array, items: {type: object}}
+                from: {oneOf: [{type: integer, format: int64}, {type: string}], description: "Microseconds, or a text such as 2026-03-01 in the zone of the export."}
+                to: {oneOf: [{type: integer, format: int64}, {type: string}]}
                 devices: {$ref: "#/components/schemas/Texts"}
                 tags: {type: object, additionalProperties: {$ref: "#/components/schemas/Texts"}}
                 every: {type: string}
@@ -175,31 +180,13 @@ paths:
       summary: Lists the panels of all dashboards. The column present has the names after renames.
       responses: *rows
 
-  /v1/formula:
-    post:
-      operationId: translateFormula
-      tags: [sql, gateway]
-      summary: Translates a formula into SQL, and stores nothing.
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [formula]
-              properties:
-                formula: {type: string}
-                timezone: {type: string}
-            example: {formula: freezer.temperature > -15}
-      responses:
-        "200":
-          description: A value has `sql` and `view`, and a comparison has `condition`.
-          content:
-            application/json:
-              schema:
-                type: object
-                properties: {sql: {type: string}, view: {type: string}, condition: {type: string}}
-        default: {$ref: "#/components/responses/Problem"}
+  /v1/formulas:
+    get:
+      operationId: listFormulas
+      tags: [readings, gateway, customers]
+      summary: Lists the computed values, or describes one formula.
+      parameters: [{name: formula, in: query, schema: {type: string}}]
+      responses: *rows
 
   /v1/aggregates:
     get:
@@ -850,7 +837,7 @@ paths:
                 field: {type: string}
                 label: {type: string, nullable: true}
                 unit: {type: string, nullable: true}
-                kind: {type: string, nullable: true, enum: [measurement, counter, direction, state, null]}
+                kind: {type: string, nullable: true, enum: [measurement, counter, amount, direction, state, null]}
                 states: {type: object, nullable: true, additionalProperties: {type: string}}
                 position: {type: integer, nullable: true, minimum: 0, maximum: 10000}
                 room: {type: string, nullable: true}
@@ -904,6 +891,25 @@ paths:
             example: {condition: freezer.temperature > -15 for 10m, scope: fleet}
       responses: *object
     delete: {operationId: deleteRule, tags: [management, gateway], summary: Removes a rule., responses: *object}
+  /v1/formulas/{name}:
+    parameters: [{name: name, in: path, required: true, schema: {type: string}, example: fahrenheit}]
+    put:
+      operationId: putFormula
+      tags: [management, gateway]
+      summary: Saves a computed value, or replaces it.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [formula]
+              properties:
+                formula: {type: string}
+                timezone: {type: string}
+            example: {formula: air.t * 1.8 + 32}
+      responses: *object
+    delete: {operationId: deleteFormula, tags: [management, gateway], summary: Removes a computed value., responses: *object}
   /v1/alerts:
     get:
       operationId: listAlerts

@@ -6,16 +6,17 @@ export interface Rows<Row = Value[]> {
   types?: (string | null)[]; zones?: (string | null)[];  // of the columns, where they are known
   units?: (string | null)[];
 }
-export type Kind = "" | "measurement" | "counter" | "direction" | "state";
+export type Kind = "" | "measurement" | "counter" | "amount" | "direction" | "state";
 export type States = Record<string, string>;  // the name of each value
 export interface Field {
   stream: string; name: string; type: string; unit: string;
   kind?: Kind; label?: string; states?: States; position?: number;
   disputed?: boolean;  // writers describe it differently; see fieldByNode()
   mixed?: boolean;  // they name different units or kinds; a missing one differs from none
-  computed?: boolean;  // its stream is a view; see views.ts
+  computed?: boolean;  // its stream is a formula or a view; see views.ts
+  ofView?: boolean;
   reads?: string[];  // the streams with named sensors from which it is computed
-  period?: string;  // a computed value is the total of each such period, such as "1d"
+  period?: string;  // a formula has one value for each such period, such as "1d"
 }
 // With `readOnly`, the node refuses a statement that writes. `range` gives :from and :to, in ms.
 interface Options { limit?: number; signal?: AbortSignal; readOnly?: boolean; range?: number[] }
@@ -86,7 +87,7 @@ export async function request<Answer>(
     const json = response.headers.get("Content-Type")?.includes("json");
     const answer = json
       ? parse(await read(response).catch(noAnswer("The answer broke off."))) : {};
-    if (response.ok) return answer;
+    if (response.ok) return json || path !== "v1/export" ? answer : await response.text() as Answer;
     // A proxy has got a password since the sign-in, and our token takes the place of that password.
     if (response.status === 401 && !json && hasToken()) {
       setToken();

@@ -25,7 +25,7 @@ export async function fieldsOf(subject: Subject): Promise<Field[]> {
       const view = known.has(stream) ? undefined : (await views(age !== undefined)).get(stream);
       // A view that fails has no columns. Its chart should ask anyway, and show the error.
       return (known.get(stream) ?? view?.columns)?.find(each => each.name === name && !isTag(each)) ??
-        { stream, name, type: view ? "double" : "", unit: "", computed: Boolean(view) };
+        { stream, name, type: view ? "double" : "", unit: "", computed: Boolean(view), ofView: Boolean(view) };
     }));
   };
   const fields = await find();

@@ -114,17 +114,6 @@ export function placeholder(title: string, advice = "") {
   return h("p", { class: "card placeholder" }, h("strong", {}, title), muted(prose(advice)));
 }
 
-// Saves rows as a CSV file.
-export function download(name: string, rows: (string | number | bigint | null)[][]) {
-  // A leading apostrophe keeps spreadsheets from running a device's text as a formula.
-  // `dunlin reading import` removes it again, so this rule must equal that of escape_formula().
-  const formula = /^(?!'*[+-][\d.]+$)'*[=+\-@\t\r]/;
-  const quote = (text: string) => `"${text.replace(formula, "'$&").replaceAll('"', '""')}"`;
-  const lines = rows.map(row =>
-    row.map(cell => (typeof cell === "string" ? quote(cell) : cell)).join(",") + "\r\n");
-  saveAs(`${name}.csv`, new Blob(lines, { type: "text/csv" }));
-}
-
 // Hands a file to the browser's downloads.
 export function saveAs(name: string, content: Blob) {
   const href = URL.createObjectURL(content);

@@ -1,6 +1,6 @@
 // Serves the web console, and the endpoints that exist for its pages.
 #include "gateway/feature.h"
-#include "gateway/declared_names.h"
+#include "common/query/declared_names.h"
 
 #include <nlohmann/json.hpp>
 
@@ -118,7 +118,7 @@ Result<void> start_console(Context& context) {
                  "completeness", "original"});
   context.route("GET", "/v1/aggregates", Permission::read_own, list_aggregates);
   context.route("GET", "/v1/metadata", Permission::read_own, [&queries](const http::Request&) {
-    return queries.answer(metadata_with_names, api::QueryPool::Kind::chart);
+    return queries.answer(query::metadata_with_names, api::QueryPool::Kind::chart);
   });
   context.route("GET", "/v1/views", Permission::read,
                 [&queries](const http::Request&) { return queries.answer(query::list_views); });

@@ -26,7 +26,7 @@ import { describe, fieldLabel } from "./metadata";
 import { Page } from "./page";
 import { rangeText } from "./pages/date_picker";
 import { TimeWindow } from "./pages/time_window";
-import { Range, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
+import { Range, Selection, Series, bucketFor, countSeries, idOf, loadChanges } from "./series";
 import { Condition, inOrder } from "./tags";
 import { Swatch, timelineDrawing } from "./timeline";
 
@@ -46,15 +46,19 @@ interface Part {
 }
 // What the points are. The aggregate "" is the mean with its band, and "durations" a timeline.
 // `bucket` is their length in milliseconds, unless `period` names a local period. They cover `range`.
-interface Shown { aggregate: string; period: string; bucket: number; range: Range }
+interface Shown {
+  aggregate: string; period: string; bucket: number; range: Range;
+  selections: Selection[]; asRows: boolean;
+}
 
 // The values of these aggregates add up over time. All others get lines.
 const AS_BARS = ["increase", "integral", "sum", "count"];
 const BY_KIND: Record<string, string> =
-  { measurement: "mean", counter: "increase", direction: "circular_mean" };
+  { measurement: "mean", counter: "increase", amount: "sum", direction: "circular_mean" };
 // No band can summarise states or directions, so their charts show only the first series.
 const SERIES_SHOWN = new Map([["durations", LINES_MAX], ["circular_mean", COLOURS]]);
 const POINTS_MAX = 300_000;  // of all series of a chart together
+const ROW_BYTES_MAX = 20e6;  // of the rows of a view
 
 // Earlier panels leave what they have learned here, which saves requests. `lineCounts` has the
 // number of series of each query. `counters` has the longest span over which a field only rose, so
@@ -62,10 +66,8 @@ const POINTS_MAX = 300_000;  // of all series of a chart together
 const lineCounts = new Map<string, number>(), counters = new Map<string, number>();
 
 // Returns nothing if only the readings can tell. The gateway computes no increase of a view.
-function usualAggregate({ kind = "", computed, period }: Field) {
-  if (!computed || kind === "direction") return BY_KIND[kind];
-  return period ? "sum" : "mean";
-}
+const usualAggregate = ({ kind = "", ofView }: Field) =>
+  (ofView && kind === "counter" ? undefined : BY_KIND[kind]);
 
 function unitOf(unit: string, aggregate: string) {
   if (aggregate === "count" || aggregate === "circular_mean") return "";
@@ -223,6 +225,7 @@ export class Panel {
       const aggregate = chosen || usualAggregate(field);
       if (asStates) await this.request("durations", "");
       else if (aggregate) await this.request(aggregate === "mean" ? "" : aggregate, period);
+      else if (field.ofView) await this.request("", "", true);
       else await this.requestFitting(field, period);
     } finally {
       this.element.removeAttribute("aria-busy");
@@ -245,7 +248,8 @@ export class Panel {
 
   // Loads the points, mostly with one request. Only the answer tells how many series there are. If
   // it has far more than we expected, we count them and ask again for longer buckets.
-  private async request(aggregate: string, chosenPeriod: string) {
+  // With `asRows`, each row of a view is a point.
+  private async request(aggregate: string, chosenPeriod: string, asRows = false) {
     const { span, range, live } = this.window, { options, parts } = this;
     const key = JSON.stringify([this.subject, options]);
     let lines = lineCounts.get(key) ?? 1;
@@ -260,6 +264,7 @@ export class Panel {
     const wanted = asBars ? 60 : asStates ? 400
       : this.extras.coarse ? Math.max(150, width / 3) : width < 700 ? 400 : 1000;
     const fitting = () => {
+      if (asRows) return 1;
       if (!period) return bucketFor(span, wanted, lines);
       const [start, end] = periodAround(range[0], period);
       return end - start;
@@ -273,11 +278,15 @@ export class Panel {
       part.series.load(selection(part), range, bucket,
         { aggregate, period, bytesMax, whole: part.field.computed }))))
         .every(Boolean);
-    const whole = await loadAll(Math.max(2e6, 400 * lines * span / bucket));
+    const whole = await loadAll(asRows ? ROW_BYTES_MAX : Math.max(2e6, 400 * lines * span / bucket));
+    if (asRows && !whole) {
+      this.lines = [];
+      throw new Error("The view has too many rows for this time. Choose an aggregate, such as the mean.");
+    }
     const counts = whole ? parts.map(part => part.series.sources.length)
       : await Promise.all(parts.map(part => countSeries(selection(part), range)));
     lines = counts.reduce((sum, each) => sum + each, 0) || 1;
-    if (lines * span / fitting() > POINTS_MAX) {
+    if (!asRows && lines * span / fitting() > POINTS_MAX) {
       this.lines = [];
       throw new Error(`${number(lines)} series are too many for this chart. Filter or group them.`);
     }
@@ -286,7 +295,7 @@ export class Panel {
       bucket = fitting();
       await loadAll();
     }
-    this.shown = { aggregate, period, bucket, range };
+    this.shown = { aggregate, period, bucket, range, selections: parts.map(selection), asRows };
     // A period that begins at the end of the range lies outside of it.
     this.lines = this.linesOf(period ? -Infinity : range[0] - bucket,
       period || asBars ? range[1] - 1 : range[1], group.length > 0);
@@ -327,6 +336,20 @@ export class Panel {
     });
   }
 
+  // Returns the selections of an export that has what the chart shows. States give their readings.
+  get columns() {
+    if (!this.shown) return [];
+    const { aggregate, period, bucket, range, selections } = this.shown, ofStates = aggregate === "durations";
+    return selections.map(({ stream, fields, nodes, labels, where = [], group = [], byDevice }) => ({
+      stream, fields, devices: nodes, labels, from: Math.floor(range[0]) * 1000, to: Math.ceil(range[1]) * 1000,
+      every: ofStates ? "1ms" : period || `${bucket}ms`,
+      tags: Object.fromEntries(where.map(([key]) =>
+        [key, where.filter(([other]) => other === key).map(([, value]) => value)])),
+      options: [ofStates ? "last" : aggregate || "mean",
+        ...group.length ? [`by=${[...group, byDevice && "device"].filter(Boolean).join(",")}`] : []],
+    }));
+  }
+
   // Returns the labels of the fields that the chart shows.
   get title() {
     const fields = this.lines.length || !this.field ? this.lines.map(line => line.field)
@@ -350,8 +373,9 @@ export class Panel {
     const length = period ? `a local ${PERIODS.get(period)}` : duration(bucket);
     const hourly = this.parts.some(part => part.series.hourly);
     const text = [
-      `Each ${asBars ? "bar" : "point"} is the ${label} of ${length}` +
-        `${hourly ? ", or of an hour where the readings have expired" : ""}.`,
+      shown.asRows ? "Each point is a row of the view."
+        : `Each ${asBars ? "bar" : "point"} is the ${label} of ${length}` +
+          `${hourly ? ", or of an hour where the readings have expired" : ""}.`,
       (shared || group.length > 0) && `It joins all series${shared && ` with the same ${shared}`}.`,
       about?.holds && "A value holds until the next reading.",
     ].filter(Boolean).join(" ");

@@ -13,7 +13,7 @@ import { meets, tagsId } from "./tags";
 type Scope = Pick<Entry, "stream" | "device" | "tags">;
 
 const KINDS: [string, string][] = [["measurement", "Measurement"], ["counter", "Counter"],
-  ["direction", "Direction"], ["state", "State"]];
+  ["amount", "Amount, such as the rain of each interval"], ["direction", "Direction"], ["state", "State"]];
 const NOTHING = { label: null, unit: null, kind: null, states: null, position: null };
 
 const rowsOf = ({ stream, device, tags }: Scope) => entriesOfStream(stream)

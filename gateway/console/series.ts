@@ -1,6 +1,7 @@
 // Loads readings for charts from GET /v1/series.
 import { Rows, Value, request } from "./api";
 import { DAY, HOUR, MINUTE, SECOND, withLocalTimes } from "./format";
+import { localZone } from "./formula";
 import { Condition, Tags, parseTags, tagsId } from "./tags";
 
 // A bucket that begins at `time`. Another aggregate takes the places of mean, min and max.
@@ -76,7 +77,7 @@ function queryOf(selection: Selection, [from, to]: Range, bucket: number, view: 
     ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
     ...(selection.group ?? []).map(tag => ["group_by", tag]),
   ]);
-  if (period) query.set("timezone", Intl.DateTimeFormat().resolvedOptions().timeZone);
+  query.set("timezone", localZone());
   if (aggregate === "durations") query.set("values", "count,durations,last");
   else if (aggregate) query.set("values", `count,${aggregate}`);
   if (selection.byDevice) query.set("by_device", "true");
@@ -173,9 +174,11 @@ export class Series {
     const unmoved = from === this.loaded[0] && to === this.loaded[1];
     if (same && unmoved && this.staleFrom > to + bucket) return true;
     // With other views, a new reading may also change earlier points.
-    const kept = same && !aggregate && !period && !view.whole && !this.warned;
+    // Buckets follow the local time, and only short ones begin at the multiples of their length.
+    const regular = !period && bucket <= HOUR && new Date(to).getTimezoneOffset() * MINUTE % bucket === 0;
+    const kept = same && !aggregate && regular && !view.whole && !this.warned;
     const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to - 1)) : from;
-    const start = Math.max(0, period ? Math.floor(from) : Math.floor(first / bucket) * bucket);
+    const start = Math.max(0, regular ? Math.floor(first / bucket) * bucket : Math.floor(from));
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;
     const path = `v1/series?${queryOf(selection, [start, to], bucket, view)}`;

@@ -6,6 +6,7 @@
 #include "common/api/read/reading_endpoints.h"
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
+#include "common/query/computed.h"
 #include "common/query/sql/column_types.h"
 #include "common/query/views.h"
 #include "common/series/device_labels.h"
@@ -129,8 +130,10 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
     DUNLIN_ASSIGN(question.hold, query::parse_length(*hold));
   }
   std::optional<TimeZone> zone;
-  if (const auto name = request.parameter("timezone")) {
-    const Result<TimeZone> named = TimeZone::from(*name);
+  DUNLIN_ASSIGN(const std::string own,
+                view ? view->zone : query::own_zone(reader, question.stream));
+  if (const auto name = request.parameter("timezone"); name || !own.empty()) {
+    const Result<TimeZone> named = TimeZone::from(name.value_or(own));
     if (!named.ok()) return {Errc::invalid_argument, named.error().context};
     zone = *named;
   }
@@ -151,7 +154,7 @@ query::ColumnTypes types_of(query::Reader& reader, const SeriesRequest& question
   query::ColumnTypes types{{"time", "", zone}, {"text"}, {"text"}, {"text"}};
   const auto describe = [&](series::Snapshot& context) -> Result<void> {
     DUNLIN_ASSIGN(const series::ChosenFields fields,
-                  choose_fields(*context.catalog, question.stream, question.fields));
+                  query::choose_fields(context, question.stream, question.fields));
     std::ranges::copy(query::aggregate_types_of(context, fields, question.aggregates),
                       std::back_inserter(types));
     return {};

@@ -1,17 +1,21 @@
-// Computed values: the shared views with a column `time`. Charts and rules use them like streams.
-import { Field, Rows, isLimited, records, request } from "./api";
+// Computed values: formulas, and the shared views with a column `time`. Charts and rules use them
+// like streams.
+import { Field, Kind, Rows, isLimited, records, request } from "./api";
 import { Catalog } from "./chart_query";
 import { listen } from "./fleet";
 import { DAY } from "./format";
-import { commentOf, periodOf } from "./formula";
 import { changesMetadata, describe, describedStreams, loadMetadata } from "./metadata";
 
-// `sql` is the query after AS. `columns` has its numeric columns and its tags.
-export interface View { name: string; sql: string; columns: Field[] }
+// A view has `sql`, the query after AS. `columns` has the numeric columns and the tags.
+export interface View { name: string; sql?: string; formula?: string; columns: Field[] }
 type Row = Record<"name" | "sql" | "fields" | "tags", string>;
+export interface FormulaRow {
+  name: string; formula: string | null; kind: Kind | null; period: string | null;
+  tags: string; streams: string; problem: string | null;
+}
 
 export const changesViews = (tables: string[]) =>
-  changesMetadata(tables) || tables.includes("sqlite_schema");
+  changesMetadata(tables) || tables.includes("sqlite_schema") || tables.includes("fleet_settings");
 
 let listed: Promise<Map<string, View>> | undefined;
 listen("tables", tables => changesViews(tables) && (listed = undefined));
@@ -22,23 +26,28 @@ export function streamsReadBy(sql: string, all: Pick<View, "name" | "sql">[]) {
   const mentions = (query: string, name: string) => RegExp("(?<![\\w.])(?:temp\\.|stream_)?" +
     `${name.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}(?!\\w)`, "i").test(query);
   for (const query of queries) {
-    for (const view of all) if (mentions(query, view.name)) queries.add(view.sql);
+    for (const view of all) if (view.sql && mentions(query, view.name)) queries.add(view.sql);
   }
   return describedStreams().filter(stream => [...queries].some(query => mentions(query, stream)));
 }
 
 async function listViews() {
-  if (isLimited()) return new Map<string, View>();
-  const [answer] = await Promise.all([request<Rows>("GET", "v1/views"), loadMetadata()]);
-  const rows = records<Row>(answer);
-  return new Map(rows.map(({ name: stream, sql, fields, tags }): [string, View] => {
-    const common = { stream, unit: "", computed: true, period: periodOf(commentOf(sql)),
-      reads: streamsReadBy(sql, rows) };
-    const columns = (json: string, type: string) => (JSON.parse(json) as string[])
-      .map(name => describe(stream, "", {}, { ...common, name, type }));
-    return [stream,
-      { name: stream, sql, columns: [...columns(fields, "double"), ...columns(tags, "tag")] }];
+  const [ofFormulas, ofViews] = await Promise.all([request<Rows>("GET", "v1/formulas"),
+    isLimited() ? undefined : request<Rows>("GET", "v1/views"), loadMetadata()]);
+  const rows = ofViews ? records<Row>(ofViews) : [];
+  const columns = (json: string, common: Omit<Field, "name" | "unit">) => (JSON.parse(json) as string[])
+    .map(name => describe(common.stream, "", {}, { ...common, name, unit: "", computed: true }));
+  const all = records<FormulaRow>(ofFormulas).map(({ name, formula, kind, period, tags, streams }): View => {
+    const common = { stream: name, reads: JSON.parse(streams), period: period ?? undefined };
+    return { name, formula: formula ?? "", columns: [
+      ...columns('["value"]', { ...common, type: "double", kind: kind ?? "measurement" }),
+      ...columns(tags, { ...common, type: "tag" })] };
+  }).concat(rows.map(({ name, sql, fields, tags }) => {
+    const common = { stream: name, ofView: true, reads: streamsReadBy(sql, rows) };
+    return { name, sql, columns: [...columns(fields, { ...common, type: "double" }),
+      ...columns(tags, { ...common, type: "tag" })] };
   }));
+  return new Map(all.map(each => [each.name, each]));
 }
 
 // Returns the views by name. It asks the gateway only after a change, or with `anew`.

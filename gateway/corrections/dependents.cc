@@ -3,11 +3,9 @@
 #include <algorithm>
 
 #include "common/base/problem.h"
-#include "common/base/telemetry/log.h"
 #include "common/base/text.h"
-#include "common/query/views.h"
 #include "common/rules/condition.h"
-#include "gateway/rules/formula.h"
+#include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
 
@@ -64,8 +62,8 @@ SELECT type, name, sql FROM tables.dunlin_schema WHERE name NOT GLOB 'fleet_*' O
                return found.ok() && !found->rows.empty();
              });
     };
-    const bool follows = (kind == "rule" && !rules::is_query(sql)) || kind == "index" ||
-                         rules::is_formula(sql.substr(std::min(sql.find("-- "), sql.size())));
+    const bool follows =
+        (kind == "rule" && (!rules::is_query(sql) || rules::formula_in(sql))) || kind == "index";
     if (kind == "table" ? std::ranges::any_of(correction.tags, is_in_table)
                         : !follows && std::ranges::any_of(former, is_in_sql) &&
                               std::ranges::any_of(correction.streams, is_in_sql))
@@ -74,27 +72,6 @@ SELECT type, name, sql FROM tables.dunlin_schema WHERE name NOT GLOB 'fleet_*' O
   if (broken.empty()) return std::string();
   return "These keep the former name, and will break until you change them: " +
          joined(broken, ", ") + ".";
-}
-
-void renew_formulas(query::Reader& reader, const CorrectionWriter& writer,
-                    const series::Corrections& before) {
-  const Result<query::Table> views =
-      reader.query("SELECT name, sql FROM tables.dunlin_schema WHERE type = 'view'");
-  for (const SqlValues& row : views.ok() ? views->rows : std::vector<SqlValues>()) {
-    const std::string &name = std::get<std::string>(row[0]), &sql = std::get<std::string>(row[1]);
-    const auto renew = [&]() -> Result<void> {
-      const std::string saved = sql.substr(std::min(sql.find("-- "), sql.size()));
-      DUNLIN_ASSIGN(const std::string query, rules::renamed_view(reader, saved, before));
-      if (query.empty()) return {};
-      DUNLIN_TRY(writer.tables.write_as(writer.user,
-                                        "DROP VIEW " + double_quoted(name) + "; CREATE VIEW " +
-                                            double_quoted(name) + " AS\n" + query,
-                                        {}));
-      return {};
-    };
-    if (const Result<void> done = renew(); !done.ok())
-      telemetry::warn("formula_not_renewed", {{"view", name}, {"error", done.error().message()}});
-  }
 }
 
 }  // namespace dunlin::gateway

@@ -509,10 +509,8 @@ http::Response correct_by_sql(Queries& queries, CorrectionWriter writer, tables:
         prepare_correction(reader, writer, **std::move(request));
     if (!prepared.ok()) return plan_problem(prepared.error());
     const std::string warning = correction_warning(reader, *prepared);
-    const Result<series::Corrections> before = corrections_of(reader);
     const Result<MadeCorrection> made = record_correction(writer, *prepared, write.dry_run);
     if (!made.ok()) return plan_problem(made.error());
-    if (before.ok() && !write.dry_run) renew_formulas(reader, writer, *before);
     const corrections::Preview& preview = made->preview;
     json answer{{"changed", preview.readings}, {"entry", made->written.entry},
                 {"columns", json::array()},    {"rows", json::array()},
@@ -544,9 +542,7 @@ void add_correction_endpoints(Context& context) {
           QueryPool::Kind::other,
           [handle, writer = writer_for(request.user), asked = http::Request{.body = request.body}](
               query::Reader& reader, http::Deferred& out, const std::stop_token&) {
-            const Result<series::Corrections> before = corrections_of(reader);
             const Result<json> answer = handle(reader, writer, asked);
-            if (before.ok() && answer.ok()) renew_formulas(reader, writer, *before);
             end_with(out, answer.ok() ? http::Response{.body = json_text(*answer) + "\n"}
                                       : plan_problem(answer.error()));
           });

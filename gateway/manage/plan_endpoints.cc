@@ -139,7 +139,7 @@ void change_metadata(Body& body, series::Metadata::Row& row) {
   change("room", row.unit, line, "a room is one line of at most 64 bytes");
   change("retired", row.states, retired, "retired is true, false or null");
   change("unit", row.unit, line, "a unit is one line of at most 64 bytes");
-  change("kind", row.kind, kind, "kind is measurement, counter, direction or state");
+  change("kind", row.kind, kind, "kind is measurement, counter, amount, direction or state");
   change("states", row.states, states, "states maps at most 16 values to names of 1 to 32 bytes");
   change("position", row.position, position, "position is a whole number from 0 to 10000");
 }

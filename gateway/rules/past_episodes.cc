@@ -5,10 +5,10 @@
 #include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/query/output/format_table.h"
-#include "gateway/manage/corrected_rules.h"
+#include "gateway/corrected_rules.h"
 #include "gateway/rules/backtest.h"
-#include "gateway/rules/formula.h"
 #include "gateway/rules/query_rules.h"
+#include "gateway/rules/saved_condition.h"
 #include "gateway/rules/wording.h"
 
 namespace dunlin::gateway {

@@ -7,9 +7,11 @@
 #include "common/base/request_budget.h"
 #include "common/base/text.h"
 #include "common/node/completeness.h"
+#include "common/query/sql/time_rewrite.h"
 #include "common/series/snapshot.h"
-#include "gateway/rules/formula.h"
+#include "gateway/formulas/condition.h"
 #include "gateway/rules/rule_manager.h"
+#include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
 
@@ -86,13 +88,17 @@ bool has_arrived(const std::future<Value>& future) {
 }  // namespace
 
 Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& condition) {
-  DUNLIN_ASSIGN(const std::string sql, rules::present_query(reader, condition));
+  DUNLIN_ASSIGN(const rules::QueryRule rule, rules::query_rule_of(condition));
   AlertRows rows;
   std::map<std::string, NodeId> nodes;  // by name and by id
   std::map<NodeId, std::size_t> counts;
   std::map<Id, SqlValue> times;
   const auto add = [&](AlertRow row) -> Result<void> {
     const bool is_stale = row.no_data.index() != 0;
+    if (row.no_data == SqlValue(std::string("all stale"))) {
+      rows.all_stale = true;
+      return {};
+    }
     rows.unmatched = rows.unmatched || row.no_data == SqlValue(std::string("no series"));
     const auto device = nodes.find(nodes.contains(row.node) ? row.node : row.device);
     const bool has_device = device != nodes.end() && !device->first.empty();
@@ -122,7 +128,8 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& cond
   const auto deadline = thread_processor_time() + time_max;
   const auto take = [&](const query::Table& part) -> Result<void> {
     if (thread_processor_time() > deadline) return {Errc::timeout, "it takes over 5 s"};
-    const query::ColumnTypes& types = reader.column_types();
+    const query::ColumnTypes types =
+        rule.sql.empty() ? query::ColumnTypes(part.columns.size()) : reader.column_types();
     for (const SqlValues& cells : part.rows) {
       AlertRow row;
       for (std::size_t i = 0; i < cells.size(); ++i) row.add(part.columns[i], types[i], cells[i]);
@@ -156,8 +163,18 @@ Result<AlertRows> AlertRows::read(query::Reader& reader, const std::string& cond
     return {};
   };
   DUNLIN_TRY(reader.scan(time_max, read_names));
-  reader.read_set() = {};
-  DUNLIN_TRY(reader.export_rows(sql, time_max, take));
+  if (const std::optional<std::string> text = rules::formula_in(condition)) {
+    DUNLIN_ASSIGN(const formulas::Formula formula, formulas::parse_with(reader, *text));
+    reader.read_set() = {};
+    DUNLIN_ASSIGN(const query::Table all, formulas::test_condition(reader, formula));
+    DUNLIN_TRY(take(all));
+  } else {
+    reader.read_set() = {};
+    DUNLIN_TRY(reader.export_rows(rule.sql, time_max, take));
+  }
+  for (const Warning& each : reader.read_set().warnings()) {
+    if (each.text.starts_with(query::kDoubtfulSql)) rows.doubt = each.text;
+  }
   DUNLIN_TRY(reader.scan(time_max, read_streams));
   return rows;
 }
@@ -281,6 +298,7 @@ QueryRules::Run QueryRules::run(const std::string& rule, const std::string& cond
   Result<query::Reader> reader = query::Reader::open(log_path_);
   if (!reader.ok()) return {reader.error()};
   reader->stop_at(std::move(stop));
+  reader->run_saved_sql();
   Run done{AlertRows::read(*reader, condition)};
   done.took = std::chrono::duration_cast<Duration>(thread_processor_time());
   if (!done.rows.ok()) return done;
@@ -319,10 +337,12 @@ void QueryRules::take(Hosted& hosted, const ManagedRule& rule, const Run& run,
   if (hosted.failure) return;
   hosted.has_run = true;
   hosted.unmatched = run.rows->unmatched;
+  hosted.all_stale = run.rows->all_stale;
   hosted.holds_back = false;
   hosted.names = run.rows->names;
   hosted.streams = run.rows->streams;
   hosted.skipped = run.rows->skipped;
+  hosted.doubt = run.rows->doubt;
   const bool recounted =
       std::exchange(hosted.corrections, run.rows->corrections).value_or(run.rows->corrections) !=
       run.rows->corrections;
@@ -408,10 +428,11 @@ void QueryRules::show(const Hosted& hosted, ManagedRule& rule, const Moment& now
     instance.problem() = hosted.skipped.contains(node) ? hosted.skipped.at(node) : engine.problem();
   }
   rule.has_run = hosted.has_run;
-  rule.undecided = hosted.unmatched || hosted.holds_back;
+  rule.undecided = hosted.unmatched || hosted.all_stale || hosted.holds_back;
   if (hosted.unmatched && !hosted.failure)
     rule.problems.emplace_back(
         "the rule matches no series; check the names of its streams, fields and tags");
+  if (!hosted.doubt.empty()) rule.problems.push_back(hosted.doubt);
   rule.condition->query->streams = hosted.streams;
   rules::State& whole = instance_of(kNoDevice).series[""].state;
   if (hosted.has_run && whole == rules::State::waiting) whole = rules::State::ok;

@@ -21,11 +21,13 @@ struct AlertRows {
   using Id = std::pair<NodeId, std::string>;  // the device or kNoDevice, and rules::series_key()
   std::map<Id, std::string> values;           // such as "litres = 600"
   std::set<Id> stale;                         // the query cannot tell whether these fire
+  bool all_stale = false;                     // the query says that no series has a present value
   bool unmatched = false;                     // the query says that it matches no series
   std::map<NodeId, std::string> names;        // of the devices with readings
   std::vector<std::string> streams;           // those that the query has read
 
   std::map<NodeId, std::string> skipped;  // why some rows of a device are left out
+  std::string doubt;                      // why the SQL may be wrong, or ""
   // The newest correction of these streams, and a number that changes with each one and each undo.
   UtcMicros corrected_at = 0;
   std::size_t corrections = 0;
@@ -69,12 +71,13 @@ class QueryRules {
     std::map<NodeId, std::string> names = {};
     std::vector<std::string> streams = {};
     std::map<NodeId, std::string> skipped = {};        // see AlertRows
+    std::string doubt = {};                            // the same
     std::optional<std::size_t> corrections = {};       // of the last run; see AlertRows
     std::optional<rules::Hours> hours = {};            // of a formula
     std::map<AlertRows::Id, Instant> held_since = {};  // the changes that wait for readings
     std::optional<Error> failure = {};                 // of the last run
     bool has_run = false;                              // without an error, and since the start
-    bool unmatched = false;                            // see AlertRows
+    bool unmatched = false, all_stale = false;         // see AlertRows
     bool holds_back = false;                           // an alert would begin, but has to wait
     UtcMicros time = 0;                                // for which the last run was due
     Instant started{}, rests_until{};

@@ -2,14 +2,12 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/api/read/queries.h"
 #include "common/api/request_body.h"
 #include "common/api/status/replaced_nodes.h"
 #include "common/base/text.h"
 #include "common/rules/condition.h"
-#include "common/rules/query_rule.h"
 #include "gateway/manage/plan_endpoints.h"
-#include "gateway/rules/formula.h"
+#include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
 
@@ -30,8 +28,7 @@ Result<void> check_query_rule(query::Reader& reader, const fleet::Plan::ScopedRu
   if (!row.rule.output.empty())
     return {Errc::invalid_argument,
             "only gateways run formulas and queries, so this rule cannot switch an output"};
-  DUNLIN_ASSIGN(const auto rule, rules::QueryRule::parse(row.rule.condition));
-  const auto columns = rules::result_columns(reader, rule.sql);
+  const auto columns = rules::result_columns(reader, row.rule.condition);
   const auto names_device = [](const std::string& column) {
     return lower(column) == "device" || lower(column) == "node";
   };
@@ -110,22 +107,6 @@ Result<json> end_silences(const Context& context, const PlanWriter& plan,
   return json{{"ended", ended}};
 }
 
-http::Response answer_formula(api::Queries& queries, const http::Request& request) {
-  Body body(request);
-  const auto formula = body.get<std::string>("formula"),
-             zone = body.get<std::string>("timezone", "");
-  if (const Result<void> valid = body.check(); !valid.ok()) return http::problem(valid.error());
-  const auto work = [formula, zone](query::Reader& reader, http::Deferred& out, const auto&) {
-    const Result<rules::Translation> made = rules::translate_formula(reader, formula, zone);
-    if (!made.ok()) return out.fail(http::problem(made.error()));
-    const json answer = made->condition.empty() ? json{{"sql", made->sql}, {"view", made->view}}
-                                                : json{{"condition", made->condition}};
-    out.begin({});
-    out.end(answer.dump(-1, ' ', false, json::error_handler_t::replace) + "\n");
-  };
-  return queries.submit(api::QueryPool::Kind::other, work);
-}
-
 }  // namespace
 
 void add_rule_endpoints(Context& context) {
@@ -135,8 +116,6 @@ void add_rule_endpoints(Context& context) {
     add_plan_route(context, "POST", path, std::bind_front(post_silence, std::cref(context)));
   add_plan_route(context, "POST", "/v1/silences/end",
                  std::bind_front(end_silences, std::cref(context)));
-  context.route("POST", "/v1/formula", Permission::read,
-                std::bind_front(answer_formula, std::ref(api_of(context).queries())));
 }
 
 }  // namespace dunlin::gateway

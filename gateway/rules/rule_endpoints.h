@@ -4,7 +4,7 @@
 
 namespace dunlin::gateway {
 
-// Adds the endpoints that change rules, silences and acknowledgements, and POST /v1/formula
+// Adds the endpoints that change rules, silences and acknowledgements
 // (docs/reference/http.md, "Management" and "Formulas").
 void add_rule_endpoints(Context& context);
 

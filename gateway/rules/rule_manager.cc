@@ -9,7 +9,8 @@
 #include "common/fleet/micro_devices.h"
 #include "common/query/sql/samples_table.h"
 #include "common/security/bundle.h"
-#include "gateway/manage/corrected_rules.h"
+#include "gateway/corrected_rules.h"
+#include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
 
@@ -38,7 +39,7 @@ ManagedRule managed_rule_of(const fleet::Plan::ScopedRule& row,
   ManagedRule rule{row, present_condition(row.rule.condition, corrections),
                    channels_in(row.notify)};
   if (rules::is_query(row.rule.condition)) {
-    const Result<rules::QueryRule> query = rules::QueryRule::parse(row.rule.condition);
+    const Result<rules::QueryRule> query = rules::query_rule_of(row.rule.condition);
     rule.condition = query.ok() ? Result(rules::Condition()) : query.error();
     if (query.ok()) {
       rule.condition->hold = rule.query.emplace(*query).hold;

@@ -29,14 +29,6 @@ constexpr std::size_t kSummaryBytesMax = 400;
 constexpr std::string_view kPlaceTags[] = {"room", "area", "location", "place",
                                            "zone", "site", "building", "floor"};
 
-// console/format.ts has the same symbols.
-std::string symbol_of_unit(const std::string& unit) {
-  static const std::map<std::string, std::string> kSymbols{
-      {"Cel", "°C"}, {"%RH", "%"}, {"1", ""}, {"/", ""}, {"By", "B"}, {"m3", "m³"}};
-  const auto found = kSymbols.find(unit);
-  return found == kSymbols.end() ? cut_to(unit, kUnitSymbolBytesMax) : found->second;
-}
-
 // Rounds as the console does. Adds digits until the number stays on its side of each limit.
 std::string rounded_beside_limits(double number, const rules::Condition& condition) {
   const int whole = static_cast<int>(std::log10(std::clamp(std::abs(number), 1.0, 1e12))) + 1;
@@ -60,7 +52,7 @@ std::string with_minus(const std::string& number) {
 }
 
 std::string with_unit(const std::string& number, const Field& field) {
-  const std::string symbol = symbol_of_unit(field.unit);
+  const std::string symbol = cut_to(series::symbol_of_unit(field.unit), kUnitSymbolBytesMax);
   return with_minus(number) + (symbol.empty() ? "" : " " + symbol);
 }
 
@@ -131,8 +123,7 @@ bool has_field_named(const series::Catalog& catalog, const std::string& subject)
   return false;
 }
 
-bool has_same_selector(const rules::ParsedFormula::Operand& a,
-                       const rules::ParsedFormula::Operand& b) {
+bool has_same_selector(const formulas::Formula::Operand& a, const formulas::Formula::Operand& b) {
   return std::ranges::is_permutation(a.selector, b.selector, [](const auto& x, const auto& y) {
     return std::tie(x.key, x.value, x.equal) == std::tie(y.key, y.value, y.equal);
   });
@@ -207,7 +198,7 @@ Result<void> Wording::read_fields(const std::vector<Series>& all) {
       if (field == shape.fields.end()) continue;
       Declared& known = found.try_emplace(*each, Declared{stream, *field}).first->second;
       if (!known.field.unit.empty() && !field->unit.empty() &&
-          symbol_of_unit(known.field.unit) != symbol_of_unit(field->unit))
+          series::symbol_of_unit(known.field.unit) != series::symbol_of_unit(field->unit))
         known.several_units = true;
       merge_metadata(known.field, *field);
       if (known.several_units) known.field.unit.clear();
@@ -241,7 +232,7 @@ Result<void> Wording::read_fields(const std::vector<Series>& all) {
   declared_ = std::move(found);
   if (formulas_.size() < kKnownFormulasMax) formulas.merge(formulas_);
   formulas_ = std::move(formulas);
-  DUNLIN_ASSIGN(names_, read_declared_names(reader));
+  DUNLIN_ASSIGN(names_, query::read_declared_names(reader));
   return {};
 }
 
@@ -403,19 +394,20 @@ std::map<std::string, Wording::Term> Wording::terms_of(const Series& series, con
       const std::size_t at = side.text.find(operand.text, copied);
       if (operand.side != number || at == side.text.npos) continue;
       const Field field = field_of(series, formula, i);
-      units.insert(symbol_of_unit(field.unit));
+      units.insert(series::symbol_of_unit(field.unit));
       term.name += side.text.substr(copied, at - copied) + field.label;
       copied = at + operand.text.size();
-      if (side.sql != Formula::mark_of(i)) continue;
+      if (side.node != operand.node) continue;
       term = {field.label, field, "", term.value};
       if (operand.kind == Formula::Operand::Kind::increase)
         term.within = " within " + spelt_length(operand.length);
+      if (operand.kind == Formula::Operand::Kind::sum)
+        term.name = "the sum of " + term.name + " within " + spelt_length(operand.length);
       copied = side.text.size();
     }
     term.name += side.text.substr(copied);
     // A sum or a difference has the unit of its operands.
-    if (units.size() == 1 && side.sql.find_first_of("*/") == side.sql.npos)
-      term.field.unit = *units.begin();
+    if (units.size() == 1 && side.keeps_unit) term.field.unit = *units.begin();
     if (side.text.starts_with("dew_point(") && side.text.find(')') + 1 == side.text.size())
       term = {"the dew point", {.name = "", .unit = "Cel"}, "", term.value};
     terms.emplace(side.text, std::move(term));
@@ -430,7 +422,7 @@ std::string Wording::formula_text(const Series& series, const std::string& value
   if (formula == nullptr || (tense == Tense::ended && formula->comparisons.size() > 1)) return "";
   const auto terms = terms_of(series, *formula, tense == Tense::ended ? "" : values);
   if (terms.empty()) return "";
-  const bool past = tense == Tense::fired, all_hold = formula->sql.find(" OR ") == values.npos;
+  const bool past = tense == Tense::fired, all_hold = !formula->has(Formula::Op::any);
   const auto noun = [](const Term& term) {
     return term.within.empty() ? term.name : "the increase of " + term.name + term.within;
   };
@@ -511,7 +503,7 @@ std::string Wording::predicate(const Series& series, const std::string& values, 
                                  : " meets the condition";
   if (subjects.size() > 1) return (past ? " had " : " has ") + reading(series, values) + hold;
   const std::string value = worded_value(values, field, condition),
-                    symbol = symbol_of_unit(field.unit);
+                    symbol = series::symbol_of_unit(field.unit);
   const std::optional<double> number = number_from<double>(values);
   const bool measures = number && field.states.empty() && field.type != FieldType::boolean &&
                         field.type != FieldType::text;

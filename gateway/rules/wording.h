@@ -4,11 +4,11 @@
 #include <string>
 #include <vector>
 
+#include "common/query/declared_names.h"
 #include "common/rules/alert_state.h"
 #include "common/rules/condition.h"
 #include "common/series/metadata.h"
-#include "gateway/declared_names.h"
-#include "gateway/rules/formula_parser.h"
+#include "gateway/formulas/formula.h"
 
 namespace dunlin::gateway {
 
@@ -49,7 +49,7 @@ class Wording {
 
  private:
   using NodeSubject = std::pair<std::string, std::string>;  // a node's id, and STREAM[.FIELD]
-  struct Formula : rules::ParsedFormula {
+  struct Formula : formulas::Formula {
     std::vector<bool> is_computed = {};  // by operand: its stream is a view
   };
   // One side of a comparison in a formula.
@@ -84,7 +84,7 @@ class Wording {
   const std::string log_path_;
   const bool alone_;
   series::Metadata metadata_;
-  DeclaredNames names_;
+  query::DeclaredNames names_;
   bool has_retired_ = false;
   std::map<NodeSubject, Declared> declared_;
   std::map<std::string, Formula> formulas_;  // by the title of the query

@@ -111,7 +111,7 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
                     .requested_by = row.text("requested_by"),
                     .is_change = true};
   if (name == "fleet_settings") {
-    if (out.scope == fleet::kDefaultRulesScope) return out;
+    if (out.scope == fleet::kDefaultRulesScope || out.scope == series::kFormulaScope) return out;
     const bool removes = row.deleted || (row.has("value") && row.cells.at("value").is_null());
     out.kind = "setting";
     out.action = removes || (!row.has("value") && row.has("time")) ? "removed" : "set";

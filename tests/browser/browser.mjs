@@ -121,6 +121,16 @@ export const scenario = (name, work, options) => test(name, () => withFleet(work
 
 export const click = (page, name) => page.getByRole('button', { name, exact: true }).click();
 
+// Downloads the CSV of a page, and returns its lines without the byte order mark.
+export async function downloadedCsv(page, format) {
+  await click(page, 'Download CSV');
+  if (format) await page.locator('dialog select').selectOption(format);
+  const [file] = await Promise.all([page.waitForEvent('download'), click(page.locator('dialog'), 'Download')]);
+  const text = fs.readFileSync(await file.path(), 'utf8');
+  assert(text.startsWith('\ufeff'));
+  return text.slice(1).trim().split('\r\n');
+}
+
 // Clicks the button that downloads the file `name`, and returns the file's text.
 export async function downloaded(page, name) {
   const [file] = await Promise.all([page.waitForEvent('download'), click(page, `Download ${name}`)]);

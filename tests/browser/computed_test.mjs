@@ -2,8 +2,7 @@
 //
 // check: long
 import assert from 'node:assert/strict';
-import fs from 'node:fs';
-import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { click, downloadedCsv, isAccessible, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';
 
 const MINUTE = 60_000, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
@@ -20,12 +19,6 @@ const describes = (page, pattern) => eventually(async () =>
 async function confirm(page, name) {
   await click(page.locator('dialog').last(), name);
   await shows(page, 'dialog h2', []);
-}
-
-async function csv(page) {
-  const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Download CSV')]);
-  return fs.readFileSync(await file.path(), 'utf8').trim().split('\r\n').slice(1)
-    .map((line) => line.split(','));
 }
 
 // Saves pictures of the page in build/browser/shots, and checks that it fits a phone.
@@ -60,7 +53,7 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await shows(page, '.rule-preview strong', ['It would raise no alert now.']);
   await page.reload();
   await click(page, 'New rule');
-  await shows(page, '.formula-sql code', /increase\(water.total\{meter=garden\}, 1h\) > 300[^]*SELECT/);
+  await shows(page, '.formula-written', ['increase(water.total{meter=garden}, 1h) > 300']);
   await choose(page, 'Sensor', 'Each sensor');
   assert.equal(await control(page, 'Name').inputValue(), 'leak');
   await shows(page, '.rule-preview li', /cellar/);
@@ -87,15 +80,12 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
   await confirm(page, 'Start the silence');
   await shows(page, '.alert-group li', /Silenced by anonymous until/);
 
-  // The rule returns to its form, until somebody has changed its SQL.
+  // The rule returns to its form.
   await click(page, 'Edit');
   assert.equal(await control(page, 'Limit').inputValue(), '300');
   await control(page, 'Limit').fill('40');
   await shows(page, '.rule-preview strong', ['It would raise 2 alerts now.']);
-  await page.getByText('Show the SQL').click();
-  await click(page, 'Edit the SQL');
-  const written = await control(page, 'SQL').inputValue();
-  assert.doesNotMatch(written, /^--/);
+  await choose(page, 'Watch', 'An SQL query');
   await control(page, 'SQL').fill('-- too much water\nevery 1s SELECT meter, 7 AS litres FROM limits');
   await shows(page, '.rule-preview .error', /no such table: limits/i);
   await gateway.sql("CREATE TABLE limits(meter TEXT PRIMARY KEY); INSERT INTO limits VALUES ('shed')");
@@ -118,7 +108,7 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   await click(page, 'Add a computed value');
   await choose(page, 'Field 1', 'solar · watts');
   await choose(page, 'Field 2', 'grid · watts');
-  await describes(page, /^Chart of Preview. value: from 1,200 to 1,200,/);
+  await describes(page, /^Chart of Preview. value: from 800 to 1,2\d\d,/);
   await control(page, 'Name').fill('House load');
   await control(page, 'Unit').fill('W');
   await look(page, 'load-form');
@@ -127,11 +117,8 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   await click(page, 'Day');
   await describes(page, /House load: from 1,200 W to 1,200 W/);
   await look(page, 'load-chart');
-  const rows = await csv(page);
-  assert.deepEqual([...new Set(rows.map((row) => row[6]))], ['1200']);
-  // A value holds until the next reading, so every minute up to now has a row.
-  const covered = rows.reduce((sum, row) => sum + Number(row[4]), 0);
-  assert(covered >= 120 && covered <= 121 + (Date.now() - START) / MINUTE, `${covered} minutes`);
+  const [heading, ...rows] = (await downloadedCsv(page)).map((line) => line.split(','));
+  assert.deepEqual([heading, [...new Set(rows.map((row) => row[1]))].slice(-1)], [['time', 'House load (W)'], ['1200']]);
 
   for (const form of ['Chart', 'Latest value']) {
     await click(page, 'Pin');
@@ -166,7 +153,7 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   await click(page, 'Remove');
   await shows(page, 'dialog:last-of-type p', /will fail: 1 rule, 2 panels\./);
   await confirm(page, 'Remove the value');
-  assert.deepEqual((await gateway.get('v1/views')).rows, []);
+  assert.deepEqual((await gateway.get('v1/formulas')).rows, []);
   await click(page, 'Undo');
   await shows(page, '#notice span', ['The change is undone.']);
 
@@ -240,7 +227,7 @@ scenario('the charts of a computed value have the names of its sensors', async (
   await shows(page, '.pinned-values li > span:first-child', ['Climate (Cellar)', 'Climate (Living room)']);
 }, { alone: true });
 
-scenario('a sleeping inverter counts as 0, and the form repairs outdated SQL', async (fleet, browser) => {
+scenario('a sleeping inverter counts as 0, and the form keeps that', async (fleet, browser) => {
   const gateway = await fleet.gateway({ name: 'home' });
   await gateway.write(minutes(START - 4 * HOUR, 240, (time, n) => [`air t=20,h=50,dew_point=9 ${time}`,
     ...(n < 60 ? [`solar watts=300 ${time}`, `grid watts=200 ${time}`]
@@ -257,16 +244,11 @@ scenario('a sleeping inverter counts as 0, and the form repairs outdated SQL', a
   await look(page, 'inverter-form');
   await confirm(page, 'Save');
 
-  const [[saved]] = await gateway.get('v1/views').then(({ columns, rows }) =>
-    rows.map((row) => [row[columns.indexOf('sql')]]));
-  await gateway.sql(`DROP VIEW dew_point; CREATE VIEW dew_point AS\n${saved} AND a.watts > -1`);
   await page.reload();
   await click(page, 'Change');
-  await shows(page, '.formula-outdated', /Saving replaces it/);
+  await shows(page, '.formula-written', ['ifnull(solar.watts, 0) + grid.watts']);
   assert(await zero.isChecked());
-  await look(page, 'outdated-form');
   await confirm(page, 'Save');
-  assert.doesNotMatch(JSON.stringify(await gateway.get('v1/views')), /> -1/);
 
   gateway.dunlin('rule', 'add', 'view', 'dew_point.value > 1');
   gateway.dunlin('rule', 'add', 'function', 'dew_point(air.t, air.h) > 1');
@@ -289,7 +271,7 @@ scenario('a pinned query follows the range of its dashboard', async (fleet, brow
   await shows(page, 'main [role=status]', /^119 rows/);
   await click(ranges, 'Week');
   await shows(page, 'main [role=status]', /^179 rows/);
-  assert.equal((await csv(page)).reduce((sum, row) => sum + Number(row[2]), 0), 60 * 800 + 119 * 1200);
+  assert.equal((await downloadedCsv(page)).slice(1).reduce((sum, line) => sum + Number(line.split(',')[2]), 0), 60 * 800 + 119 * 1200);
   await click(page, 'Chart');
   await look(page, 'sql');
   await click(page, 'Pin');
@@ -314,7 +296,7 @@ scenario('a pinned query follows the range of its dashboard', async (fleet, brow
   assert.equal(await page.locator('.plot').count(), 0);
 }, { alone: true });
 
-scenario('a formula joins two devices, and edited SQL stays SQL', async (fleet, browser) => {
+scenario('a formula joins two devices, and a view shows its rows', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const [roof, cellar] = [await fleet.agent('roof'), await fleet.agent('cellar')];
   await roof.say(...minutes(START - HOUR, 60, (time) => `solar watts=3000 ${time}`));
@@ -339,10 +321,8 @@ scenario('a formula joins two devices, and edited SQL stays SQL', async (fleet, 
 
   await page.getByRole('link', { name: 'Explore' }).click();
   await click(page, 'Add a computed value');
-  await sum();
-  await page.getByText('Show the SQL').click();
-  await click(page, 'Edit the SQL');
-  const written = await control(page, 'SQL').inputValue();
+  await choose(page, 'Compute', 'An SQL query');
+  const written = "SELECT time, s.watts + g.watts AS value FROM solar('1m') s JOIN grid('1m') g USING (time)";
   await control(page, 'Name').fill('Kilowatts');
   await control(page, 'SQL').fill('SELECT watts FROM solar');
   await click(page, 'Save');
@@ -352,6 +332,8 @@ scenario('a formula joins two devices, and edited SQL stays SQL', async (fleet, 
   await look(page, 'sql-form');
   await confirm(page, 'Save');
   await describes(page, /Kilowatts: from 1.2 to 1.2,/);
+  await shows(page, '.chart-meaning', ['Each point is a row of the view.']);
+  assert.equal((await downloadedCsv(page)).length, 61);
   await click(page, 'Change');
   assert.match(await control(page, 'SQL').inputValue(), /^SELECT time, value \/ 1000/);
 });

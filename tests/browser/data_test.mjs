@@ -2,17 +2,11 @@
 //
 // check: long
 import assert from 'node:assert/strict';
-import fs from 'node:fs';
-import { click, scenario, shows } from './browser.mjs';
+import { click, downloadedCsv, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';
 
 const describes = (page, pattern) => eventually(async () =>
   assert.match(await page.locator('.plot').first().getAttribute('aria-label'), pattern));
-
-async function downloaded(page) {
-  const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Download CSV')]);
-  return fs.readFileSync(await file.path(), 'utf8').trim().split('\r\n').slice(1);
-}
 
 scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fleet, browser) => {
   const gateway = await fleet.gateway();
@@ -28,7 +22,7 @@ scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fl
   await describes(page, /level: from 1 to 4/);
   await editor.fill("SELECT 9007199254740993, '=1+1'");
   await click(page, 'Run');
-  assert.deepEqual(await downloaded(page), [`9007199254740993,"'=1+1"`]);
+  assert.deepEqual((await downloadedCsv(page)).slice(1), [`9007199254740993,'=1+1`]);
   await editor.fill('SELECT depth FROM stream_water');
   await click(page, 'Run');
   await shows(page, '.error', ['no such column: depth']);

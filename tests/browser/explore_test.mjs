@@ -2,8 +2,7 @@
 //
 // check: long
 import assert from 'node:assert/strict';
-import fs from 'node:fs';
-import { click, isAccessible, scenario, shows } from './browser.mjs';
+import { click, downloadedCsv, isAccessible, scenario, shows } from './browser.mjs';
 import { eventually } from './fleet.mjs';
 import { post } from './network.mjs';
 
@@ -13,13 +12,6 @@ const times = (length, make) => Array.from({ length }, (_, n) => make(n));
 const paramsOf = (page) => new URLSearchParams(page.url().split('?')[1]);
 const describes = (page, pattern) => eventually(async () =>
   assert.match(await page.locator('.plot').first().getAttribute('aria-label'), pattern));
-
-// Returns the rows of the CSV, without its head. No text in these tests has a comma.
-async function downloaded(page) {
-  const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Download CSV')]);
-  return fs.readFileSync(await file.path(), 'utf8').trim().split('\r\n').slice(1)
-    .map((line) => line.split(',').map((cell) => JSON.parse(cell || 'null')));
-}
 
 // Types into a combobox, and takes its first choice with the keyboard.
 async function choose(page, name, text, first) {
@@ -65,8 +57,8 @@ scenario('a chart moves live, fills a gap, and shades silent time', async (fleet
 
   const { rows } = await gateway.get('v1/series?stream=water&bucket=5s');
   assert.equal(rows.length, 51);
-  assert.deepEqual(await downloaded(page), rows.map(([time, , name, field, count, ...values]) =>
-    [new Date(time / 1000).toJSON(), 'water', name, field, count, 'mean', ...values.slice(0, 3)]));
+  assert.deepEqual(await downloadedCsv(page), ['time,level', ...rows.map(([time, , , , , mean]) =>
+    `${new Date(time / 1000).toJSON().slice(0, 19).replace('T', ' ')},${mean}`)]);
 
   await page.locator('.unsettled').waitFor({ state: 'hidden' });
   await pond.stop();
@@ -144,9 +136,10 @@ scenario('counters get bars, states lanes, and many series a band', async (fleet
   const page = await browser.open(`${explore}stream=power`, { timezoneId: 'Europe/Berlin' });
   await shows(page, '.chart-meaning',
     /bar is the increase of a local day. The total covers .*: 2025-10-24 to 2025-10-28.\nEach point is the mean/);
-  assert.deepEqual((await downloaded(page)).filter((row) => row[3] === 'energy' && row[6] > 0)
-    .map((row) => [row[0].slice(5, 13), row[6]]),
-  [['10-23T22', 24], ['10-24T22', 24], ['10-25T22', 25], ['10-26T23', 24]]);
+  const [heading, ...lines] = (await downloadedCsv(page, ',')).map((line) => line.split(';'));
+  assert.match(heading[1], /^energy \(increase of 1d\)$/);
+  assert.deepEqual(lines.filter((row) => parseFloat(row[1]) > 0).map((row) => [row[0].slice(5, 16), row[1]]),
+    [['10-24 00:00', '24'], ['10-25 00:00', '24'], ['10-26 00:00', '25'], ['10-27 00:00', '24']]);
   const { x, y } = await at(page, 0.55, 0.5);
   await page.mouse.move(x, y);
   await shows(page, '.chart:first-child :is(.chart-when, .legend b)', ['2025-10-26', '25']);

@@ -2,7 +2,7 @@
 #include "common/fleet/alert_report.h"
 #include "common/rules/engine.h"
 #include "common/rules/query_rule.h"
-#include "gateway/rules/formula_parser.h"
+#include "gateway/formulas/formula.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {
@@ -20,8 +20,10 @@ void take(ByteView input) {
   DUNLIN_CHECK(rules::is_query(text) || !rules::QueryRule::parse(text).ok());
   DUNLIN_CHECK(rules::is_query(text) || rules::title_of(text) == text);
   const auto exists = [](const std::string& name) { return name.size() % 2 == 0; };
-  if (const auto formula = rules::ParsedFormula::parse(text, exists); formula.ok())
-    DUNLIN_CHECK(!formula->operands.empty() && formula->sql.find("--") == std::string::npos);
+  if (const auto formula = formulas::Formula::parse(text, exists); formula.ok()) {
+    std::vector<double> values(formula->nodes.size(), 1);
+    DUNLIN_CHECK(!formula->operands.empty() && !std::isinf(formula->compute(values)));
+  }
   rules::Engine restored(rules::Condition::parse("a.x > 1 and a.y > 1 for 1s").value(), 0, {});
   if (CborReader reader(input); restored.restore(reader).ok()) {
     restored.evaluate(kUtcDay, {});

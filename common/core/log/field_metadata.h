@@ -27,7 +27,8 @@ inline Field without_metadata(const Field& field) {
 
 // Returns `invalid_argument` if the kind, label or states exceed their limits.
 inline Result<void> check_metadata(const Field& field) {
-  if (field.kind > FieldKind::state) return {Errc::invalid_argument, "the kind is unknown"};
+  if (field.kind > FieldKind::state)
+    return {Errc::invalid_argument, "only a gateway's metadata can call a field an amount"};
   if (!is_label_text(field.label))
     return {Errc::invalid_argument, "a label is one line of at most 64 bytes of UTF-8"};
   const auto fits = [&field](const StateName& state) {

@@ -130,6 +130,7 @@ class [[nodiscard]] Result : public detail::Status {
   T&& operator*() && { return std::move(*this).value(); }
   T* operator->() { return &value(); }
   const T* operator->() const { return &value(); }
+  T value_or(T other) const { return ok() ? value_ : std::move(other); }
 
  private:
   union {

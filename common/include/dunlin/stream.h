@@ -37,7 +37,9 @@ enum class FieldKind : std::uint8_t {
   measurement = 1,  // such as a temperature: the mean
   counter = 2,      // a total that only rises until a reset: the increase
   direction = 3,    // degrees of a circle: the circular mean
-  state = 4         // one of a few values: the last one
+  state = 4,        // one of a few values: the last one
+  // Such as the rain of five minutes: the sum. Only the metadata of gateways may have this kind.
+  amount = 5
 };
 
 // Returns the kind's name as above, or "" for `unknown`.

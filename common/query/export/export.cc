@@ -5,9 +5,11 @@
 #include "common/base/config/nearest.h"
 #include "common/base/json.h"
 #include "common/base/text.h"
+#include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
 #include "common/query/aggregate_scan.h"
+#include "common/query/export/spreadsheet.h"
 #include "common/query/output/export_format.h"
 #include "common/query/views.h"
 #include "common/query/warnings_json.h"
@@ -93,12 +95,15 @@ bool looks_like_no_text(std::string_view text) {
 struct ExportPage {
   Result<void> parse(const json& asked);
   Result<void> open(Snapshot& snapshot);
+  Result<void> open_computed(Snapshot& snapshot);
+  Result<void> select_by_names();
   Result<void> select_devices(Snapshot& snapshot);
   Result<void> warn_of_unknown_times(Snapshot& snapshot) const;
   void warn_of_lost_values(ReadSet& read_set, const Reading& reading) const;
   Result<void> add_windows(Snapshot& snapshot);
   Result<void> add_newest(Snapshot& snapshot);
   Result<void> add_readings(Snapshot& snapshot, Selector& window);
+  Result<void> add_computed(Snapshot& snapshot, const SeriesRequest& window);
   Result<void> add_buckets(Snapshot& snapshot, const SeriesRequest& window);
   Result<void> add_stream(Reader& reader);
   Result<void> add_view(Reader& reader, const View& view);
@@ -110,11 +115,13 @@ struct ExportPage {
   Texts wanted_devices;
   std::string format_name;
   std::optional<TimeZone> zone;
+  CsvDialect dialect;
   std::optional<std::int64_t> newest;
   bool original = false, is_first = true, is_last = true;
   Position at;
 
   ChosenFields fields;
+  const ComputedValue* computed = nullptr;
   std::optional<ExportFormat> format;
   std::set<std::pair<std::string, std::string>> devices;
   std::set<const Catalog::Shape*> shapes;   // of these devices
@@ -133,7 +140,12 @@ Result<void> ExportPage::parse(const json& asked) try {
   original = asked.value("original", false);
   format_name = asked.value("format", "csv");
   if (format_name != "csv" && format_name != "jsonl" && format_name != "line")
-    return {Errc::invalid_argument, "format is csv, jsonl or line"};
+    return {Errc::invalid_argument, "format is csv, wide, jsonl or line"};
+  if (asked.contains("columns"))
+    return {Errc::invalid_argument, "only the format wide has columns"};
+  if (format_name != "csv" && (asked.contains("delimiter") || asked.contains("decimal")))
+    return {Errc::invalid_argument, "only CSV has a delimiter and a decimal sign"};
+  DUNLIN_ASSIGN(dialect, dialect_in(asked));
   if (asked.contains("last")) newest = asked["last"].get<std::int64_t>();
   is_first = !asked.contains("next");
   if (!is_first) at = parse_json(asked["next"].get<std::string>()).get<Position>();
@@ -154,6 +166,8 @@ Result<void> ExportPage::parse(const json& asked) try {
 }
 
 Result<void> ExportPage::open(Snapshot& snapshot) {
+  DUNLIN_ASSIGN(computed, ComputedValues::find(snapshot, request.stream));
+  if (computed != nullptr) return open_computed(snapshot);
   const Catalog& catalog = *snapshot.catalog;
   Texts known;
   if (!catalog.streams().contains(request.stream)) {
@@ -192,10 +206,42 @@ Result<void> ExportPage::open(Snapshot& snapshot) {
   if (std::exchange(at.names, hash) != hash && !is_first)
     return {Errc::closed, "fields or devices have changed during the export; export it again"};
   DUNLIN_TRY(select_devices(snapshot));
-  format.emplace(format_name, columns, zone);
+  format.emplace(format_name, columns, zone, dialect);
   if (at.one_device) format->omit_device_of_points();
   if (is_first) text = format->header();
   return is_first && newest != 0 ? warn_of_unknown_times(snapshot) : Result<void>();
+}
+
+Result<void> ExportPage::open_computed(Snapshot& snapshot) {
+  if (newest > 0)
+    return {Errc::invalid_argument, "a computed value has no last readings; name a time"};
+  DUNLIN_ASSIGN(fields, choose_fields(computed->stream, {}));
+  DUNLIN_TRY(resolve_tags(request, computed->stream));
+  DUNLIN_TRY(select_by_names());
+  if (!zone) zone = request.local;
+  request.local = zone;
+  if (request.bucket > 0) request.set_zone(zone);
+  std::vector<Field> columns;
+  const auto saved = snapshot.computed->formulas().find(request.stream);
+  std::string names = saved == snapshot.computed->formulas().end() ? "" : saved->second;
+  for (const Catalog::Column& each : computed->stream.columns) {
+    columns.push_back({each.name, each.is_tag ? FieldType::tag : FieldType::float64, ""});
+    names += '\n' + each.name;
+  }
+  const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(names));
+  if (std::exchange(at.names, hash) != hash && !is_first)
+    return {Errc::closed,
+            "the formula or its tags have changed during the export; export it again"};
+  format.emplace(format_name, columns, zone, dialect);
+  if (is_first) text = format->header();
+  return {};
+}
+
+Result<void> ExportPage::select_by_names() {
+  for (const std::string& wanted : wanted_devices)
+    (NodeId::from_string(wanted).ok() ? request.nodes : request.names).push_back(wanted);
+  if (request.nodes.empty() || request.names.empty()) return {};
+  return {Errc::invalid_argument, "select the devices all by name, or all by id"};
 }
 
 Result<void> ExportPage::select_devices(Snapshot& snapshot) {
@@ -305,7 +351,8 @@ Result<void> ExportPage::add_windows(Snapshot& snapshot) {
   TimeSpan split{at.first, at.last};  // only the first and the last window reach beyond this
   const bool fills = request.fill != SeriesRequest::Fill::none;
   // Values that hold or fill reach to the ends of each window, so the range needs its ends.
-  if (fills || std::ranges::any_of(request.aggregates, &Aggregate::holds)) {
+  if (fills || (computed != nullptr && request.bucket > 0) ||
+      std::ranges::any_of(request.aggregates, &Aggregate::holds)) {
     if (is_open_end(range.first) && is_open_end(range.last))
       range.last = at.last + std::max<std::int64_t>(request.hold - 1, 0);
     if (fills && is_open_end(range.first)) range.first = at.first;
@@ -314,7 +361,8 @@ Result<void> ExportPage::add_windows(Snapshot& snapshot) {
   if (request.bucket > 0)
     range = {request.start_of(range.first), request.bucket_at(range.last).last};
   if (range.empty()) return {};
-  if (request.group_by) devices = {{"", ""}};
+  const bool by_device = !request.group_by && computed == nullptr;
+  if (!by_device) devices = {{"", ""}};
   const Instant deadline = steady_now() + kPageTime;
   for (auto device = devices.lower_bound(at.device); device != devices.end();) {
     if (std::exchange(at.device, *device) != *device) {
@@ -324,15 +372,16 @@ Result<void> ExportPage::add_windows(Snapshot& snapshot) {
     is_last = (rows == 0 || text.size() < page_bytes / 2) && steady_now() < deadline;
     if (!is_last) return {};
     SeriesRequest window = request;
-    if (!request.group_by) window.nodes = {device->second};
+    if (by_device) window.nodes = {device->second};
     window.time_min = std::clamp(at.time, range.first, range.last);
     const UtcMicros start = std::max(window.time_min, split.first);
     const std::int64_t rest = std::min(split.last, range.last) - start;
     window.time_max = at.width > rest ? range.last : start + at.width - 1;
     if (request.bucket > 0) window.time_max = request.bucket_at(window.time_max).last;
     const auto [end, known_bytes, known_rows] = std::tuple(window.time_max, text.size(), rows);
-    const Result<void> added =
-        request.bucket > 0 ? add_buckets(snapshot, window) : add_readings(snapshot, window);
+    const Result<void> added = request.bucket > 0    ? add_buckets(snapshot, window)
+                               : computed != nullptr ? add_computed(snapshot, window)
+                                                     : add_readings(snapshot, window);
     if (!added.ok()) {
       const Errc code = added.error().code;
       at.width = std::min(at.width, rest + 1);
@@ -420,6 +469,30 @@ Result<void> ExportPage::add_readings(Snapshot& snapshot, Selector& window) {
   return {};
 }
 
+Result<void> ExportPage::add_computed(Snapshot& snapshot, const SeriesRequest& window) {
+  DUNLIN_ASSIGN(const auto cursor, computed->open(snapshot, window, ComputedValue::Use::rows));
+  std::map<UtcMicros, std::string> lines;
+  for (std::size_t bytes = 0; bytes <= 4 * page_bytes || lines.size() == 1;) {
+    DUNLIN_ASSIGN(const Batch* const batch, cursor->next());
+    if (batch == nullptr) {
+      for (const auto& [time, some] : lines) text += some;
+      return {};
+    }
+    const Series& series = cursor->series(batch->series);
+    Reading reading{{}, request.stream, series.log->node, series.log->name};
+    DUNLIN_ASSIGN(reading.tags, tags_from_json(series.tags));
+    std::erase_if(reading.tags, [](const auto& tag) { return tag.first == kComputedField; });
+    for (std::size_t row = 0; row < batch->size(); ++row, ++rows) {
+      reading.time = batch->times[row];
+      reading.fields = {{kComputedField, rounded(batch->fields[0][row].value())}};
+      const std::string line = format->line(reading);
+      lines[batch->times[row]] += line;
+      bytes += line.size();
+    }
+  }
+  return {Errc::too_large, "the page is full"};
+}
+
 Result<void> ExportPage::add_buckets(Snapshot& snapshot, const SeriesRequest& window) {
   const bool can_shrink = window.start_of(window.time_max) > std::max(window.time_min, at.first);
   AggregateScan scan(snapshot, window, fields);
@@ -484,14 +557,11 @@ Result<void> ExportPage::add_view(Reader& reader, const View& view) {
   const auto hash = static_cast<std::uint32_t>(std::hash<std::string>()(view.sql));
   if (std::exchange(at.names, hash) != hash && !is_first)
     return {Errc::closed, "the view has changed during the export; export it again"};
-  format.emplace(format_name, columns, zone);
+  format.emplace(format_name, columns, zone, dialect);
   if (is_first) text = format->header();
   if (newest == 0) return {};
   if (newest) return {Errc::invalid_argument, "a view has no last readings; name a time"};
-  for (const std::string& wanted : wanted_devices)
-    (NodeId::from_string(wanted).ok() ? request.nodes : request.names).push_back(wanted);
-  if (!request.nodes.empty() && !request.names.empty())
-    return {Errc::invalid_argument, "select the devices of a view all by name, or all by id"};
+  DUNLIN_TRY(select_by_names());
   reader.read_set() = {};
   return request.bucket > 0 ? add_view_buckets(reader, view) : add_view_rows(reader, view);
 }
@@ -551,15 +621,47 @@ Result<void> ExportPage::add_view_buckets(Reader& reader, const View& view) {
   return {};
 }
 
+// Gives a request the zone of its view or computed value unless it names one, and reads the times
+// that are texts in the resulting zone.
+Result<json> with_zone(Reader& reader, json asked) try {
+  if (!asked.contains("stream")) return asked;
+  SeriesRequest named;
+  (void)read_arguments("1d", asked.value("options", Texts()), named);  // its reader reports errors
+  if (asked.value("timezone", "").empty() && !named.local) {
+    DUNLIN_ASSIGN(asked["timezone"], own_zone(reader, asked["stream"].get<std::string>()));
+  }
+  if (const std::string name = asked.value("timezone", ""); !name.empty()) {
+    DUNLIN_ASSIGN(named.local, TimeZone::from(name));
+  }
+  for (const char* const key : {"from", "to"}) {
+    if (!asked.contains(key) || !asked[key].is_string()) continue;
+    const auto time =
+        TimeParser(named.local.value_or(TimeZone())).parse(asked[key].get<std::string>());
+    if (!time) return {Errc::invalid_argument, std::string(key) + " is not a time"};
+    asked[key] = *time;
+  }
+  return asked;
+} catch (const json::exception& error) {
+  return {Errc::invalid_argument, std::string("cannot read the request: ") + error.what()};
+}
+
 }  // namespace
 
-Result<std::string> export_page(Reader& reader, const json& request, std::size_t page_bytes) {
+Result<std::string> export_page(Reader& reader, const json& asked, std::size_t page_bytes) {
+  DUNLIN_ASSIGN(const json request, with_zone(reader, asked));
   ExportPage page;
   page.page_bytes = page_bytes;
-  DUNLIN_TRY(page.parse(request));
-  DUNLIN_TRY(reader.show_originals(page.original));
-  DUNLIN_ASSIGN(const std::optional<View> view, find_view(reader, page.request.stream));
-  DUNLIN_TRY(view ? page.add_view(reader, *view) : page.add_stream(reader));
+  if (request.contains("sql") || (request.contains("format") && request["format"] == "wide")) {
+    DUNLIN_ASSIGN(Spreadsheet sheet,
+                  (request.contains("sql") ? export_query : export_wide)(reader, request));
+    page.text = std::move(sheet.text);
+    page.rows = sheet.rows;
+  } else {
+    DUNLIN_TRY(page.parse(request));
+    DUNLIN_TRY(reader.show_originals(page.original));
+    DUNLIN_ASSIGN(const std::optional<View> view, find_view(reader, page.request.stream));
+    DUNLIN_TRY(view ? page.add_view(reader, *view) : page.add_stream(reader));
+  }
   constexpr auto kReplace = json::error_handler_t::replace;
   const Warnings warnings = reader.read_set().warnings();
   json head{{"rows", page.rows},

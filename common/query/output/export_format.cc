@@ -8,6 +8,7 @@
 #include <cmath>
 
 #include "common/base/check.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/points.h"
 
@@ -33,18 +34,6 @@ std::string line_value(const SqlValue& value, FieldType type) {
   if (std::holds_alternative<double>(value)) return text;
   if (type == FieldType::boolean) return text == "0" ? "false" : "true";
   return type == FieldType::int64 ? text + "i" : text;
-}
-
-// UTC times have all six digits of the microseconds, so they stay exact.
-std::string csv_time(UtcMicros time, const std::optional<TimeZone>& zone) {
-  if (zone) time += zone->offset_at(time / 1'000'000) * 1'000'000;
-  std::string text = utc_text(time);
-  text.insert(text.size() - 1, std::to_string(1000 + (time % 1000 + 1000) % 1000).substr(1));
-  if (zone) {
-    text.erase(text.find(time % 1'000'000 == 0 ? '.' : 'Z'));
-    std::ranges::replace(text, 'T', ' ');
-  }
-  return text;
 }
 
 std::string gzip_member(std::string_view text) {
@@ -74,6 +63,33 @@ std::string zstd_frame(std::string_view text) {
 
 }  // namespace
 
+std::string csv_time(UtcMicros time, const std::optional<TimeZone>& zone) {
+  if (zone) time += zone->offset_at(time / 1'000'000) * 1'000'000;
+  std::string text = utc_text(time);
+  text.insert(text.size() - 1, std::to_string(1000 + (time % 1000 + 1000) % 1000).substr(1));
+  if (zone) {
+    text.erase(text.find(time % 1'000'000 == 0 ? '.' : 'Z'));
+    std::ranges::replace(text, 'T', ' ');
+  }
+  return text;
+}
+
+void CsvDialect::append(std::string& out, const ValueView& value) const {
+  const auto* const text = std::get_if<std::string_view>(&value);
+  if (text != nullptr && delimiter != ',' && text->find(delimiter) != text->npos) {
+    out += double_quoted(escape_formula(*text));
+  } else if (decimal != '.' && std::holds_alternative<double>(value)) {
+    append_number(out, plain_text(std::get<double>(value)));
+  } else {
+    append_csv(out, value);
+  }
+}
+
+void CsvDialect::append_number(std::string& out, std::string number) const {
+  std::ranges::replace(number, '.', decimal);
+  out += number;
+}
+
 std::string escaped_measurement(std::string_view name) {
   // A line that begins with '#' would be a comment.
   return (name.starts_with('#') ? "\\" : "") + escaped_name(name, ", \"");
@@ -97,8 +113,11 @@ std::string quoted_line_text(std::string_view text) {
 }
 
 ExportFormat::ExportFormat(std::string format, std::vector<Field> fields,
-                           std::optional<TimeZone> zone)
-    : format_(std::move(format)), fields_(std::move(fields)), zone_(std::move(zone)) {
+                           std::optional<TimeZone> zone, CsvDialect dialect)
+    : format_(std::move(format)),
+      fields_(std::move(fields)),
+      zone_(std::move(zone)),
+      dialect_(dialect) {
   for (const Field& field : fields_) positions_.emplace(field.name, positions_.size());
   if (!has_field("name")) return;
   if (format_ != "line" && fields_[positions_.at("name")].type != FieldType::tag) return;
@@ -124,15 +143,15 @@ bool ExportFormat::has_all_of(const Reading& reading) const {
 
 std::string ExportFormat::header() const {
   if (format_ != "csv") return "";
-  Table table{{"time", device_key_}, {}};
+  std::string line = std::string("time") + dialect_.delimiter + device_key_;
   for (const Field& field : fields_) {
     std::string column = field.name;
     if (column == device_key_ || column == "time") {
       while (has_field(column)) column += "_2";
     }
-    table.columns.push_back(std::move(column));
+    dialect_.append(line += dialect_.delimiter, column);
   }
-  return format_csv(table);
+  return line + "\r\n";
 }
 
 std::string ExportFormat::line(const Reading& reading) const {
@@ -154,12 +173,8 @@ std::string ExportFormat::csv(const Reading& reading) const {
   line.reserve(64 + 16 * cells.size());
   if (const auto* time = std::get_if<std::int64_t>(&reading.time))
     append_csv(line, csv_time(*time, zone_));
-  line += ',';
-  append_csv(line, reading.name.empty() ? reading.node : reading.name);
-  for (const ValueView& cell : cells) {
-    line += ',';
-    append_csv(line, cell);
-  }
+  dialect_.append(line += dialect_.delimiter, reading.name.empty() ? reading.node : reading.name);
+  for (const ValueView& cell : cells) dialect_.append(line += dialect_.delimiter, cell);
   line += "\r\n";
   return line;
 }

@@ -9,6 +9,17 @@
 
 namespace dunlin::query {
 
+// How a spreadsheet expects its CSV.
+struct CsvDialect {
+  char delimiter = ',', decimal = '.';
+
+  void append(std::string& out, const ValueView& value) const;  // as append_csv() does
+  void append_number(std::string& out, std::string number) const;
+};
+// With a zone, returns a local time in the short form that spreadsheets understand. Else returns
+// UTC with all six digits of the microseconds.
+std::string csv_time(UtcMicros time, const std::optional<TimeZone>& zone);
+
 // Formats the readings of one stream for other programs. `dunlin reading export` and the sink
 // `files` use it, so both write the same text.
 class ExportFormat {
@@ -16,7 +27,8 @@ class ExportFormat {
   // `format` is "csv", "jsonl" or "line" (InfluxDB's line protocol). `fields` has each tag and
   // field of the stream once. With a zone, CSV has local times in the short form that spreadsheets
   // understand. CSV and line protocol call the device `name`, or `device_name` if a tag is `name`.
-  ExportFormat(std::string format, std::vector<Field> fields, std::optional<TimeZone> zone = {});
+  ExportFormat(std::string format, std::vector<Field> fields, std::optional<TimeZone> zone = {},
+               CsvDialect dialect = {});
 
   // Makes line protocol leave out the device of points, so that they can return to their series.
   void omit_device_of_points() { names_points_ = false; }
@@ -38,6 +50,7 @@ class ExportFormat {
   std::string format_;
   std::vector<Field> fields_;
   std::optional<TimeZone> zone_;
+  CsvDialect dialect_;
   std::string device_key_ = "name";
   bool names_points_ = true;
   std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`

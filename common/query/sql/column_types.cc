@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
-#include "common/query/aggregate.h"
+#include "common/query/computed.h"
 #include "common/query/sql/samples_table.h"
 #include "common/series/metadata.h"
 
@@ -22,6 +22,8 @@ class FieldTypes {
  public:
   FieldTypes(const Snapshot& context, const Catalog::Stream& stream)
       : catalog_(context.catalog), metadata_(context.metadata), stream_(stream.declared) {
+    if (ComputedValues::of(context, stream) != nullptr)
+      fields_[kComputedField].types = {FieldType::float64};
     for (const Catalog::Shape* const shape : stream.shapes) {
       for (std::size_t i = 0; i < shape->fields.size(); ++i) {
         const Field& field = shape->fields[i];
@@ -135,12 +137,19 @@ std::optional<Operand> time_column(const std::string& table, std::span<const Ope
   const std::size_t options = table == "series"          ? 3
                               : is_table_function(table) ? arguments.size()
                                                          : 1;
-  return Operand::time_in(zone_among(arguments.subspan(std::min(options, arguments.size()))));
+  Operand time =
+      Operand::time_in(zone_among(arguments.subspan(std::min(options, arguments.size()))));
+  const std::string* const bucket =
+      options > 0 && options <= arguments.size() ? arguments[options - 1].text() : nullptr;
+  time.is_first_time =
+      bucket != nullptr &&
+      (table == "series" ? bucket->empty() : !is_table_function(table) && *bucket == "all");
+  return time;
 }
 
 class ColumnFinder {
  public:
-  ColumnFinder(const Snapshot& context, const ReadColumns& reads) : context_(context) {
+  ColumnFinder(Snapshot& context, const ReadColumns& reads) : context_(context) {
     for (const auto& [schema, table, name] : reads) {
       if (schema != "temp" || table == "nodes") reads_[{lower(table), lower(name)}] = schema;
     }
@@ -156,13 +165,25 @@ class ColumnFinder {
     if (auto stored = stored_column(db, is_read ? read->second.c_str() : nullptr, table, name))
       return stored;
     const auto& tables = context_.catalog->tables();
-    const auto stream = tables.find(table.starts_with("stream_") ? table : "stream_" + table);
+    const std::string plain = table.substr(table.starts_with("stream_") ? 7 : 0);
     const bool is_function = is_table_function(table);
+    const std::string* const asked = !is_function        ? &plain
+                                     : arguments.empty() ? nullptr
+                                                         : arguments[0].text();
+    const ComputedValue* const computed =
+        asked == nullptr ? nullptr : ComputedValues::find(context_, *asked).value_or(nullptr);
+    const auto found = tables.find("stream_" + plain);
+    const Catalog::Stream* const stream = found != tables.end() ? &found->second
+                                          : computed != nullptr ? &computed->table
+                                                                : nullptr;
     if (!is_function &&
-        (stream == tables.end() || (is_read ? read->second != "main" : is_stored_table(db, table))))
+        (stream == nullptr || (is_read ? read->second != "main" : is_stored_table(db, table))))
       return is_read ? std::optional(Operand()) : std::nullopt;
-    if (auto time = time_column(table, arguments, name)) return time;
-    if (!is_function) return of_stream(table, stream->second, arguments, name);
+    if (auto time = time_column(table, arguments, name)) {
+      if (computed != nullptr && time->type.zone.empty()) time->type.zone = computed->zone;
+      return time;
+    }
+    if (!is_function) return of_stream(table, *stream, arguments, name);
     if (is_among(name, {"node", "device", "stream", "field", "tags", "epoch"}))
       return of_declared("text");
     if (is_among(name, {"seq", "row", "count"})) return of_declared("integer");
@@ -189,7 +210,14 @@ class ColumnFinder {
     const auto found = known.columns.find(name);
     if (found == known.columns.end() || found->second.mixed) return {};
     const TableColumn& column = found->second;
-    if (column.kind != TableColumn::Kind::field) return of_declared(lower(column.type));
+    if (column.kind != TableColumn::Kind::field) {
+      Operand plain = of_declared(lower(column.type));
+      plain.hides_tag =
+          name == "device" && std::ranges::any_of(stream.columns, [](const auto& each) {
+            return each.is_tag && each.declared == "device";
+          });
+      return plain;
+    }
     const std::string aggregate = aggregate_in(arguments);
     if (aggregate == "?") return {};
     const ColumnType type =
@@ -201,14 +229,14 @@ class ColumnFinder {
     return {hides_words ? Holds::number_field : Holds::unknown, type};
   }
 
-  const Snapshot& context_;
+  Snapshot& context_;
   std::map<std::pair<std::string, std::string>, std::string> reads_;  // the schema of each column
   std::map<std::string, StreamTable> streams_;
 };
 
 }  // namespace
 
-FindColumn column_finder(const Snapshot& context, const ReadColumns& reads) {
+FindColumn column_finder(Snapshot& context, const ReadColumns& reads) {
   return ColumnFinder(context, reads);
 }
 

@@ -13,7 +13,7 @@ namespace dunlin::query {
 using ReadColumns = std::set<std::array<std::string, 3>>;
 
 // Describes these columns. The result must not outlive the snapshot's transaction.
-FindColumn column_finder(const Snapshot& context, const ReadColumns& reads);
+FindColumn column_finder(Snapshot& context, const ReadColumns& reads);
 
 // Describes the columns of shared tables on their own connection, which must outlive the result. Of
 // the tables of readings, it knows only the times.

@@ -6,6 +6,7 @@
 #include "common/base/dated_ahead.h"
 #include "common/base/wall_clock.h"
 #include "common/core/log/internal_stream.h"
+#include "common/query/computed.h"
 #include "common/query/sql/constraints.h"
 #include "common/query/sql/table_function.h"
 #include "common/series/corrections/corrector.h"
@@ -86,7 +87,23 @@ Result<std::vector<ChosenFields>> requested_streams(Snapshot& context,
   return chosen;
 }
 
+Result<std::vector<LatestLine>> latest_of_computed(Snapshot& context, const SeriesRequest& request,
+                                                   const ComputedValue& computed) {
+  DUNLIN_ASSIGN(const ChosenFields fields, choose_fields(computed.stream, request.fields));
+  DUNLIN_ASSIGN(const auto cursor, computed.open(context, request, ComputedValue::Use::latest));
+  std::vector<LatestLine> lines;
+  while (true) {
+    DUNLIN_ASSIGN(const Batch* const batch, cursor->next());
+    if (batch == nullptr) return lines;
+    const Series& series = cursor->series(batch->series);
+    lines.push_back({batch->times[0], series.log, std::make_shared<const std::string>(series.tags),
+                     fields.stream, fields.columns[0], batch->fields[0][0].value()});
+  }
+}
+
 Result<std::vector<LatestLine>> latest_lines(Snapshot& context, const SeriesRequest& request) {
+  DUNLIN_ASSIGN(const ComputedValue* const computed, ComputedValues::find(context, request.stream));
+  if (computed != nullptr) return latest_of_computed(context, request, *computed);
   DUNLIN_ASSIGN(std::vector<ChosenFields> streams, requested_streams(context, request));
   constexpr std::size_t kCursorsMax = 1000;  // each takes several kilobytes
   std::vector<LatestLine> lines;

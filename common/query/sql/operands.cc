@@ -45,6 +45,27 @@ bool is_zone_name(const Operand& modifier) {
                  .find(' ' + text + ' ') == std::string_view::npos;
 }
 
+// Returns "" for a format of strftime() whose texts differ in length.
+std::string layout_of_format(std::string_view format) {
+  constexpr std::pair<std::string_view, const char*> kParts[] = {
+      {"mdHMSWIUV", "00"}, {"YG", "0000"},  {"F", "0000-00-00"}, {"T", "00:00:00"},
+      {"R", "00:00"},      {"f", "00.000"}, {"j", "000"},        {"wu", "0"}};
+  std::string layout;
+  for (std::size_t at = 0; at < format.size(); ++at) {
+    if (format[at] != '%' || at + 1 == format.size()) {
+      layout += std::isdigit(format[at] & 0x7f) != 0 ? '0' : format[at];
+      continue;
+    }
+    const auto* const part =
+        std::ranges::find_if(kParts, [letter = format[++at]](const auto& each) {
+          return each.first.find(letter) != each.first.npos;
+        });
+    if (part == std::end(kParts)) return "";
+    layout += part->second;
+  }
+  return layout;
+}
+
 Operand sum_of(const Operand& left, bool adds, const Operand& right) {
   if (adds && !left.is_time() && (right.is_time() || (left.is_length() && !right.is_length())))
     return sum_of(right, adds, left);
@@ -96,6 +117,7 @@ Operand Operand::either(const Operand& a, const Operand& b) {
   both.type.zone = !first.is_time() ? common(a.type.zone, b.type.zone)
                    : second.is_time() && a.type.zone != b.type.zone ? kVaryingZone
                                                                     : first.type.zone;
+  both.layout = common(a.layout, b.layout);
   if (a.holds == b.holds) return both;
   both.holds = first.is_time()
                    ? (first.is_number() && second.is_number() ? Holds::time : Holds::time_or_text)
@@ -342,12 +364,15 @@ Operand Operands::term(std::size_t at) {
     for (std::size_t i = at + 1; i < term_end(at); i = std::max(end(i), i + 1)) {
       if (sql_.is_any(i, {"then", "else"})) any = Operand::either(any, item(i + 1));
     }
-    return {any.holds, any.type};
+    return any.varying();
   }
-  if (sql_.is(at, "current_date")) return {Holds::date, {"text", "", kAnyZone}};
+  if (sql_.is(at, "current_date"))
+    return {.holds = Holds::date, .type = {"text", "", kAnyZone}, .layout = layout_of_format("%F")};
   if (sql_.is_any(at, {"true", "false"})) return {Holds::number, {"bool"}};
   if (sql_.is_any(at, {"current_time", "current_timestamp"}))
-    return {Holds::date, {"text", "", "UTC"}};
+    return {.holds = Holds::date,
+            .type = {"text", "", "UTC"},
+            .layout = layout_of_format(sql_.is(at, "current_time") ? "%T" : "%F %T")};
   if (sql_.is_name(at)) return sql_.is(at + 1, "(") ? call(at) : column(at);
   const std::string text =
       sql_.sql.substr(word.begin, sql_.words[term_end(at) - 1].end - word.begin);
@@ -394,8 +419,11 @@ Operands::DateCall Operands::date_call(std::size_t at) {
 // A date names a day in any zone, whereas a time of day belongs to one zone.
 Operand Operands::date_text(std::size_t at) {
   const DateCall call = date_call(at);
-  const Operand format =
-      sql_.is(at, "strftime") ? item(at + 2) : constant_operand(sql_.is(at, "date") ? "%F" : "%T");
+  const Operand format = sql_.is(at, "strftime")
+                             ? item(at + 2)
+                             : constant_operand(sql_.is(at, "date")   ? "%F"
+                                                : sql_.is(at, "time") ? "%T"
+                                                                      : "%F %T");
   bool has_clock = mentions(format, "%H") || mentions(format, "%T");
   Holds holds = format.text() ? Holds::digits : Holds::text;
   for (std::size_t i = 0; format.text() && i < format.text()->size(); i += 2) {
@@ -410,7 +438,12 @@ Operand Operands::date_text(std::size_t at) {
     if (call.converts && (text == "localtime" || text == "utc"))
       zone = text == "utc" ? "UTC" : "local";
   }
-  return {holds, {"text", "", !zone.empty() ? zone : has_clock ? "UTC" : kAnyZone}};
+  return {.holds = holds,
+          .type = {"text", "",
+                   !zone.empty() ? zone
+                   : has_clock   ? "UTC"
+                                 : kAnyZone},
+          .layout = format.text() ? layout_of_format(*format.text()) : ""};
 }
 
 Operand Operands::cast(std::size_t at) {
@@ -444,12 +477,13 @@ Operand Operands::call(std::size_t at) {
       any = Operand::either(any, item(list[i]));
     // The texts in min() and max() become times.
     if (any.is_time() && sql_.is_any(at, {"min", "max"})) any.holds = Holds::time;
-    return {any.holds, any.type};
+    return any.varying();
   }
   const Operand first = item(list[0]);
-  if (sql_.is_any(at, {"nullif", "lag", "lead", "first_value", "last_value", "nth_value"}))
-    return {first.holds, first.type};
-  if (sql_.is_any(at, {"avg", "median", "percentile", "round", "abs", "floor", "ceil"})) {
+  if (sql_.is_any(
+          at, {"nullif", "lag", "lead", "first", "last", "first_value", "last_value", "nth_value"}))
+    return first.varying();
+  if (sql_.is_any(at, {"avg", "mean", "median", "percentile", "round", "abs", "floor", "ceil"})) {
     if (first.is_time()) return {Holds::time, first.type};
     return {as_number(first), {"double", first.type.unit}};
   }

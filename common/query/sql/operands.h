@@ -36,7 +36,12 @@ struct Operand {
   ColumnType type = {};        // a text has the zone in which a date function has made it
   SqlValue constant = {};      // a text or a double, if the value is known
   bool may_be_length = false;  // it is a time only because a length was added to some number
+  // The text that a date function makes, with 0 for each digit, such as "0000-00-00"; else "".
+  std::string layout = {};
+  bool is_first_time = false;  // it is the `time` of a table such as air('all')
+  bool hides_tag = false;      // it is the `device` of a stream that has a tag of this name
 
+  Operand varying() const { return {holds, type, {}, false, layout}; }  // for any such value
   bool is_time() const { return holds == Holds::time || holds == Holds::time_or_text; }
   bool is_text() const { return holds >= Holds::text; }
   bool is_number() const { return holds >= Holds::number && holds <= Holds::time; }

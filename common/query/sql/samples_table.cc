@@ -50,9 +50,13 @@ struct ReadingsTable : sqlite3_vtab {
   std::vector<int> keys = {};              // the Key of each column
   std::vector<std::string> names = {};
   std::string declaration = {};
+  // The columns of a computed value. The value itself lives only as long as a transaction.
+  std::shared_ptr<const Catalog::Stream> computed = {};
 
   bool is_samples() const { return !stream; }
-  const Catalog::Stream& columns() const { return context->catalog->tables().at(*stream); }
+  const Catalog::Stream& columns() const {
+    return computed ? *computed : context->catalog->tables().at(*stream);
+  }
   int key_of(int column) const {
     return column < 0 ? kValue : keys[static_cast<std::size_t>(column)];
   }
@@ -78,23 +82,47 @@ struct ReadingsTable : sqlite3_vtab {
   }
 };
 
-// The state of a cursor over a table with arguments.
+// The state of a cursor over a table with arguments, or over a computed value.
 struct BucketRows {
-  BucketRows(Snapshot& context, const SeriesRequest& request, ChosenFields chosen, bool newest)
-      : read_set(context.read_set), whole(request.bucket == 0), fields(std::move(chosen)) {
+  enum class Form { buckets, latest, rows };
+  BucketRows(Snapshot& context, SeriesRequest asked, ChosenFields chosen)
+      : read_set(context.read_set), request(std::move(asked)), fields(std::move(chosen)) {
     if (request.stored) fields.show_all_as_stored();
-    if (newest) {
+  }
+
+  Result<void> open(Snapshot& context, Form form) {
+    using Use = ComputedValue::Use;
+    if (form == Form::buckets) {
+      scan.emplace(context, request, fields);
+    } else if (const ComputedValue* const value = ComputedValues::of(context, *fields.stream)) {
+      DUNLIN_ASSIGN(computed,
+                    value->open(context, request, form == Form::rows ? Use::rows : Use::latest));
+    } else {
       latest.emplace(context, request, fields,
                      SeriesCursor::Hints{.order = SeriesCursor::Order::latest});
       present.emplace(context, request, fields);
-    } else {
-      scan.emplace(context, request, fields);
     }
+    return {};
+  }
+
+  // Each reading of the next batch makes a bucket.
+  Result<void> next_computed() {
+    DUNLIN_ASSIGN(batch, computed->next());
+    series = batch != nullptr ? &of_latest : nullptr;
+    if (batch == nullptr) return {};
+    const Series& found = computed->series(batch->series);
+    of_latest = {found.log, found.tags};
+    for (std::size_t row = 0; row < batch->size(); ++row) {
+      of_latest.buckets.emplace_hint(of_latest.buckets.end(), batch->times[row], row);
+      of_latest.cells.push_back({.has_row = batch->fields[0].has(row)});
+    }
+    return {};
   }
 
   // Moves `series` to the next one, or to null. Latest values make one bucket, at their newest
   // time.
   Result<void> next_series() {
+    if (computed) return next_computed();
     if (scan) {
       DUNLIN_ASSIGN(series, scan->next());
       return {};
@@ -112,14 +140,22 @@ struct BucketRows {
     }
     return {};
   }
-  Value value(std::size_t cell) { return scan ? scan->value(0, cell) : points[cell].value; }
+  Value value(std::size_t cell) {
+    if (computed) return batch->fields[0][cell].value();
+    return scan ? scan->value(0, cell) : points[cell].value;
+  }
+  UtcMicros time() const {
+    return request.bucket == 0 && !computed ? series->first_time : bucket->first;
+  }
 
   ReadSet& read_set;
-  const bool whole;  // one bucket holds all readings
+  const SeriesRequest request;
   ChosenFields fields;
   std::optional<AggregateScan> scan;
   std::optional<SeriesCursor> latest;
   std::optional<PresentValues> present;
+  std::unique_ptr<ComputedCursor> computed;
+  const Batch* batch = nullptr;       // of `computed`
   std::span<const NearValue> points;  // the latest values of `series`
   GroupBuckets of_latest;
   const GroupBuckets* series = nullptr;
@@ -299,12 +335,21 @@ void add_stream_columns(ReadingsTable& table, const Catalog::Stream& stream, boo
 }
 
 int connect_stream(sqlite3* db, void* context, int, const char* const* arguments,
-                   sqlite3_vtab** out, char**) {
+                   sqlite3_vtab** out, char** error) {
   const std::string name = arguments[0];
   const bool plain = !name.starts_with(kTablePrefix);
   ReadingsTable table{{}, static_cast<Snapshot*>(context)};
   table.stream = plain ? std::string(kTablePrefix) + name : name;
-  if (!table.context->catalog->tables().contains(*table.stream)) return SQLITE_ERROR;
+  if (!table.context->catalog->tables().contains(*table.stream)) {
+    const auto found =
+        ComputedValues::find(*table.context, table.stream->substr(kTablePrefix.size()));
+    if (!found.ok() || *found == nullptr) {
+      *error = sqlite3_mprintf(
+          "%s", (found.ok() ? "no such table: " + name : found.error().context).c_str());
+      return SQLITE_ERROR;
+    }
+    table.computed = std::make_shared<Catalog::Stream>((*found)->table);
+  }
   add_stream_columns(table, table.columns(), plain);
   return declare(db, std::move(table), out);
 }
@@ -367,7 +412,8 @@ bool plans_as_stored([[maybe_unused]] const ReadingsTable& table,
 // that needs little memory: the statement has a small LIMIT or reads no field, like max(time).
 int order_of(const ReadingsTable& table, const sqlite3_index_info* info) {
   constexpr int kLimitMax = 256;
-  if (info->nOrderBy != 1 || table.key_of(info->aOrderBy[0].iColumn) != kTime) return kByLog;
+  if (table.computed || info->nOrderBy != 1 || table.key_of(info->aOrderBy[0].iColumn) != kTime)
+    return kByLog;
   const std::vector<bool> used = table.keys_in(info->colUsed);
   if (used[kBucket] && !plans_as_stored(table, info)) return kByLog;
   bool small = std::count(used.begin() + kField, used.end(), true) == 0;
@@ -524,7 +570,7 @@ Result<void> next_bucket(ReadingsCursor& cursor) {
 
 // Reads the arguments of a table, and the conditions on its tags.
 Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& question) {
-  const std::string bucket = question.bucket.value_or("");
+  const std::string bucket = question.bucket.value_or(question.options.empty() ? "all" : "");
   if (bucket == "latest" &&
       std::ranges::count(question.options, kAsStored) < std::ssize(question.options))
     return {Errc::invalid_argument, "'latest' takes no aggregate"};
@@ -534,6 +580,7 @@ Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& que
   if (const Result<void> set = whole ? Result<void>() : request.set_buckets(bucket); !set.ok())
     return {Errc::invalid_argument, set.error().context + "; or use 'latest' or 'all'"};
   DUNLIN_TRY(read_arguments(whole ? "" : bucket, question.options, request));
+  if (table.computed) DUNLIN_TRY(default_to_own_zone(*table.context, request));
   request.default_to_auto();
   DUNLIN_TRY(resolve_tags(request, table.columns()));
   request.where = question.filter.tags;
@@ -546,9 +593,9 @@ Result<SeriesRequest> request_of(const ReadingsTable& table, const Question& que
 
 Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
   const ReadingsTable& table = cursor.table();
-  const bool latest = question.bucket == "latest";
+  const bool is_latest = question.bucket == "latest";
   DUNLIN_ASSIGN(SeriesRequest request, request_of(table, question));
-  if (!latest) {
+  if (!is_latest) {
     request.time_min = question.filter.time_min;
     request.time_max = question.filter.time_max;
   }
@@ -565,7 +612,7 @@ Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
     };
     if (std::ranges::any_of(columns, also_field)) condition.values.emplace_back();
   }
-  for (const bool all : {latest, true}) {
+  for (const bool all : {is_latest, true}) {
     fields.columns.clear();
     for (std::size_t i = 0; i < columns.size(); ++i) {
       if (columns[i].is_field && (all || question.used[kOfStream + i])) fields.columns.push_back(i);
@@ -573,7 +620,11 @@ Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
     if (std::ranges::any_of(fields.columns, [&](std::size_t i) { return !columns[i].is_tag; }))
       break;
   }
-  cursor.buckets.emplace(*table.context, request, std::move(fields), latest);
+  using enum BucketRows::Form;
+  cursor.buckets.emplace(*table.context, std::move(request), std::move(fields));
+  DUNLIN_TRY(cursor.buckets->open(*table.context, is_latest         ? latest
+                                                  : question.bucket ? buckets
+                                                                    : rows));
   return next_bucket(cursor);
 }
 
@@ -583,7 +634,7 @@ Result<void> show_bucket(ReadingsCursor& cursor, int key, const auto& out) {
   const GroupBuckets& series = *rows.series;
   if ((key == kNode || key == kName) && series.log != nullptr)
     out(key == kNode ? series.log->node : series.log->name);
-  if (key == kTime) out(rows.whole ? series.first_time : rows.bucket->first);
+  if (key == kTime) out(rows.time());
   if (key < kOfStream) return {};
   const auto index = static_cast<std::size_t>(key - kOfStream);
   if (const Catalog::Column& column = rows.fields.stream->columns[index]; column.is_tag) {
@@ -806,7 +857,7 @@ Result<void> start(ReadingsCursor& cursor, int order, Question question) {
   if (cursor.as_stored) question.bucket.reset();
   if (question.bucket && cursor.table().is_samples())
     return {Errc::invalid_argument, "the only argument of samples is 'stored'"};
-  if (question.bucket || !question.options.empty()) {
+  if (question.bucket || !question.options.empty() || cursor.table().computed) {
     DUNLIN_ASSIGN(const bool started, start_from_window(cursor, question));
     return started ? Result<void>() : start_buckets(cursor, question);
   }
@@ -887,10 +938,16 @@ int at_end(sqlite3_vtab_cursor* base) {
 
 // Returns a stable, unique row id, which SQLite needs to remove duplicates when it evaluates OR.
 // The id is that of the segment or chunk * 2^20 plus the index of the value in it. Their size
-// limits keep that index below 2^20. Buckets need no id; see best_index().
+// limits keep that index below 2^20. Buckets need no id; see best_index(). The readings of a
+// computed value get a hash.
 int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* out) {
   const auto& cursor = *static_cast<ReadingsCursor*>(base);
   *out = 0;
+  if (cursor.buckets && cursor.buckets->computed) {
+    const GroupBuckets& series = *cursor.buckets->series;
+    *out = static_cast<sqlite3_int64>(std::hash<std::string>()(series.log->node + series.tags) +
+                                      static_cast<std::uint64_t>(cursor.buckets->time()));
+  }
   if (cursor.buckets || cursor.from_window) return SQLITE_OK;
   const SegmentRows::Part& part = *cursor.reading.part;
   const std::uint64_t cell = part.cells +

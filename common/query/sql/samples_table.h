@@ -56,7 +56,8 @@ int fail_table(sqlite3_vtab* table, Snapshot& context, const Error& error);
 // returns its name after corrections.
 Result<void> register_samples(Snapshot& context);
 
-// Adds or removes the SQL tables for one of Catalog::tables(). Remove them before the context's
+// Adds or removes the SQL tables for one of Catalog::tables(), or for "stream_" and the name of a
+// computed value. Remove them before the context's
 // catalog ends. No statement may be running.
 Result<void> register_table(Snapshot& context, const std::string& name, bool present);
 

@@ -57,6 +57,57 @@ void finish_function(sqlite3_context* out) {
   std::visit(ShowValue{out}, accumulator->finish());
 }
 
+// ---- mean(), first() and last() ----
+
+struct MeanState {
+  double sum;
+  std::int64_t count;
+};
+
+template <int kSign>
+void add_to_mean(sqlite3_context* out, int, sqlite3_value** values) {
+  auto* const state = static_cast<MeanState*>(sqlite3_aggregate_context(out, sizeof(MeanState)));
+  if (state == nullptr) return sqlite3_result_error_nomem(out);
+  if (sqlite3_value_type(values[0]) == SQLITE_NULL) return;
+  state->sum += kSign * sqlite3_value_double(values[0]);
+  state->count += kSign;
+}
+
+void show_mean(sqlite3_context* out) {
+  const auto* const state = static_cast<MeanState*>(sqlite3_aggregate_context(out, 0));
+  if (state != nullptr && state->count > 0)
+    sqlite3_result_double(out, state->sum / static_cast<double>(state->count));
+}
+
+struct EndState {
+  sqlite3_value* value;  // owned
+  double time;
+};
+
+// As in the buckets of a stream, a missing value does not count.
+template <bool kLast>
+void add_to_end(sqlite3_context* out, int, sqlite3_value** values) {
+  auto* const state = static_cast<EndState*>(sqlite3_aggregate_context(out, sizeof(EndState)));
+  if (state == nullptr) return sqlite3_result_error_nomem(out);
+  if (sqlite3_value_type(values[0]) == SQLITE_NULL || sqlite3_value_type(values[1]) == SQLITE_NULL)
+    return;
+  if (!is_sql_number(values[1]))
+    return sqlite3_result_error(out, "first() and last() need a time or a number after the value",
+                                -1);
+  const double time = sqlite3_value_double(values[1]);
+  if (state->value != nullptr && (time >= state->time) != kLast) return;
+  sqlite3_value_free(std::exchange(state->value, sqlite3_value_dup(values[0])));
+  state->time = time;
+  if (state->value == nullptr) sqlite3_result_error_nomem(out);
+}
+
+void finish_end(sqlite3_context* out) {
+  const auto* const state = static_cast<EndState*>(sqlite3_aggregate_context(out, 0));
+  if (state == nullptr || state->value == nullptr) return;
+  sqlite3_result_value(out, state->value);
+  sqlite3_value_free(state->value);
+}
+
 // ---- value_at() ----
 
 // The values of one series in a window of time, and the last one before it.
@@ -395,7 +446,15 @@ Result<void> register_series_functions(Snapshot& context) {
                                    const_cast<AggregateType*>(&type), nullptr, add_to_function,
                                    finish_function) == SQLITE_OK;
   };
+  constexpr int kFlags = SQLITE_UTF8 | SQLITE_INNOCUOUS;
+  const auto add_end = [db](const char* name, auto add) {
+    return sqlite3_create_function(db, name, 2, kFlags, nullptr, nullptr, add, finish_end) ==
+           SQLITE_OK;
+  };
   if (!std::ranges::all_of(aggregate_types(), add_function) ||
+      !add_end("first", add_to_end<false>) || !add_end("last", add_to_end<true>) ||
+      sqlite3_create_window_function(db, "mean", 1, kFlags, nullptr, add_to_mean<1>, show_mean,
+                                     show_mean, add_to_mean<-1>, nullptr) != SQLITE_OK ||
       sqlite3_create_function(db, "value_at", -1, SQLITE_UTF8 | SQLITE_INNOCUOUS, &context,
                               value_at_function, nullptr, nullptr) != SQLITE_OK)
     return storage::sqlite_error(db, "cannot register the functions of series");

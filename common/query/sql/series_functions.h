@@ -6,8 +6,9 @@ namespace dunlin::query {
 
 // Registers these SQL functions, which docs/reference/sql.md describes:
 //
-//   median(x), percentile(x, p), stddev(x) and all other aggregates of
-//   AggregateType::Input::numbers value_at(stream, field, time, options...)
+//   mean(x), first(x, time), last(x, time)
+//   median(x), percentile(x, p), stddev(x), and each other aggregate of Input::numbers
+//   value_at(stream, field, time, options...)
 //       the last value of one series at or before `time`. The options are 'device=NAME', 'node=ID',
 //       'TAG=VALUE' or 'tag.TAG=VALUE', and 'hold=DURATION'. Several matching series are an error.
 //   gaps(stream, fields, longer_than) -> (time, since, seconds, ongoing, node, device, tags)

@@ -75,8 +75,7 @@ struct SeriesLine {
 
 Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest request,
                                              std::size_t lines_max, std::uint64_t computed = 0) {
-  DUNLIN_ASSIGN(const ChosenFields fields,
-                choose_fields(*context.catalog, request.stream, request.fields));
+  DUNLIN_ASSIGN(const ChosenFields fields, choose_fields(context, request.stream, request.fields));
   DUNLIN_TRY(resolve_tags(request, *fields.stream));
   AggregateScan scan(context, request, fields);
   std::vector<SeriesLine> lines;
@@ -110,8 +109,9 @@ Result<std::vector<SeriesLine>> series_lines(Snapshot& context, SeriesRequest re
 // ---- The function ----
 
 // Parses the arguments and WHERE constraints of series(). Returns nothing if no row can match.
-Result<std::optional<SeriesRequest>> query_of(const Catalog& catalog, const char* plan,
+Result<std::optional<SeriesRequest>> query_of(Snapshot& context, const char* plan,
                                               sqlite3_value** values) {
+  const Catalog& catalog = *context.catalog;
   SeriesRequest query;
   bool possible = true;
   std::optional<std::string> node, name, tags;
@@ -134,6 +134,7 @@ Result<std::optional<SeriesRequest>> query_of(const Catalog& catalog, const char
     }
   }
   DUNLIN_TRY(read_arguments(bucket, options, query));
+  DUNLIN_TRY(default_to_own_zone(context, query));
   if (node) query.nodes = {*node};
   if (name) query.names = {*name};
   if (const auto stream = catalog.streams().find(query.stream);
@@ -179,7 +180,7 @@ struct SeriesFunction {
 
   static Result<std::vector<Line>> lines(Snapshot& context, std::uint64_t used, const char* plan,
                                          sqlite3_value** values) {
-    DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(*context.catalog, plan, values));
+    DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(context, plan, values));
     if (!query) return std::vector<Line>();
     const bool has_aggregate = !query->aggregates.empty();
     query->default_to_auto();

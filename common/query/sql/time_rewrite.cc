@@ -14,8 +14,8 @@ namespace {
 
 class TimeRewrite {
  public:
-  TimeRewrite(const SqlOutline& outline, Operands& operands, ReadSet* read_set)
-      : sql_(outline), operands_(operands), read_set_(read_set) {}
+  TimeRewrite(const SqlOutline& outline, Operands& operands, ReadSet* read_set, bool is_saved)
+      : sql_(outline), operands_(operands), read_set_(read_set), is_saved_(is_saved) {}
 
   Result<RewrittenSql> run() {
     std::vector<bool> continues(sql_.words.size());  // marks the later words of each operand
@@ -30,6 +30,9 @@ class TimeRewrite {
       visit_factor(at);
       if (sql_.is(at, "case")) DUNLIN_TRY(visit_case(at));
       DUNLIN_TRY(visit_join(at));
+      DUNLIN_TRY(visit_first_time(at));
+      DUNLIN_TRY(visit_recursion(at));
+      visit_group(at);
       if (continues[at] || operands_.end(at) == at) continue;
       for (std::size_t i = at; i < operands_.end(at); i = sql_.after[i]) {
         continues[i] = true;
@@ -38,6 +41,7 @@ class TimeRewrite {
       out_.has_times = out_.has_times || operands_.operand(at).is_time();
       DUNLIN_TRY(visit_comparison(at));
       DUNLIN_TRY(visit_sum(at));
+      DUNLIN_TRY(visit_arithmetic(at));
     }
     if (operands_.too_deep()) return refusal("the statement is nested too deeply");
     return finish();
@@ -95,8 +99,20 @@ class TimeRewrite {
     return {};
   }
 
+  // Refuses what SQLite would answer wrongly. Nobody can mend saved SQL at once, so that only
+  // warns.
+  Result<void> refuse_or_warn(std::size_t at, const std::string& why) const {
+    if (read_set_ == nullptr || (!is_saved_ && at >= sql_.statement)) return refusal(why);
+    read_set_->warn(Warning::Code::approximate, kDoubtfulSql, why);
+    return {};
+  }
+  static bool is_date(const Operand& of) {
+    return of.holds >= Holds::date && !(of.text() && number_in_text(*of.text()));
+  }
+
   // Makes a time of an operand that meets `time`.
   Result<void> convert(const Side& other, const Operand& time) {
+    converted_.insert(other.first);
     if (other.holds == Holds::seconds) {
       return refusal("time is a number of microseconds, and " + spelled(other) +
                      " is not; write '2026-03-01 08:30' or now() - days(7)");
@@ -138,6 +154,17 @@ class TimeRewrite {
     }
     if (left.holds == Holds::digits && right.is_number() && !left.in_query)
       wraps_.push_back({left.first, left.last, "CAST(", " AS NUMERIC)"});
+    if (left.type.name == "bool" && right.is_text() &&
+        !(right.text() && number_in_text(*right.text())))
+      return refuse_or_warn(left.first, spelled(left) + " is a boolean and " + spelled(right) +
+                                            " is a text; write true or false without quotes");
+    if (left.type.unit == "us" && right.number() && *right.number() > 1 && *right.number() < 1e5)
+      DUNLIN_TRY(suspect(
+          "A length is a number of microseconds, so write hours(1) or minutes(0.5) in place of",
+          right));
+    if (!left.layout.empty() && !left.in_query && !right.in_query)
+      DUNLIN_TRY(check_layouts(left, right, orders));
+    if (converted_.contains(left.first)) return {};
     if (left.holds == Holds::text_field && orders && right.number()) return needs_number(left);
     if (left.holds == Holds::number_field && right.text() && !number_in_text(*right.text())) {
       return suspect(
@@ -171,6 +198,39 @@ class TimeRewrite {
     return {};
   }
 
+  // SQLite compares dates as texts, which is right only if they are spelt alike.
+  Result<void> check_layouts(const Side& date, const Side& other, bool orders) {
+    constexpr std::string_view kDay = "0000-00-00", kClock = "00:00:00";
+    std::string layout = other.text() ? *other.text() : other.layout;
+    std::ranges::replace_if(
+        layout, [](char c) { return c >= '0' && c <= '9'; }, '0');
+    if (layout == date.layout || converted_.contains(other.first)) return {};
+    const bool is_column =
+        other.holds == Holds::any || (other.holds == Holds::text && orders && !other.text());
+    if (date.layout.starts_with(kDay) && (layout.starts_with(kDay) || is_column)) {
+      const Operand time = Operand::time_in(date.zone().empty() ? other.zone() : date.zone());
+      if (!converted_.contains(date.first)) DUNLIN_TRY(convert(date, time));
+      if (other.holds == Holds::any) wraps_.push_back({other.first, other.last, "as_date(", ")"});
+      return convert(other, time);
+    }
+    if (date.layout == kClock && layout == kClock.substr(0, 5) && other.text()) {
+      wraps_.push_back({other.first, other.last, "(", " || ':00')"});
+      return {};
+    }
+    const std::size_t shared = std::min(layout.size(), date.layout.size());
+    const std::string& longer = layout.size() > shared ? layout : date.layout;
+    const bool begins_alike =
+        layout.compare(0, shared, date.layout, 0, shared) == 0 && longer[shared] != '0';
+    // A text without digits equals no date.
+    if (orders ? layout.empty() || (begins_alike && layout.size() == shared)
+               : layout.find('0') == layout.npos)
+      return {};
+    if (orders && begins_alike && !other.layout.empty()) return {};  // the call for `other` decides
+    return refuse_or_warn(
+        date.first, spelled(date) + " gives texts like " + date.layout + ", and " + spelled(other) +
+                        " is spelt differently; spell it alike, or compare time itself");
+  }
+
   // Returns both parts of `a - b` if they may be dates, and else nothing.
   std::vector<Side> subtracted_dates(Side of) {
     if (of.in_query) return {};
@@ -183,21 +243,45 @@ class TimeRewrite {
     return {left, right};
   }
 
+  // Gives a zone to the date_trunc() or time_bucket() with which an operand begins.
+  void give_zone(std::size_t at, const std::string& zone) {
+    while (sql_.is(at, "(")) ++at;
+    if (sql_.is_any(at, {"time_bucket", "date_trunc"}) && sql_.is(at + 1, "(") &&
+        operands_.items(at + 2).size() == 2 && zoned_.insert(at).second)
+      wraps_.push_back({at + 2, sql_.after[at + 1] - 1, "", zone_argument(zone)});
+  }
+
   // Handles operands of which SQLite compares the first with each other one.
   Result<void> compare(const std::vector<Side>& sides, bool orders) {
     auto time = std::ranges::find_if(
         sides, [](const Side& each) { return each.is_time() && !each.zone().empty(); });
     if (time == sides.end()) time = std::ranges::find_if(sides, &Operand::is_time);
     if (sides.size() < 2 || (sides.size() == 2 && sides[1].holds == Holds::null)) return {};
+    const bool was_converted = converted_.contains(sides[0].first);
+    // A day or a month without a zone takes that of the local time or date that it meets.
+    std::string zone = time != sides.end() ? time->zone() : "";
+    for (const Side& each : sides) {
+      if (zone.empty() && each.is_text() && each.zone() != "UTC") zone = each.zone();
+    }
     for (const Side& each : sides) {
       if (time != sides.end()) {
         DUNLIN_TRY(convert(each, *time));
         for (std::size_t at = each.first; at == each.first || sql_.is(at - 1, "("); ++at)
-          met_zones_[at] = time->zone();
+          met_zones_[at] = zone;
+        if (!zone.empty() && zone != kVaryingZone && each.zone().empty())
+          give_zone(each.first, zone);
       } else if (each.first < each.last && sides[0].first < sides[0].last) {
         DUNLIN_TRY(check(sides[0], each, orders));
         DUNLIN_TRY(check(each, sides[0], orders));
       }
+    }
+    // Once the first date has become a time, all that it meets must follow.
+    if (time != sides.end() || was_converted || !converted_.contains(sides[0].first) ||
+        !sides[0].is_text())
+      return {};
+    for (const Side& each : sides) {
+      if (!converted_.contains(each.first))
+        DUNLIN_TRY(convert(each, Operand::time_in(sides[0].zone())));
     }
     return {};
   }
@@ -308,7 +392,8 @@ class TimeRewrite {
     for (std::size_t at = operands_.product_end(first); at < last;
          at = operands_.product_end(at + 1)) {
       const Side left = side(first, at), right = side(at + 1, operands_.product_end(at + 1));
-      if (at == operands_.product_end(first) && (left.is_number() || !left.zone().empty()))
+      if (at == operands_.product_end(first) && !zoned_.contains(first) &&
+          (left.is_number() || !left.zone().empty()))
         met.type.zone = left.zone();
       if (left.is_interval() && !right.is_length())
         return refusal("write the interval " + spelled(left) + " after the time");
@@ -340,6 +425,157 @@ class TimeRewrite {
     return {};
   }
 
+  // SQLite would compute with the year of a date. Sums that have become times are listed.
+  Result<void> visit_arithmetic(std::size_t first) {
+    const std::size_t last = operands_.end(first);
+    for (std::size_t at = first, sign = first, begin = first; at < last;) {
+      const std::size_t end = operands_.term_end(at);
+      std::size_t next = end;
+      while (next < last && operands_.term_end(next + 1) == next + 1) ++next;  // as in || and ->>
+      const auto computes = [&](std::size_t word) {
+        return sql_.is_any(word, {"+", "-", "*", "/", "%"}) && !sql_.is(word + 1, ">");
+      };
+      const bool joins = (at > first && !computes(sign)) || (end < last && !computes(end));
+      const Side term = side(at, end);
+      if (!joins && (at > first || end < last) && is_date(term) && !converted_.contains(at))
+        DUNLIN_TRY(refuse_or_warn(
+            at, spelled(term) +
+                    " is a text, and SQLite would compute with its first "
+                    "number; add INTERVAL '1 day', or write (time_of(a) - time_of(b)) / days(1)"));
+      if (at > first && sql_.is_any(sign, {"+", "-"})) begin = at;
+      if (at > begin && sql_.is(sign, "/") && term.type.unit == "us" &&
+          side(begin, sign).type.unit == "us" && wants_fraction(first))
+        wraps_.push_back({at, end, "CAST(", " AS REAL)"});
+      sign = end;
+      at = end < last ? next + 1 : last;
+    }
+    return {};
+  }
+
+  // Returns the parenthesis around a word, or nothing.
+  std::optional<std::size_t> enclosing(std::size_t at) const {
+    for (int depth = 0; at-- > 0;) {
+      depth += sql_.is(at, ")") ? 1 : sql_.is(at, "(") ? -1 : 0;
+      if (depth < 0) return at;
+    }
+    return std::nullopt;
+  }
+  // SQLite divides two lengths without the fraction. That suits the number of a bucket, but no
+  // result that is summed, rounded or divided by, and no pause between two rows.
+  bool wants_fraction(std::size_t at) const {
+    for (std::size_t i = at; i < operands_.end(at); ++i) {
+      if (sql_.is_any(i, {"lead", "lag"}) && sql_.is(i + 1, "(")) return true;
+    }
+    for (auto open = enclosing(at); open && !is_query(*open); open = enclosing(*open)) {
+      if (sql_.is_any(*open - 1, {"sum", "total", "avg", "mean", "round", "/"})) return true;
+      if (sql_.is_any(*open - 1, {"cast", "floor"})) break;
+    }
+    return false;
+  }
+
+  Result<void> visit_cast(std::size_t at) {
+    const Side inner = item(at + 2);
+    const std::size_t type = inner.last + 1;
+    if (!sql_.is(inner.last, "as") || inner.first == inner.last) return {};
+    const bool is_time = inner.is_time() && !inner.may_be_length;
+    const bool to_text = sql_.is_any(type, {"text", "varchar", "char", "character", "string"});
+    const bool to_date =
+        sql_.is_any(type, {"date", "time", "timestamp", "timestamptz", "datetime", "interval"});
+    const bool to_number = sql_.is_any(type, {"int", "integer", "bigint", "real", "double", "float",
+                                              "numeric", "decimal", "blob"});
+    if (is_time ? to_number : is_date(inner) ? to_text : !to_date || !inner.may_be_date())
+      return {};
+    const std::string function = sql_.is_any(type, {"date", "time"}) ? sql_.words[type].text
+                                 : !is_time                          ? "time_of"
+                                 : to_text                           ? "time_text"
+                                                                     : "";
+    return refuse_or_warn(
+        at, "SQLite does not know that " + spelled(inner) +
+                " is a time, so this CAST would give another value; write " +
+                (function.empty() ? spelled(inner) : function + "(" + spelled(inner) + ")"));
+  }
+
+  // The time of air('all') is that of the first reading. Only plain bounds select the readings.
+  Result<void> visit_first_time(std::size_t at) {
+    const std::size_t last = operands_.term_end(at);
+    if (sql_.is(at - 1, ".") || !operands_.is_column(at, last) || !sql_.is(last - 1, "time") ||
+        !side(at, last).is_first_time)
+      return {};
+    const std::initializer_list<std::string_view> signs{"<", ">", "="};
+    const bool is_left =
+        sql_.is_any(last, {"<", ">", "=", "between"}) && sql_.is_any(at - 1, {"where", "and", "("});
+    bool selects = is_left ? !sql_.is(last + 1, ">")
+                           : sql_.is_any(at - 1, signs) && !sql_.is_any(at - 2, {"!"}) &&
+                                 !(sql_.is(at - 1, ">") && sql_.is(at - 2, "<")) &&
+                                 operands_.end(at) == last;
+    int open = 0;  // the parentheses between WHERE and the time
+    std::size_t word = at;
+    for (int depth = 0; word-- > 0 && !(depth == 0 && sql_.is_any(word, {"where", "having"}));) {
+      if (depth == 0 && sql_.is_any(word, {"select", "on", "by", "from"})) return {};
+      if (depth == 0 && sql_.is(word, "(")) {
+        ++open;
+        selects = selects && sql_.is_any(word - 1, {"where", "and", "("});
+      } else {
+        depth += sql_.is(word, ")") ? 1 : sql_.is(word, "(") ? -1 : 0;
+      }
+      selects = selects && !(depth == 0 && sql_.is(word, "or"));
+    }
+    if (word >= at) return {};
+    const bool is_having = sql_.is(word, "having");
+    for (word = last;
+         word < sql_.words.size() && open >= 0 &&
+         !sql_.is_any(word, {"group", "order", "limit", "union", "except", "intersect"});
+         word = sql_.after[word]) {
+      open -= sql_.is(word, ")") ? 1 : 0;
+      selects = selects && !sql_.is(word, "or");
+    }
+    if (selects && !is_having) return {};
+    return refuse_or_warn(
+        at,
+        "with 'all', time is that of the first reading, so this condition selects no "
+        "readings; write time >= '2026-03-01' AND time < '2026-03-04'");
+  }
+
+  // The later rows of a recursive table would compare as numbers, and its first one as a text.
+  Result<void> visit_recursion(std::size_t at) {
+    if (!sql_.is(at, "as") || !is_query(at + 1)) return {};
+    std::size_t name = at - 1;
+    if (sql_.is(name, ")")) name = enclosing(name).value_or(at) - 1;
+    const bool reads_itself = std::ranges::any_of(sql_.tables, [&](std::size_t each) {
+      return each > at && each < sql_.after[at + 1] && sql_.is(name, sql_.words[each].text);
+    });
+    for (std::size_t i = 0; reads_itself && i < operands_.items(at + 2).size(); ++i) {
+      if (operands_.result(at + 2, i).holds == Holds::time_or_text)
+        return refuse_or_warn(
+            at,
+            "a column of " + sql_.words[name].text +
+                " begins with a text and goes on with times; begin it with time_of('2026-03-01')");
+    }
+    return {};
+  }
+
+  // Warns of GROUP BY device where the sensors have a tag of that name.
+  void visit_group(std::size_t at) {
+    if (!sql_.is(at, "group") || read_set_ == nullptr ||
+        std::ranges::count(sql_.words, "device_tag", &storage::Word::text) > 0)
+      return;
+    std::size_t select = at;
+    while (select > 0 &&
+           !(sql_.is(select, "select") && sql_.words[select].depth == sql_.words[at].depth))
+      --select;
+    const std::vector<std::size_t> results = operands_.items(select);
+    for (std::size_t each : operands_.items(at + 2)) {
+      const double place = item(each).number() ? *item(each).number() : 0;
+      if (place >= 1 && place <= static_cast<double>(results.size()))
+        each = results[static_cast<std::size_t>(place) - 1];
+      if (operands_.operand(each).hides_tag)
+        read_set_->warn(Warning::Code::mixed,
+                        "GROUP BY device joins all sensors of a machine, because their own tag "
+                        "`device` is another column. To keep them apart, write",
+                        "GROUP BY device, device_tag");
+    }
+  }
+
   // SQLite answers NULL for a part of a format that its version lacks.
   Result<void> visit_format(const Side& format) {
     const std::string text = format.text() ? *format.text() : "";
@@ -362,6 +598,10 @@ class TimeRewrite {
   // Gives a date function of SQLite the text of a time, as the clocks of its zone show it.
   Result<void> visit_date_function(std::size_t at) {
     const Operands::DateCall call = operands_.date_call(at);
+    if (sql_.is(at, "strftime") &&
+        (item(at + 2).is_time() || (is_date(item(at + 2)) && !item(at + 2).text())))
+      return refuse_or_warn(at,
+                            "strftime() begins with the format, as in strftime('%Y-%m-%d', time)");
     if (call.arguments.empty()) return {};
     out_.has_times = true;
     if (sql_.is(at, "strftime")) DUNLIN_TRY(visit_format(item(at + 2)));
@@ -397,12 +637,21 @@ class TimeRewrite {
   Result<void> visit_call(std::size_t at) {
     if (sql_.is_any(at, {"date", "datetime", "time", "strftime", "julianday", "unixepoch"}))
       return visit_date_function(at);
+    if (sql_.is(at, "cast")) return visit_cast(at);
     if (!sql_.is_name(at)) return {};
     const std::vector<std::size_t> list = operands_.items(at + 2);
     if (sql_.is_any(at, {"min", "max"}) || (sql_.is(at, "nullif") && item(list[0]).is_time()))
       return compare_rows(list, false);
-    if (sql_.is_any(at, {"avg", "sum", "total"}) && item(list[0]).holds == Holds::text_field)
-      return needs_number(item(list[0]));
+    const bool adds = sql_.is_any(at, {"avg", "mean", "sum", "total"});
+    if (adds && item(list[0]).holds == Holds::text_field) return needs_number(item(list[0]));
+    if ((adds || sql_.is_any(at, {"median", "percentile", "round", "abs"})) &&
+        is_date(item(list[0])))
+      return refuse_or_warn(at, spelled(item(list[0])) + " is a text; give " + sql_.words[at].text +
+                                    "() the time itself");
+    if (sql_.is_any(at, {"substr", "substring"}) && item(list[0]).type.name == "time" &&
+        item(list[0]).holds == Holds::time)
+      return refuse_or_warn(
+          at, "time is a number of microseconds, so write date(time) or strftime('%Y-%m', time)");
     if (sql_.is(at, "value_at") && list.size() > 2)
       return convert(item(list[2]), Operand::time_in(""));
     // These functions take the zone of their time, unless they name one.
@@ -450,6 +699,9 @@ class TimeRewrite {
   const SqlOutline& sql_;
   Operands& operands_;
   ReadSet* const read_set_;
+  const bool is_saved_;
+  std::set<std::size_t> converted_;  // the first words of the operands that have become times
+  std::set<std::size_t> zoned_;      // the calls to which give_zone() has given one
   std::deque<Wrap> wraps_;
   std::map<std::size_t, std::string> met_zones_;  // by the first word of a compared operand
   RewrittenSql out_;
@@ -457,9 +709,31 @@ class TimeRewrite {
 
 }  // namespace
 
-Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands,
-                                   ReadSet* read_set) {
-  return TimeRewrite(outline, operands, read_set).run();
+Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands, ReadSet* read_set,
+                                   bool is_saved) {
+  return TimeRewrite(outline, operands, read_set, is_saved).run();
+}
+
+std::string advice_on_spelling(const SqlOutline& outline) {
+  for (std::size_t at = outline.statement; at < outline.words.size(); ++at) {
+    const bool calls = outline.is(at + 1, "(");
+    const bool has_text =
+        at + 1 < outline.words.size() && outline.sql[outline.words[at + 1].begin] == '\'';
+    if (outline.is(at, ":") && outline.is(at + 1, ":"))
+      return "in place of ::, write date(time), time_of('2026-03-01') or CAST(x AS REAL)";
+    if (calls && outline.is_any(at, {"extract", "date_part"}))
+      return "write strftime('%H', time) for the hour, %d, %m, %Y or %w for other parts, and "
+             "unixepoch(time) for the epoch";
+    if (has_text && outline.is_any(at, {"timestamp", "timestamptz", "date"}))
+      return "leave out the type, as in time >= '2026-03-01 08:00', or write time_of('2026-03-01 "
+             "08:00')";
+    if (calls && outline.is(at, "to_char")) return "write strftime('%Y-%m-%d %H:%M', time)";
+    if (outline.is(at, "at") && outline.is(at + 1, "time") && outline.is(at + 2, "zone"))
+      return "give the zone to a function, as in datetime(time, 'Europe/Berlin')";
+    if (calls && outline.is_any(at, {"first", "last"}) && outline.after[at + 1] == at + 4)
+      return "write " + outline.words[at].text + "(x, time)";
+  }
+  return "";
 }
 
 Result<RewrittenSql> rewrite_times_of_write(const std::string& sql,

@@ -23,8 +23,15 @@ struct RewrittenSql {
 // Returns `invalid_argument` where no conversion is surely right, and for SQL that takes a field of
 // texts for numbers. A likely mistake, such as a time in seconds, may also be meant. So it is a
 // warning in `read_set`, and an error only if that is null.
-Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands,
-                                   ReadSet* read_set);
+//
+// It also refuses the casts, sums and comparisons of times and dates that docs/reference/sql.md
+// does not list. In a view, or if the statement `is_saved`, these get the warning kDoubtfulSql.
+Result<RewrittenSql> rewrite_times(const SqlOutline& outline, Operands& operands, ReadSet* read_set,
+                                   bool is_saved = false);
+inline constexpr char kDoubtfulSql[] = "Saved SQL may give wrong rows, because";
+
+// Returns our spelling for a part of PostgreSQL that a statement uses and SQLite lacks, or "".
+std::string advice_on_spelling(const SqlOutline& outline);
 
 // Does the same for one statement of a write to shared tables, which SQLite can parse. `db` has
 // these tables. A write has no warnings, so a DELETE with a likely mistake is an error.

@@ -67,8 +67,13 @@ Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& st
   const auto found = catalog.streams().find(stream);
   if (found == catalog.streams().end())
     return Error{Errc::invalid_argument, "there is no stream '" + stream + "'", kNoSuchStream};
-  const std::vector<Catalog::Column>& columns = found->second.columns;
-  ChosenFields chosen{&found->second, {}};
+  return choose_fields(found->second, names);
+}
+
+Result<ChosenFields> choose_fields(const Catalog::Stream& stream,
+                                   const std::vector<std::string>& names) {
+  const std::vector<Catalog::Column>& columns = stream.columns;
+  ChosenFields chosen{&stream, {}};
   for (std::size_t i = 0; i < columns.size() && names.empty(); ++i) {
     if (columns[i].is_field && columns[i].name != kNanosField) chosen.columns.push_back(i);
   }
@@ -76,7 +81,7 @@ Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& st
     const auto column = std::ranges::find(columns, name, &Catalog::Column::name);
     if (column == columns.end() || !column->is_field) {
       return Error{Errc::invalid_argument,
-                   "the stream '" + stream + "' has no field '" + name + "'" +
+                   "the stream '" + stream.name + "' has no field '" + name + "'" +
                        (column == columns.end() ? "" : ", but a tag of that name"),
                    kNoSuchStream};
     }

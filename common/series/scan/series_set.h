@@ -24,6 +24,8 @@ struct ChosenFields {
 // Finds the named fields, or all fields if `names` is empty. An unknown name is an error.
 Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
                                    const std::vector<std::string>& names);
+Result<ChosenFields> choose_fields(const Catalog::Stream& stream,
+                                   const std::vector<std::string>& names);
 
 // The readings of one device with the same tags.
 struct Series {

@@ -73,6 +73,7 @@ struct ReadSet {
 
   // Adds a warning. The answer shows the sentence once, with its first few examples at its end.
   void warn(Warning::Code code, const std::string& sentence, std::string example);
+  void keep_warnings_of(const ReadSet& earlier) { findings_ = earlier.findings_; }
   bool has_room(std::string_view sentence) const;  // whether a further example would show
   // Warns that rows leave out a word in a field of numbers. Returns false instead if the word only
   // means a missing value, such as "unavailable".

@@ -1,14 +1,16 @@
-// The dialogs that add, change and remove a computed value. It is a shared view, whose name and
-// unit are metadata.
-import { Field, Refusal, isTag, quoted, send, session, sql, streams } from "../api";
+// The dialogs that add, change and remove a computed value. It is a formula or a shared view,
+// whose name and unit are metadata.
+import {
+  Field, Refusal, Rows, anySql, isTag, quoted, records, request, send, session, sql, streams,
+} from "../api";
 import { Catalog } from "../chart_query";
 import { ask, field, notify } from "../dialog";
 import { button, fill, h, muted, prose } from "../dom";
 import { count, symbol } from "../format";
-import { Translation, commentOf, formulaOf, periodOf } from "../formula";
+import { localZone } from "../formula";
 import { loadMetadata } from "../metadata";
-import { View, spanFor, streamsReadBy, views, withViews } from "../views";
-import { FormulaForm } from "./formula_form";
+import { FormulaRow, View, spanFor, streamsReadBy, views, withViews } from "../views";
+import { FormulaForm, Start } from "./formula_form";
 import { sentence } from "./rule_preview";
 import { SqlResult, queryRows } from "./sql_result";
 import { TimeWindow } from "./time_window";
@@ -19,7 +21,6 @@ const valuesOf = (view?: View) => view?.columns.filter(each => !isTag(each)) ?? 
 const titleOf = (view: View) =>
   (valuesOf(view).length === 1 && valuesOf(view)[0].label) || view.name;
 const bare = (query: string) => query.replace(/[\s;]+$/, "");
-const creation = (name: string, query: string) => `CREATE VIEW ${quoted(name)} AS\n${bare(query)}`;
 const describeAs = ({ stream, name }: Field, members: object) =>
   send("POST", "v1/metadata", { stream, field: name, ...members });
 
@@ -33,20 +34,50 @@ function freeName(title: string, catalog: Catalog) {
   return name;
 }
 
-// Returns the rows of a value in a window. CREATE VIEW accepts any query, so this is also its test.
-async function rowsOf({ sql: ranged, view }: Translation, window: TimeWindow, signal?: AbortSignal) {
-  const rows = await queryRows(ranged ??
-    `SELECT * FROM (\n${bare(view!)}\n) WHERE time BETWEEN :from AND :to`, true, window, signal)
-    .catch((error: Refusal) => {
-      const lacksTime = error.message === "no such column: time";
-      throw lacksTime ? new Error("The query needs a column called time.") : error;
+// Saves a formula or a view in place of `former`. Without either, only removes that.
+async function replace(name: string, former: Start | undefined, { formula, sql: query }: Start,
+  timezone = localZone()) {
+  const path = `v1/formulas/${name}`, drop = `DROP VIEW IF EXISTS ${quoted(name)};`;
+  if (query) await sql(`${drop} CREATE VIEW ${quoted(name)} AS\n${bare(query)}`);
+  else if (former?.sql) await sql(drop);
+  if (formula) {
+    await send("PUT", path, { formula, timezone }).catch(async error => {
+      if (former?.sql) await replace(name, undefined, former);
+      throw error;
     });
-  if (rows.columns.length < 2) throw new Error("The query needs a column with numbers.");
-  return rows;
+  } else if (former?.formula) {
+    await request("DELETE", path);
+  }
 }
 
-const windowFor = ({ view }: Translation) =>
-  new TimeWindow(new URLSearchParams({ span: String(spanFor(periodOf(commentOf(view!)))) }));
+const valueIn = (form: FormulaForm): Start =>
+  (form.kind === "sql" ? { sql: form.text() } : { formula: form.text() });
+
+const windowOf = (period?: string) => new TimeWindow(new URLSearchParams({ span: String(spanFor(period)) }));
+
+// Returns the recent rows of a query. CREATE VIEW accepts any query, so this is also its test.
+async function recentOfQuery(query: string, signal?: AbortSignal) {
+  const window = windowOf();
+  const rows = await queryRows(`SELECT * FROM (\n${bare(query)}\n) WHERE time BETWEEN :from AND :to`,
+    true, window, signal).catch((error: Refusal) => {
+    const lacksTime = error.message === "no such column: time";
+    throw lacksTime ? new Error("The query needs a column called time.") : error;
+  });
+  if (rows.columns.length < 2) throw new Error("The query needs a column with numbers.");
+  return { rows, window, reads: streamsReadBy(query, [...(await views()).values()]) };
+}
+
+async function recentOfFormula(formula: string, signal?: AbortSignal) {
+  const [{ name, period, tags, streams: reads, problem }] = records<FormulaRow>(
+    await request<Rows>("GET", `v1/formulas?${new URLSearchParams({ formula })}`, undefined, signal));
+  if (problem) throw new Refusal(400, "invalid_argument", problem);
+  const keys: string[] = JSON.parse(tags), window = windowOf(period ?? undefined);
+  const rows = await anySql(`SELECT time, device, ${keys.map(key => `tags ->> ? AS ${quoted(key)}, `).join("")}
+    value FROM series(?, 'value', ?, 'auto', ?) WHERE time BETWEEN :from AND :to`,
+  [...keys.map(key => `$."${key}"`), name, period ?? "10m", localZone()],
+  { signal, readOnly: true, limit: 100_000, range: window.range });
+  return { rows, window, reads: JSON.parse(reads) as string[] };
+}
 
 // Shows the recent values of a form as a chart, once the user has paused.
 function previewOf(form: FormulaForm) {
@@ -56,11 +87,11 @@ function previewOf(form: FormulaForm) {
 
   async function run({ signal }: AbortController) {
     try {
-      const translation = await form.translated(), window = windowFor(translation);
-      const rows = await rowsOf(translation, window, signal);
-      const streams = streamsReadBy(translation.view!, [...(await views()).values()]);
+      const { formula, sql: query } = valueIn(form);
+      const { rows, window, reads } =
+        await (query ? recentOfQuery(query, signal) : recentOfFormula(formula!, signal));
       if (signal.aborted) return;
-      result.show(rows, true, window.range, streams);
+      result.show(rows, true, window.range, reads);
       fill(message, muted(window.text));
     } catch (error) {
       if (signal.aborted) return;
@@ -91,7 +122,7 @@ async function askToRemove(view: View, onRemoved: () => void) {
   const { rows } = await sql<string[]>(`SELECT 'rule', ifnull(condition, '') FROM tables.fleet_rules
     UNION ALL SELECT 'panel', ifnull(query, '') FROM tables.fleet_dashboards`);
   const others = [...(await views()).values()].filter(each => each.name !== name);
-  const users = [...rows, ...others.map(each => ["computed value", each.sql])]
+  const users = [...rows, ...others.map(each => ["computed value", each.sql ?? each.formula!])]
     .filter(([, text]) => word.test(text)).map(([kind]) => kind);
   const listed = [...new Set(users)]
     .map(kind => count(users.filter(each => each === kind).length, kind)).join(", ");
@@ -99,14 +130,14 @@ async function askToRemove(view: View, onRemoved: () => void) {
     title: `Remove ${title}?`, action: "Remove the value", danger: true,
     body: h("p", {}, "The readings stay.", listed && ` These use it, and will fail: ${listed}.`),
     async submit() {
-      await sql(`DROP VIEW ${quoted(name)}`);
+      await replace(name, view, {});
       for (const each of values) await describeAs(each, { label: null, unit: null, kind: null });
       onRemoved();
       notify(`${title} is removed.`, async () => {
-        await sql(creation(name, view.sql));
+        await replace(name, undefined, view);
         for (const each of values) {
           const { label = null, unit, kind = null } = each;
-          await describeAs(each, { label, unit: unit || null, kind });
+          await describeAs(each, { label, unit: unit || null, kind: view.sql ? kind : null });
         }
       });
     },
@@ -119,7 +150,9 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
   const catalog = await withViews(streams(), true), all = await views(), edited = all.get(viewName);
   if (viewName && !edited) throw new Error("Somebody has removed this value.");
   catalog.delete(viewName);
-  const form = new FormulaForm(catalog, !edited ? {} : await formulaOf(edited.sql) ?? { sql: edited.sql });
+  // The usual forms have no control for the zone, so it stays as it is.
+  const [, formula = edited?.formula, zone] = /^(.*) in (\S+)$/.exec(edited?.formula ?? "") ?? [];
+  const form = new FormulaForm(catalog, { formula, sql: edited?.sql });
   const preview = previewOf(form), [former, ...further] = valuesOf(edited);
   const title = h("input", { value: edited && titleOf(edited), required: true, pattern: ".*\\S.*",
     maxlength: 80, placeholder: "House load", autocomplete: "off" });
@@ -130,18 +163,18 @@ async function openEditor(viewName: string, { onSaved, onRemoved }: Callbacks) {
     if (unit.value === suggested) unit.value = symbol(form.unit);
     suggested = symbol(form.unit);
   });
-  // If a save fails halfway, the next one must replace its view.
-  let name = viewName;
+  // If a save fails halfway, the next one must replace what it has saved.
+  let name = viewName, saved: Start | undefined = edited;
 
   async function submit() {
-    const label = title.value.trim(), translation = await form.translated();
+    const label = title.value.trim(), value = valueIn(form);
     if ([...all.values()].some(each => each !== edited && titleOf(each) === label)) {
       throw new Error("Another computed value has this name.");
     }
-    await rowsOf(translation, new TimeWindow(new URLSearchParams()));
+    if (value.sql) await recentOfQuery(value.sql);
     const chosen = name || freeName(label, catalog);
-    await sql((name && `DROP VIEW IF EXISTS ${quoted(name)};`) + creation(chosen, translation.view!));
-    name = chosen;
+    await replace(chosen, saved, value, zone);
+    [name, saved] = [chosen, value];
     // Several values keep the names of their columns.
     const values = valuesOf((await views(true)).get(name));
     for (const each of further.length ? [] : values) {

@@ -6,14 +6,14 @@ import { periodAround, periodText } from "../counter";
 import { labelsOfNode, loadGroups } from "../device_groups";
 import { button, h, muted, placeholder, update } from "../dom";
 import { ago, now } from "../fleet";
-import { HOUR, MINUTE, SECOND, measuredAll, number, withLocalTimes } from "../format";
+import { DAY, HOUR, MINUTE, SECOND, measuredAll, number, withLocalTimes } from "../format";
 import { usesRange } from "../formula";
 import { describe, stateName, valueText } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
 import { Series } from "../series";
 import { meets, parseTags } from "../tags";
-import { changesViews, spanFor } from "../views";
+import { changesViews } from "../views";
 import { Pinned, ownWindow } from "./pin";
 import { SqlResult, queryRows } from "./sql_result";
 import { TimeWindow } from "./time_window";
@@ -28,11 +28,15 @@ function textsOf(all: { value: Value; field: Field }[]) {
     (isAmount(each) ? byUnit.get(each.field.unit)![index] : valueText(each.value, each.field)));
 }
 
-// Returns the newest value of each series of a view. latest() knows only streams.
+// Returns the newest value of each series of a view. latest() knows no views.
 async function lastComputed(field: Field, filter: Filter) {
-  const series = new Series(), { stream, name, period } = field, span = spanFor(period);
-  await series.load({ stream, fields: [name], ...filter }, [Math.round(now() - span), now()],
-    period ? HOUR : MINUTE, { aggregate: "last", period });
+  const series = new Series(), { stream, name } = field;
+  // The last two days have the rows of most views. Others have few rows.
+  for (const days of [2, 400]) {
+    await series.load({ stream, fields: [name], ...filter }, [Math.round(now() - days * DAY), now()],
+      days === 2 ? MINUTE : HOUR, { aggregate: "last" });
+    if (series.sources.length) break;
+  }
   return series.sources.map(source => {
     const { time, mean } = series.points(name, source).slice(-1)[0];
     return { ...source, field, value: mean as Value, time };
@@ -44,7 +48,7 @@ function latestValues(life: Page, params: URLSearchParams, title: Node) {
   const list = h("ul", { class: "pinned-values", tabindex: 0 }), note = muted();
 
   async function seriesOf(field: Field, notes: Set<string>) {
-    if (field.computed) return lastComputed(field, { nodes, labels, where });
+    if (field.ofView) return lastComputed(field, { nodes, labels, where });
     const { rows, truncated, completeness } = await anySql<[string, string, Value, number]>(
       "SELECT node, tags, value, time / 1000 FROM latest(?, '*', 'stored') WHERE field = ?" +
       (nodes.length === 1 ? " AND node = ?" : ""),

@@ -7,13 +7,13 @@ import {
 import { Combobox } from "../combobox";
 import { PERIODS, mayCount } from "../counter";
 import { notify, select } from "../dialog";
-import { button, download, fill, h, heading, placeholder, update } from "../dom";
+import { button, fill, h, heading, placeholder, update } from "../dom";
+import { downloadCsv } from "../download";
 import { nameOf, now } from "../fleet";
 import { DAY, HOUR, SECOND } from "../format";
 import { loadMetadata, tagLabels } from "../metadata";
 import { Page } from "../page";
 import { Panel } from "../panel";
-import { Point } from "../series";
 import { Condition } from "../tags";
 import { changesViews, spanFor, withViews } from "../views";
 import { editComputed, mayCompute } from "./computed_value";
@@ -37,21 +37,6 @@ function completed(wanted: Subject[], known: Catalog) {
     const fields = field ? [field] : fieldsOf(stream).slice(0, CHARTS_AT_FIRST);
     return stream ? fields.map(each => ({ stream, field: each, ...rest })) : [];
   });
-}
-
-// Returns the aggregate, its value, the minimum and the maximum; for states, a row for each.
-function cellsOf({ mean, min, max, states }: Point, aggregate: string) {
-  if (states) return states.map(([state, seconds]) => [`duration(${state})`, seconds, null, null]);
-  return [aggregate ? [aggregate, mean, null, null] : ["mean", mean, min, max]];
-}
-
-function downloadCsv(panels: Panel[]) {
-  const rows = panels.flatMap(({ lines, shown }) =>
-    lines.flatMap(({ name, stream, field, points }) => points.flatMap(point =>
-      cellsOf(point, shown!.aggregate).map(cells =>
-        [new Date(point.time).toJSON(), stream, name, field.name, point.count, ...cells]))));
-  download(panels[0].subject.stream,
-    [["time", "stream", "source", "field", "count", "aggregate", "value", "min", "max"], ...rows]);
 }
 
 class Explorer {
@@ -129,7 +114,8 @@ class Explorer {
         this.period),
       this.times, this.chips);
     fill(this.exports, button("Copy link", () => this.copyLink()),
-      button("Download CSV", () => downloadCsv([...this.panels.values()])));
+      button("Download CSV", () => downloadCsv(this.subjects[0].stream,
+        { format: "wide", columns: [...this.panels.values()].flatMap(panel => panel.columns) })));
     this.page.root.classList.add("explore");
     fill(this.page.root, heading("Explore", this.compute[0], this.exports), this.tools, this.area,
       this.compute[1]);
@@ -174,9 +160,9 @@ class Explorer {
       "SELECT min(time), max(time) FROM samples WHERE stream = ?1 AND time < ?2" +
       (nodes.length === 1 ? " AND node = ?3" : ""),
       stream, Math.round(now() + HOUR) * 1000, ...(nodes.length === 1 ? nodes : []));
-    // A counter should show several days.
+    // A counter or an amount should show several days.
     const counts = this.known.get(stream)?.some(each =>
-      each.name === field && (each.kind ? each.kind === "counter" : mayCount(each)));
+      each.name === field && (each.kind ? ["counter", "amount"].includes(each.kind) : mayCount(each)));
     if (!last || this.windowChosen) return;
     this.window.fit(Number(first) / 1000, Number(last) / 1000, counts ? 30 * DAY : DAY);
   }

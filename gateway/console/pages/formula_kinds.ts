@@ -36,7 +36,7 @@ export const menu = (options: [string, string][], value: string) =>
   select(options.some(([each]) => each === value) ? options : [...options, [value, value]], value);
 
 const isCounter = (each: Field) =>
-  !each.computed && (each.kind ? each.kind === "counter" : mayCount(each));
+  !each.ofView && (each.kind ? ["counter", "amount"].includes(each.kind) : mayCount(each));
 const isEnergy = (each: Field) => isCounter(each) && /wh|energy/i.test(each.unit + each.name);
 
 function increase(operands: Operands, [initial, length]: string[], forRule: boolean, priced = false) {

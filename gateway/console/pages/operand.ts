@@ -6,7 +6,7 @@ import { fill, h } from "../dom";
 import { Alert } from "../firing";
 import { nameOf, now } from "../fleet";
 import { DAY, symbol } from "../format";
-import { OPERAND, commentOf, formulaWord, queryIn } from "../formula";
+import { OPERAND, formulaIn, formulaWord, queryIn } from "../formula";
 import { fieldLabel } from "../metadata";
 import { inOrder, parseTags } from "../tags";
 
@@ -31,7 +31,7 @@ export const partsOf = (operand: string) =>
 // Returns the address that explains an alert without a sensor's page: charts of the fields in its
 // formula, or else the query on the page SQL.
 export function addressOfQuery(alert: Alert, condition: string, operands: Operands) {
-  const named = commentOf(condition).match(RegExp(OPERAND, "g")) ?? [];
+  const named = formulaIn(condition)?.match(RegExp(OPERAND, "g")) ?? [];
   const fields = [...new Set(named.flatMap(each => operands.get(partsOf(each)[0]) ?? []))];
   if (!fields.length) return `#/sql?${new URLSearchParams({ q: queryIn(condition) })}`;
   // The fields of several streams may belong to different sensors.
@@ -57,7 +57,7 @@ export function numberControl(label: string, value = "", hint?: Element) {
 
 // Returns the selector and the name of each sensor that has a field.
 async function sensorsOf(field: Field): Promise<string[][]> {
-  if (field.computed) return [];
+  if (field.ofView) return [];
   const { rows } = await anySql<string[]>(
     "SELECT DISTINCT node, tags FROM latest(?, '*', 'stored') WHERE field = ?",
     [field.stream, field.name], { limit: SENSORS_MAX });
@@ -111,7 +111,7 @@ export function operandControl(operands: Operands, wanted: Wanted) {
     sensorField.hidden = options.size < 2;
     amount.element.hidden = subject.value !== NUMBER;
     zeroField.hidden = !numbers || !operands.has(subject.value) ||
-      (Boolean(operands.get(subject.value)!.computed) && !zero.checked);
+      (Boolean(operands.get(subject.value)!.ofView) && !zero.checked);
   }
 
   async function loadSensors() {

@@ -1,7 +1,8 @@
 // SQL: an editor with the names of streams and tables beside it, and the result.
 import { Refusal, Rows, quoted, send, session, streams, tables } from "../api";
 import { ask } from "../dialog";
-import { button, download, fill, h, muted, table, toggle, update } from "../dom";
+import { button, fill, h, muted, table, toggle, update } from "../dom";
+import { downloadCsv } from "../download";
 import { DAY, SECOND, count, number, withLocalTimes } from "../format";
 import { usesRange } from "../formula";
 import { Page } from "../page";
@@ -66,7 +67,7 @@ class Result {
     this.rows.clear();
   }
 
-  // Without a `query`, as after RETURNING, there is nothing to pin.
+  // Without a `query`, as after RETURNING, there is nothing to pin or to download.
   show(query: string, result: Rows, range?: Range) {
     const choice = (name: string, asChart: boolean) => toggle(name, this.asChart === asChart, () => {
       this.asChart = asChart;
@@ -77,8 +78,8 @@ class Result {
       h("div", { class: "row" },
         query && session.may_write &&
           button("Pin", () => pin({ kind: this.asChart ? "sql-chart" : "sql", title: "", query })),
-        button("Download CSV", () =>
-          download(result.truncated ? "query-incomplete" : "query", [result.columns, ...result.rows]))));
+        query && button("Download CSV", () => downloadCsv("query", { sql: query,
+          ...range && { from: Math.round(range[0]) * 1000, to: Math.round(range[1]) * 1000 } }))));
     this.rows.show(result, this.asChart, range);
   }
 }

@@ -6,7 +6,7 @@ import { ask, field, hyphenate, notify, select } from "../dialog";
 import { button, h, muted } from "../dom";
 import { byName, isAlone, members, nameOf } from "../fleet";
 import { count } from "../format";
-import { formulaOf, isQuery } from "../formula";
+import { formulaIn, isQuery } from "../formula";
 import { loadMetadata } from "../metadata";
 import { Condition } from "../tags";
 import { withViews } from "../views";
@@ -101,17 +101,16 @@ async function openEditor(given: Suggestion) {
   const watched = given.field ?? (fields.find(isNumeric) ?? fields[0])?.name ?? "";
   const isState = fields.some(each => each.name === watched &&
     (!isNumeric(each) || each.type === "bool" || each.kind === "state"));
-  // A limit on a computed value is stored as a query, but has the controls of a comparison.
-  const sql = edited && isQuery(edited.condition) ? edited.condition : undefined;
-  const origin = sql ? await formulaOf(sql) : undefined;
-  const simple = !sql ? edited?.condition
-    : origin && !origin.sql && comparisonIn(catalog, origin.formula) ? origin.formula : undefined;
-  const builder = conditionBuilder(catalog, simple ?? conditionText(catalog, {
+  // A limit on a computed value is a formula, but has the controls of a comparison.
+  const formula = formulaIn(edited?.condition ?? "");
+  const sql = edited && isQuery(edited.condition) && !formula ? edited.condition : undefined;
+  const simple = formula ? comparisonIn(catalog, formula) && formula : sql ? undefined : edited?.condition;
+  const builder = conditionBuilder(catalog, simple || conditionText(catalog, {
     stream, field: watched, test: !watched ? "missing" : isState ? "==" : ">",
     limit: isState ? "" : String(given.threshold ?? ""),
     hold: watched ? "" : "1d", tags: given.tags ?? [],
   }));
-  const form = new FormulaForm(catalog, simple ? {} : origin ?? { sql }, builder.body);
+  const form = new FormulaForm(catalog, simple ? {} : { formula, sql }, builder.body);
   const name = h("input", {
     value: given.name, required: true, readonly: Boolean(edited), maxlength: 64,
     pattern: "[\\w.\\-]+", title: "Use letters, digits, '_', '.' and '-'.", autocomplete: "off",
@@ -139,7 +138,7 @@ async function openEditor(given: Suggestion) {
 
   // Returns the condition to save, or rejects with a message for the user.
   async function condition() {
-    if (form.kind !== "comparison") return (await form.translated()).condition!;
+    if (form.kind !== "comparison") return form.text();
     const comparison = builder.comparison(), text = builder.text.value.trim();
     if (!text || (comparison && comparison.test !== "missing" && !comparison.limit)) {
       throw new Error("Enter a limit to see when this rule would have fired.");

@@ -175,8 +175,8 @@ nlohmann::ordered_json home_value(const series::Value& value, FieldType type) {
 }
 
 void describe_number(const Field& field, nlohmann::ordered_json& config) {
-  // With a class, Home Assistant would keep arithmetic means of directions and states.
-  if (field.kind != FieldKind::direction && field.kind != FieldKind::state)
+  // With a class, Home Assistant would keep arithmetic means of directions, states and amounts.
+  if (field.kind <= FieldKind::counter)
     config["state_class"] = field.kind == FieldKind::counter ? "total_increasing" : "measurement";
   // Line protocol declares six decimals, whatever the sensor resolves.
   if (field.type == FieldType::decimal && field.decimals < 6)

@@ -1,4 +1,4 @@
-"""Compares local dates with those of PostgreSQL, and follows the analyst's guide into pandas.
+"""Compares local dates and ordinary questions with PostgreSQL, and follows the analyst's guide into pandas.
 
 DUNLIN_SEED chooses other random times.
 """
@@ -16,7 +16,7 @@ from zoneinfo import ZoneInfo
 import pandas
 import pytest
 
-from tests.support.rig import ROOT, Refused, Server
+from tests.support.rig import ROOT, Node, Refused, Server, expect
 
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 # Kathmandu is 5:45 ahead, Lord Howe moves by half an hour, and Santiago skips midnight.
@@ -105,6 +105,65 @@ class Postgres:
 @pytest.fixture(scope="module")
 def postgres(server, hard):
     return Postgres(server, hard)
+
+
+# PostgreSQL lacks these aggregates, which TimescaleDB and DuckDB have.
+AGGREGATES = """CREATE TYPE timed AS (time timestamptz, value text);
+CREATE FUNCTION earlier(a timed, b anyelement, t timestamptz) RETURNS timed AS 'SELECT CASE WHEN a.time <= t THEN a ELSE (t, b::text)::timed END' LANGUAGE sql;
+CREATE FUNCTION later(a timed, b anyelement, t timestamptz) RETURNS timed AS 'SELECT CASE WHEN a.time > t THEN a ELSE (t, b::text)::timed END' LANGUAGE sql;
+CREATE FUNCTION value_of(a timed) RETURNS text AS 'SELECT a.value' LANGUAGE sql;
+CREATE AGGREGATE first(anyelement, timestamptz) (sfunc = earlier, stype = timed, finalfunc = value_of);
+CREATE AGGREGATE last(anyelement, timestamptz) (sfunc = later, stype = timed, finalfunc = value_of);
+CREATE AGGREGATE mean(float8) (sfunc = float8_accum, stype = float8[], finalfunc = float8_avg, initcond = '{0,0,0}');
+"""
+
+
+def comparable(cell):
+    """Gives a cell of either database one form. Times and intervals become microseconds."""
+    text = {None: "\\N", "t": "1", "f": "0"}.get(cell, str(cell))
+    if re.fullmatch(r"[\d-]{10} [\d:]{8}\+00", text):
+        return str(pandas.Timestamp(text).value // 1000)
+    if re.fullmatch(r"(\d+ days? )?\d\d:\d\d:\d\d", text):
+        return str(pandas.Timedelta(text).value // 1000)
+    is_real = re.fullmatch(r"-?\d{1,9}(\.\d+)?(e-\d+)?", text)
+    return f"{float(text) + 0.0:.7f}" if is_real else text
+
+
+def test_a_hundred_questions_get_the_rows_of_postgresql_or_an_error(rig, postgres):
+    gate, chance = Node(rig, "gateway", "idiom").start(), random.Random(SEED)
+    readings = [(MARCH + n * HOUR // 6, room, chance.randrange(100), chance.random() < 0.5)
+                for n in range(1440) for room in ("hall", "cellar") if room == "hall" or chance.random() < 0.4]
+    gate.write("".join(f"air,room={room} t={t},open={is_open} {at}\n" for at, room, t, is_open in readings))
+    tariffs = ["CREATE TABLE tariffs(name TEXT PRIMARY KEY, begins TIMESTAMP, ends TIMESTAMP, price REAL)",
+               "INSERT INTO tariffs VALUES ('old', '2026-03-01 00:00:00', '2026-03-08 00:00:00', 0.25),"
+               " ('new', '2026-03-08 00:00:00', '2026-03-11 00:00:00', 0.5)"]
+    for statement in tariffs:
+        gate.sql(statement)
+    rig.eventually(lambda: expect(gate.sql("SELECT count(*) FROM air") == [[len(readings)]], "not stored"))
+    lines = [line for line in (ROOT / "tests/interop/analyst/questions.txt").read_text().splitlines() if line[0] != "#"]
+    assert len(lines) >= 100
+    answered = [line for line in lines if not line.startswith("refused ")]
+    values = ", ".join(f"(timestamptz 'epoch' + {at} * interval '1 us', '{room}', {t}::float8, {is_open})"
+                       for at, room, t, is_open in readings)
+    script = ["SET timezone = 'UTC'", *tariffs, f"CREATE TABLE air(time, room, t, open) AS VALUES {values}",
+              *(f"COPY ({sql}) TO '{postgres.data}/q{n}.csv' (DELIMITER '|')" for n, sql in enumerate(answered))]
+    postgres.run("postgres", "--single", "-F", "-c", "exit_on_error=on", "postgres", input=AGGREGATES + "\n".join(script) + "\n")
+    wrong = []
+    for n, sql in enumerate(answered):
+        wanted = [line.split("|") for line in (postgres.data / f"q{n}.csv").read_text().splitlines()]
+        try:
+            answer = gate.ask("/v1/sql", {"sql": sql})
+        except Refused as error:
+            answer = {"rows": [], "completeness": str(error)}
+        found, wanted = (sorted(list(map(comparable, row)) for row in rows) for rows in (answer["rows"], wanted))
+        if found != wanted or answer.get("completeness"):
+            wrong.append(f"{sql}: {found[:3]} for {wanted[:3]} {answer.get('completeness', '')}")
+    for advice, sql in (line[len("refused "):].split(": ", 1) for line in lines if line not in answered):
+        try:
+            wrong.append(f"{sql}: {gate.sql(sql)[:3]}")
+        except Refused as error:
+            wrong += [f"{sql}: {error}"] * (error.status != 400 or advice not in str(error))
+    assert not wrong, "\n".join(wrong)
 
 
 def test_each_time(postgres):

@@ -1,17 +1,15 @@
-"""Tests :from and :to, views as streams, formulas, and rules that are queries.
+"""Tests :from and :to, views as streams, and rules that are formulas or queries.
+
+formulas_test.py compares computed values with a model.
 
 DUNLIN_SEED chooses other random readings.
 """
 # check: short packages=tzdata
-import bisect
-import datetime
 import json
 import math
 import os
 import random
-import statistics
 import time
-import zoneinfo
 from urllib.parse import urlencode
 
 import pytest
@@ -21,7 +19,6 @@ from tests.support.rig import Failure, Node, Refused, expect, same
 SEED = int(os.environ.get("DUNLIN_SEED", 1))
 SECOND = 1_000_000
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86400 * SECOND
-BERLIN = zoneinfo.ZoneInfo("Europe/Berlin")
 
 
 def now():
@@ -61,25 +58,6 @@ def increase(readings, begin, end):
     parts = [(b - a if b >= a else b) * (min(u, end) - max(t, begin)) / (u - t)
              for (t, a), (u, b) in zip(readings, readings[1:]) if t < end and u > begin]
     return sum(parts) if parts else None
-
-
-def age_limit(series):
-    """Returns an hour and three usual pauses of the slowest series."""
-    def usual(readings):
-        times = [at for at, _ in readings[-200:]]
-        return statistics.quantiles([b - a for a, b in zip(times, times[1:])], n=10, method="inclusive")[-1]
-    return HOUR + max(3, round(3 * max(map(usual, series)) / MINUTE)) * MINUTE
-
-
-def held_mean(readings, begin, end, hold):
-    """Weights each value by how long it holds."""
-    total = weight = 0
-    for i in range(max(bisect.bisect(readings, (begin,)) - 1, 0), bisect.bisect(readings, (end,))):
-        at, value = readings[i]
-        until = min(end, at + hold, readings[i + 1][0] if i + 1 < len(readings) else end)
-        held = max(until - max(at, begin), 0)
-        total, weight = total + held * value, weight + held
-    return total / weight if weight else None
 
 
 def dew_point(celsius, percent):
@@ -130,13 +108,10 @@ class Fleet:
         for node in self.gate, self.other:
             self.rig.eventually(lambda: same(stream, node.sql(f'SELECT count(*) FROM "{stream}"'), [[count]]))
 
-    def values(self, formula, begin, end, tag=None):
-        sql = self.gate.ask("/v1/formula", {"formula": formula, "timezone": "Europe/Berlin"})["sql"]
-        answer = self.gate.ask("/v1/sql", {"sql": sql, "from": begin, "to": end - 1})
-        rows = [dict(zip(answer["columns"], row)) for row in answer["rows"]]
-        found = {(row["time"], row["device"], row.get(tag)): row["value"] for row in rows}
-        same(f"rows of {formula}", len(rows), len(found))
-        return found
+    def chart(self, formula, begin, end):
+        """Returns the mean of each minute."""
+        query = {"stream": "=" + formula, "bucket": "1m", "values": "mean", "from": begin, "to": end - 1}
+        return [round(row[4], 6) for row in self.gate.ask("/v1/series?" + urlencode(query))["rows"]]
 
     def firing(self, condition):
         """Returns the last value of each row that a rule would have now."""
@@ -186,14 +161,47 @@ def test_a_view_is_charted_and_exported(fleet):
     expect("no aggregate increase" in refusal(gate.ask, "/v1/series?stream=house&values=increase"), "increase")
     lines = gate.dunlin("reading", "export", "house").splitlines()
     same("export", (len(lines), lines[1].split(",")[1:]), (180, ["gate", "X", "1200.0"]))
+    expect("choose an aggregate" in refusal(gate.ask, "/v1/series?stream=house&values=auto"), "a guess")
+    gate.ask("/v1/metadata", {"stream": "house", "field": "watts", "kind": "measurement"})
     lines = gate.dunlin("reading", "export", "house", "--every", "1h").splitlines()
     same("export of hours", (len(lines), lines[1].split(",")[-1]), (4, "1229.5"))
     answer = gate.ask("/query?" + urlencode({"db": "home", "q": "SELECT mean(watts) FROM house"}))
     expect("/v1/series" in answer["results"][0]["error"], answer)
-    same("rule without recent rows", gate.status_of("/v1/episodes?condition=house.watts>1000"), 404)
+    same("rule without recent rows", fleet.firing("house.watts > 1000"), {})
     gate.write("solar watts=700 {0}\ngrid watts=700 {0}\n".format(now()))
     fleet.await_count("grid", 180)
     same("rule on a fresh row", fleet.firing("house.watts > 1000"), {"gate (X)": 1400})
+
+
+def test_doubtful_sql_is_refused_and_only_warns_once_it_is_saved(fleet):
+    gate, start = fleet.gate, now() // DAY * DAY - 3 * DAY
+    gate.write("".join(f"disk,device={name} used={n} {start + n * HOUR // 2}\n" for name in ("a", "b") for n in range(96)))
+    fleet.await_count("disk", 192)
+    days = "SELECT CAST(time AS DATE) AS day FROM disk LIMIT 1"
+    expect("date(time)" in refusal(put_rule, gate, "days", days), "a new rule")
+    gate.sql(f"CREATE VIEW days AS {days}")
+    gate.sql(f"INSERT INTO fleet_rules(name, condition, scope) VALUES ('days', '{days}', 'query:fleet')")
+    fleet.await_rule("days", "firing", "may give wrong rows")
+    gate.dunlin("rule", "remove", "days")
+    day = f"time >= {start} AND time < {start + DAY}"
+    for sql, rows, warning in [
+        ("SELECT count(*) FROM days", [[1]], "may give wrong rows"),
+        ("SELECT count(*) FROM disk GROUP BY device", [[192]], "GROUP BY device, device_tag"),
+        ("SELECT device, count(*) FROM disk GROUP BY 1", [["gate", 192]], "GROUP BY device, device_tag"),
+        ("SELECT count(*) FROM disk GROUP BY device, device_tag", [[96], [96]], ""),
+        (f"SELECT used FROM disk('all', 'count') WHERE ({day}) AND (device_tag = 'a' OR device_tag = 'c')", [[48]], ""),
+        ("SELECT sum((next - time) / hours(1)) FROM (SELECT time, lead(time) OVER (ORDER BY time) AS next FROM disk)", [[47.5]], ""),
+        ("SELECT count(DISTINCT (time - 0) / hours(1)) FROM disk", [[48]], ""),
+        ("SELECT count(*) FROM disk WHERE time(time) BETWEEN '08:00' AND '09:00'", [[12]], ""),
+    ]:
+        answer = gate.ask("/v1/sql", {"sql": sql})
+        said = " ".join(answer.get("completeness", {}).get("warnings", []))
+        same(sql, (answer["rows"], warning in said if warning else said), (rows, bool(warning) or ""))
+    for condition in "date(time) <= '2026-03-03'", f"{day} OR used > 5", "time != now()", f"NOT ({day})", "time + 1 < now()", \
+            "1 GROUP BY device_tag HAVING max(time) > '2026-03-01'":
+        expect("selects no readings" in refusal(gate.sql, f"SELECT used FROM disk('all') WHERE {condition}"), condition)
+    for sql in "SELECT strftime(time, '%F') FROM disk", "SELECT 1 FROM disk WHERE strftime('%H', time) = '8'":
+        refusal(gate.sql, sql)
 
 
 def test_an_export_of_a_view_has_each_row_once(fleet):
@@ -203,12 +211,10 @@ def test_an_export_of_a_view_has_each_row_once(fleet):
     same("rows", sorted(int(float(line.split(",")[-1])) for line in lines), list(range(30000)))
 
 
-def test_values_agree_with_the_reference(fleet):
+def test_series_form_pairs_in_rules_and_in_values(fleet):
     rng = random.Random(SEED)
-    days = [int(datetime.datetime(2025, 10, day, tzinfo=BERLIN).timestamp()) * SECOND for day in range(24, 30)]
-    begin, end = days[2], days[2] + 8 * HOUR
+    begin, end = now() - 9 * HOUR, now() - HOUR
     keys = [(node, tag) for node in (fleet.gate, fleet.pond) for tag in ("a", "b")]
-    meters = {key: random_counter(rng, days[0] + HOUR, days[4] + HOUR, 9 * MINUTE) for key in keys}
     warm = {key: random_gauge(rng, begin - HOUR, end, 20 * SECOND) for key in keys}
     damp = {key: random_gauge(rng, begin - HOUR, end, 5 * MINUTE) for key in keys}
     roof = random_gauge(rng, begin - HOUR, end, 3 * MINUTE)
@@ -220,7 +226,6 @@ def test_values_agree_with_the_reference(fleet):
     for node, tag in keys:
         recent[node, tag].append((now(), recent[node, tag][-1][1] + 20))
         write(node, f"recent,m={tag}", "kwh", recent[node, tag])
-        write(node, f"meter,m={tag}", "kwh", meters[node, tag])
         write(node, f"air,m={tag}", "t", warm[node, tag])
         write(node, f"air,m={tag}", "h", damp[node, tag])
     write(fleet.gate, "roof-top/1,m=c", "t", roof)
@@ -228,18 +233,6 @@ def test_values_agree_with_the_reference(fleet):
     fleet.await_count("roof-top/1", len(roof))
     fleet.await_count("shed", len(shed))
 
-    def reference(combine, of, bounds, series):
-        results = {}
-        for (device, tag), operands in series.items():
-            holds = [[age_limit(alike)] if of is held_mean else [] for alike in zip(*series.values())]
-            for first, last in zip(bounds, bounds[1:]):
-                if None not in (values := [of(each, first, last, *hold) for each, hold in zip(operands, holds)]):
-                    results[first, device, tag] = combine(*values)
-        return results
-
-    for length, bounds in ("1d", days), ("1h", range(begin, end + 1, HOUR)):
-        near(length, fleet.values(f"increase(meter.kwh, {length}) * 0.32", bounds[0], bounds[-1], "m"),
-             reference(lambda a: a * 0.32, increase, bounds, {(n.name, m): [meters[n, m]] for n, m in keys}))
     for formula, combine, series in [
         ("dew_point(air.t, air.h)", dew_point, {(n.name, m): [warm[n, m], damp[n, m]] for n, m in keys}),
         ("air.t{m=a} - air.h{m=b}*(1/2)", lambda a, b: a - b / 2,
@@ -249,16 +242,103 @@ def test_values_agree_with_the_reference(fleet):
         ("roof-top/1.t/2-shed.t", lambda a, b: a / 2 - b, {("gate", None): [roof, shed]}),
         ("-max(air.t{device!=gate, m!=a}, 50)", lambda a: -max(a, 50), {("pond", "b"): [warm[fleet.pond, "b"]]}),
     ]:
-        near(formula, fleet.values(formula, begin, end, "m"),
-             reference(combine, held_mean, range(begin, end + 1, MINUTE), series))
         newest = {device + (f" ({tag})" if tag else ""): combine(*(each[-1][1] for each in operands))
                   for (device, tag), operands in series.items()}
         near(formula, fleet.firing(formula + " > -1000"), newest, 1e-5)
-    # The oldest minute of a window counts in part, so the result may be off by a part of one step.
+        rows = fleet.gate.sql(f"SELECT device || ifnull(' (' || (tags ->> 'm') || ')', ''), value FROM latest('={formula}')")
+        near(formula, dict(rows), newest)
     for hours in 1, 24:
         near(f"{hours} hours", fleet.firing(f"increase(recent.kwh, {hours}h) > 0"),
              {f"{n.name} ({m})": increase(each, each[-1][0] - hours * HOUR, each[-1][0])
-              for (n, m), each in recent.items()}, 0.02)
+              for (n, m), each in recent.items()}, 1e-5)
+
+
+def test_the_odd_series_of_one_device_leave_a_formula_alone(fleet):
+    gate, pond = fleet.gate, fleet.pond
+    gate.write("inner,room=a t=20\ninner,room=b t=21\nouter t=5\n")
+    pond.write("far t=1\n")
+    fleet.await_count("far", 1)
+    same("saved", put_rule(gate, "lone", "inner.t{room=a} - far.t > 5"), "= inner.t{room=a, device=gate} - far.t{device=pond} > 5")
+    gate.dunlin("rule", "remove", "lone")
+    pond.write("outer,room=x t=1\nouter,room=y t=1\ninner,room=z t=1\ninner,room=w t=1\n")
+    fleet.await_count("outer", 3)
+    same("pairs", fleet.firing("inner.t - outer.t > 5"), {"gate (a)": 15, "gate (b)": 16})
+
+
+def test_a_rule_tests_a_value_of_a_quotient(fleet):
+    gate, last = fleet.gate, now()
+    gate.write("".join(f"pump heat={900 - 3 * m},power={300 - m} {last - m * MINUTE}\n" for m in range(100)))
+    fleet.await_count("pump", 100)
+    gate.dunlin("formula", "add", "cop", "increase(pump.heat, 1y) / increase(pump.power, 1y)")
+    gate.dunlin("formula", "add", "percent", "cop.value * 100")
+    same("firing", fleet.firing("percent.value > 250"), {"gate": 300})
+
+
+def answer(node, sql):
+    """Returns the rows and the text of the warnings."""
+    found = node.ask("/v1/sql", {"sql": sql})
+    return found["rows"], " ".join(found.get("completeness", {}).get("warnings", []))
+
+
+def test_a_forecast_of_one_field_does_not_prolong_another(fleet):
+    gate, hour = fleet.gate, now() // HOUR * HOUR
+    write(gate, "spot", "eur", [(hour + h * HOUR, 2) for h in range(-9, 60)])
+    write(gate, "draw", "kw", [(hour - h * HOUR, 3) for h in range(6)])
+    fleet.await_count("draw", 6)
+    gate.dunlin("formula", "add", "rate", "draw.kw * spot.eur")
+    same("readings", gate.sql("SELECT count(*), max(time) FROM rate"), [[6, hour]])
+    same("later", gate.sql("SELECT count(value) FROM rate('1h', 'integral') WHERE time > now() + hours(1)"), [[0]])
+    same("latest", gate.sql("SELECT value FROM rate('latest')"), [[6]])
+
+
+def test_local_days_stay_local_in_comparisons_views_and_exports(fleet):
+    gate, start = fleet.gate, 1_769_904_000 * SECOND  # 1 February 2026 in UTC
+    write(gate, "kwh", "n", [(start + h * HOUR, h + 48) for h in range(-48, 200)])
+    fleet.await_count("kwh", 248)
+    gate.dunlin("formula", "add", "daily", "increase(kwh.n, 1d) in Europe/Berlin")
+    gate.dunlin("formula", "add", "nested", "daily.value + increase(kwh.n, 1d)")
+    gate.sql("CREATE VIEW days AS SELECT time, value FROM daily")
+    day = "time_of('2026-02-05 12:00')"
+    for condition, days in {f"time >= date_trunc('month', {day}) AND time < '2026-02-04'": 3,
+                            f"date_trunc('month', {day}) = time": 1,
+                            f"date_trunc('month', time) = date_trunc('month', {day}) - INTERVAL '1 month'": 2,
+                            f"date(time) = date({day}) - INTERVAL '1 day'": 1}.items():
+        same(condition, gate.sql("SELECT count(*) FROM daily WHERE " + condition), [[days]])
+    for source in ["daily"], ["days"], ["days", "--every", "1d", "--aggregate", "sum"]:
+        lines = gate.dunlin("reading", "export", *source, "--from", "2026-02-01", "--to", "2026-02-03").splitlines()
+        same(source, [line[:13] for line in lines[1:]], ["2026-02-01 00", "2026-02-02 00"])
+    query = {"stream": "days", "bucket": "1mo", "values": "count", "from": "2026-01-01", "to": "2026-02-20"}
+    same("months", [row[4] for row in gate.ask("/v1/series?" + urlencode(query))["rows"]], [2, 9])
+    expect("-162" not in answer(gate, "SELECT count(*) FROM nested")[1], "a warning names an impossible year")
+
+
+def test_a_formula_says_what_it_leaves_out_or_averages(fleet):
+    gate, start = fleet.gate, 1_769_904_000 * SECOND
+    write(gate, "ma", "n", [(start + h * HOUR, h * h) for h in range(120)])
+    write(gate, "mb", "n", [(start + h * HOUR, h) for h in range(49)])
+    fleet.await_count("mb", 49)
+    gate.dunlin("formula", "add", "pair", "increase(ma.n, 1d) + increase(mb.n, 1d)")
+    gate.dunlin("formula", "add", "share", "increase(mb.n, 1d) / increase(ma.n, 1d)")
+    gate.dunlin("formula", "add", "fee", "increase(ma.n, 1d) + 1")
+    for sql, warning in {"pair WHERE time >= '2026-02-04'": "leaves out", "share('1mo')": "mean of quotients",
+                         "fee('all') WHERE time >= '2026-02-02 12:00'": "divide these periods"}.items():
+        found = answer(gate, "SELECT * FROM " + sql)
+        expect(warning in found[1], f"{sql} gives {found}")
+    same("whole days", answer(gate, "SELECT count(*) FROM pair WHERE time < '2026-02-03'"), ([[2]], ""))
+
+
+def test_ifnull_replaces_a_missing_sensor_and_selectors_follow_renames(fleet):
+    gate = fleet.gate
+    gate.write("hm,house=a w=600\nhm,house=b w=600\nhm,house=c w=600\nhs,house=a w=100\nhw,house=b w=10\n")
+    fleet.await_count("hw", 1)
+    gate.dunlin("formula", "add", "houses", "ifnull(hs.w, 0) + hm.w + ifnull(hw.w, 0)")
+    for table in "houses", "houses('latest')":
+        same(table, gate.sql(f"SELECT house, max(value) FROM {table} GROUP BY 1"), [["a", 700], ["b", 610], ["c", 600]])
+    same("all optional", fleet.firing("ifnull(hm.w, 0) + ifnull(hs.w, 0) > 1"),
+         {"gate (a)": 700, "gate (b)": 600, "gate (c)": 600})
+    gate.dunlin("formula", "add", "third", "houses.value{house=c} * 2")
+    gate.dunlin("stream", "rename", "hm", "--tag", "house=c", "barn", "--yes")
+    same("renamed", gate.sql("SELECT house, value FROM third('latest')"), [["barn", 1200]])
 
 
 def test_a_join_has_the_buckets_of_a_scan(fleet):
@@ -306,8 +386,8 @@ def test_a_sleeping_inverter_gives_no_value_or_zero(fleet):
     fleet.await_count("mains", 301)
 
     def chart(formula):
-        return [value for _, value in sorted(fleet.values(formula, begin, end).items())]
-    same("sum", chart("pv.watts + mains.watts"), [500] * 120 + [800] * 62)
+        return fleet.chart(formula, begin, end)
+    same("sum", chart("pv.watts + mains.watts"), [500] * 120 + [800] * 180)
     for formula in "ifnull(pv.watts, 0) + mains.watts", "ifnull(mains.watts, 0) + ifnull(pv.watts, 0)":
         same(formula, chart(formula), [500] * 120 + [800] * 2 + [500] * 178)
         same(formula, fleet.firing(formula + " > 0"), {"gate": 500})
@@ -315,36 +395,36 @@ def test_a_sleeping_inverter_gives_no_value_or_zero(fleet):
     same("ten minutes old", fleet.firing("pv.amps * 1 > 0"), {"gate (dusk)": 2})
     same("ten minutes silent", fleet.firing("ifnull(pv.amps, 0) < 1"), {"gate (dusk)": 0})
     same("seldom", (chart("tariff.eur * 1"), fleet.firing("tariff.eur * 1 > 0")), ([2] * 300, {"gate": 2}))
-    gate.sql("CREATE VIEW pv_sum AS " + gate.ask("/v1/formula", {"formula": "pv.watts + mains.watts"})["view"])
-    same("stale view", fleet.firing("pv_sum.value > 700"), {})
+    gate.dunlin("formula", "add", "pv_sum", "pv.watts + mains.watts")
+    same("stale value", fleet.firing("pv_sum.value > 700"), {})
 
     gate.write(f"pv watts=300 {end}\n")
     fleet.await_count("pv", 131)
-    sql = gate.ask("/v1/formula", {"formula": "pv.watts + mains.watts > 700"})["condition"]
-    put_rule(gate, "load", sql.replace("\n", "\nevery 1s ", 1), notify="quick")
+    put_rule(gate, "load", "every 1s pv_sum.value > 700", notify="quick")
     fleet.await_messages("load", ["firing"])
     gate.dunlin("reading", "delete", "pv", "--from", end, "--yes")
     fleet.await_messages("load", ["firing", "withdrawn"])
-    fleet.await_rule("load", "ok")
+    fleet.await_rule("load", "waiting")
     gate.ask("/v1/rules/load", method="DELETE")
 
 
-def test_a_formula_survives_an_undone_attachment_and_reports_a_lost_sensor(fleet):
+def test_a_formula_follows_attachments_and_reports_a_lost_sensor(fleet):
     gate = fleet.gate
     gate.write(f"z,sensor=old t=20 {now() - 9 * MINUTE}\nz,sensor=new t=21 {now() - MINUTE}\nha,entity=x t=19 {now() - HOUR}\n")
     fleet.await_count("ha", 1)
-    sql = gate.ask("/v1/formula", {"formula": "z.t{sensor=old} * 2 > 100"})["condition"]
-    put_rule(gate, "lost", sql.replace("\n", "\nevery 1s ", 1))
+    put_rule(gate, "lost", "every 1s z.t{sensor=old} * 2 > 41")
     fleet.await_rule("lost", "ok")
 
     def attach(stream, **tags):
         return gate.ask("/v1/sensors/attach", {"sensor": {"stream": "z", "device": "gate", "tags": {"sensor": "new"}},
                                                "history": {"stream": stream, "device": "gate", "tags": tags}})["id"]
     imported = attach("ha", entity="x")
-    gate.sql("CREATE VIEW doubled AS " + gate.ask("/v1/formula", {"formula": "z.t * 2"})["view"])
+    gate.dunlin("formula", "add", "doubled", "z.t * 2")
     gate.ask("/v1/corrections/undo", {"id": imported})
     same("view", gate.sql("SELECT DISTINCT sensor, value FROM doubled ORDER BY 1"), [["new", 42], ["old", 40]])
     attach("z", sensor="old")
+    fleet.await_rule("lost", "firing")
+    gate.sql("DELETE FROM z WHERE t > 0")
     fleet.await_rule("lost", "waiting", "matches no series")
     gate.dunlin("rule", "remove", "lost")
 
@@ -357,9 +437,9 @@ def test_nonsense_is_no_name(fleet):
                   "*.battery < 20", "select.x > 1", "odd.a == v1.2", "odd missing for 1d"]:
         same("a plain rule", put_rule(gate, "r", plain), plain)
     for formula in ["odd.a-odd.b > 1", "odd.a/2 > 1", "odd.a == odd.b", "odd.a{device=gate} > 1"]:
-        expect(put_rule(gate, "r", formula).startswith(f"-- {formula}\n"), formula)
+        same("a formula", put_rule(gate, "r", formula), "= " + formula)
     for condition, advice in [
-        ("increase(x > 1", "needs a number"), ("a.b + c.d > 1", "no stream or view has the field a.b"),
+        ("increase(x > 1", "needs a number"), ("a.b + c.d > 1", "no stream has the field a.b"),
         ("odd.a + odd.bb > 1", "did you mean"), ("avg(odd.a) > 1", "no function avg"),
         ("odd.a/odd.typo > 1", "has the field odd.typo"), ("odd.a + odd.b", "compare the value"), ("increase(odd.a, 1d) * odd.b > 1", "may change within"),
         ("odd.a{x=1} * 2 > 1", "no tag x"), ("odd.a > 1 for 5x", "write the duration"),
@@ -433,7 +513,7 @@ def test_a_formula_speaks_in_the_words_of_the_owner(fleet):
     write(gate, "wall-probe", "t", [(last, 11.5)])
     write(fleet.pond, "wall-probe", "t", [(last, -2)])
     fleet.await_count("wall-probe", 2)
-    gate.sql("CREATE VIEW dew AS " + gate.ask("/v1/formula", {"formula": "dew_point(clime.t, clime.h)"})["view"])
+    gate.dunlin("formula", "add", "dew", "dew_point(clime.t, clime.h)")
     for said in [{"stream": "water", "device": "gate", "label": "Water meter", "room": "Cellar"},
                  {"stream": "clime", "device": "gate", "tags": {"id": "room"}, "label": "Climate", "room": "Hall"},
                  {"stream": "water", "field": "total", "unit": "L"},
@@ -460,8 +540,7 @@ def test_a_formula_speaks_in_the_words_of_the_owner(fleet):
     ]:
         rows = gate.records("/v1/episodes?" + urlencode({"condition": formula}))
         same(formula, [(json.loads(row["subjects"]), row["summary"]) for row in rows], [(subjects, summary + ".")])
-    condition = gate.ask("/v1/formula", {"formula": "increase(water.total, 1h) > 300"})["condition"]
-    put_rule(gate, "leak", condition.replace("\n", "\nevery 1s\n", 1), notify="quick")
+    put_rule(gate, "leak", "every 1s increase(water.total, 1h) > 300", notify="quick")
     same("reading", fleet.await_messages("leak", ["firing"])[0]["reading"], "total rose by 600 L within 1 hour")
     write(gate, "water", "total", [(last + SECOND, 8500)])  # the meter corrects itself
     same("end", fleet.await_messages("leak", ["firing", "ok"])[1]["summary"],

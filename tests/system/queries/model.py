@@ -76,7 +76,7 @@ def counter(name, series, start, end, fill, hold):
         if t1 < start or t0 > end:
             continue
         share = start < t1 <= end if t0 < t1 else start <= t1 < end
-        if fill == "linear" and 0 < t1 - t0 <= hold:
+        if 0 < t1 - t0 <= hold:
             share = (min(t1, end) - max(t0, start)) / (t1 - t0)
         if share > 0:
             steps.append(share * (v1 if v1 < v0 and v1 < 0.9 * v0 else v1 - v0))

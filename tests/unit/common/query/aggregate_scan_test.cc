@@ -56,7 +56,7 @@ std::optional<std::pair<double, double>> plain_increase(const PlainSeries& all, 
     const auto [t0, v0] = all[i - 1];
     const auto [t1, v1] = all[i];
     double share = t1 == t0 ? (t1 >= in.from && t1 < in.to) : (t1 > in.from && t1 <= in.to);
-    if (in.linear && t1 > t0 && t1 - t0 <= in.hold) {
+    if (t1 > t0 && t1 - t0 <= in.hold) {
       share = static_cast<double>(std::min(t1, in.to) - std::max(t0, in.from)) /
               static_cast<double>(t1 - t0);
     }

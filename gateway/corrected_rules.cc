@@ -1,4 +1,4 @@
-#include "gateway/manage/corrected_rules.h"
+#include "gateway/corrected_rules.h"
 
 #include <algorithm>
 #include <set>

@@ -1,4 +1,4 @@
-#include "gateway/declared_names.h"
+#include "common/query/declared_names.h"
 
 #include <algorithm>
 
@@ -7,24 +7,24 @@
 #include "common/query/inspect.h"
 #include "common/series/snapshot.h"
 
-namespace dunlin::gateway {
+namespace dunlin::query {
 
-Result<DeclaredNames> read_declared_names(query::Reader& reader) {
-  const auto has_names = [](const series::Catalog::Column& column) {
+Result<DeclaredNames> read_declared_names(Reader& reader) {
+  const auto has_names = [](const Catalog::Column& column) {
     return column.is_field && !column.has_numbers && column.name == "friendly_name";
   };
   bool any = false;
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) {
     for (const auto& [name, stream] : context.catalog->streams())
       any = any || std::ranges::any_of(stream.columns, has_names);
     return Result<void>();
   }));
   DeclaredNames names;
   if (!any) return names;
-  const Result<query::Table> latest = reader.query(
+  const Result<Table> latest = reader.query(
       "SELECT stream, device, tags, value FROM latest('*', 'friendly_name')"
       " WHERE typeof(value) = 'text' AND device NOT NULL",
-      {}, {.rows_max = series::Metadata::kRowsMax});
+      {}, {.rows_max = Metadata::kRowsMax});
   // One writer of very many series must not cost the others their labels and messages.
   if (!latest.ok()) return names;
   for (const SqlValues& row : latest->rows) {
@@ -36,13 +36,13 @@ Result<DeclaredNames> read_declared_names(query::Reader& reader) {
   return names;
 }
 
-Result<query::Table> metadata_with_names(query::Reader& reader) {
+Result<Table> metadata_with_names(Reader& reader) {
   DUNLIN_ASSIGN(DeclaredNames names, read_declared_names(reader));
-  DUNLIN_ASSIGN(query::Table table, query::inspect_metadata(reader));
+  DUNLIN_ASSIGN(Table table, inspect_metadata(reader));
   if (names.empty()) return table;
-  DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& context) {
+  DUNLIN_TRY(reader.scan(QueryLimits().time_max, [&](Snapshot& context) {
     std::erase_if(names, [&](const auto& each) {
-      const series::Metadata::Key& key = each.first;
+      const Metadata::Key& key = each.first;
       return !context.metadata->sensor(key.stream, key.device, key.tags).label.empty();
     });
     return Result<void>();
@@ -52,7 +52,7 @@ Result<query::Table> metadata_with_names(query::Reader& reader) {
   for (std::size_t i = 0; i < table.rows.size(); ++i)
     places[{table.rows[i].begin(), table.rows[i].begin() + kLabel}] = i;
   for (const auto& [key, name] : names) {
-    SqlValues cells = series::Metadata::cells_of(key, {});
+    SqlValues cells = Metadata::cells_of(key, {});
     const auto known = places.find({cells.begin(), cells.begin() + kLabel});
     cells.resize(table.columns.size());
     (known == places.end() ? table.rows.emplace_back(cells) : table.rows[known->second])[kLabel] =
@@ -61,4 +61,4 @@ Result<query::Table> metadata_with_names(query::Reader& reader) {
   return table;
 }
 
-}  // namespace dunlin::gateway
+}  // namespace dunlin::query

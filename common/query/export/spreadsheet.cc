@@ -1,0 +1,363 @@
+#include "common/query/export/spreadsheet.h"
+
+#include <charconv>
+
+#include "common/base/text.h"
+#include "common/core/log/field_metadata.h"
+#include "common/core/log/points.h"
+#include "common/query/computed.h"
+#include "common/query/declared_names.h"
+#include "common/query/sql/statement.h"
+#include "common/query/views.h"
+
+namespace dunlin::query {
+
+namespace {
+
+using nlohmann::json;
+using Words = std::vector<std::string>;
+
+constexpr std::size_t kSheetRowsMax = 1'000'000, kSheetCellsMax = 5'000'000,
+                      kSheetWidthMax = 16'000;
+constexpr char kByteOrderMark[] = "\xef\xbb\xbf";  // without it, Excel does not read UTF-8
+const QueryLimits kSheetLimits{kSheetRowsMax, 64 << 20, std::chrono::seconds(20)};
+
+Error too_large_sheet() {
+  return {Errc::too_large,
+          "the table is too large for a spreadsheet; choose longer periods, a shorter time or "
+          "fewer sensors"};
+}
+
+Error unreadable(const json::exception& error) {
+  return {Errc::invalid_argument, std::string("cannot read the request: ") + error.what()};
+}
+
+Result<std::optional<TimeZone>> zone_in(const json& request) {
+  const std::string name = request.value("timezone", "");
+  if (name.empty()) return std::optional<TimeZone>();
+  DUNLIN_ASSIGN(const TimeZone zone, TimeZone::from(name));
+  return std::optional(zone);
+}
+
+// Writes a number without an exponent, with at least `digits` significant digits and at least
+// `places` decimals, unless those are zeros.
+std::string decimal_text(double number, int digits, int places) {
+  if (!std::isfinite(number) || std::abs(number) >= 1e15 ||
+      (number != 0 && std::abs(number) < 1e-9 && digits > 6))
+    return plain_text(number);
+  const int whole =
+      number == 0 ? 1 : static_cast<int>(std::floor(std::log10(std::abs(number)))) + 1;
+  char text[64];
+  std::snprintf(text, sizeof text, "%.*f", std::clamp(std::max(digits - whole, places), 0, 12),
+                number);
+  std::string out = text;
+  if (out.find('.') != out.npos) out.erase(out.find_last_not_of('0') + 1);
+  if (out.ends_with('.')) out.pop_back();
+  return out == "-0" ? "0" : out;
+}
+
+int decimals_in(const Value& value) {
+  const std::string text = decimal_text(Datum::of(value).as_number().value_or(0), 12, 0);
+  return static_cast<int>(text.size() - std::min(text.find('.'), text.size() - 1) - 1);
+}
+
+// One field of one sensor.
+struct SheetColumn {
+  std::string stream, device, node, field, aggregate, every;
+  Tags tags;
+  int decimals = 0;  // the most that its readings have
+  std::map<UtcMicros, Value> values = {};
+  std::string sensor = {}, quantity = {}, unit = {};
+
+  // A mean gets one decimal more than its readings, and readings stay as they are.
+  std::string text_of(double number) const {
+    if (aggregate == "first" || aggregate == "last" || aggregate == "min" || aggregate == "max")
+      return decimal_text(number, 12, 0);
+    const bool adds_up = aggregate == "sum" || aggregate == "increase" || aggregate == "integral";
+    return decimal_text(number, adds_up ? 6 : 4, decimals < 6 ? decimals + 1 : adds_up ? 2 : 0);
+  }
+};
+
+std::string unit_of(const std::string& unit, const std::string& aggregate) {
+  const std::string symbol = symbol_of_unit(unit);
+  if (aggregate == "count") return "";
+  if (aggregate.starts_with("duration")) return "s";
+  if (aggregate == "rate") return symbol + "/s";
+  if (aggregate != "integral") return symbol;
+  return symbol + (symbol.empty() || symbol.ends_with('W') || symbol.ends_with('A') ? "h" : "·h");
+}
+
+class WideExport {
+ public:
+  explicit WideExport(Reader& reader) : reader_(reader) {}
+
+  Result<Spreadsheet> run(const json& request) {
+    DUNLIN_ASSIGN(zone_, zone_in(request));
+    DUNLIN_ASSIGN(const CsvDialect dialect, dialect_in(request));
+    DUNLIN_TRY(reader_.show_originals(request.value("original", false)));
+    DUNLIN_ASSIGN(const DeclaredNames names, read_declared_names(reader_));
+    reader_.read_set() = {};
+    const json selections = request.value("columns", json::array({json::object()}));
+    if (!selections.is_array() || selections.size() > 100)
+      return {Errc::invalid_argument, "columns is a list of at most 100 selections"};
+    std::vector<json> merged(selections.size(), request);
+    for (std::size_t i = 0; i < merged.size(); ++i) {
+      merged[i].update(selections[i]);
+      if (!zone_) DUNLIN_TRY(take_zone(merged[i]));
+    }
+    for (const json& each : merged) DUNLIN_TRY(add_columns(each));
+    DUNLIN_TRY(reader_.scan(kSheetLimits.time_max, [&](Snapshot& context) {
+      for (SheetColumn& each : columns_) describe(context, names, each);
+      return Result<void>();
+    }));
+    return write(dialect);
+  }
+
+ private:
+  // All columns share their times, so the first zone among them serves for all.
+  Result<void> take_zone(const json& asked) {
+    SeriesRequest request;
+    request.stream = asked.at("stream").get<std::string>();
+    DUNLIN_TRY(read_arguments("1d", asked.value("options", Words()), request));
+    zone_ = request.local;
+    DUNLIN_ASSIGN(const std::string own, own_zone(reader_, request.stream));
+    if (!zone_ && !own.empty()) {
+      DUNLIN_ASSIGN(zone_, TimeZone::from(own));
+    }
+    return {};
+  }
+
+  Result<void> prepare(Snapshot& context, const json& asked, SeriesRequest& request) {
+    if (!request.local) request.set_zone(zone_);
+    for (const std::string& device : asked.value("devices", Words())) {
+      const auto logs = context.catalog->logs_of_device(context.catalog->present_name(device));
+      const Result<NodeId> id = NodeId::from_string(device);
+      const auto own = id.ok() ? context.catalog->logs_of(*id) : std::span<const Catalog::Log>();
+      if (logs.empty() && own.empty())
+        return {Errc::invalid_argument, "no device with readings is called " + device};
+      request.nodes.push_back(own.empty() ? logs[0]->node : own[0].node);
+    }
+    if (const Words labels = asked.value("labels", Words()); !labels.empty()) {
+      const Words named = std::exchange(request.nodes, {NodeId().to_string()});
+      for (const auto& [node, own] : context.labels->only({labels.begin(), labels.end()}).by_node) {
+        if (named.empty() || std::ranges::count(named, node) > 0) request.nodes.push_back(node);
+      }
+    }
+    return {};
+  }
+
+  Result<void> add_columns(const json& asked) {
+    SeriesRequest request;
+    request.stream = asked.at("stream").get<std::string>();
+    request.fields = asked.value("fields", Words());
+    for (const auto& [key, values] : asked.value("tags", std::map<std::string, Words>()))
+      request.where.push_back({key, values});
+    const std::string every = asked.value("every", "");
+    if (every.empty())
+      return {Errc::invalid_argument, "the format wide needs periods, such as --every 1h"};
+    DUNLIN_TRY(read_arguments(every, asked.value("options", Words()), request));
+    request.default_to_auto();
+    DUNLIN_TRY(reader_.scan(kSheetLimits.time_max,
+                            [&](Snapshot& context) { return prepare(context, asked, request); }));
+    const auto time = [&](const char* key, UtcMicros open) {
+      return std::clamp(asked.value(key, open), -kAnyDistance, kAnyDistance);
+    };
+    request.time_min = request.start_of(time("from", -kAnyDistance));
+    request.time_max = request.bucket_at(time("to", kAnyDistance) - 1).last;
+    // They tell how many decimals the readings have.
+    for (const char* const extreme : {"min", "max"})
+      request.aggregates.push_back(*parse_aggregate(extreme));
+    DUNLIN_ASSIGN(const std::optional<View> view, find_view(reader_, request.stream));
+    Result<Table> table =
+        view ? series_of_view(reader_, *view, request) : reader_.series(request, kSheetLimits);
+    if (!table.ok())
+      return table.error().code == Errc::too_large ? too_large_sheet() : table.error();
+    cells_ += table->rows.size();
+    if (cells_ > kSheetRowsMax) return too_large_sheet();
+    return add_rows(*table, request, every);
+  }
+
+  Result<void> add_rows(Table& table, const SeriesRequest& request, const std::string& every) {
+    using Of = SeriesColumn;
+    std::map<std::array<std::string, 4>, SheetColumn> found;
+    for (SqlValues& row : table.rows) {
+      if (row[Of::values].index() == 0) continue;
+      const std::array key{plain_text(row[Of::name]), plain_text(row[Of::tags]),
+                           plain_text(row[Of::field]), plain_text(row[Of::node])};
+      const auto [entry, is_new] = found.try_emplace(key);
+      SheetColumn& column = entry->second;
+      if (is_new) {
+        const Aggregate& named = request.aggregates[0];
+        column = {request.stream,
+                  key[0],
+                  key[3],
+                  key[2],
+                  named.is_auto() ? plain_text(row.back()) : named.type->name,
+                  every,
+                  {}};
+        DUNLIN_ASSIGN(column.tags, tags_from_json(key[1]));
+      }
+      column.decimals = std::max(
+          {column.decimals, decimals_in(row[Of::values + 1]), decimals_in(row[Of::values + 2])});
+      column.values[std::get<std::int64_t>(row[Of::time])] = std::move(row[Of::values]);
+    }
+    for (auto& [key, column] : found) columns_.push_back(std::move(column));
+    return {};
+  }
+
+  static void describe(const Snapshot& context, const DeclaredNames& names, SheetColumn& column) {
+    Field declared{column.field};
+    const auto stream = context.catalog->streams().find(column.stream);
+    for (const Catalog::Log* const log : context.catalog->logs_of_device(column.node)) {
+      if (stream == context.catalog->streams().end()) break;
+      for (const std::uint64_t id : Catalog::definitions_of(stream->second, *log)) {
+        for (const Field& each : log->definitions->at(id)->fields) {
+          if (each.name != column.field) continue;
+          merge_metadata(declared, each);
+          if (!each.unit.empty()) declared.unit = each.unit;
+        }
+      }
+    }
+    const Field field =
+        context.metadata->describe(column.stream, column.device, column.tags, declared);
+    const Metadata::Sensor said =
+        context.metadata->sensor(column.stream, column.device, column.tags);
+    const auto own = names.find({column.stream, "", column.device, column.tags});
+    Words words{!said.label.empty() || own == names.end() ? said.label : own->second, said.room};
+    for (const auto& [key, value] : words[0].empty() ? column.tags : Tags()) {
+      if (key != kDatabaseTag && value != said.room) words.push_back(value);
+    }
+    std::erase(words, "");
+    column.sensor = joined(words, " ");
+    column.quantity = !field.label.empty()             ? field.label
+                      : column.field == kComputedField ? column.stream
+                                                       : column.field;
+    column.unit = unit_of(field.unit, column.aggregate);
+  }
+
+  // A heading names the stream, the device and the tags only where that tells columns apart.
+  Words headings() const {
+    const auto differ = [this](std::string SheetColumn::*member) {
+      return std::ranges::any_of(
+          columns_, [&](const auto& each) { return each.*member != columns_[0].*member; });
+    };
+    const bool devices = differ(&SheetColumn::device), periods = differ(&SheetColumn::every),
+               aggregates = periods || differ(&SheetColumn::aggregate);
+    Words all(columns_.size());
+    for (int detail = 0; detail < 3; ++detail) {
+      const std::multiset<std::string> former(all.begin(), all.end());
+      for (std::size_t i = 0; i < all.size(); ++i) {
+        const SheetColumn& each = columns_[i];
+        if (detail > 0 && former.count(all[i]) == 1) continue;
+        Words sensor{devices ? each.device : "", detail > 0 ? each.stream : "", each.sensor};
+        for (const auto& [key, value] : detail > 1 ? each.tags : Tags())
+          sensor.push_back(key + "=" + value);
+        Words notes{each.unit,
+                    aggregates ? each.aggregate + (periods ? " of " + each.every : "") : ""};
+        std::erase(sensor, "");
+        std::erase(notes, "");
+        all[i] = joined(sensor, " ") + (sensor.empty() ? "" : ": ") + each.quantity +
+                 (notes.empty() ? "" : " (" + joined(notes) + ")");
+      }
+    }
+    return all;
+  }
+
+  Result<Spreadsheet> write(const CsvDialect& dialect) const {
+    std::set<UtcMicros> times;
+    for (const SheetColumn& column : columns_) {
+      for (const auto& [time, value] : column.values) times.insert(time);
+    }
+    if (columns_.size() > kSheetWidthMax || times.size() * columns_.size() > kSheetCellsMax)
+      return too_large_sheet();
+    Spreadsheet out{kByteOrderMark + std::string("time"), std::ssize(times)};
+    for (const std::string& each : headings()) dialect.append(out.text += dialect.delimiter, each);
+    for (const UtcMicros time : times) {
+      out.text += "\r\n" + csv_time(time, zone_.value_or(TimeZone()));
+      for (const SheetColumn& column : columns_) {
+        out.text += dialect.delimiter;
+        const auto value = column.values.find(time);
+        if (value == column.values.end()) continue;
+        if (const auto* const real = std::get_if<double>(&value->second)) {
+          dialect.append_number(out.text, column.text_of(*real));
+        } else {
+          dialect.append(out.text, view_of(value->second));
+        }
+      }
+    }
+    out.text += "\r\n";
+    return out;
+  }
+
+  Reader& reader_;
+  std::optional<TimeZone> zone_;
+  std::vector<SheetColumn> columns_;
+  std::size_t cells_ = 0;
+};
+
+}  // namespace
+
+Result<CsvDialect> dialect_in(const json& request) {
+  const std::string decimal = request.value("decimal", ".");
+  const std::string delimiter = request.value("delimiter", decimal == "," ? ";" : ",");
+  if ((decimal != "." && decimal != ",") || delimiter == decimal ||
+      (delimiter != "," && delimiter != ";" && delimiter != "\t"))
+    return {
+        Errc::invalid_argument,
+        "the decimal sign is a point or a comma, and the delimiter is a comma, a semicolon or a "
+        "tab; they must differ"};
+  return CsvDialect{delimiter[0], decimal[0]};
+}
+
+Result<Spreadsheet> export_wide(Reader& reader, const json& request) try {
+  return WideExport(reader).run(request);
+} catch (const json::exception& error) {
+  return unreadable(error);
+}
+
+Result<Spreadsheet> export_query(Reader& reader, const json& request) try {
+  DUNLIN_ASSIGN(const std::optional<TimeZone> zone, zone_in(request));
+  DUNLIN_ASSIGN(const CsvDialect dialect, dialect_in(request));
+  DUNLIN_TRY(reader.show_originals(request.value("original", false)));
+  const auto time = [&](const char* key) {
+    return request.contains(key) ? std::optional(request[key].get<UtcMicros>()) : std::nullopt;
+  };
+  reader.read_set() = {};
+  DUNLIN_ASSIGN(const Table table, reader.query(with_time_range(request["sql"].get<std::string>(),
+                                                                time("from"), time("to")),
+                                                {}, kSheetLimits));
+  if (table.truncated) return too_large_sheet();
+  // The start of a local bucket keeps its own zone, so that a day keeps its date.
+  std::vector<std::optional<TimeZone>> zones;
+  for (const ColumnType& type : reader.column_types()) {
+    zones.emplace_back();
+    if (type.name == "time")
+      zones.back() = type.zone.empty() ? zone.value_or(TimeZone())
+                                       : TimeZone::from(type.zone).value_or(TimeZone());
+  }
+  Spreadsheet out{kByteOrderMark, std::ssize(table.rows)};
+  for (const std::string& name : table.columns) {
+    dialect.append(out.text, name);
+    out.text +=
+        &name == &table.columns.back() ? std::string("\r\n") : std::string(1, dialect.delimiter);
+  }
+  for (const SqlValues& row : table.rows) {
+    for (std::size_t i = 0; i < row.size(); ++i) {
+      const auto* const whole = std::get_if<std::int64_t>(&row[i]);
+      const auto* const real = std::get_if<double>(&row[i]);
+      if (zones[i] && whole != nullptr && !is_open_end(*whole)) {
+        out.text += csv_time(*whole, zones[i]);
+      } else if (real != nullptr && std::abs(*real) >= 1e-4) {
+        dialect.append_number(out.text, decimal_text(*real, 13, 0));
+      } else {
+        dialect.append(out.text, view_of(row[i]));
+      }
+      out.text += i + 1 == row.size() ? std::string("\r\n") : std::string(1, dialect.delimiter);
+    }
+  }
+  return out;
+} catch (const json::exception& error) {
+  return unreadable(error);
+}
+
+}  // namespace dunlin::query
