@@ -5,8 +5,8 @@
 #include "common/base/wall_clock.h"
 #include "common/fleet/problems.h"
 #include "common/query/output/format_table.h"
-#include "gateway/manage/corrected_rules.h"
-#include "gateway/rules/formula.h"
+#include "gateway/corrected_rules.h"
+#include "gateway/rules/saved_condition.h"
 
 namespace dunlin::gateway {
 
@@ -495,8 +495,10 @@ Notifier::Notifications Alerts::notifications_for(const std::string& channel) co
     if (in_force && rule->second.instances.contains(*node)) {
       const AlertInstance& each = rule->second.instances.at(*node);
       if (!each.series.contains(key.series) &&
-          is_forgotten({rule->second, *node, each, key.series}, notified))
+          is_forgotten({rule->second, *node, each, key.series}, notified)) {
         add(key, each.device, *alert, &notified);
+        notifications[key].is_certain = notified.condition == rule->second.condition_text();
+      }
       if (!notifications.contains(key) && notifier.is_resend_due(key)) {
         add(key, each.device, notified, &notified);
         notifications[key].resends = true;

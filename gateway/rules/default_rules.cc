@@ -8,6 +8,7 @@
 #include "common/fleet/fleet_tables.h"
 #include "common/rules/stored_samples.h"
 #include "common/series/snapshot.h"
+#include "gateway/corrected_rules.h"
 #include "gateway/rules/rule_manager.h"
 
 namespace dunlin::gateway {
@@ -17,6 +18,7 @@ namespace {
 constexpr Duration kLookEvery = std::chrono::seconds(2);
 // A device chooses the names of its streams, so it must not get any number of rules.
 constexpr std::size_t kDefaultRulesMax = 20;
+const std::string kBattery = "low-battery-";  // and the name of a stream
 
 // Returns the conditions by the names of their rules.
 std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
@@ -39,8 +41,8 @@ std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
     }
     // Another stream may have its `battery` in volts, so each stream gets a rule of its own.
     battery_units.erase("");
-    if (battery_units == std::set<std::string>{"%"} && api::is_name_in_plan("low-battery-" + name))
-      found["low-battery-" + name] = name + ".battery < 10 until > 20";
+    if (battery_units == std::set<std::string>{"%"} && api::is_name_in_plan(kBattery + name))
+      found[kBattery + name] = name + ".battery < 10 until > 20";
   }
   return found;
 }
@@ -59,6 +61,8 @@ void DefaultRules::run(const std::stop_token& stop) {
   Result<storage::Connection> log =
       storage::Connection::open(context_.log_path(), SQLITE_OPEN_READONLY);
   std::int64_t definitions = 0;  // as long as their number stays, no field is new
+  std::int64_t waited_at = 0;    // their number when a rule last had to wait for readings
+  Instant retry_at{};
   Duration pause = kLookEvery;
   std::unique_lock lock(mutex_);
   while (log.ok() && !wake_.wait_for(lock, stop, pause, [&] { return stop.stop_requested(); }) &&
@@ -67,22 +71,29 @@ void DefaultRules::run(const std::stop_token& stop) {
     lock.unlock();
     const Instant began = steady_now();
     const Result<std::int64_t> count = log->query_integer("SELECT count(*) FROM streams");
-    const Result<bool> waits = !count.ok()             ? count.error()
-                               : *count == definitions ? Result(false)
-                                                       : add_due();
-    if (waits.ok() && !*waits) definitions = *count;
-    pause = kLookEvery + std::min<Duration>(200 * (steady_now() - began), std::chrono::minutes(1));
+    const Result<bool> waits = !count.ok()                               ? count.error()
+                               : *count == definitions                   ? Result(false)
+                               : *count == waited_at && began < retry_at ? Result(true)
+                                                                         : add_due();
+    const Duration took = steady_now() - began;
+    if (waits.ok()) (*waits ? waited_at : definitions) = *count;
+    // A new field may be an alarm, so only the wait for readings is slow.
+    pause = kLookEvery + std::min<Duration>(10 * took, std::chrono::minutes(1));
+    const bool is_early = began < retry_at;
+    if (!is_early) retry_at = began + std::min<Duration>(200 * took, std::chrono::minutes(1));
     lock.lock();
     // A detector may never send a second reading, so an error must not wait for one.
-    has_news_ = has_news_ || !waits.ok();
+    has_news_ = has_news_ || !waits.ok() || (*waits && is_early);
   }
 }
 
 Result<bool> DefaultRules::add_due() {
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(context_.log_path()));
   std::map<std::string, std::string> due;
+  series::Corrections corrections;
   DUNLIN_TRY(reader.scan(query::QueryLimits().time_max, [&](series::Snapshot& snapshot) {
     due = rules_for(*snapshot.catalog);
+    corrections = snapshot.catalog->corrections();
     return Result<void>();
   }));
   if (due.empty()) return false;
@@ -93,7 +104,12 @@ Result<bool> DefaultRules::add_due() {
   DUNLIN_ASSIGN(const fleet::Plan plan, fleet::read_plan(context_.config().database.data_dir, now));
   std::size_t count = 0;
   for (auto [row, end] = plan.settings.equal_range(fleet::kDefaultRulesScope); row != end; ++row) {
-    due.erase(row->second.key);
+    const std::string& name = row->second.key;
+    due.erase(name);
+    // A rule follows the rename of its stream.
+    if (name.starts_with(kBattery))
+      due.erase(kBattery +
+                present_name({name.substr(kBattery.size()), "battery"}, corrections).stream);
     ++count;
   }
   std::vector<std::string> channels;
@@ -101,7 +117,7 @@ Result<bool> DefaultRules::add_due() {
     // The owner's own rule serves as well.
     std::erase_if(due, [&each](const auto& rule) {
       return each.rule.name == rule.first ||
-             (each.scope == "fleet" && each.rule.condition.starts_with(rule.second));
+             (each.scope == "fleet" && each.rule.condition == rule.second);
     });
     for (const std::string& channel : channels_in(each.notify)) {
       if (each.scope == "fleet" && std::ranges::count(channels, channel) == 0)

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "common/core/log/summary_stream.h"
-#include "gateway/manage/corrected_rules.h"
+#include "gateway/corrected_rules.h"
 
 namespace dunlin::gateway {
 
@@ -194,7 +194,11 @@ void DeviceRules::observe(const series::Reading& reading, const Moment& now, boo
       input.time = std::min(input.time, now.utc);
     // A sensor with a good clock must not look like a forecast while our own clock is behind.
     if (now.probably_behind && !reading.may_be_forecast) input.time = std::min(input.time, now.utc);
-  } else if (reading.overtaken_by != 0) {
+  } else if (reading.overtaken_by == 0) {
+    // Readings that arrive together keep their order, or the last would hide a short episode.
+    if (std::exchange(undated_at_, now.utc) != now.utc) undated_ = 0;
+    input.time += undated_++;
+  } else {
     // The reading belongs before the entries that have overtaken it.
     const std::chrono::milliseconds earlier(
         std::min<std::uint64_t>(reading.overtaken_by, 1'000'000));

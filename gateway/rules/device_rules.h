@@ -103,6 +103,8 @@ class DeviceRules {
   bool summarises_ = false, has_clock_ = true, confirmed_ = true;
   Instant deaf_at_{};  // when the gateway last could not hear the device
   std::optional<Instant> behind_since_;
+  UtcMicros undated_at_ = 0;  // when readings without a time last arrived,
+  std::int64_t undated_ = 0;  // and how many
   // Since when the device and the gateway have both been connected to the broker, and take() has
   // kept up with the stored readings.
   std::optional<Instant> current_since_;

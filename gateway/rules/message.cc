@@ -37,7 +37,11 @@ std::string listed(const std::vector<std::string>& texts, const char* separator)
   return text + " and " + std::to_string(texts.size() - kListedMax) + " more";
 }
 
-std::string heading_of(const std::string& state, const std::string& rule) {
+// It begins the only message of an episode that has ended before a channel heard of it.
+const std::string kFiredAndEnded = "FIRED AND ENDED ";
+
+std::string heading_of(const std::string& state, const std::string& rule, bool is_news) {
+  if (is_news && rule != kProblemRule) return kFiredAndEnded + rule;
   if (rule == kProblemRule)
     return state == "firing" ? "PROBLEM" : state == "ok" ? "RESOLVED" : "WITHDRAWN";
   return (state == "firing" ? "FIRING " : state == "ok" ? "OK " : "WITHDRAWN ") + rule;
@@ -129,7 +133,10 @@ nlohmann::json facts_of_group(const nlohmann::json& alerts, bool list, bool own_
   nlohmann::json facts = shared_facts(objects, list);
   const nlohmann::json& first = alerts.at(0);
   const std::string state = first.value("state", "");
-  const std::string heading = heading_of(state, first.value("rule", ""));
+  const std::string heading =
+      heading_of(state, first.value("rule", ""), std::ranges::any_of(objects, [](const auto* each) {
+                   return each->value("title", "").starts_with(kFiredAndEnded);
+                 }));
   const std::string count = std::to_string(alerts.size());
   const std::string title =
       heading + (of_problems ? " (" + count + ")" : " on " + count + " sensors");
@@ -211,7 +218,10 @@ Message message_of(const Subject& subject, const rules::Alert& alert, const rule
           : sensor + ": " + (reading.empty() ? rules::title_of(alert.condition) : reading) + ".";
   const UtcMicros changed =
       alert.state == rules::State::ok ? alert.episode.ended : alert.episode.began;
-  const std::string heading = heading_of(rules::state_name(alert.state), subject.rule);
+  const std::string heading =
+      heading_of(rules::state_name(alert.state), subject.rule,
+                 alert.state == rules::State::ok &&
+                     (notified == nullptr || notified->state == rules::State::ok));
   const std::string title = sensor.empty() ? heading : heading + " on " + sensor;
   // Other problems may remain, so the end of one does not say that all is well.
   const std::string text = subject.rule == kProblemRule

@@ -111,8 +111,8 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
                                    group.oldest + kGroupWaitsMax * channel_.group_wait);
     // The message "withdrawn" waits one turn longer. The rule may only seem to be gone because this
     // gateway's tables are not complete yet.
-    const int turns =
-        static_cast<int>(rank) + (first.alert.state == rules::State::withdrawn ? 1 : 0);
+    const int turns = static_cast<int>(rank) +
+                      (first.alert.state == rules::State::withdrawn && !first.is_certain ? 1 : 0);
     const Instant due_at =
         std::clamp(other_at_, ready, ready + kYieldMax) + turns * (channel_.timeout * 3 / 2);
     if (now > due_at + kMessageLagMax) lagging_.insert(group.members[0]->first.rule);
@@ -121,6 +121,10 @@ std::vector<Notifier::Group> Notifier::due_groups(const Notifications& notificat
   // All gateways but the first deliver in reverse order. That avoids duplicates if the first
   // gateway is still working through the same notifications.
   if (rank > 0) std::ranges::reverse(all);
+  // After a rename, the last word about a sensor must be that it fires.
+  std::stable_partition(all.begin(), all.end(), [](const Gathered& group) {
+    return group.members[0]->second.alert.state == rules::State::withdrawn;
+  });
   // The rules take turns, within a batch and from one batch to the next.
   std::map<std::pair<std::string_view, bool>, std::size_t> of_rules;
   for (Gathered& group : all) {

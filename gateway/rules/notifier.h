@@ -25,7 +25,8 @@ class Notifier {
   struct Notification {
     rules::Alert alert;
     Message message;
-    bool resends = false;  // it only refreshes a firing alert, so no gateway records it
+    bool resends = false;     // it only refreshes a firing alert, so no gateway records it
+    bool is_certain = false;  // this withdrawal does not rest on a rule that seems to be gone
   };
   using Notifications = std::map<Key, Notification>;
 

@@ -61,6 +61,21 @@ def test_default_rules_come_once(rig):
     home.hears("low-battery-zigbee", "firing")
     same("the rules", sorted(home.rules()), ["low-battery-zigbee", "silent", "water-leak"])
     expect("default_rules" not in str(home.gate.ask("/v1/timeline")), "the record shows as a setting")
+    home.gate.dunlin("stream", "rename", "zigbee", "zb", "--yes")
+    home.gate.write("hall battery_low=true")
+    home.hears("low-battery", "firing")
+    expect("low-battery-zb" not in home.rules(), "a renamed stream has got a second rule")
+
+
+def test_a_short_leak_says_that_it_fired(rig):
+    home = Home(rig)
+    home.write("sink wet=false", "sink", 1)
+    home.add("leak", "sink.wet == true")
+    home.has("state", leak="ok")
+    at = int(time.time() * 10**6)
+    home.gate.write(f"sink wet=true {at}\nsink wet=false {at + 1}")
+    home.hears("leak", "ok")
+    expect(any("FIRED AND ENDED leak" in str(each) for each in home.messages), home.messages)
 
 
 def test_a_rule_keeps_its_hours(rig):
@@ -125,7 +140,7 @@ def test_rules_and_formulas_follow_renames(rig):
     home.add("any", "*.t > -12")
     home.add("formula", "cold.t{unit=left} - cold.t{unit=right} > 5")
     home.add("own", "every 1s SELECT unit, t FROM cold('latest') WHERE unit = 'left' AND t > -12")
-    gate.sql("CREATE VIEW warmer AS\n" + gate.ask("/v1/formula", {"formula": "cold.t{unit=left} + 1"})["view"])
+    gate.dunlin("formula", "add", "warmer", "cold.t{unit=left} + 1")
     gate.sql("CREATE TABLE highest(unit TEXT PRIMARY KEY, t REAL)")
     gate.sql("INSERT INTO highest VALUES ('left', 1)")
     for rule in "plain", "any", "own":
@@ -153,7 +168,7 @@ def test_rules_and_formulas_follow_renames(rig):
     home.hears("plain", "firing left", "withdrawn left", "firing cellar", "ok cellar")
 
     gate.ask("/v1/corrections/undo", {"id": last["id"]})
-    expect(gate.sql("SELECT count(*) FROM warmer") != [[0]], "the view does not follow the undo")
+    expect(gate.sql("SELECT count(*) FROM warmer") != [[0]], "the value does not follow the undo")
     gate.write("cold,unit=left t=-2")
     home.hears("plain", "firing left", "withdrawn left", "firing cellar", "ok cellar", "firing cellar")
 

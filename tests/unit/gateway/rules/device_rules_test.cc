@@ -60,6 +60,14 @@ class GatewayRules : public testing::Test {
   std::string condition_;
 };
 
+TEST_F(GatewayRules, ReadingsWithoutATimeKeepTheirOrder) {
+  follow("air.t > 30");
+  for (const double value : {20.0, 35.0, 20.0})
+    evaluator_.take({SqlValue(), "air", "", "", {{"t", value}}}, at(1));
+  EXPECT_EQ(state(2), "ok");
+  EXPECT_EQ(episode().count, 1);
+}
+
 TEST_F(GatewayRules, AWordAmongNumbersIsASignOfLifeOnlyOfTheStream) {
   for (const std::string subject : {"air.t", "air"}) {
     follow(subject + " missing for 10m");
