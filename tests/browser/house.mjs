@@ -1,4 +1,5 @@
 // Scenes with many sensors on one machine. Each needs `{ alone: true }`, and returns its gateway.
+import { eventually } from './fleet.mjs';
 import { post } from './network.mjs';
 
 const MINUTE = 60_000, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
@@ -72,6 +73,9 @@ export async function house(fleet) {
       0.006 * bump(age, 3, 1);
     return [round(volume, 3)];
   }));
+  // The Shed's battery gets a default rule. The scenes have rules of their own.
+  await eventually(() => gateway.dunlin('rule', 'list').includes('low-battery-climate'));
+  gateway.dunlin('rule', 'remove', 'low-battery-climate');
   return gateway;
 }
 
