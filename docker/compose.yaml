@@ -14,7 +14,7 @@ services:
       --host ${DUNLIN_HOST:?set it in .env to the name or address by which devices reach this machine}
       --https-port ${DUNLIN_HTTPS_PORT:-7443} --broker-port ${DUNLIN_BROKER_PORT:-8883}
       --public-port ${DUNLIN_PUBLIC_PORT:-0}
-      ${DUNLIN_JOIN:+--join ${DUNLIN_JOIN}}
+      ${DUNLIN_JOIN:+--join ${DUNLIN_JOIN:-}}
     environment:
       DUNLIN_TRUST_CLOCK: ${DUNLIN_TRUST_CLOCK:-}
     # The server tells devices its ports, so they must be the same inside and outside.
