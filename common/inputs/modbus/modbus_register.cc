@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <charconv>
 #include <cmath>
 #include <numeric>
 #include <string>
@@ -39,6 +40,15 @@ bool is_real(Type type) {
   return type == Type::float32 || type == Type::float64;
 }
 
+// Returns the shortest decimal number that gives this float: 230.1, and not 230.10000610351562.
+double as_written(float value) {
+  char text[32];
+  double wide = value;
+  std::from_chars(
+      text, std::to_chars(text, std::end(text), value, std::chars_format::scientific).ptr, wide);
+  return wide;
+}
+
 bool can_be(FieldType natural, FieldType wanted) {
   if (natural == wanted) return true;
   if (natural == FieldType::float64) return wanted == FieldType::decimal;
@@ -65,6 +75,11 @@ ModbusRegister ModbusRegister::from(config::Table& table, int slave_default, boo
     out.low_word_first = table.choice("word_order", "big", {"big", "little"}) == "little";
     if (out.low_word_first && out.words() == 1)
       table.add_error("word_order", "has no effect on a value of 16 bits");
+    out.low_byte_first = table.choice("byte_order", "big", {"big", "little"}) == "little";
+    const int highest = 16 * static_cast<int>(out.words()) - 1;
+    if (table.has("bit")) out.bit = static_cast<int>(table.integer("bit", highest, 0, 63));
+    if (out.bit && (is_real(out.type) || *out.bit > highest))
+      table.add_error("bit", "needs an integer type that has this bit; the lowest is 0");
   }
   const std::int64_t address = table.integer("address", 0, 0, 65535);
   out.address = static_cast<std::uint16_t>(address);
@@ -80,9 +95,9 @@ ModbusRegister ModbusRegister::from(config::Table& table, int slave_default, boo
     return out;
   }
   out.field = spec->field;
-  const FieldType natural = is_real(out.type)       ? FieldType::float64
-                            : out.type == Type::bit ? FieldType::boolean
-                                                    : FieldType::int64;
+  const FieldType natural = is_real(out.type)                  ? FieldType::float64
+                            : out.type == Type::bit || out.bit ? FieldType::boolean
+                                                               : FieldType::int64;
   if (spec->inferred) out.field.type = natural;
   if (!can_be(natural, out.field.type)) {
     table.add_error("field", "the register is " + std::string(to_string(natural)) +
@@ -111,13 +126,15 @@ Result<void> set_value(const ModbusRegister& reg, std::span<const std::uint16_t>
                        std::size_t field) {
   std::uint64_t bits = 0;
   for (std::size_t i = 0; i < words.size(); ++i) {
-    bits = bits << 16 | words[reg.low_word_first ? words.size() - 1 - i : i];
+    const std::uint16_t word = words[reg.low_word_first ? words.size() - 1 - i : i];
+    bits = bits << 16 | (reg.low_byte_first ? std::rotl(word, 8) : word);
   }
+  if (reg.bit) bits = bits >> *reg.bit & 1;
   const Error too_large{Errc::too_large, reg.field.name + ": the value is too large for its type"};
   if (is_real(reg.type)) {
     const double value = reg.type == Type::float64
                              ? std::bit_cast<double>(bits)
-                             : std::bit_cast<float>(static_cast<std::uint32_t>(bits));
+                             : as_written(std::bit_cast<float>(static_cast<std::uint32_t>(bits)));
     if (!std::isfinite(value)) return {};
     if (reg.field.type == FieldType::float64) {
       rows.set_real(0, field, value);

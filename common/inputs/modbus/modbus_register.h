@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -25,7 +26,8 @@ struct ModbusRegister {
   ModbusTable table = ModbusTable::holding;
   std::uint16_t address = 0;
   Type type = Type::u16;
-  bool low_word_first = false;
+  bool low_word_first = false, low_byte_first = false;
+  std::optional<int> bit = {};  // the only one that the field takes of an integer; 0 is the lowest
 
   // Reads the settings from a TOML table. Reports invalid ones through table.add_error().
   static ModbusRegister from(config::Table& table, int slave_default, bool tcp);

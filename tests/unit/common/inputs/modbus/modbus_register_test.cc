@@ -107,7 +107,21 @@ std::vector<std::string> errors(const std::string& reg, const std::string& more 
       .errors;
 }
 
+TEST(ModbusRegister, FloatsHaveNoFalseDigits) {
+  Rows rows(1);
+  rows.resize(1);
+  const std::uint16_t words[] = {0x4366, 0x199a};
+  ASSERT_TRUE(
+      set_value({.field = {"u", FieldType::float64, ""}, .type = Type::float32}, words, rows, 0)
+          .ok());
+  EXPECT_EQ(rows.cell(0, 0).real, 230.1);
+}
+
 TEST(ModbusRegister, KeysAreChecked) {
+  EXPECT_THAT(errors("field = \"on\"\naddress = 1\nbit = 16\n"),
+              ElementsAre(HasSubstr("has this bit")));
+  EXPECT_THAT(errors("field = \"on\"\naddress = 1\nbit = 1\ntype = \"float32\"\n"),
+              ElementsAre(HasSubstr("has this bit")));
   EXPECT_THAT(errors("field = \"u:decimal(1):V\"\naddress = 1\ntype = \"s32\"\nslave = 247\n"
                      "table = \"input\"\nword_order = \"little\"\n"),
               IsEmpty());
