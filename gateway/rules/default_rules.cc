@@ -18,6 +18,8 @@ namespace {
 constexpr Duration kLookEvery = std::chrono::seconds(2);
 // A device chooses the names of its streams, so it must not get any number of rules.
 constexpr std::size_t kDefaultRulesMax = 20;
+// The search for a detector also passes the series of its stream that lack the field.
+constexpr std::size_t kSeriesMax = 10'000;
 const std::string kBattery = "low-battery-";  // and the name of a stream
 
 // Returns the conditions by the names of their rules.
@@ -133,7 +135,7 @@ Result<bool> DefaultRules::add_due() {
                   rules::read_last_values(reader, {.condition = condition,
                                                    .from = now - rules::kRecent.count(),
                                                    .to = now + kUtcDay,
-                                                   .series_max = 1}));
+                                                   .series_max = kSeriesMax}));
     waits = waits || recent.series.empty();
     if (recent.series.empty()) continue;
     const fleet::PlanWriter writer{*context_.tables(), "dunlin", now};

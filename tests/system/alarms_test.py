@@ -46,7 +46,7 @@ def test_default_rules_come_once(rig):
     home = Home(rig)
     long_ago = (int(time.time()) - 90 * 86400) * 10**6
     home.write(f"old water_leak=true {long_ago}\nair smoke=0.3\ncar battery=3.1", "car", 1)
-    home.gate.write("hall smoke=true")
+    home.gate.write("".join(f"hall,sensor={n} t=20\n" for n in range(9)) + "hall,sensor=z smoke=true")
     home.has("state", smoke="firing")
     same("the rules", home.rules("condition"), {"smoke": "*.smoke == true"})
     rig.eventually(lambda: expect("It notifies nobody." in str(home.gate.problems("rule_firing")), "no word of it"))

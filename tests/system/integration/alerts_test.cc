@@ -227,7 +227,7 @@ TEST_F(AlertsOfOneGateway, CorrectionsWithdrawAlerts) {
   EXPECT_TRUE(test::eventually([&] { return silence.heard().ends_with("withdrawn on home; "); }));
   EXPECT_TRUE(prints({"rule", "list"}, "gone: the rule matches no series"));
   run({"sql", "UPDATE air SET room = 'barn' WHERE room = 'shed'"});
-  EXPECT_TRUE(hears("warm firing on home/barn; warm withdrawn on home/shed; "));
+  EXPECT_TRUE(hears("warm withdrawn on home/shed; warm firing on home/barn; "));
 }
 
 TEST_F(AlertsOfOneGateway, AnUndoInAnotherStreamKeepsTheBeginningOfAnAlert) {

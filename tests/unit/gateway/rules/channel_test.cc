@@ -82,7 +82,7 @@ TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
         {}, message_of({"f", "r", device, device}, {rules::State::ok}, nullptr)};
   notifier.offer(waiting, 1, {});
   ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
-  EXPECT_THAT(recorder->ids, testing::StartsWith("OK r on b"));
+  EXPECT_THAT(recorder->ids, testing::StartsWith("FIRED AND ENDED r on b"));
   EXPECT_FALSE(notifier.collect({}).empty());
 }
 
