@@ -84,6 +84,10 @@ dunlin rule silence warm --for 2h --device pond --reason defrosting
 dunlin rule unsilence warm
 dunlin rule remove warm
 dunlin rule list
+dunlin formula add load "grid.watts + solar.watts" --unit W
+dunlin formula add cost "increase(meter.kwh, 1d) * price.euros in Europe/Berlin"
+dunlin formula list
+dunlin formula remove load
 dunlin sink list
 dunlin sink check warehouse --from 7d
 dunlin sink replay warehouse --from 2026-01-01

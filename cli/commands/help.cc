@@ -36,6 +36,7 @@ const std::vector<Section> kOverview = {{"Basics",
                                           {"retention", "Set how long readings stay"},
                                           {"table", "Manage replicated tables"},
                                           {"kv", "Share keys and values"},
+                                          {"formula", "Compute values"},
                                           {"rule", "Alert and switch outputs"},
                                           {"sink", "Feed other systems"}}},
                                         {"Devices",
@@ -157,7 +158,7 @@ std::string overview_text() {
       text += cell + (ends_line ? "\n" : "");
     }
   }
-  return text + "\nCommands take --help. Also: snapshot, logout, completion, manual, --version.\n";
+  return text + "Commands take --help. Also: snapshot, logout, completion, manual, --version.\n";
 }
 
 // Suggests commands for a `word` that names no subcommand. It may be a verb without its noun.
