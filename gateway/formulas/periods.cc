@@ -288,7 +288,7 @@ class PeriodEvaluation final : public Evaluation {
     }
     add_reading(output, end, kNoValue, true);
     if (piece.first > std::max({bucket.first, request_.time_min, job_.range.first}) &&
-        asks({"auto", "mean", "time_mean"}))
+        asks({"auto", "mean", "time_mean"}) && !asks({"min", "max"}))
       warn(
           "The mean of quotients is not the quotient of the totals. For that, give the formula "
           "periods as long as the buckets. The answer has means of",

@@ -10,7 +10,9 @@ class PointEvaluation final : public Evaluation {
  public:
   explicit PointEvaluation(const Question& question)
       : Evaluation(question), values_(formula_.nodes.size()) {
-    if (use_ == Use::aggregates && plan_.holds()) buckets_ = &request_;
+    // A formula that reads this one asks for no aggregates, and watches its own buckets.
+    if (use_ == Use::aggregates && plan_.holds() && !request_.aggregates.empty())
+      buckets_ = &request_;
   }
 
  private:

@@ -245,7 +245,7 @@ class TimeRewrite {
 
   // Gives a zone to the date_trunc() or time_bucket() with which an operand begins.
   void give_zone(std::size_t at, const std::string& zone) {
-    while (sql_.is(at, "(")) ++at;
+    while (sql_.is_any(at, {"(", "select"})) met_zones_[++at] = zone;
     if (sql_.is_any(at, {"time_bucket", "date_trunc"}) && sql_.is(at + 1, "(") &&
         operands_.items(at + 2).size() == 2 && zoned_.insert(at).second)
       wraps_.push_back({at + 2, sql_.after[at + 1] - 1, "", zone_argument(zone)});

@@ -289,6 +289,8 @@ def test_a_forecast_of_one_field_does_not_prolong_another(fleet):
     same("readings", gate.sql("SELECT count(*), max(time) FROM rate"), [[6, hour]])
     same("later", gate.sql("SELECT count(value) FROM rate('1h', 'integral') WHERE time > now() + hours(1)"), [[0]])
     same("latest", gate.sql("SELECT value FROM rate('latest')"), [[6]])
+    gate.dunlin("formula", "add", "half_rate", "rate.value / 2")
+    same("nested", answer(gate, "SELECT value FROM half_rate('all')"), ([[3]], ""))
 
 
 def test_local_days_stay_local_in_comparisons_views_and_exports(fleet):
@@ -297,17 +299,18 @@ def test_local_days_stay_local_in_comparisons_views_and_exports(fleet):
     fleet.await_count("kwh", 248)
     gate.dunlin("formula", "add", "daily", "increase(kwh.n, 1d) in Europe/Berlin")
     gate.dunlin("formula", "add", "nested", "daily.value + increase(kwh.n, 1d)")
-    gate.sql("CREATE VIEW days AS SELECT time, value FROM daily")
+    gate.sql("CREATE VIEW local_days AS SELECT time, value FROM daily")
     day = "time_of('2026-02-05 12:00')"
     for condition, days in {f"time >= date_trunc('month', {day}) AND time < '2026-02-04'": 3,
                             f"date_trunc('month', {day}) = time": 1,
+                            f"time = (SELECT date_trunc('month', {day}))": 1,
                             f"date_trunc('month', time) = date_trunc('month', {day}) - INTERVAL '1 month'": 2,
                             f"date(time) = date({day}) - INTERVAL '1 day'": 1}.items():
         same(condition, gate.sql("SELECT count(*) FROM daily WHERE " + condition), [[days]])
-    for source in ["daily"], ["days"], ["days", "--every", "1d", "--aggregate", "sum"]:
+    for source in ["daily"], ["local_days"], ["local_days", "--every", "1d", "--aggregate", "sum"]:
         lines = gate.dunlin("reading", "export", *source, "--from", "2026-02-01", "--to", "2026-02-03").splitlines()
         same(source, [line[:13] for line in lines[1:]], ["2026-02-01 00", "2026-02-02 00"])
-    query = {"stream": "days", "bucket": "1mo", "values": "count", "from": "2026-01-01", "to": "2026-02-20"}
+    query = {"stream": "local_days", "bucket": "1mo", "values": "count", "from": "2026-01-01", "to": "2026-02-20"}
     same("months", [row[4] for row in gate.ask("/v1/series?" + urlencode(query))["rows"]], [2, 9])
     expect("-162" not in answer(gate, "SELECT count(*) FROM nested")[1], "a warning names an impossible year")
 
