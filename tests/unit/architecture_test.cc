@@ -86,9 +86,10 @@ bool may_include(const std::string& from, const std::string& to) {
   return place != kLayers.end() && std::ranges::find(kLayers, to) < place;
 }
 
-// Returns whether a header is in one of the few folders of `gateway` that `cli` may include.
+// Returns whether a header is among the few of `gateway` that `cli` may include. The command line
+// queries a gateway's folder itself, so it needs the formulas.
 bool is_open_to_cli(const std::string& header) {
-  static const std::vector<std::string> kFolders = {"gateway/server/"};
+  static const std::vector<std::string> kFolders = {"gateway/server/", "gateway/formulas/value.h"};
   return std::ranges::any_of(kFolders, [&](const auto& each) { return header.starts_with(each); });
 }
 
