@@ -68,11 +68,11 @@ TEST_F(ModbusInputTest, ReadsBitsAndSwappedBytes) {
   test::ModbusSlaves slaves({1});
   slaves.set_holding(1, 4, 0x8002);
   const std::string swapped = "byte_order = \"little\"\n";
-  test::InputRun run(sink_,
-                     tcp(slaves, reg("run", 4, "bit = 0\n") + reg("fault", 4, "bit = 1\n") +
-                                     reg("top:int64", 4, "bit = 15\ntype = \"s16\"\n") +
-                                     reg("n", 4, swapped) + reg("nine", 4, swapped + "bit = 9\n")));
-  EXPECT_TRUE(reads("run=false fault=true top=1 n=640 nine=true")) << said();
+  test::InputRun run(
+      sink_, tcp(slaves, reg("run", 4, "bit = 0\n") + reg("fault", 4, "bit = 1\n") +
+                             reg("top", 4, "bit = 15\ntype = \"s16\"\n") + reg("n", 4, swapped) +
+                             reg("nine", 4, swapped + "bit = 9\n")));
+  EXPECT_TRUE(reads("run=false fault=true top=true n=640 nine=true")) << said();
   EXPECT_TRUE(run.stop().ok());
 }
 
