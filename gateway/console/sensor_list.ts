@@ -72,6 +72,7 @@ function rankOf({ field, value, time }: Latest, newest: number) {
 
 // Returns whether a value tells about the device itself, as the strength of its signal does.
 export const isDiagnostic = (latest: Latest) => rankOf(latest, 0) > 200;
+export const isMinor = (latest: Latest) => rankOf(latest, 0) >= 200;  // also true for its battery
 
 const typeOf = (main: Latest) => (isState(main) ? "States" : TYPES.find(([, pattern]) =>
   pattern.test(`${main.label} ${main.field.unit}`))?.[0] ?? "");

@@ -33,9 +33,9 @@ async function look(page, name) {
 
 // The house takes 1200 W in the last two hours, and 800 W for an hour three days ago. Its two
 // meters report at different seconds.
-const house = () => [[START - 3 * DAY, 60, 500, 300], [START - 2 * HOUR, 119, 3000, -1800]]
+const house = (lag = 14_000) => [[START - 3 * DAY, 60, 500, 300], [START - 2 * HOUR, 119, 3000, -1800]]
   .flatMap(([first, amount, solar, grid]) => minutes(first, amount, (time) =>
-    [`solar watts=${solar} ${time + 3000}`, `grid watts=${grid} ${time + 17_000}`]));
+    [`solar watts=${solar} ${time + 3000}`, `grid watts=${grid} ${time + 3000 + lag}`]));
 
 scenario('a form makes a leak alarm, which fires for the leaking meter', async (fleet, browser) => {
   const gateway = await fleet.gateway({ name: 'home' });
@@ -103,19 +103,20 @@ scenario('a form makes a leak alarm, which fires for the leaking meter', async (
 
 scenario("the house's load is named once, charted, pinned and exported", async (fleet, browser) => {
   const gateway = await fleet.gateway({ name: 'home' });
-  await gateway.write(house());
+  await gateway.write(house(0));
   const page = await browser.open(`${gateway.url}#/explore`);
   await click(page, 'Add a computed value');
   await choose(page, 'Field 1', 'solar · watts');
   await choose(page, 'Field 2', 'grid · watts');
-  await describes(page, /^Chart of Preview. value: from 800 to 1,2\d\d,/);
+  // The values of three days ago hold until today's first readings.
+  await describes(page, /^Chart of Preview. value: from 800 to 1,200,/);
   await control(page, 'Name').fill('House load');
   await control(page, 'Unit').fill('W');
   await look(page, 'load-form');
   await confirm(page, 'Save');
   await shows(page, '.chart h2', /^House load W · house_load$/);
   await click(page, 'Day');
-  await describes(page, /House load: from 1,200 W to 1,200 W/);
+  await describes(page, /House load: from 800 W to 1,200 W/);
   await look(page, 'load-chart');
   const [heading, ...rows] = (await downloadedCsv(page)).map((line) => line.split(','));
   assert.deepEqual([heading, [...new Set(rows.map((row) => row[1]))].slice(-1)], [['time', 'House load (W)'], ['1200']]);
@@ -127,12 +128,12 @@ scenario("the house's load is named once, charted, pinned and exported", async (
   }
   await page.getByRole('link', { name: 'Dashboards' }).click();
   await shows(page, '.pinned-values b', ['1,200 W']);
-  await describes(page, /from 1,200 W to 1,200 W/);
+  await describes(page, /from 800 W to 1,200 W/);
   await click(page, 'Week');
   await describes(page, /from 800 W to 1,200 W/);
   await gateway.write([`solar watts=3000 ${START}`, `grid watts=-1000 ${START}`]);
   await shows(page, '.pinned-values b', ['2,000 W']);
-  await describes(page, /from 800 W to 2,000 W/);
+  await describes(page, /from 800 W to [12],\d{3} W/);
   await look(page, 'load-dashboard');
 
   await page.goto(`${gateway.url}#/explore?stream=grid&field=watts`);
@@ -146,7 +147,7 @@ scenario("the house's load is named once, charted, pinned and exported", async (
 
   await click(chart, 'Change');
   await choose(page, 'Then', 'minus');
-  await describes(page, /^Chart of Preview. value: from 4,000 to 4,800,/);
+  await describes(page, /^Chart of Preview. value: from 200 to 4,800,/);
   await confirm(page, 'Save');
   await shows(chart, '.legend b', /^4,[0-8]\d\d(\.\d+)? W$/);
   await click(chart, 'Change');

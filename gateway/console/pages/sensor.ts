@@ -13,7 +13,7 @@ import { Panel } from "../panel";
 import { bringBack, editField, editSensor, retireSensor } from "../sensor_editor";
 import { VALUES_SHOWN, judge, learnRhythms, learnSleepers } from "../sensor_history";
 import { inputsOf } from "../sensor_inputs";
-import { Sensor, fieldsOf, isDiagnostic, keyOf, loadSensors, sensorId, titleOf } from "../sensor_list";
+import { Sensor, fieldsOf, isDiagnostic, isMinor, keyOf, loadSensors, sensorId, titleOf } from "../sensor_list";
 import { loadInputs, mayOrder, stateBadge, takesOrders } from "./device_data";
 import { labelLinks } from "./device_labels";
 import { chartWithActions } from "./explore_actions";
@@ -125,14 +125,16 @@ export function sensor(page: Page) {
         : button("Retire", () => retireSensor(known!, siblings, latest.now))]);
   }
 
-  // Fields with limits come first. A chart stays in place while its limits stay the same.
+  // Fields with limits come first, except a battery or the like that has no alert.
+  // A chart stays in place while its limits stay the same.
   function showCharts(shown: Sensor) {
     const former = panels, watched = (name: string) => firing.some(each => each.fields.includes(name));
     const wanted = fieldsOf(shown).map((each, index) => {
       const { name } = each.field, limits = ruleLimits.filter(({ field }) => field === name)
         .map(({ rule, sign, value }) => ({ name: rule, value, above: sign.startsWith(">") }));
-      return { name, limits, first: limits.length > 0 || watched(name),
-        usual: shown.values.includes(each) && (index < VALUES_SHOWN || !isDiagnostic(each)) };
+      return { name, limits, first: (limits.length > 0 && !isMinor(each)) || watched(name),
+        usual: limits.length > 0 ||
+          (shown.values.includes(each) && (index < VALUES_SHOWN || !isDiagnostic(each))) };
     }).filter(each => each.first || each.usual).sort((a, b) => +b.first - +a.first);
     panels = new Map(wanted.slice(0, CHARTS_MAX).map(({ name, limits }) => {
       const params = new URLSearchParams([["stream", stream], ["field", name], ["node", node],
