@@ -7,13 +7,12 @@ include_directories(${PROJECT_BINARY_DIR}/generated)
 
 dunlin_library(query CORE
   SOURCES
-    ${aggregates} aggregate.cc aggregate_scan.cc buckets.cc query.cc window_state.cc
-    sql/latest_table.cc sql/samples_table.cc sql/series_functions.cc sql/series_table.cc
-    sql/table_function.cc
+    ${aggregates} aggregate.cc aggregate_scan.cc buckets.cc window_state.cc sql/latest_table.cc
+    sql/samples_table.cc sql/series_functions.cc sql/series_table.cc
   COLD
-    computed.cc field_kinds.cc inspect.cc request.cc warnings_json.cc sql/case_check.cc
+    computed.cc field_kinds.cc inspect.cc query.cc request.cc warnings_json.cc sql/case_check.cc
     sql/column_types.cc sql/constraints.cc sql/labels_table.cc sql/operands.cc sql/statement.cc
-    sql/time_rewrite.cc
+    sql/table_function.cc sql/time_rewrite.cc
   DEPS dunlin::series
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
