@@ -195,7 +195,7 @@ Result<void> read_value(std::string_view text, NamedValue& value) {
 void guess_value(std::string_view spelled, NamedValue& value) {
   const std::string_view text = without_blanks(spelled);
   // A number with more digits after the point becomes a double instead of an exact decimal.
-  constexpr std::uint8_t kDecimalsMax = 9;
+  constexpr std::uint8_t kFieldDecimalsMax = 9;
   value.cell = Cell();
   value.text.clear();
   value.field.type = FieldType::text;
@@ -204,7 +204,7 @@ void guess_value(std::string_view spelled, NamedValue& value) {
   const auto number = parse_decimal(text);
   // Keep an integer that exceeds int64 as text. It is an identifier, such as a SIM card's number.
   const bool named = !number && text.find_first_not_of("-0123456789") == std::string_view::npos;
-  const bool exact = number && number->decimals <= kDecimalsMax;
+  const bool exact = number && number->decimals <= kFieldDecimalsMax;
   const auto real = exact || named ? std::nullopt : parse_real(text);
   if (real) {
     value.field.type = FieldType::float64;
