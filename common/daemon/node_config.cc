@@ -355,14 +355,15 @@ void read_readings(config::Table& http, NodeConfig& out) {
 }
 
 Overflow read_overflow(config::Table& table, Role role, Overflow standard) {
-  if (role == Role::peer && table.has("overflow"))
-    table.add_error("overflow", "is only for agents; a peer drops the oldest readings");
   if (role == Role::gateway && table.has("overflow"))
     table.add_error("overflow",
                     "is only for agents; a gateway with a full disk refuses new readings");
   std::vector<std::string> names;
   for (const Overflow each : kOverflows) names.emplace_back(to_string(each));
   const std::string name = table.choice("overflow", std::string(to_string(standard)), names);
+  // The package's file spells out the defaults, so a peer refuses only what it would not do.
+  if (role == Role::peer && table.has("overflow") && name != to_string(Overflow::drop_oldest))
+    table.add_error("overflow", "is only for agents; a peer drops the oldest readings");
   return *std::find_if(std::begin(kOverflows), std::end(kOverflows),
                        [&](Overflow each) { return to_string(each) == name; });
 }
@@ -378,8 +379,10 @@ void read_track(config::Table& track, Role role, TrackOptions& out) {
   out.urgent = track.boolean("urgent", out.urgent);
   if (role == Role::gateway && track.has("urgent"))
     track.add_error("urgent", "has no effect on a gateway, which has no [link]");
-  for (const char* const key : {"max_bytes", "max_age", "urgent"}) {
-    if (role == Role::peer && track.has(key))
+  for (const auto& [key, is_set] :
+       {std::pair("max_bytes", out.bytes_max > 0), std::pair("max_age", out.age_max.count() > 0),
+        std::pair("urgent", out.urgent)}) {
+    if (role == Role::peer && track.has(key) && is_set)
       track.add_error(key, "is not for a peer, whose only limit is max_bytes in [storage]");
   }
 }
