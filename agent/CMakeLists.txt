@@ -10,7 +10,7 @@ dunlin_library(agent
     http/endpoints.cc http/former_users.cc http/influx_writers.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
     manage/input_reports.cc manage/link_orders.cc rules/outputs.cc rules/rules.cc
-    manage/questions.cc manage/schema_reports.cc manage/updates.cc
+    manage/absences.cc manage/questions.cc manage/schema_reports.cc manage/updates.cc
   DEPS dunlin::api dunlin::daemon dunlin::feature dunlin::fleet dunlin::inputs dunlin::rule_engine
     dunlin::shared_tables dunlin::update
   PRIVATE_DEPS dunlin::retention nlohmann_json::nlohmann_json)

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "agent/http/endpoints.h"
+#include "agent/manage/absences.h"
 #include "agent/manage/commands.h"
 #include "agent/manage/input_reports.h"
 #include "agent/manage/questions.h"
@@ -48,7 +49,7 @@ void attach_inputs(feature::Context& context, node::Node& node, inputs::Sampler&
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
 // stops, or when the device must open its database anew.
 Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_reports,
-                   SchemaReports& schema_reports, const std::stop_token& stop) {
+                   SchemaReports& schema_reports, Absences& absences, const std::stop_token& stop) {
   const daemon::NodeConfig config = device.config().node;
   LogDatabase& database = device.database();
   std::stop_source session = device.session();
@@ -89,6 +90,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
     http->answer_commands(std::move(listener));
     return {};
   };
+  absences.check();
   start_http();
   Instant trim_at{};
   const auto work = [&] {
@@ -104,6 +106,8 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   const auto tick = [&] {
     device.sampler().supervise();
     reconciler.tick();
+    device.announce_addresses();
+    absences.check();
     // Inputs need a moment to fail after a start, so leave the first check to work().
     if (std::exchange(ticked, true)) input_reports.check();
     start_http();
@@ -117,9 +121,10 @@ Result<void> serve(Device& device, Reconciler& reconciler, InputReports& input_r
   return {};
 }
 
-int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token& stop) {
+Result<int> run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token& stop) {
   keep_heap_small();
   Device device(std::move(config), inputs);
+  Absences absences(device);
   RemoteSettings settings(device);
   Commands commands(device);
   Rules rules(device);
@@ -131,7 +136,8 @@ int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token
                                  &schema_reports, &questions});
   while (true) {
     Result<void> served = device.open();
-    if (served.ok()) served = serve(device, reconciler, input_reports, schema_reports, stop);
+    if (served.ok())
+      served = serve(device, reconciler, input_reports, schema_reports, absences, stop);
     const bool ends = served.ok() ? stop.stop_requested() || device.restarts()
                                   : !settings.revert(served.error().context);
     const bool reloads =
@@ -139,7 +145,7 @@ int run(AgentConfig config, inputs::RunningInputs& inputs, const std::stop_token
     if (ends && !reloads) device.sampler().stop();
     device.close();
     if (!ends) continue;
-    if (!served.ok()) return daemon::fail_to_start(served.error());
+    if (!served.ok()) return served.error();
     return stop.stop_requested() ? 0 : daemon::Program::kRestart;
   }
 }
@@ -177,16 +183,22 @@ int attach_sensors(const daemon::AttachOptions& options, const daemon::Program::
 }  // namespace
 
 daemon::Program program() {
-  return {"dunlin-agent", Role::agent,
+  return {"dunlin-agent",
+          Role::agent,
           [inputs = std::make_shared<inputs::RunningInputs>()](
               config::Table& root) -> daemon::Program::Run {
             const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
             return [own, inputs](const daemon::NodeConfig& config, std::stop_token stop) {
               own->node = config;
-              return run(std::move(*own), *inputs, stop);
+              const Result<int> code = run(std::move(*own), *inputs, stop);
+              if (code.ok()) return *code;
+              Absences::note_failed_start(config.file, code.error());
+              return daemon::fail_to_start(code.error());
             };
           },
-          test_inputs, attach_sensors};
+          test_inputs,
+          attach_sensors,
+          Absences::note_failed_start};
 }
 
 }  // namespace dunlin::agent

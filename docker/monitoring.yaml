@@ -13,6 +13,7 @@ services:
     environment:
       DUNLIN_HTTP__LISTEN: 0.0.0.0:7380  # is not published, and asks for a token
       DUNLIN_HTTP__HOSTS: server
+      DUNLIN_HTTP__READINGS: ${DUNLIN_READINGS:-*.*}  # for the dashboard of sensors
     networks: [default, monitoring]
 
   prometheus:

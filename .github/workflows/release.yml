@@ -35,7 +35,8 @@ jobs:
       image: debian:${{ matrix.debian }}
       options: --privileged  # for mmdebstrap, which makes the sysroot
     steps:
-      - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
+      # The files bundle libraries of this system, and the container's image may be weeks old.
+      - run: apt-get update -q && apt-get upgrade -q -y && apt-get install -q -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       - run: ./package ${{ matrix.architecture }} && ./package image ${{ matrix.boards }}

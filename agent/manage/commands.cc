@@ -62,6 +62,17 @@ fleet::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
   return outcome("failed", "the program did not end in time and was killed", output);
 }
 
+// Packages and archives put a shell command into $DUNLIN_REBOOT. An image has a supervisor.
+Result<void> reboot_machine() {
+  const std::string command = environment_variable("DUNLIN_REBOOT");
+  if (command.empty()) return ServiceManager::from_environment().reboot();
+  const fleet::Report ended =
+      run_to_its_end({"reboot", {"/bin/sh", "-c", command}, std::chrono::seconds(10)}, {});
+  // The shutdown may end the command before it returns.
+  if (ended.state == "done" || ended.detail.find("signal") != std::string::npos) return {};
+  return {Errc::io, command + ": " + ended.detail};
+}
+
 // Returns how far the clocks of all connected gateways are ahead of ours. One gateway with a fast
 // clock therefore cannot make commands expire, unless it is the only one.
 Duration lead_of_gateways(const node::NodeReport& report) {
@@ -178,7 +189,7 @@ Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command
   }
   if (name == "reboot") {
     DUNLIN_TRY(device_.database().flush(std::chrono::seconds(5)));
-    DUNLIN_TRY(ServiceManager::from_environment().reboot());
+    DUNLIN_TRY(reboot_machine());
     return Answer();
   }
   if (name == "diagnose") {

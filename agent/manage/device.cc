@@ -6,7 +6,9 @@
 
 #include "common/base/config/nearest.h"
 #include "common/base/files.h"
+#include "common/base/interfaces.h"
 #include "common/base/telemetry/log.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/node/topics.h"
 #include "common/security/private_file.h"
@@ -26,6 +28,20 @@ std::set<std::string> changed_keys(const fleet::Settings& a, const fleet::Settin
   std::set<std::string> keys;
   for (const auto& [key, value] : different) keys.insert(key);
   return keys;
+}
+
+// Lists up to four addresses of IPv4, or else one of IPv6, whose privacy extensions make many.
+// Returns "" if the machine has none.
+std::string addresses_capability() {
+  std::vector<std::string> ipv4, ipv6;
+  for (const InterfaceAddress& each : interface_addresses()) {
+    if (each.is_loopback || each.is_link_local) continue;
+    const bool is_ipv6 = each.address.find(':') != std::string::npos;
+    if (is_ipv6 && ipv6.empty()) ipv6.push_back(each.address);
+    if (!is_ipv6 && ipv4.size() < 4) ipv4.push_back(each.address);
+  }
+  const std::string list = joined(ipv4.empty() ? ipv6 : ipv4, ",");
+  return list.empty() ? "" : fleet::kAddressesCapability + list;
 }
 
 }  // namespace
@@ -57,6 +73,10 @@ Result<void> Device::open() {
     options.capabilities = {fleet::kManagedCapability, fleet::kQuestionsCapability};
     if (!config_.device_class.empty())
       options.capabilities.push_back(fleet::kClassCapability + config_.device_class);
+    if (const std::string target = environment_variable("DUNLIN_TARGET"); !target.empty())
+      options.capabilities.push_back(fleet::kTargetCapability + target);
+    announced_addresses_ = addresses_capability();
+    if (!announced_addresses_.empty()) options.capabilities.push_back(announced_addresses_);
     announced_inputs_.clear();
     for (const inputs::ConfiguredInput& each : config_.inputs)
       announced_inputs_.push_back({each.id, each.type});
@@ -80,6 +100,13 @@ Result<void> Device::open() {
 void Device::close() {
   gate_.close();
   database_.reset();
+}
+
+void Device::announce_addresses() {
+  if (!config_.managed) return;
+  const std::string now = addresses_capability();
+  if (std::exchange(announced_addresses_, now) != now)
+    node().announce(fleet::kAddressesCapability, now);
 }
 
 void Device::apply_inputs() {

@@ -62,6 +62,9 @@ class Device {
   // Closes the database. Running inputs wait for the next open().
   void close();
 
+  // Tells the gateways if the machine's addresses have changed.
+  void announce_addresses();
+
   // Switches to the configuration `next`, which was loaded from the device's files plus the remote
   // `settings`. Restarts only the inputs whose settings have changed. A setting of neither an
   // input nor the log makes the database reopen, and reopening() becomes true.
@@ -115,6 +118,7 @@ class Device {
   inputs::DatabaseGate& gate_;
   inputs::Sampler& sampler_;
   fleet::InputStates announced_inputs_;
+  std::string announced_addresses_;
   bool inputs_applied_ = false;  // the sampler runs the inputs of `config_`
   bool opened_before_ = false;
   std::stop_source session_;

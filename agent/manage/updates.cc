@@ -121,8 +121,7 @@ Result<Duration> Updates::advance(const update::Status& status) {
 
 Result<Duration> Updates::fetch(const update::Status& status) {
   if (updater_.empty() || status_file_.empty())
-    return {Errc::unsupported,
-            "this device does not run from an image or an archive; update it as you installed it"};
+    return {Errc::unsupported, "this device cannot update itself; update it as you installed it"};
   if (!update::is_rollout_id(wanted_->rollout))
     return {Errc::malformed, "the id of a rollout must have 1 to 64 printable characters"};
   update::Request request{

@@ -15,7 +15,7 @@ namespace dunlin::agent {
 // the trial fails, the updater (not the agent) returns to the old version.
 //
 // $DUNLIN_UPDATER names the program that wakes the updater, and $DUNLIN_UPDATE_STATUS names the
-// file with its answer. Images and archives set both. Without them, every update fails.
+// file with its answer. Packages, images and archives set both. Without them, every update fails.
 class Updates final : public Handler {
  public:
   explicit Updates(Device& device);

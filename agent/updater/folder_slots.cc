@@ -76,6 +76,7 @@ Result<void> FolderSlots::record(const update::Status& status) {
   if (status.state == "installed") DUNLIN_TRY(update::replace_file(trial, data_dir_));
   DUNLIN_TRY(update::replace_file(top_ + "/update-status", update::write_status(status)));
   if (status.state != "installed" && status.state != "trying") (void)::unlink(trial.c_str());
+  if (status.state == "failed") (void)prepare({});  // the readings may need the room
   return {};
 }
 

@@ -7,7 +7,7 @@ namespace dunlin::updater {
 
 // The slots of an unpacked archive: the folders a/ and b/ beside the link `current`. While an
 // update is unfinished, the file `trial` exists and names the agent's data directory.
-class FolderSlots final : public Slots {
+class FolderSlots : public Slots {
  public:
   // `own` is the folder of the running slot, such as /opt/dunlin/a.
   struct Paths {
@@ -18,6 +18,10 @@ class FolderSlots final : public Slots {
   const std::string& top() const { return top_; }
   // Keeps other processes from changing the slots, until the returned descriptor is closed.
   Result<FileDescriptor> lock() const;
+  // Returns why a newly installed slot must not start.
+  virtual Result<void> check(const std::string& /*slot*/) const { return {}; }
+  // Returns the folder from which the agent starts outside of a trial.
+  virtual std::string settle() { return top_ + "/current"; }
 
   std::string running() const override { return running_; }
   Result<std::string> target() const override;

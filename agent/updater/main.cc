@@ -1,5 +1,6 @@
 // dunlin-updater installs a release that the agent has downloaded, and decides which slot starts.
-// Scripts of the images and of the archives call it (docs/internals/updates.md).
+// The unit of the packages, and scripts of the images and archives, call it
+// (docs/internals/updates.md).
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -7,14 +8,18 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <filesystem>
 
 #include "agent/updater/folder_slots.h"
 #include "agent/updater/image_slots.h"
 #include "agent/updater/installer.h"
+#include "agent/updater/package_slots.h"
 #include "common/base/child_program.h"
 #include "common/base/files.h"
 #include "common/base/version.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/node_config.h"
+#include "common/daemon/service_manager.h"
 
 namespace {
 
@@ -27,6 +32,7 @@ constexpr Duration kStopTakesMax = std::chrono::seconds(10);
 void become_agent(const std::string& folder, std::vector<std::string> arguments) {
   const std::string program = folder + "/bin/dunlin-agent";
   arguments.insert(arguments.begin(), program);
+  ::setenv("DUNLIN_UPDATER", (folder + "/bin/dunlin-updater").c_str(), 1);
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, nullptr);
@@ -48,6 +54,7 @@ class Child {
     if (pid_ != 0) return;
     (void)::prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0);  // an orphan would lock the database
     ::setenv("DUNLIN_LAUNCHER", (folder + "/bin/dunlin-agent").c_str(), 1);
+    ::unsetenv("NOTIFY_SOCKET");  // systemd listens only to the guard
     become_agent(folder, arguments);
     ::_exit(127);
   }
@@ -99,23 +106,32 @@ Result<void> run_trial(FolderSlots& slots, Installer& installer,
     kept.state = "kept";
     return slots.record(kept);
   }
+  if (before.state == "installed") {
+    const Result<void> sound = slots.check(slots.other());
+    if (!sound.ok()) return installer.give_up(sound.error().context);
+  }
   DUNLIN_TRY(installer.start(before.state == "installed" ? slots.other() : slots.running()));
   if (slots.status().state != "trying") return slots.record(slots.status());
   lock.reset();
   const Instant deadline = steady_now() + before.rollback_after;
   Child agent(slots.top() + "/" + slots.other(), arguments);
+  const ServiceManager manager = ServiceManager::from_environment();
+  (void)manager.ready();
   while (agent.end().empty() && !agent.must_stop() && steady_now() < deadline &&
-         slots.status().state == "trying")
+         slots.status().state == "trying") {
+    (void)manager.watchdog();
     agent.wait();
+  }
   const std::string end = agent.end();
   agent.stop();
   stopped = agent.must_stop();
+  if (!stopped) (void)manager.reloading();
   DUNLIN_ASSIGN(lock, slots.lock());
   if (stopped) return installer.give_up("Dunlin was stopped during the trial");
   return end.empty() ? installer.expire() : installer.give_up("the new version " + end);
 }
 
-// Starts the agent of an unpacked archive while an update is unfinished.
+// Starts the agent of a package, or that of an archive while an update is unfinished.
 //
 // The guard is a program of the old version. It runs the new agent as a child process until the
 // update is accepted, the child exits, or the trial times out. Then the guard replaces itself with
@@ -123,17 +139,22 @@ Result<void> run_trial(FolderSlots& slots, Installer& installer,
 // code after a signal to stop, or if it cannot start any agent. `arguments` are those of the agent.
 int guard(FolderSlots& slots, Installer& installer, std::vector<std::string> arguments) {
   bool stopped = false;
-  if (const Result<void> done = run_trial(slots, installer, arguments, stopped); !done.ok()) {
+  const bool unfinished = ::access((slots.top() + "/trial").c_str(), F_OK) == 0;
+  const Result<void> done =
+      unfinished ? run_trial(slots, installer, arguments, stopped) : Result<void>();
+  if (!done.ok()) {
     std::fprintf(stderr, "updater: %s\n", done.error().context.c_str());
     ::unsetenv("DUNLIN_UPDATE_STATUS");  // otherwise the agent would act on an outdated state
   }
   if (stopped) return 0;
-  become_agent(slots.top() + "/current", std::move(arguments));
+  become_agent(slots.settle(), std::move(arguments));
   return 1;
 }
 
 const Error kUsage{Errc::invalid_argument,
-                   "usage: dunlin-updater image start|step|expire|authority\n"
+                   "usage: dunlin-updater run|check --config FILE\n"
+                   "       SLOT/bin/dunlin-updater step DATA_DIR\n"
+                   "       dunlin-updater image start|step|expire|authority\n"
                    "       dunlin-updater folder SLOT step DATA_DIR\n"
                    "       dunlin-updater folder SLOT guard ARGUMENT..."};
 
@@ -163,18 +184,60 @@ Result<void> in_folder(const std::string& own, const std::vector<std::string>& w
   return Installer(slots, kVersion, words[1]).step();
 }
 
+// The unit of the packages runs this in place of `dunlin-agent`, with the same arguments.
+Result<void> start_package(const std::vector<std::string>& words) {
+  // Root must not run a slot, which the agent's user can write.
+  const std::string state = environment_variable("STATE_DIRECTORY");
+  std::error_code error;
+  const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe", error);
+  const std::string prefix = self.parent_path().parent_path();
+  if (::geteuid() == 0 || state.empty()) {
+    become_agent(prefix, words);
+    std::exit(1);
+  }
+  const std::string top = state.substr(0, state.find(':')) + "/slots";
+  const Result<std::string> named = daemon::data_dir_of(words[2]);
+  const FolderSlots::Paths paths{PackageSlots::current_in(top), named.ok() ? *named : top + "/.."};
+  PackageSlots slots(paths, {prefix, kVersion, update::kAuthorityFile});
+  if (words[0] == "check") {
+    become_agent(slots.check(slots.running()).ok() ? paths.own : prefix, words);
+    std::exit(1);
+  }
+  ::setenv("DUNLIN_LAUNCHER", self.c_str(), 1);
+  ::setenv("DUNLIN_UPDATE_STATUS", (top + "/update-status").c_str(), 1);
+  ::setenv("DUNLIN_TARGET", slots.target().value().c_str(), 1);
+  Installer installer(slots, kVersion, paths.data_dir);
+  std::exit(guard(slots, installer, words));
+}
+
+// The agent calls this program by its path in the slot, which may lead through a link.
+Result<void> step_in_package(const std::filesystem::path& program, const std::string& data_dir) {
+  const std::filesystem::path own = program.parent_path().parent_path();
+  if (own.filename() != "a" && own.filename() != "b")
+    return {Errc::io, "the agent cannot write its folder slots; see the device's journal"};
+  PackageSlots slots({own, data_dir}, {{}, {}, update::kAuthorityFile});
+  DUNLIN_ASSIGN(const FileDescriptor lock, slots.lock());
+  return Installer(slots, kVersion, data_dir).step();
+}
+
+Result<void> carry_out(const std::string& program, const std::vector<std::string>& words) {
+  const std::size_t count = words.size();
+  if (count == 2 && words[0] == "image") return on_image(words[1]);
+  if (count > 2 && words[0] == "folder")
+    return in_folder(words[1], {words.begin() + 2, words.end()});
+  if (count == 2 && words[0] == "step") return step_in_package(program, words[1]);
+  if (count == 3 && (words[0] == "run" || words[0] == "check") && words[1] == "--config")
+    return start_package(words);
+  return kUsage;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
-  const bool image = words.size() == 2 && words[0] == "image";
-  const bool folder = words.size() > 2 && words[0] == "folder";
   // Lower our priority. Installing takes many seconds of CPU time, and must not delay sampling.
-  if ((image && words[1] == "step") || (folder && words[2] == "step"))
-    (void)::setpriority(PRIO_PROCESS, 0, 10);
-  const Result<void> done = image    ? on_image(words[1])
-                            : folder ? in_folder(words[1], {words.begin() + 2, words.end()})
-                                     : kUsage;
+  if (std::ranges::count(words, "step") > 0) (void)::setpriority(PRIO_PROCESS, 0, 10);
+  const Result<void> done = carry_out(argv[0], words);
   if (!done.ok()) std::fprintf(stderr, "updater: %s\n", done.error().context.c_str());
   return done.ok() ? 0 : 1;
 }

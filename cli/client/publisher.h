@@ -6,7 +6,7 @@
 
 namespace dunlin::cli {
 
-// Makes a release of an image or an archive, signs it as the operator, and uploads it to a gateway.
+// Makes a release of its files, signs it as the operator, and uploads it to a gateway.
 class Publisher {
  public:
   // Reads the operator's key from the fleet's folder.

@@ -864,6 +864,19 @@ void add_device_rename(CLI::App& device, Command& chosen) {
   rename.app->add_option("new", given->second, "Its new name")->required();
 }
 
+Result<int> print_device_log(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto found, find_devices(args, *args.text, true));
+  if (found.size() != 1) return {Errc::invalid_argument, "name one device"};
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                call_gateway(args, "GET", "/v1/system?node=" + found[0].node));
+  if (!answer.contains("log"))
+    return {Errc::untrusted, "only operators and administrators see a device's log"};
+  for (const nlohmann::json& line : answer.at("log")) std::puts(query::printable(line).c_str());
+  if (answer.at("live") == true) return kOk;
+  return {Errc::not_connected, "this is the log of " + utc_second_text(answer.at("asked_us")) +
+                                   ", because " + text_of(answer, "why")};
+}
+
 // Adds `device replace` (docs/guides/manage.md, "Replace a broken board").
 void add_replace_command(CLI::App& device, Command& chosen) {
   const auto given = std::make_shared<ReplaceArguments>();
@@ -956,6 +969,11 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   add_gateway_route(*command, chosen, args, readmit, readmit_through_gateway);
 
   add_approve_command(*device, chosen);
+  NodeCommand(*device, chosen, "log", "Print a device's recent log, which survives its restarts",
+              print_device_log, Needs::gateway)
+      .with_text("device", "Name or id of the device")
+      .app->get_option("device")
+      ->required();
   add_device_rename(*device, chosen);
   add_replace_command(*device, chosen);
 }

@@ -97,8 +97,9 @@ dunlin command run pump-3 allow 2MB
 dunlin reading fetch pump-3 --from 3h --to 2h
 dunlin node unmetered 2h
 dunlin command list 1a1f2c3d4e5f60 --output
+dunlin rollout start build/packages --fleet
 dunlin rollout start new.img.xz --cell north --first 5% --from old.img.xz
-dunlin rollout start dunlin-agent_0.4.0_arm64.tar.gz shed
+dunlin rollout start dunlin-agent_0.5.0_arm64.tar.gz shed
 dunlin rollout list
 dunlin rollout list 1a1f2c3d4e5f60
 dunlin rollout pause 1a1f2c3d4e5f60
@@ -131,6 +132,7 @@ dunlin device revoke greenhouse-7
 dunlin device readmit greenhouse-7
 dunlin device approve greenhouse-7 --replacement
 dunlin device approve greenhouse-7 --new --name greenhouse-8
+dunlin device log pond
 dunlin device rename raspberrypi pond
 dunlin device replace greenhouse-7 spare-3
 dunlin device replace greenhouse-7 --undo

@@ -24,6 +24,7 @@
 #include "common/daemon/health.h"
 #include "common/daemon/renewal.h"
 #include "common/fleet/plan.h"
+#include "common/fleet/update/handover.h"
 #include "common/node/group/close_mark.h"
 #include "common/node/transport/mqtt/proxy.h"
 #include "common/query/output/format_table.h"
@@ -122,6 +123,9 @@ class Joining {
       say("That day has passed by this machine's clock, which says " + day_of(utc_now()) + ".");
     if (config_.empty()) return kOk;
     if (!still_waits_) DUNLIN_TRY(adapt_configuration(membership));
+    // Take the id from the token, because the agent's user can write the data directory.
+    if (token_ && args_.dir.empty() && !is_gateway())
+      DUNLIN_TRY(write(update::kAuthorityFile, token_->authority.to_string() + "\n"));
     if (args_.no_start) return kOk;
     ::unsetenv("DUNLIN_TOKEN");
     if (args_.foreground) {

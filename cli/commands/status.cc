@@ -6,7 +6,9 @@
 #include "cli/commands/node_command.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/core/replication/messages.h"
 #include "common/daemon/print_sql.h"
+#include "common/fleet/desired_state.h"
 #include "common/query/output/format_table.h"
 
 namespace dunlin::cli {
@@ -101,14 +103,16 @@ Result<int> print_status(const NodeArguments& args) {
   return kOk;
 }
 
-std::string version_of(const json& node) {
-  constexpr std::string_view kProgram = "dunlin/";
+// Returns the rest of the node's capability that begins with `prefix`.
+std::optional<std::string> capability_of(const json& node, std::string_view prefix) {
   for (const json& each : node.at("capabilities")) {
-    if (each == "micro") return "micro";
-    if (const std::string text = each; text.starts_with(kProgram))
-      return text.substr(kProgram.size());
+    if (const std::string text = each; text.starts_with(prefix)) return text.substr(prefix.size());
   }
-  return "";
+  return std::nullopt;
+}
+
+std::string version_of(const json& node) {
+  return capability_of(node, "micro") == "" ? "micro" : capability_of(node, "dunlin/").value_or("");
 }
 
 // Returns a number of the node's link, in megabytes.
@@ -118,22 +122,29 @@ SqlValue link_megabytes(const json& node, const char* key) {
   return bytes.is_number() ? SqlValue(std::round(bytes.get<double>() / 1e4) / 100) : SqlValue();
 }
 
+SqlValue state_of(const json& node) {
+  if (node.at("revoked") == true) return "revoked";
+  const bool said = capability_of(node, replication::kStopping).has_value();
+  return said && node.at("state") == "down" ? SqlValue("stopped") : value_from(node.at("state"));
+}
+
 SqlResult node_rows(const json& report) {
   SqlResult table{{"name", "role", "cell", "state", "last_seen", "missing", "used_mb",
-                   "forecast_mb", "budget_mb", "version", "node"},
+                   "forecast_mb", "budget_mb", "version", "addresses", "node"},
                   {}};
   for (const json& node : report.at("nodes")) {
     if (node.at("role") == "authority") continue;
     const auto at = [&](const char* key) { return value_from(node.at(key)); };
     const UtcMicros seen = node.at("last_seen_us");
     table.rows.push_back(
-        {at("name"), at("role"), at("cell"), node.at("revoked") == true ? "revoked" : at("state"),
+        {at("name"), at("role"), at("cell"), state_of(node),
          seen == 0 ? "" : since(seen, utc_now()) + " ago",
          // Nobody knows how many entries an absent node has.
          node.at("lag_entries") == 0 && node.at("staleness_seconds") >= 1 ? SqlValue("unknown")
                                                                           : at("lag_entries"),
          link_megabytes(node, "used_bytes"), link_megabytes(node, "forecast_bytes"),
-         link_megabytes(node, "budget_bytes"), version_of(node), at("node")});
+         link_megabytes(node, "budget_bytes"), version_of(node),
+         capability_of(node, fleet::kAddressesCapability).value_or(""), at("node")});
   }
   std::ranges::sort(table.rows);
   return table;
@@ -141,7 +152,8 @@ SqlResult node_rows(const json& report) {
 
 void keep_nodes(const std::string& word, json::array_t& nodes) {
   std::erase_if(nodes, [&](const json& node) {
-    return std::ranges::none_of(std::array{"name", "node", "cell", "role", "state"},
+    return state_of(node) != SqlValue(word) &&
+           std::ranges::none_of(std::array{"name", "node", "cell", "role", "state"},
                                 [&](const char* key) { return node.at(key) == word; });
   });
 }

@@ -74,6 +74,33 @@ Result<ReleaseFiles> read_archive(const std::string& path, const host::WorkFolde
   return out;
 }
 
+constexpr std::string_view kAgentPackage = "dunlin-agent_";
+
+// A slot needs only the programs and the bundled libraries. The units stay those of the package.
+Result<ReleaseFiles> read_packages(const fs::path& agent, const host::WorkFolder& work) {
+  const std::string name = agent.filename();
+  const std::size_t version = kAgentPackage.size(), architecture = name.rfind('_') + 1;
+  if (!name.starts_with(kAgentPackage) || architecture <= version)
+    return {Errc::invalid_argument,
+            "name the package dunlin-agent as `./package` does, not " + name};
+  const fs::path cli = agent.parent_path() / ("dunlin_" + name.substr(version));
+  if (!fs::exists(cli)) return {Errc::not_found, name + " needs " + cli.string() + " beside it"};
+  for (const fs::path& each : {agent, cli})
+    DUNLIN_TRY(host::run({{"dpkg-deb", "--extract", fs::absolute(each), work.file("")}}));
+  ReleaseFiles out{"package/" + fs::path(name.substr(architecture)).stem().string(),
+                   name.substr(version, architecture - 1 - version),
+                   {}};
+  DUNLIN_TRY(add_folder(work.file("usr"), true, out));
+  std::erase_if(out.files, [](const auto& each) {
+    return !each.first.starts_with("bin/") && !each.first.starts_with("lib/dunlin/");
+  });
+  if (out.files.contains("bin/dunlin-agent") && out.files.contains("bin/dunlin-updater") &&
+      fs::exists(work.file("usr/lib/systemd/system/dunlin-reboot.path")))
+    return out;
+  return {Errc::malformed,
+          name + " cannot run in a slot; packages can do so from version 0.5.0 on"};
+}
+
 Result<ReleaseFiles> read_image(const std::string& path, const host::WorkFolder& work) {
   const std::string disk = work.file("disk.img");
   DUNLIN_TRY(decompress(path, disk));
@@ -87,7 +114,7 @@ Result<ReleaseFiles> read_image(const std::string& path, const host::WorkFolder&
     return {Errc::unsupported, path +
                                    " has no U-Boot, so a Raspberry Pi with it cannot be updated; "
                                    "build a new image and flash the card again"};
-  ReleaseFiles out{slot.manifest.target(), slot.manifest.version, {}, slot.manifest.profile};
+  ReleaseFiles out{slot.manifest.target(), slot.manifest.version, {}};
   DUNLIN_TRY(add_folder(work.file("boot/a"), false, out));
   if (!out.files.contains(updater::kArgumentsFile))
     return {Errc::malformed, path + " was built by a version of Dunlin without updates"};
@@ -151,11 +178,32 @@ Result<ReleaseFiles> read_release_files(const std::string& path) {
   DUNLIN_ASSIGN(const host::WorkFolder work, host::WorkFolder::make());
   if (path.ends_with(".tar") || path.ends_with(".tar.gz") || path.ends_with(".tar.xz"))
     return read_archive(path, work);
+  if (path.ends_with(".deb")) return read_packages(path, work);
   if (check_name(path).ok()) return read_image(path, work);
-  return {
-      Errc::invalid_argument,
-      path +
-          " is neither an image (.img, .img.zst, .img.xz) nor an archive (.tar, .tar.gz, .tar.xz)"};
+  return {Errc::invalid_argument, path +
+                                      " is neither a package (.deb), an image (.img, .img.zst, "
+                                      ".img.xz) nor an archive (.tar, .tar.gz, .tar.xz)"};
+}
+
+Result<std::vector<std::string>> find_release_files(const std::vector<std::string>& paths) {
+  std::vector<std::string> found;
+  const auto is_agents = [](const fs::path& path) {
+    return path.filename().string().starts_with(kAgentPackage);
+  };
+  for (const std::string& path : paths) {
+    std::error_code error;
+    if (!fs::is_directory(path, error)) {
+      if (!path.ends_with(".deb") || is_agents(path)) found.push_back(path);
+      continue;
+    }
+    for (const auto& each : fs::recursive_directory_iterator(path, error)) {
+      if (is_agents(each.path()) || check_name(each.path()).ok()) found.push_back(each.path());
+    }
+    if (error) return {Errc::io, path + ": " + error.message()};
+  }
+  std::ranges::sort(found);
+  if (!found.empty() || paths.empty()) return found;
+  return {Errc::not_found, paths[0] + " has no package dunlin-agent, no archive and no image"};
 }
 
 }  // namespace dunlin::image

@@ -35,22 +35,23 @@ Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot)
 // Returns the name of the profile for which a disk was made.
 Result<std::string> profile_of(const std::string& disk);
 
-// The files of an image or of an archive that an update brings to a device. They never include the
-// bundle, token or settings that an image was built with.
+// The files of an image, an archive or the packages that an update brings to a device. They never
+// include the bundle, token or settings that an image was built with.
 struct ReleaseFiles {
   struct File {
     std::string content;
     bool executable = false;
   };
-  std::string target;  // Manifest::target(), or "archive/ARCHITECTURE"
+  std::string target;  // Manifest::target(), "archive/ARCHITECTURE" or "package/ARCHITECTURE"
   std::string version;
   std::map<std::string, File> files;  // keyed by each file's path in the slot
-  std::string device_class = {};      // empty for an archive
 };
 
-// Reads NAME.img, NAME.img.zst, NAME.img.xz, NAME.tar, NAME.tar.gz or NAME.tar.xz. Returns
-// `invalid_argument` for other names, and `malformed` for a file that is damaged or was not made by
-// Dunlin.
+// Reads NAME.img, NAME.img.zst, NAME.img.xz, NAME.tar, NAME.tar.gz or NAME.tar.xz. Reads
+// dunlin-agent_*.deb together with the package dunlin beside it. Returns `invalid_argument` for
+// other names, and `malformed` for a file that is damaged or was not made by Dunlin.
 Result<ReleaseFiles> read_release_files(const std::string& path);
+// Replaces each folder by the files for devices below it, and leaves out the other packages.
+Result<std::vector<std::string>> find_release_files(const std::vector<std::string>& paths);
 
 }  // namespace dunlin::image

@@ -56,7 +56,11 @@ inline constexpr ProblemKind kRows[] = {
 
     // Devices and their links.
     {"offline", warning,
-     "Check its power and its network. It sends its stored readings when it returns."},
+     "Check its power and its network. When it returns, it sends its stored readings, and the "
+     "events say why it was away."},
+    {"crashing", warning,
+     "`dunlin device log DEVICE` shows what Dunlin did before. The problem ends after a day "
+     "without a crash, or when you restart Dunlin."},
     {"behind", warning,
      "A slow link catches up by itself. Otherwise check the broker, and the device's quota.",
      "Keep the device connected until it has caught up. A gap that remains closes only from "

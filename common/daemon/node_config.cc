@@ -347,7 +347,8 @@ void read_readings(config::Table& http, NodeConfig& out) {
     const std::string stream = name.substr(0, dot);
     const std::string field = name.substr(std::min(dot + 1, name.size()));
     if (stream.empty() || field.empty() || stream.size() > kNameBytesMax ||
-        field.size() > kNameBytesMax || field.find(',') != std::string::npos)
+        field.size() > kNameBytesMax || field.find(',') != std::string::npos ||
+        (stream == "*" && field != "*"))
       http.add_error("readings", "names are STREAM.FIELD, not \"" + name.substr(0, 64) + "\"");
     std::vector<std::string>& fields = out.http_readings[stream];
     if (std::find(fields.begin(), fields.end(), field) == fields.end()) fields.push_back(field);

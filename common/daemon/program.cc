@@ -79,12 +79,13 @@ Result<std::string> find_config(Role role, const std::string& named) {
                                "; create one of them, or name another file with --config"};
 }
 
-std::optional<Loaded> load(const Program& program, const std::string& named) {
+// Prints all errors of the configuration, and returns the first one.
+Result<Loaded> load(const Program& program, const std::string& named) {
   const Result<std::string> path = find_config(program.role, named);
   Result<config::Document> document = path.ok() ? load_document(*path) : path.error();
   if (!document.ok()) {
     std::fprintf(stderr, "%s\n", document.error().context.c_str());
-    return std::nullopt;
+    return Error{Errc::config, document.error().context};
   }
   Loaded loaded;
   loaded.config = read_node_config(document->root(), program.role);
@@ -93,7 +94,7 @@ std::optional<Loaded> load(const Program& program, const std::string& named) {
   loaded.run = program.configure(document->root());
   const std::vector<std::string> errors = document->errors();
   for (const std::string& error : errors) std::fprintf(stderr, "%s\n", error.c_str());
-  if (!errors.empty()) return std::nullopt;
+  if (!errors.empty()) return Error{Errc::config, errors[0]};
   telemetry::set_level(loaded.config.log_level);
   telemetry::set_format(loaded.config.log_format);
   return loaded;
@@ -178,10 +179,12 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
   NodeConfig config = loaded.config;
   config.reloading = reloading.get_token();
   config.reload_refused = reload_refused.get_token();
-  const Result<void> readable = storage::check_data_format(config.database.data_dir);
-  if (!readable.ok()) return fail_to_start(readable.error());
-  if (const Result<void> ready = prepare_identity(config); !ready.ok())
+  Result<void> ready = storage::check_data_format(config.database.data_dir);
+  if (ready.ok()) ready = prepare_identity(config);
+  if (!ready.ok()) {
+    if (program.on_failed_start) program.on_failed_start(path, ready.error());
     return fail_to_start(ready.error());
+  }
   std::stop_source stop;
   const ServiceManager manager = ServiceManager::from_environment();
   std::thread waiter([&] {
@@ -191,7 +194,7 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
       if (received == SIGUSR2) telemetry::set_level(config.log_level);
       if (received != SIGHUP) continue;
       (void)manager.reloading();
-      next = load(program, path);
+      if (Result<Loaded> anew = load(program, path); anew.ok()) next = *std::move(anew);
       if (next) continue;
       telemetry::error("not_reloaded", {{"config", path}});
       reload_refused.request_stop();
@@ -209,8 +212,12 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
 
 int run(const Program& program, const std::string& path) {
   const sigset_t signals = block_signals();
-  std::optional<Loaded> next = load(program, path);
-  if (!next) return kUsage;
+  Result<Loaded> first = load(program, path);
+  if (!first.ok()) {
+    if (program.on_failed_start) program.on_failed_start(path, first.error());
+    return kUsage;
+  }
+  std::optional<Loaded> next = *std::move(first);
   int code = kOk;
   while (next) {
     const Loaded loaded = std::move(*std::exchange(next, std::nullopt));
@@ -247,8 +254,8 @@ void print_escaped(const std::string& line) {
 
 // The command `check`.
 int check_start(const Program& program, const std::string& path) {
-  const std::optional<Loaded> loaded = load(program, path);
-  if (!loaded) return kUsage;
+  const Result<Loaded> loaded = load(program, path);
+  if (!loaded.ok()) return kUsage;
   const Result<void> readable = storage::check_data_format(loaded->config.database.data_dir);
   return readable.ok() ? kOk : fail(readable.error());
 }
@@ -272,8 +279,8 @@ class TestCommand {
     options_.wait = *wait;
     if (given_->count() > 0) options_.message = message_;
     if (message_ == "-") options_.message->assign(std::istreambuf_iterator<char>(std::cin), {});
-    const std::optional<Loaded> loaded = load(program, path);
-    if (!loaded) return kUsage;
+    const Result<Loaded> loaded = load(program, path);
+    if (!loaded.ok()) return kUsage;
     signal(SIGPIPE, SIG_IGN);
     const Result<bool> works = program.test(loaded->config, options_, print_escaped);
     if (!works.ok()) return fail(works.error(), kUsage);

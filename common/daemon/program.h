@@ -48,6 +48,8 @@ struct Program {
   std::function<Result<bool>(const NodeConfig&, const TestOptions&, const Print&)> test = {};
   // Binds the kernel's drivers to the sensors, and returns the exit code.
   std::function<int(const AttachOptions&, const Print&)> attach = {};
+  // Learns why `run` cannot start with this configuration file, which may be unreadable.
+  std::function<void(const std::string& file, const Error&)> on_failed_start = {};
 };
 
 // What a program does while its node runs.

@@ -24,8 +24,9 @@ ServiceManager ServiceManager::from_environment() {
 
 Result<void> ServiceManager::reboot() const {
   if (environment_variable("DUNLIN_SUPERVISED") == "1") return notify("X_DUNLIN_REBOOT=1");
-  return {Errc::unsupported,
-          "this device may not reboot its machine; add a [[program]] named reboot to agent.toml"};
+  return {
+      Errc::unsupported,
+      "this device runs in a container or was installed by hand, so it may not reboot its machine"};
 }
 
 std::optional<Duration> ServiceManager::watchdog_interval() {

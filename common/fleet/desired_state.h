@@ -27,6 +27,15 @@ constexpr std::int64_t highest_revision_after(std::int64_t present) {
 // An agent announces these capabilities: that it accepts a desired state, and its device class.
 inline constexpr char kManagedCapability[] = "managed";
 inline constexpr char kClassCapability[] = "class/";
+// An agent that can update itself announces which releases fit, such as "target/package/arm64".
+inline constexpr char kTargetCapability[] = "target/";
+// A managed agent announces some addresses of its machine, separated by commas.
+inline constexpr char kAddressesCapability[] = "addresses/";
+// Returns whether a version is empty, or so old that it announces neither a target nor its stop.
+inline bool is_before_0_5(std::string_view version) {
+  const std::string_view minor = version.substr(0, version.rfind('.'));
+  return minor.size() <= 3 && minor < "0.5";
+}
 
 // Maps keys of the agent's configuration, such as "input.host.interval", to their values.
 using Settings = std::map<std::string, std::string>;

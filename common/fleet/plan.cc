@@ -5,7 +5,9 @@
 #include <algorithm>
 
 #include "common/base/config/definition.h"
+#include "common/base/problem.h"
 #include "common/fleet/input_settings.h"
+#include "common/fleet/micro_devices.h"
 
 namespace dunlin::fleet {
 
@@ -212,11 +214,70 @@ bool Plan::empty() const {
   return settings.empty() && rules.empty() && commands.empty() && rollouts.empty();
 }
 
+std::map<std::string, std::string> Plan::Rollout::releases() const {
+  std::map<std::string, std::string> all;
+  for (std::string_view rest = update.manifest; !rest.empty() || all.empty();) {
+    const std::string_view item = rest.substr(0, rest.find(' '));
+    const std::size_t hash = item.find('=') + 1;
+    all.emplace(item.substr(0, hash == 0 ? 0 : hash - 1), item.substr(hash));
+    rest.remove_prefix(std::min(item.size() + 1, rest.size()));
+  }
+  return all;
+}
+
+bool Plan::Rollout::addresses(const Device& device) const {
+  const bool takes_any_class =
+      device_class.empty() && update.manifest.find('=') != std::string::npos;
+  return (takes_any_class || device_class == device.device_class) && device.is_in(scope);
+}
+
+Result<Update> Plan::Rollout::update_for(const Device& device) const {
+  if (is_micro(device)) return {Errc::unsupported, micro_lacks("updates")};
+  if (!device.version.empty() && !device.managed)
+    return {Errc::unsupported,
+            "the device runs no dunlin-agent, or its configuration disables [manage]"};
+  // Agents before 0.5.0 name no target. They refuse a wrong release, and progress_of() skips them.
+  if (device.target.empty() && !is_before_0_5(device.version))
+    return {Errc::unsupported,
+            "the device runs in a container, or was installed by hand; update it in that way"};
+  const std::map<std::string, std::string> all = releases();
+  std::vector<std::string> fitting;
+  const auto take = [&](const std::string& prefix) {
+    for (const auto& [target, hash] : all) {
+      if ((target + "/").starts_with(prefix)) fitting.push_back(hash);
+    }
+  };
+  if (all.contains(device.target) || all.contains("")) {
+    fitting = {all.at(all.contains("") ? "" : device.target)};
+  } else if (device.target.empty()) {
+    take("image/" + device.device_class + "/");
+    if (fitting.empty()) take("archive/");
+    if (fitting.empty() && !device_class.empty()) take("image/");
+  }
+  if (fitting.size() == 1)
+    return Update{update.rollout, fitting[0], update.healthy_for, update.rollback_after};
+  if (!device.target.empty())
+    return {Errc::unsupported, "the rollout has no file for " + foreign_text(device.target)};
+  if (device.version.empty())
+    return {Errc::unsupported, "this gateway has not heard the device yet"};
+  return {Errc::unsupported, kOldAgentAdvice};
+}
+
 const Plan::Rollout* Plan::rollout_for(const Device& device) const {
   const auto found = std::ranges::find_if(rollouts, [&](const Rollout& rollout) {
-    return rollout.device_class == device.device_class && device.is_in(rollout.scope);
+    return rollout.addresses(device) && rollout.update_for(device).ok();
   });
   return found == rollouts.end() ? nullptr : &*found;
+}
+
+bool Plan::is_superseded(const Rollout& rollout) const {
+  std::map<std::string, std::string> left = rollout.releases();
+  for (const Rollout* newer = rollouts.data(); newer != &rollout; ++newer) {
+    if (newer->scope != rollout.scope || newer->device_class != rollout.device_class) continue;
+    for (const auto& [target, hash] : newer->releases()) left.erase(target);
+    if (left.empty()) return true;
+  }
+  return false;
 }
 
 std::map<std::string, std::string> Plan::scopes_of_settings(const Device& device) const {

@@ -21,6 +21,11 @@ inline constexpr char kFindSensorReading[] =
 // The command that makes a device report its configuration.
 inline constexpr char kReportConfig[] = "report-config";
 
+// Says why a rollout skips an agent that is too old to name its target.
+inline constexpr char kOldAgentAdvice[] =
+    "the device runs a version before 0.5.0; run the line that installs it once more, or roll out "
+    "only the archive or image that it has";
+
 using series::Label;
 using series::Labels;
 using series::labels_by_node;
@@ -66,6 +71,7 @@ struct Device {
   Labels labels = {};
   std::string inputs = {};  // the inputs_capability() of its Hello; empty if unknown
   bool has_budget = false;  // it pays for its link by the byte
+  std::string target = {};  // the releases that it takes; empty if it has not said so
 
   // Returns the report of the device's present configuration, or null.
   const Report* configuration() const;
@@ -127,6 +133,8 @@ struct Plan {
     std::string obstacle() const;
   };
   struct Rollout {
+    // `manifest` lists the releases as TARGET=HASH, separated by spaces. A rollout of 0.4.0 has
+    // one hash without a target.
     Update update;
     std::string scope, device_class, version;
     double first_percent = 0;     // the share of the devices that tries the update first
@@ -134,6 +142,13 @@ struct Plan {
     RolloutState state = {};
     std::string requested_by = {};
     UtcMicros time = 0;
+
+    // Returns the hash of each release's manifest, by target.
+    std::map<std::string, std::string> releases() const;
+    // Returns whether the device has the rollout's scope and class.
+    bool addresses(const Device& device) const;
+    // Returns the update with the release that fits the device. An error says why none does.
+    Result<Update> update_for(const Device& device) const;
   };
 
   std::multimap<std::string, Setting> settings;  // by scope
@@ -143,8 +158,10 @@ struct Plan {
   std::vector<Label> labels = {};                // the oldest first
 
   bool empty() const;
-  // Returns the newest rollout that includes the device, or null.
+  // Returns the newest rollout that addresses the device and has a release for it, or null.
   const Rollout* rollout_for(const Device& device) const;
+  // Returns whether newer rollouts to the same scope and class cover all targets of one of ours.
+  bool is_superseded(const Rollout& rollout) const;
   // Maps the key of each of the device's settings to the scope from which its value comes.
   std::map<std::string, std::string> scopes_of_settings(const Device& device) const;
   // Returns the device's desired state without its update, which plan_rollout() decides. Leaves out

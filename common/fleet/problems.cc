@@ -11,6 +11,7 @@ namespace {
 
 constexpr std::size_t kShownDetailBytesMax = 300, kShownSeriesMax = 5;
 constexpr std::size_t kPlainSentenceBytesMax = 120;
+constexpr UtcMicros kStopShownFor = 7 * kUtcDay;  // from the start of the rollout
 
 std::string shown_detail(const std::string& detail) {
   return foreign_text(detail, kShownDetailBytesMax);
@@ -25,6 +26,21 @@ bool has_rows_for(const Plan& plan, const std::string& scope, UtcMicros now) {
                      [now](const auto& row) { return row.second.expires > now; }) ||
          std::ranges::count(plan.rules, scope, &Plan::ScopedRule::scope) > 0 ||
          std::ranges::count(plan.rollouts, scope, &Plan::Rollout::scope) > 0;
+}
+
+// Lasts until the device has run for a day, or has been stopped or rebooted on purpose.
+std::optional<Problem> crashes_problem(const Device& device, UtcMicros now) {
+  const Device::Heard* const crash = device.heard(kAbsence, "crashed");
+  if (crash == nullptr || now > crash->logged + kUtcDay) return std::nullopt;
+  for (const char* const cause : {"stopped", "rebooted"}) {
+    const Device::Heard* const other = device.heard(kAbsence, cause);
+    if (other != nullptr && other->logged > crash->logged) return std::nullopt;
+  }
+  const int count = number_from<int>(crash->report.data).value_or(0);
+  if (count < kRepeatedCrashes) return std::nullopt;
+  return make_problem(
+      "crashing", "Dunlin has crashed " + std::to_string(count) +
+                      " times in a row. The device reports: " + shown_detail(crash->report.detail));
 }
 
 }  // namespace
@@ -80,7 +96,7 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
   return make_problem("rule_firing", std::move(cause), {.since = since});
 }
 
-std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {
+std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, UtcMicros now) {
   if (rollout.state.is_paused())
     return make_notice(
         "rollout_paused",
@@ -88,18 +104,12 @@ std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const Rollo
             rollout.state.text() + ".",
         {.advice = "No further device updates until you run `dunlin rollout resume " +
                    rollout.update.rollout + "`."});
-  if (!rollout.state.has_stopped()) return std::nullopt;
-  const auto failed = step.counts.find(Phase::failed);
-  const bool fails = failed != step.counts.end() && failed->second > 0;
-  return notice_unless(
-      fails,
-      make_problem(
-          "update_failed",
-          "The rollout " + rollout.update.rollout + " of version " + rollout.version +
-              " has stopped: " + rollout.state.text(),
-          {.advice =
-               "Start a new rollout with `dunlin rollout start`, or delete this one's row from the "
-               "table fleet_rollouts."}));
+  // The devices are back on their old version, so this only tells the operator what has happened.
+  if (rollout.state.reason.empty() || now > rollout.time + kStopShownFor) return std::nullopt;
+  return make_notice("update_failed",
+                     "The rollout " + rollout.update.rollout + " of version " + rollout.version +
+                         " has stopped: " + rollout.state.reason + ".",
+                     {.advice = "`dunlin rollout list " + rollout.update.rollout + "` shows why."});
 }
 
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now) {
@@ -121,13 +131,16 @@ std::vector<Problem> device_problems(const Plan& plan, const Device& device, con
     if (refused && heard->report.number >= plan.desired_for(device, now.utc).settings_time)
       problems.push_back(*refused);
   }
-  if (const Plan::Rollout* const rollout = plan.rollout_for(device)) {
+  if (std::optional<Problem> crashes = crashes_problem(device, now.utc))
+    problems.push_back(*std::move(crashes));
+  if (const Plan::Rollout* const rollout = plan.rollout_for(device);
+      rollout != nullptr && !rollout->state.has_stopped()) {
     const Progress progress = progress_of(*rollout, device, now.mono);
     if (progress.phase == Phase::failed)
       problems.push_back(
           make_problem("update_failed", "The update to version " + rollout->version +
                                             " has failed: " + shown_detail(progress.detail)));
-    if (progress.over_budget && !rollout->state.has_stopped())
+    if (progress.over_budget)
       problems.push_back(make_notice("budget_low", "The update to version " + rollout->version +
                                                        " waits: " + shown_detail(progress.detail)));
   }

@@ -17,6 +17,11 @@ namespace dunlin::fleet {
 inline constexpr char kReports[] = "@reports";
 // An agent with [tables] announces this capability, and sends reports of the kind "schema".
 inline constexpr char kTablesCapability[] = "tables";
+// The kind of the reports that say why a device was away, and their subjects.
+inline constexpr char kAbsence[] = "absence";
+inline constexpr std::string_view kAbsenceCauses[] = {
+    "crashed", "rebooted", "reset", "stopped", "misconfigured", "unstartable", "disconnected"};
+inline constexpr int kRepeatedCrashes = 3;  // so many crashes in a row are a problem
 inline constexpr std::size_t kDetailBytesMax = 1024, kDataBytesMax = 32 * 1024;
 
 struct Report {

@@ -13,7 +13,15 @@ constexpr Duration kReturnTakes = std::chrono::minutes(5);
 constexpr Duration kOfferLasts = std::chrono::minutes(10);
 // A download that reports nothing for this long no longer keeps other devices waiting.
 constexpr Duration kDownloadCounts = std::chrono::hours(24);
-constexpr std::string_view kPhases[] = {"waiting", "downloading", "trying", "kept", "failed"};
+constexpr std::string_view kPhases[] = {"waiting", "downloading", "trying",
+                                        "kept",    "failed",      "skipped"};
+
+// Returns whether an agent before 0.5.0 has refused a release that cannot fit it.
+bool is_misfit(const Device& device, const Report& report) {
+  return device.target.empty() && report.state == "failed" &&
+         (report.detail.starts_with("this device does not run from") ||
+          report.detail.starts_with("the release is for "));
+}
 
 }  // namespace
 
@@ -23,7 +31,11 @@ std::string_view to_string(Phase phase) {
 
 Progress progress_of(const Plan::Rollout& rollout, const Device& device, Instant now) {
   const Device::Heard* const heard = device.heard("update", rollout.update.rollout);
-  if (heard == nullptr) return {};
+  if (heard == nullptr) {
+    const Result<Update> update = rollout.update_for(device);
+    return update.ok() ? Progress() : Progress{Phase::skipped, update.error().context};
+  }
+  if (is_misfit(device, heard->report)) return {Phase::skipped, kOldAgentAdvice};
   Progress progress{Phase::waiting, heard->report.detail, Duration(heard->report.number)};
   if (const auto* name = std::ranges::find(kPhases, heard->report.state); name != std::end(kPhases))
     progress.phase = static_cast<Phase>(name - std::begin(kPhases));
@@ -51,7 +63,7 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
     const Progress progress = progress_of(rollout, device, now.mono);
     const Phase phase = progress.phase;
     step.counts[phase] += 1;
-    if (!is_own) continue;
+    if (!is_own || phase == Phase::skipped) continue;
     own += 1;
     if (progress.over_budget) {
       if (!rollout.state.is_paused()) step.offered.insert(node);

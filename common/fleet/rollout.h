@@ -8,8 +8,9 @@
 namespace dunlin::fleet {
 
 // The progress of one device in a rollout. Devices report the states "downloading", "trying",
-// "kept" and "failed" under the kind "update"; any other state counts as waiting.
-enum class Phase { waiting, downloading, trying, kept, failed };
+// "kept" and "failed" under the kind "update"; any other state counts as waiting. The rollout
+// skips a device for which it has no release.
+enum class Phase { waiting, downloading, trying, kept, failed, skipped };
 std::string_view to_string(Phase phase);
 // A device reports this state while the budget of its link cannot pay for the download.
 inline constexpr char kOverBudget[] = "over_budget";

@@ -1,9 +1,10 @@
 dunlin_library(formats
   SOURCES
-    csv_reader.cc json_lines.cc json_reader.cc line_protocol.cc lines.cc number.cc text.cc
+    json_lines.cc json_reader.cc line_protocol.cc lines.cc number.cc text.cc
     time_format.cc
   COLD
-    csv_layout.cc field_spec.cc form.cc p1_telegram.cc parser.cc regex_format.cc senml.cc
+    csv_layout.cc csv_reader.cc field_spec.cc form.cc p1_telegram.cc parser.cc regex_format.cc
+    senml.cc
   DEPS dunlin::config
   PRIVATE_DEPS dunlin_re2 nlohmann_json::nlohmann_json)
 

@@ -193,6 +193,8 @@ void Node::stop() {
       return true;
     });
   }
+  if (options_.replica.role == Role::agent && !options_.replica.in_group)
+    announce(replication::kStopping, replication::kStopping);
   // The broker's last-will message tells the peers that this node has left.
   if (transport_ != nullptr) transport_->stop(false);
   {

@@ -1251,7 +1251,7 @@ paths:
               required: [scope]
               properties:
                 scope: {type: string}
-                manifest: {type: string, description: Required unless dry_run is true.}
+                manifest: {type: string, description: Each release as TARGET=HASH. Required unless dry_run is true.}
                 class: {type: string}
                 version: {type: string}
                 first_percent: {type: integer, default: 5}

@@ -18,13 +18,9 @@ using api::class_of;
 using api::name_of;
 using replication::NodeStatus;
 
-// Returns the rest of the node's capability that begins with `prefix`, or NULL.
 SqlValue capability_after(const NodeStatus& node, std::string_view prefix) {
-  if (node.speaks == nullptr) return {};
-  for (const std::string& capability : node.speaks->capabilities) {
-    if (capability.starts_with(prefix)) return capability.substr(prefix.size());
-  }
-  return {};
+  const std::optional<std::string> rest = api::capability_after(node, prefix);
+  return rest ? SqlValue(*rest) : SqlValue();
 }
 
 SqlValue sql_count(std::uint64_t count) {
@@ -46,7 +42,7 @@ http::Response list_devices(const feature::Context& context, const http::Request
   SqlResult out{
       {"node", "name", "cell", "class", "role", "state", "managed", "version", "last_seen_us",
        "lag_entries", "lag_seconds", "log_bytes", "free_bytes", "link_bytes", "link_forecast_bytes",
-       "link_budget_bytes", "staleness_seconds", "labels"},
+       "link_budget_bytes", "staleness_seconds", "labels", "addresses"},
       {}};
   const series::DeviceScope scope = api::scope_of(request, context.log_path());
   Result<series::DeviceLabels> labels = series::DeviceLabels::beside(context.log_path());
@@ -71,7 +67,8 @@ http::Response list_devices(const feature::Context& context, const http::Request
          node.storage ? sql_count(node.storage->free_bytes) : SqlValue(), known(link.used_bytes),
          known(link.forecast_bytes), known(link.budget_bytes),
          std::int64_t{lag.staleness / std::chrono::seconds(1)},
-         labels.ok() ? SqlValue(labels->list_of(node.node.to_string())) : SqlValue()});
+         labels.ok() ? SqlValue(labels->list_of(node.node.to_string())) : SqlValue(),
+         scope.is_limited() ? SqlValue() : capability_after(node, fleet::kAddressesCapability)});
   }
   return {.body = query::format_json(out) + "\n"};
 }

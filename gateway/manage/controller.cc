@@ -48,10 +48,12 @@ void describe(const replication::NodeStatus& status, fleet::Device& device) {
   device.managed = false;
   device.device_class.clear();
   device.inputs.clear();
+  device.target.clear();
   for (const std::string& capability : status.speaks->capabilities) {
     const std::string value = capability.substr(capability.find('/') + 1);
     if (capability == fleet::kManagedCapability) device.managed = true;
     if (capability.starts_with(fleet::kClassCapability)) device.device_class = value;
+    if (capability.starts_with(fleet::kTargetCapability)) device.target = value;
     if (fleet::inputs_announced(capability)) device.inputs = capability;
     if (capability.starts_with("dunlin/")) device.version = value;
   }
@@ -99,15 +101,14 @@ fleet::DesiredState FleetView::desired_for(const fleet::Device& device, UtcMicro
   const fleet::Plan::Rollout* const rollout = plan.rollout_for(device);
   const auto step = rollout == nullptr ? rollouts.end() : rollouts.find(rollout->update.rollout);
   if (step != rollouts.end() && step->second.offered.contains(device.node))
-    state.update = rollout->update;
+    state.update = rollout->update_for(device).value();
   return state;
 }
 
 void FleetView::plan_rollouts(const Moment& now) {
   rollouts.clear();
-  std::set<std::pair<std::string, std::string>> taken;  // a newer rollout replaces older ones
   for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
-    if (taken.emplace(rollout.scope, rollout.device_class).second)
+    if (!plan.is_superseded(rollout))
       rollouts[rollout.update.rollout] = fleet::plan_rollout(plan, rollout, devices, now);
   }
 }
@@ -115,9 +116,8 @@ void FleetView::plan_rollouts(const Moment& now) {
 std::vector<Problem> FleetView::problems(const Moment& now) const {
   std::vector<Problem> all;
   for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
-    const auto step = rollouts.find(rollout.update.rollout);
-    if (step == rollouts.end()) continue;  // a newer rollout has replaced this one
-    if (auto stopped = fleet::rollout_problem(rollout, step->second)) all.push_back(*stopped);
+    if (!rollouts.contains(rollout.update.rollout)) continue;  // a newer one has replaced it
+    if (auto stopped = fleet::rollout_problem(rollout, now.utc)) all.push_back(*stopped);
   }
   for (const auto& [node, device] : devices) {
     std::ranges::move(fleet::device_problems(plan, device, now), std::back_inserter(all));

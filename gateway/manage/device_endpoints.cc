@@ -163,13 +163,11 @@ SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& roll
   const fleet::RolloutStep step = fleet::plan_rollout(view.plan, rollout, view.devices, now);
   for (const auto& [node, device] : view.devices) {
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
-    if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
-    if (is_micro(device)) {
-      out.rows.push_back({device.name, fleet::kUnsupported, std::int64_t{0},
-                          fleet::micro_lacks("updates"), node.to_string()});
-      continue;
-    }
+    if (!took_part && !rollout.addresses(device)) continue;
     fleet::Progress progress = fleet::progress_of(rollout, device, now.mono);
+    if (!took_part && progress.phase != fleet::Phase::skipped &&
+        view.plan.rollout_for(device) != &rollout)
+      continue;
     const bool is_next = step.offered.contains(node) || !device.up;
     const bool needs_consent = progress.over_budget && step.offered.contains(node);
     if (progress.phase == fleet::Phase::waiting && !needs_consent) {

@@ -11,7 +11,7 @@ namespace {
 using nlohmann::json;
 
 constexpr Duration kFreshFor = std::chrono::seconds(2);
-constexpr std::size_t kCachedDevicesMax = 128, kWaitingMax = 64, kItemsMax = 128;
+constexpr std::size_t kCachedDevicesMax = 128, kWaitingMax = 64, kItemsMax = 256;
 
 // Returns the parts of `value` that `schema` has, too. A part that is missing or has another type
 // takes its value from `schema`. The one item of an array is the schema of all items.

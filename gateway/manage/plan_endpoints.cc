@@ -17,6 +17,7 @@
 #include "common/query/query.h"
 #include "common/series/corrections/replacements.h"
 #include "common/series/device_labels.h"
+#include "gateway/manage/controller.h"
 
 namespace dunlin::gateway {
 
@@ -204,13 +205,25 @@ Result<json> post_rollout(const Context& context, const PlanWriter& plan,
                                      body.number("failures_percent", 10, 100)};
   body.require(rollout.update.rollback_after > rollout.update.healthy_for,
                "rollback_after_seconds must exceed healthy_for_seconds by the time of a boot");
-  const Result<Bytes> hash = from_hex(rollout.update.manifest);
-  body.require(dry_run || (hash.ok() && hash->size() == sizeof(Hash)),
-               "manifest must be the SHA-256 of a release's manifest, in hex");
+  for (const auto& [target, hex] : rollout.releases()) {
+    const Result<Bytes> hash = from_hex(hex);
+    body.require(dry_run || (hash.ok() && hash->size() == sizeof(Hash)),
+                 "manifest must list each release as TARGET=HASH, with its manifest's SHA-256");
+  }
   DUNLIN_TRY(body.check());
   DUNLIN_TRY(check_supported(context, {rollout.scope}, "updates"));
   DUNLIN_TRY(plan.add_rollout(rollout, dry_run));
-  return dry_run ? json::object() : json{{"id", rollout.update.rollout}};
+  if (!dry_run) return json{{"id", rollout.update.rollout}};
+  json answer{{"skipped", json::array()}};
+  DUNLIN_TRY(context.find<Controller>()->read_devices([&](const FleetView& view) {
+    for (const auto& [node, device] : view.devices) {
+      if (!rollout.addresses(device)) continue;
+      const Result<fleet::Update> update = rollout.update_for(device);
+      if (!update.ok())
+        answer["skipped"].push_back({{"device", device.name}, {"why", update.error().context}});
+    }
+  }));
+  return answer;
 }
 
 Result<json> stop_rollout(const PlanWriter& plan, const http::Request& request) {

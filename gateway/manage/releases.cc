@@ -13,8 +13,8 @@ namespace dunlin::gateway {
 
 namespace {
 
-// The gateway keeps the releases of this many recent rollouts for each device class. The operator
-// needs the earlier releases to make patches from them.
+// The gateway keeps the releases of this many recent rollouts for each class and target. The
+// operator needs the earlier releases to make patches from them.
 constexpr int kReleasesOfClass = 4;
 // The gateway keeps a file that no rollout needs until the file is this old. That leaves time to
 // upload a release before its rollout is created.
@@ -38,6 +38,17 @@ Result<void> check_room(const std::filesystem::path& folder, std::uint64_t free_
   const std::uintmax_t free = std::filesystem::space(folder.parent_path(), unknown).available;
   if (free >= free_min) return {};
   return {Errc::storage_full, "the gateway's disk has no room for a release above min_free_bytes"};
+}
+
+// Returns the blobs that a manifest names, or the manifest itself while it is missing or invalid.
+// The gateway serves even an invalid one, so that devices can report why they refuse it.
+std::vector<update::Blob> blobs_of_release(const update::Blobs& blobs, const Hash& hash,
+                                           const NodeId& authority) {
+  const auto manifest = update::read_part(blobs.path(hash), {0, update::kManifestBytesMax});
+  const auto release =
+      manifest.ok() ? update::open_release(*manifest, authority) : manifest.error();
+  if (release.ok()) return release->blobs();
+  return {{hash, update::kManifestBytesMax}};
 }
 
 }  // namespace
@@ -115,28 +126,21 @@ Result<void> Releases::take_stock() {
   }
   const std::lock_guard lock(blobs_mutex_);
   std::set<Hash> kept;
-  // Count the rollouts of each device class, and the stopped ones separately. Otherwise several
+  // Count the rollouts of each class and target, and the stopped ones separately. Otherwise several
   // stopped rollouts would get the release deleted that the devices still run.
-  std::map<std::pair<std::string, bool>, int> of_class;
-  std::set<std::pair<std::string, std::string>> scopes;
+  std::map<std::tuple<std::string, std::string, bool>, int> of_class;
   missing_.clear();
   for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
-    const bool offered =
-        scopes.emplace(rollout.scope, rollout.device_class).second && !rollout.state.has_stopped();
-    const Result<Hash> hash = update::hash_from(rollout.update.manifest);
-    const int newer = of_class[{rollout.device_class, !rollout.state.has_stopped()}]++;
-    if ((newer >= kReleasesOfClass && !offered) || !hash.ok()) continue;
-    std::vector<update::Blob> blobs{{*hash, update::kManifestBytesMax}};
-    const auto manifest = update::read_part(blobs_.path(*hash), {0, update::kManifestBytesMax});
-    if (manifest.ok()) {
-      // Keep and serve even an invalid manifest, so that devices can report why they refuse it.
-      if (const auto release = update::open_release(*manifest, *authority_); release.ok())
-        blobs = release->blobs();
-    }
-    kept.insert(*hash);
-    for (const update::Blob& blob : blobs) {
-      kept.insert(blob.hash);
-      if (offered && !blobs_.size(blob.hash)) missing_.push_back(blob);
+    const bool offered = !plan.is_superseded(rollout) && !rollout.state.has_stopped();
+    for (const auto& [target, hex] : rollout.releases()) {
+      const Result<Hash> hash = update::hash_from(hex);
+      const int newer = of_class[{rollout.device_class, target, rollout.state.has_stopped()}]++;
+      if ((newer >= kReleasesOfClass && !offered) || !hash.ok()) continue;
+      kept.insert(*hash);
+      for (const update::Blob& blob : blobs_of_release(blobs_, *hash, *authority_)) {
+        kept.insert(blob.hash);
+        if (offered && !blobs_.size(blob.hash)) missing_.push_back(blob);
+      }
     }
   }
   blobs_.keep_only(kept, kUnclaimedFor);

@@ -34,6 +34,13 @@ bool has_own_kind(std::string_view code) {
          code == "update_failed" || code == "rollout_paused";
 }
 
+std::string departure_text(const replication::NodeStatus& node) {
+  const api::Departure departure = api::departure_of(node);
+  if (departure == api::Departure::stopped)
+    return "Dunlin was stopped, or the machine was shut down.";
+  return departure == api::Departure::lost ? "It lost its link without a clean stop." : "";
+}
+
 }  // namespace
 
 Result<Duration> HappeningRecorder::look() {
@@ -59,6 +66,7 @@ Result<Duration> HappeningRecorder::look() {
     connects_ = report.broker.connects;
     connected_ = now_;
     heard_.clear();
+    returned_.clear();
     silent_since_.clear();
   }
   note_problems(look_at_nodes(report));
@@ -93,13 +101,24 @@ HappeningRecorder::Problems HappeningRecorder::look_at_nodes(const node::NodeRep
   return problems;
 }
 
+// The device reports the other causes itself, and may add the details of this one.
+std::string HappeningRecorder::return_text(const replication::NodeStatus& node) const {
+  const auto before = runs_.find(node.node);
+  const bool kept_running =
+      before != runs_.end() && before->second == node.run && node.run != Nonce();
+  return kept_running ? "Dunlin has not restarted meanwhile, so the link was interrupted." : "";
+}
+
 void HappeningRecorder::note_presence(const replication::NodeStatus& node, bool offline) {
   const std::string id = node.node.to_string(), key = TimelineStore::key_of_node(id);
   const std::int64_t before = store_.states().at(key).number;
   if (!offline) {
     if (node.live) heard_.insert(node.node);
     silent_since_.erase(node.node);
-    if (before == kOffline) store_.add({.kind = "device", .action = "online", .node = id});
+    if (before == kOffline)
+      store_.add({.kind = "device", .action = "online", .node = id, .detail = return_text(node)});
+    if (before == kOffline) returned_.insert(node.node);
+    runs_[node.node] = node.run;
     store_.set(key, {kOnline, node.name});
     return;
   }
@@ -110,7 +129,8 @@ void HappeningRecorder::note_presence(const replication::NodeStatus& node, bool 
   const bool heard =
       heard_.contains(node.node) || node.last_live > (connects_ == 1 ? 0 : connected_.utc);
   if (!heard && now_.mono < connected_.mono + kReconnectTime) return;
-  if (before == kOnline) store_.add({since.utc, "device", "offline", "warning", id});
+  if (before == kOnline)
+    store_.add({since.utc, "device", "offline", "warning", id, "", "", departure_text(node)});
   store_.set(key, {kOffline, node.name});
   silent_since_.erase(node.node);
 }
@@ -250,6 +270,14 @@ void HappeningRecorder::note_reports(const FleetView& view) {
         entry.detail.insert(0, commands[report.subject]);
       } else if (report.kind == "update" && (state == "kept" || state == "failed")) {
         if (state == "kept") entry.severity.clear();
+      } else if (report.kind == fleet::kAbsence &&
+                 std::ranges::count(fleet::kAbsenceCauses, report.subject) > 0) {
+        // An outage of the broker concerns all devices, and gets no entry for each.
+        if (report.subject == "disconnected" && !returned_.contains(node)) continue;
+        entry.kind = "device";
+        entry.action = std::exchange(entry.subject, {});
+        entry.identity += std::to_string(report.number);
+        if (entry.action == "stopped" || entry.action == "rebooted") entry.severity.clear();
       } else {
         continue;
       }

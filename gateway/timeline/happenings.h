@@ -27,6 +27,7 @@ class HappeningRecorder {
   // Returns the problems of the nodes whose problems this gateway knows at the moment.
   Problems look_at_nodes(const node::NodeReport& report);
   void note_presence(const replication::NodeStatus& node, bool offline);
+  std::string return_text(const replication::NodeStatus& node) const;
   void note_problems(const Problems& problems);
   // Records what is new among the problems, or the notices, of one node with one code.
   void note_alike(const std::string& key, const NodeId& node,
@@ -48,6 +49,8 @@ class HappeningRecorder {
   Instant reports_read_{};
   std::uint64_t connects_ = 0;
   std::set<NodeId> heard_;                 // the nodes that were up since `connected_`
+  std::set<NodeId> returned_;              // those of them that the store had as offline
+  std::map<NodeId, Nonce> runs_;           // the run of each node when it was last online
   std::map<NodeId, Moment> silent_since_;  // the offline nodes that the store has as online
   // When each problem and alert was last present. It lacks those that only the store knows.
   std::map<std::string, Instant> present_at_;

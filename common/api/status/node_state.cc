@@ -36,12 +36,25 @@ Duration lag_of(const LogStatus& log, const Moment& now) {
   return std::max({Duration{}, age, now.mono - *log.behind_since});
 }
 
-std::string class_of(const replication::NodeStatus& node) {
-  if (node.certified_class || node.speaks == nullptr) return node.certified_class.value_or("");
+std::optional<std::string> capability_after(const NodeStatus& node, std::string_view prefix) {
+  if (node.speaks == nullptr) return std::nullopt;
   for (const std::string& each : node.speaks->capabilities) {
-    if (each.starts_with(fleet::kClassCapability)) return each.substr(each.find('/') + 1);
+    if (each.starts_with(prefix)) return each.substr(prefix.size());
   }
-  return "";
+  return std::nullopt;
+}
+
+std::string class_of(const replication::NodeStatus& node) {
+  if (node.certified_class) return *node.certified_class;
+  return capability_after(node, fleet::kClassCapability).value_or("");
+}
+
+Departure departure_of(const NodeStatus& node) {
+  if (capability_after(node, replication::kStopping)) return Departure::stopped;
+  const bool would_say = node.role == Role::agent &&
+                         !capability_after(node, replication::kSleeps) &&
+                         !fleet::is_before_0_5(capability_after(node, "dunlin/").value_or(""));
+  return would_say ? Departure::lost : Departure::unknown;
 }
 
 std::uint64_t reduced_readings_of(const NodeStatus& node) {

@@ -10,6 +10,13 @@ std::string_view name_of(Role role);
 std::string_view name_of(replication::PeerState state);
 // Returns the class whose scope includes the node, or "".
 std::string class_of(const replication::NodeStatus& node);
+// Returns the rest of the node's capability that begins with `prefix`, if it has one.
+std::optional<std::string> capability_after(const replication::NodeStatus& node,
+                                            std::string_view prefix);
+// Says how the connection of an offline node has ended. Only agents announce a clean stop, and only
+// while they are connected.
+enum class Departure { unknown, stopped, lost };
+Departure departure_of(const replication::NodeStatus& node);
 
 using node::is_awaited;
 using node::is_away;

@@ -169,6 +169,20 @@ Problem reported_problem(const NodeStatus& node, const replication::Vector::Prob
       said.warning, make_problem(*problem_table::find(accepted ? said.code : "reported"), cause));
 }
 
+Problem offline_problem(const NodeStatus& node) {
+  const Departure departure = departure_of(node);
+  if (departure != Departure::stopped)
+    return make_problem("offline",
+                        departure == Departure::lost
+                            ? "The device is offline. It has lost its link without a clean stop."
+                            : "The device is offline.",
+                        {.since = node.last_seen});
+  return make_problem(
+      "offline", "The device is offline. Dunlin was stopped, or its machine was shut down.",
+      {.since = node.last_seen,
+       .advice = "Start it again. If Dunlin does not start, run `dunlin doctor` on the device."});
+}
+
 void check_inputs(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
   const auto has_details = [&](std::string_view code) {
     const auto listed = [&](const Problem& each) { return each.code == code; };
@@ -303,8 +317,7 @@ Problems problems_of(const NodeStatus& node, bool offline, const node::NodeRepor
   check_identity(node, report.now.utc, out);
   // While this node has no broker connection, every other node seems offline. Do not report them:
   // own_problems() reports the lost connection instead.
-  if (offline && report.broker.connected)
-    out.push_back(make_problem("offline", "The device is offline.", {.since = node.last_seen}));
+  if (offline && report.broker.connected) out.push_back(offline_problem(node));
   // Laptops and scripts come and go, so an absent peer needs no attention.
   if (offline && report.group && report.listens())
     out.push_back(make_notice("offline",

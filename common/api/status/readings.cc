@@ -54,9 +54,9 @@ class Readings::Collection {
   }
   void leave_out(const std::string& reason, std::uint64_t values) { left_out_[reason] += values; }
 
-  // Adds one stream's newest values to the /metrics page, up to a limit (kShownMax). Leaves out
+  // Adds newest values to the /metrics page, up to a limit (kShownMax). Leaves out
   // texts and stale values. `part` holds the rows that the SQL function latest() returned.
-  void add(const std::string& stream, const Table& part) {
+  void add(const Table& part) {
     for (const std::vector<Value>& row : part.rows) {
       const auto* integer = std::get_if<std::int64_t>(&row[4]);
       const auto* real = std::get_if<double>(&row[4]);
@@ -72,7 +72,7 @@ class Readings::Collection {
       } else {
         keep({.node = std::get<std::string>(row[1]),
               .name = std::get<std::string>(row[2]),
-              .stream = stream,
+              .stream = std::get<std::string>(row[6]),
               .field = std::get<std::string>(row[3]),
               .tags = std::get<std::string>(row[5]),
               .value = real != nullptr ? *real : static_cast<double>(*integer),
@@ -168,9 +168,10 @@ Result<void> Readings::ask(const std::string& stream, const std::string& fields,
   const Value arguments[] = {stream, fields};
   // After a word such as "unavailable", the last number must not pass for the present value.
   return reader_->export_rows(
-      "SELECT time, node, device, field, value, tags FROM latest(?, ?, 'stored')", out.time_left(),
+      "SELECT time, node, device, field, value, tags, stream FROM latest(?, ?, 'stored')",
+      out.time_left(),
       [&](const Table& part) -> Result<void> {
-        out.add(stream, part);
+        out.add(part);
         return {};
       },
       arguments);
@@ -203,10 +204,13 @@ std::vector<Problem> Readings::add_to(MetricsPage& page, UtcMicros now) {
   const std::lock_guard lock(mutex_);
   Collection found(now, listed_);
   for (const auto& [stream, fields] : fields_) {
+    if (stream != "*" && fields_.contains("*")) continue;
     const bool all = std::ranges::find(fields, "*") != fields.end();
     add_stream(stream, all ? std::vector<std::string>{"*"} : fields, found);
   }
   std::vector<Problem> problems = found.problems();
+  // A large fleet outgrows the wish for all streams, which Compose's configuration has.
+  for (Problem& each : problems) each = notice_unless(!fields_.contains("*"), each);
   found.move_to(page);
   return problems;
 }

@@ -22,7 +22,7 @@ std::string scraped_label_of(const std::string& tag);
 // Thread-safe.
 class Readings {
  public:
-  // Maps a stream's name to its selected fields; '*' selects all fields.
+  // Maps a stream's name to its selected fields; '*' selects all fields, or all streams.
   using Fields = std::map<std::string, std::vector<std::string>>;
   static constexpr std::size_t kShownMax = 1000;
   static constexpr Duration kAgeMax = std::chrono::hours(24);

@@ -33,14 +33,14 @@ std::atomic<int> output{STDERR_FILENO};
 std::mutex writing;
 // Guarded by `writing`. It is a plain array, because threads may still log while the program exits.
 // Each line begins with a further byte: 'w' for a warning or an error, else 'i'.
-std::array<char, 4096> recent;
+std::array<char, 8192> recent;
 std::size_t recent_size = 0;
 std::function<void(Level, std::string_view)>* line_callback = nullptr;  // guarded by `writing`
 
 void keep_line(Level level, std::string_view line) {
   std::string kept(recent.data(), recent_size);
   kept += level >= Level::warn ? 'w' : 'i';
-  kept += fitted_utf8(line.substr(0, line.size() - 1), recent.size() / 4) + '\n';
+  kept += fitted_utf8(line.substr(0, line.size() - 1), 1024) + '\n';
   const auto size_at = [&](std::size_t at) { return kept.find('\n', at) + 1 - at; };
   while (kept.size() > recent.size()) {
     std::size_t warning_bytes = 0, at = 0;
@@ -208,6 +208,26 @@ std::string recent_lines() {
     if (recent[at - 1] != '\n') lines += recent[at];
   }
   return lines;
+}
+
+std::string saved_lines() {
+  const std::lock_guard lock(writing);
+  return std::string(saved_lines_in_crash());
+}
+
+std::string_view saved_lines_in_crash() {
+  return {recent.data(), recent_size};
+}
+
+void restore_lines(std::string_view saved) {
+  const std::lock_guard lock(writing);
+  const std::string all =
+      std::string(saved.substr(0, saved.rfind('\n') + 1)) + std::string(saved_lines_in_crash());
+  recent_size = 0;
+  for (std::string_view rest = all; !rest.empty(); rest.remove_prefix(rest.find('\n') + 1)) {
+    if (rest[0] == 'w' || rest[0] == 'i')
+      keep_line(rest[0] == 'w' ? Level::warn : Level::info, rest.substr(1, rest.find('\n')));
+  }
 }
 
 std::string format_line(Format format, std::int64_t time_us, Level level, std::string_view event,

@@ -74,9 +74,15 @@ void set_output(int fd);
 // Passes each line to a callback instead, from its event on. The calls take turns, and the callback
 // must not log. The former one does not run after this call. An empty one restores the output.
 void set_callback(std::function<void(Level, std::string_view line)> callback);
-// Returns the newest lines from the level `info` up, at most 4 KiB, with the oldest first. Warnings
+// Returns the newest lines from the level `info` up, at most 8 KiB, with the oldest first. Warnings
 // and errors can always keep half of that room, and so can the other lines.
 std::string recent_lines();
+// Returns these lines in a form that restore_lines() reads.
+std::string saved_lines();
+// Like saved_lines(), but takes no lock and no memory. It is only for the handler of a crash.
+std::string_view saved_lines_in_crash();
+// Puts the lines of an earlier process before the recent ones. Skips damaged lines.
+void restore_lines(std::string_view saved);
 
 namespace detail {
 extern std::atomic<Level> level;

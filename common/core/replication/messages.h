@@ -43,6 +43,8 @@ inline constexpr std::size_t kVectorProblemsMax = 8, kProblemCauseBytesMax = 300
 // An agent with a schedule announces one of these, followed by its longest silence in seconds. The
 // second one says that it disconnects between its sends.
 inline constexpr std::string_view kPaced = "paced/", kSleeps = "sleeps/";
+// A node announces this just before a clean stop, so that its last will does not mean a lost link.
+inline constexpr char kStopping[] = "stopping";
 
 // Announces a node's identity and the newest sequence number of each of its logs. The broker
 // retains it. The node's MQTT last will is a Hello with state `down`.

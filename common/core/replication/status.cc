@@ -254,6 +254,7 @@ void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& st
   status.name = peer.name;
   status.speaks = peer.speaks;
   status.last_live = peer.last_live_utc;
+  status.run = peer.nonce;
   status.cloned = peer.clones.cloned() && now.mono < peer.cloned_until;
   const bool paced = peer.contact > Duration{};
   if (peer.report) {

@@ -65,6 +65,7 @@ struct NodeStatus {
   UtcMicros last_seen = 0;  // when we or another gateway last heard the node; 0: unknown
   // When we last heard it ourselves since startup.
   UtcMicros last_live = 0;
+  Nonce run = {};  // changes when the node restarts; zero if we have not heard it
   // We know where the node's logs end: it has said so since it came up, and nothing is overdue.
   bool live = false;
   // For how long the node may have written entries that we do not know of. Zero while it is `live`

@@ -11,6 +11,8 @@ namespace dunlin::update {
 // The folder below the agent's data directory that holds the blobs and the file `request`.
 inline constexpr char kDownloadFolder[] = "update";
 inline constexpr char kRequestFile[] = "request";
+// With packages, this file of root has the id of the authority whose releases the updater trusts.
+inline constexpr char kAuthorityFile[] = "/etc/dunlin/agent.authority";
 
 // What the agent asks of the updater.
 struct Request {

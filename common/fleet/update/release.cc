@@ -187,10 +187,14 @@ Result<void> check_succeeds(const Release& release, const Running& running) {
             "the release is for " + release.target + ", but this device runs " + running.target};
   if (release.time < running.time)
     return {Errc::untrusted, "the release was signed before the one that this device runs"};
-  if (!release.downgrade && numbers_of(release.version) < numbers_of(running.version))
+  if (!release.downgrade && is_older(release.version, running.version))
     return {Errc::untrusted, "version " + release.version + " is older than " + running.version +
                                  "; use --downgrade if you mean it"};
   return {};
+}
+
+bool is_older(std::string_view version, std::string_view other) {
+  return numbers_of(version) < numbers_of(other);
 }
 
 Result<Hash> hash_from(std::string_view hex) {

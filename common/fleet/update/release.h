@@ -39,7 +39,7 @@ struct Release {
     bool operator==(const File&) const = default;
   };
 
-  std::string target;  // "image/CLASS" or "archive/ARCHITECTURE"
+  std::string target;  // "image/CLASS", "archive/ARCHITECTURE" or "package/ARCHITECTURE"
   std::string version;
   UtcMicros time = 0;      // when the operator signed the release
   bool downgrade = false;  // devices with a higher version may install this release
@@ -71,6 +71,9 @@ struct Running {
 };
 // Returns `untrusted` with the reason if the release is for other devices, or is older.
 Result<void> check_succeeds(const Release& release, const Running& running);
+
+// Compares the leading numbers of two versions such as "0.10.2".
+bool is_older(std::string_view version, std::string_view other);
 
 // Reads a SHA-256 in hex. Returns `malformed` for any other text.
 Result<Hash> hash_from(std::string_view hex);

@@ -21,8 +21,8 @@ const COMMANDS = new Map([
   ["restart", { label: "Restart Dunlin", risky: true,
     effect: "Dunlin saves its readings and starts anew. It records nothing for some seconds." }],
   ["reboot", { label: "Reboot", risky: true,
-    effect: "The whole device reboots, and records nothing until it is up again. This needs a " +
-      "Dunlin image, or a [[program]] with the name reboot." }],
+    effect: "The whole device reboots, and records nothing until it is up again. A device in " +
+      "a container refuses." }],
   ["", { label: "Run a program", risky: true,
     effect: "A device runs only a [[program]] that its own configuration allows." }],
 ]);

@@ -10,10 +10,12 @@ export interface Device {
   version: string | null; last_seen_us: number; lag_entries: number; lag_seconds: number;
   staleness_seconds: number; log_bytes: number | null; free_bytes: number | null;
   link_bytes: number | null; link_forecast_bytes: number | null; link_budget_bytes: number | null;
-  labels: string | null;
+  labels: string | null; addresses: string | null;
 }
 
 export const isMicro = (device: Device) => device.version === "micro";
+
+export const addressesOf = (device?: Device) => device?.addresses?.split(",") ?? [];
 
 export const labelsOf = (device?: Device) => device?.labels?.split(",").filter(Boolean) ?? [];
 

@@ -4,7 +4,7 @@ import { button, h, muted, prose, update } from "../dom";
 import { ago, localWords, members, status } from "../fleet";
 import { SECOND, duration } from "../format";
 import { Page } from "../page";
-import { Device, isMicro } from "./device_data";
+import { Device, addressesOf, isMicro } from "./device_data";
 
 export type Offers = Record<string, { value: string; label: string }[]>;
 export interface Activity {
@@ -76,7 +76,8 @@ export class SystemWatch {
 
   // Returns the rows for the device's facts.
   facts() {
-    const { addresses = [], system, board, uptime_seconds: uptime, live } = this.answer ?? {};
+    const { system, board, uptime_seconds: uptime, live } = this.answer ?? {};
+    const addresses = this.answer?.addresses ?? addressesOf(this.device());
     return {
       "Addresses": addresses.length > 0 && addresses.map(each => h("div", {}, each)),
       "System": system && [board, system].map(each => each && h("div", {}, each)),

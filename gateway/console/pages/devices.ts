@@ -9,7 +9,8 @@ import { Page } from "../page";
 import { inOrder } from "../tags";
 import { resultsPanel, runCommand } from "./device_commands";
 import {
-  Device, diskOf, labelsOf, lagText, lastSeen, linkText, loadDevices, mayOrder, size, takesOrders,
+  Device, addressesOf, diskOf, labelsOf, lagText, lastSeen, linkText, loadDevices, mayOrder, size,
+  takesOrders,
 } from "./device_data";
 import { changeLabels, labelLinks } from "./device_labels";
 import { changeSetting } from "./device_settings";
@@ -37,7 +38,8 @@ interface Column {
 const COLUMNS = new Map(Object.entries<Column>({
   name: { title: "Name", key: ({ name }) => natural(name),
     show: ({ id, role }, device) => [linkTo(id), isAlone() ? id === status.self && muted(" this machine")
-      : role !== "agent" && muted(` (${role})`), labelLinks(labelsOf(device))] },
+      : role !== "agent" && muted(` (${role})`), labelLinks(labelsOf(device)),
+    device?.addresses && h("div", { class: "muted" }, addressesOf(device).join(", "))] },
   state: { title: "State", key: ({ condition }) => URGENCY.indexOf(condition),
     show: ({ condition }) => badge(condition, CONDITIONS[condition]) },
   cell: { title: "Cell", fleetOnly: true, key: ({ cell }) => natural(cell),

@@ -29,7 +29,7 @@ const STATES = {
 const PHASES = {
   failed: ["critical", "Failed"] as Look, trying: ["behind", "On trial"] as Look,
   downloading: ["behind", "Downloading"] as Look, waiting: ["notice", "Waiting"] as Look,
-  kept: ["ok", "Updated"] as Look, unsupported: ["notice", "Not supported"] as Look,
+  kept: ["ok", "Updated"] as Look, skipped: ["notice", "Skipped"] as Look,
 };
 const SEGMENTS = [
   ["kept", "updated"], ["failed", "failed"], ["busy", "in progress"], ["waiting", "waiting"],
@@ -88,10 +88,10 @@ function failure([reason, devices]: [string, Device[]]) {
 
 const introduction = () => h("div", { class: "card placeholder rollout-empty" },
   h("strong", {}, "There is no rollout yet"),
-  muted(prose("A rollout brings a new image or archive to a few devices first, and then to the " +
+  muted(prose("A rollout brings a new version to a few devices first, and then to the " +
     "others. A device returns to its old version if the new one fails. Start one next to the " +
     "fleet's folder, because `dunlin rollout start` signs the version with your key.")),
-  copyable("dunlin rollout start new.img.xz --fleet"));
+  copyable("sudo dunlin rollout start build/packages --fleet"));
 
 export function rollouts(page: Page) {
   if (!isInFleet()) {

@@ -113,6 +113,13 @@ function sentence(entry: Entry, many?: string): Child {
     case "device appeared": return [device, " appeared for the first time"];
     case "device offline": return [device, " went offline"];
     case "device online": return [device, " came back"];
+    case "device crashed": return ["Dunlin had crashed on ", device];
+    case "device stopped": return ["Dunlin had been stopped on ", device];
+    case "device rebooted": return [device, " has rebooted"];
+    case "device reset": return [device, " had lost power, or hung"];
+    case "device misconfigured": return [device, " had a bad configuration"];
+    case "device unstartable": return ["Dunlin could not start on ", device];
+    case "device disconnected": return [device, " had no connection"];
     case "problem began":
       return [entry.severity === "notice" ? "A note about " : "A problem began on ", device];
     case "problem ended": return ["A problem ended on ", device];
@@ -130,7 +137,7 @@ function sentence(entry: Entry, many?: string): Child {
 // Returns the second line of an entry.
 function detailOf({ kind, action, detail }: Entry): Child {
   if (["setting set", "command sent", "replacement made"].includes(`${kind} ${action}`)) return "";
-  if (kind === "device") return detail && hasCells() && `in the cell ${detail}`;
+  if (kind === "device" && action === "appeared") return detail && hasCells() && `in the cell ${detail}`;
   if (kind === "correction") {
     return withLocalTimes(detail).replace(/\b[\da-f]{32}\b/g, id => (members.has(id) ? nameOf(id) : id));
   }

@@ -1,7 +1,7 @@
 #!/bin/sh
 # usage: sh install.sh URL TOKEN [OPTION...]
-# Installs Dunlin from the server at URL, and runs `dunlin join TOKEN OPTION...`. It changes the system only
-# after it has verified the downloads. `dunlin server offer` fills in their checksums. BusyBox is enough to run it.
+# Installs or upgrades Dunlin from the server at URL, and runs `dunlin join TOKEN OPTION...`. It changes the system
+# only after it has verified the downloads. `dunlin server offer` fills in their checksums. BusyBox is enough to run it.
 set -eu
 checksums='@CHECKSUMS@'
 export PATH="$PATH:/usr/sbin:/sbin"
@@ -13,6 +13,14 @@ has() { command -v "$1" >/dev/null; }
 
 # offered PACKAGE ENDING prints the name of such a file of the server, or fails.
 offered() { echo "$checksums" | grep -o " $1_[^_]*_$2\$" | cut -c 2- | grep .; }
+
+# is_upgrade VERSION FILE succeeds if the file's name has a higher version.
+is_upgrade() {
+  new=${2#*_} new=${new%_*}
+  [ "$1" != "$new" ] && [ "$(printf '%s\n' "$1" "$new" | sort -t . -k 1,1n -k 2,2n -k 3,3n | tail -n 1)" = "$new" ] && return
+  [ "$1" = "$new" ] || echo "This device keeps version $1, which is newer than the server's $new."
+  return 1
+}
 
 # download FILE goes on where a bad link has stopped it.
 download() {
@@ -51,17 +59,46 @@ install_packages() {
   apt_get "$@" || fail "$(tail -n 15 "$work/log")"
 }
 
-install_archive() {
-  archive=$(offered dunlin-agent "$architecture.tar.gz" || offered dunlin-agent "$debian.tar.gz") ||
-    refuse "The server offers nothing for this $architecture system. Give it the files of \`./package $architecture\`" \
-      "with \`dunlin server offer\`, and get a new line."
-  [ ! -e /opt/dunlin ] || refuse "/opt/dunlin is in the way. If it has an older agent, update that with \`dunlin rollout start\`."
+upgrade_packages() {
+  agent=$(offered dunlin-agent "$debian.deb") && is_upgrade "$1" "$agent" || return 0
+  install_packages || refuse "The device keeps version $1. Upgrade all its packages of Dunlin at once with apt."
+}
+
+offered_archive() { offered dunlin-agent "$architecture.tar.gz" || offered dunlin-agent "$debian.tar.gz"; }
+
+unpack_archive() {
   download "$archive"
   echo "Installing into /opt/dunlin"
   { mkdir -p "$unpacked" && tar -xzf "$work/$archive" -C "$unpacked"; } || refuse "/opt must be writable, and have 40 MB free."
   "$unpacked/dunlin/bin/dunlin-agent" version >/dev/null || refuse "The agent does not run on this system."
   sync
+}
+
+install_archive() {
+  archive=$(offered_archive) ||
+    refuse "The server offers nothing for this $architecture system. Give it the files of \`./package $architecture\`" \
+      "with \`dunlin server offer\`, and get a new line."
+  [ ! -e /opt/dunlin ] || refuse "/opt/dunlin is in the way."
+  unpack_archive
   mv "$unpacked/dunlin" /opt
+}
+
+# Fills the slot that does not run, as a rollout does. The init or `dunlin join` starts the stopped agent again.
+upgrade_archive() {
+  archive=$(offered_archive) && is_upgrade "$(cat /opt/dunlin/current/version)" "$archive" || return 0
+  unpack_archive
+  [ ! -e /opt/dunlin/trial ] || refuse "A rollout is updating this device; try again in ten minutes."
+  if [ "$(readlink /opt/dunlin/current)" = a ]; then slot=b; else slot=a; fi
+  rm -rf /opt/dunlin/$slot /opt/dunlin/current.new
+  mv "$unpacked/dunlin/a" /opt/dunlin/$slot
+  ln -s $slot /opt/dunlin/current.new
+  sync
+  mv -T /opt/dunlin/current.new /opt/dunlin/current 2>/dev/null || ln -sfn $slot /opt/dunlin/current
+  sync
+  for pid in $(grep -ls '/opt/dunlin/[ab]/lib/dunlin/dunlin-agent' /proc/[0-9]*/maps | cut -d / -f 3); do
+    kill "$pid" || true
+    while grep -qs /opt/dunlin/ "/proc/$pid/maps"; do sleep 1; done
+  done
 }
 
 # Does for the archive what the packages do for themselves. Keeps files that exist.
@@ -74,7 +111,7 @@ set_up_archive() {
   [ -e /etc/dunlin/agent.toml ] ||
     sed 's|/var/lib/dunlin-agent|/opt/dunlin-data|' /opt/dunlin/current/share/dunlin/agent.example.toml >/etc/dunlin/agent.toml
   [ -d /run/systemd/system ] && [ ! -e /etc/systemd/system/dunlin-agent.service ] || return 0
-  # The sandbox of the packages' unit would keep the agent from updating itself.
+  # The archive updates itself in /opt, which the sandbox of the packages' unit would forbid.
   cat >/etc/systemd/system/dunlin-agent.service <<END
 [Unit]
 Description=Dunlin agent: keeps and replicates this device's readings
@@ -172,7 +209,13 @@ trap 'rm -rf "$work" "$unpacked"' EXIT
 trap 'exit 1' HUP INT TERM
 cd /
 
-[ -x /opt/dunlin/current/bin/dunlin ] || has dunlin-agent || install_packages || install_archive
+if [ -x /opt/dunlin/current/bin/dunlin ]; then
+  upgrade_archive
+elif ! has dunlin-agent; then
+  install_packages || install_archive
+elif installed=$(dpkg-query -s dunlin-agent 2>/dev/null | sed -n 's/^Version: //p' | grep .); then
+  upgrade_packages "$installed"
+fi
 if [ -x /opt/dunlin/current/bin/dunlin ]; then bin=/opt/dunlin/bin; else bin=$(dirname "$(command -v dunlin-agent)"); fi
 run="$bin/dunlin-agent run --config /etc/dunlin/agent.toml"
 [ "$bin" != /opt/dunlin/bin ] || set_up_archive

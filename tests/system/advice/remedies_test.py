@@ -18,7 +18,8 @@ import pytest
 from tests.support.rig import BIN, Client, Node, expect, same
 
 # Commands that change nothing, and what they must show in test_inquiries_show_the_cause().
-INQUIRIES = {"doctor": "certificate", "fleet gaps": "missing", "retention list": "soil",
+INQUIRIES = {"device log": "started", "doctor": "certificate", "fleet gaps": "missing",
+             "retention list": "soil", "rollout list": "version",
              "rule list": "warm", "setting diff": "refused", "sink check": "pond",
              "sink list": "archive", "stream list": "air", "table schema": "notes"}
 
@@ -484,4 +485,4 @@ def test_inquiries_show_the_cause(rig, link):
     gate.dunlin("rule", "add", "warm", "air.n > 0")
     gate.dunlin("setting", "set", "pond", "log.level=loud", "--force")
     for command, text in INQUIRIES.items():
-        rig.eventually(prints, command.split(), text)
+        rig.eventually(prints, command.split() + ["pond"] * (command == "device log"), text)

@@ -173,7 +173,9 @@ TEST_F(SideBySide, TheAdvisedCommandsEndTheProblemsOfRollouts) {
     });
   };
   roll_out(pack("bad", "kill -SEGV $$"));
-  ASSERT_TRUE(shows("update_failed", true) && shows("update_failed", true));
+  ASSERT_TRUE(shows("has stopped: the update failed on 1 of 1 device", true));
+  EXPECT_EQ(gateway_->get_json("/v1/status")["problems"].dump().find("update_failed"),
+            std::string::npos);
   process_.kill(SIGSTOP);
   const std::string rollout = roll_out(pack("good"));
   gateway_->dunlin({"rollout", "pause", rollout});

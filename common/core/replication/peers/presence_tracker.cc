@@ -184,7 +184,11 @@ void PresenceTracker::describe(const Moment& now, NodeStatus& status) const {
   status.live = verdict.live && !gateway_has_more(status.node);
   status.cell = presence.cell;
   status.role = presence.role;
-  if (!status.speaks && (served_cell(presence) || says_micro(presence.speaks.get())))
+  // After our restart, the node's retained will lacks what it has announced since its own start.
+  const bool only_will =
+      c_.role == Role::gateway && status.last_live == 0 && status.state == PeerState::down;
+  if ((!status.speaks || (only_will && presence.speaks)) &&
+      (served_cell(presence) || says_micro(presence.speaks.get())))
     status.speaks = presence.speaks;
   status.silence_max = silence_max(presence.contact);
   // A time in the future says nothing: our clock is wrong now, or was wrong then.

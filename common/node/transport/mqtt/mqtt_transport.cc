@@ -289,7 +289,12 @@ MqttTransport::Ending MqttTransport::hold_one_connection(Broker& broker, int pro
     ending.reason = {Errc::closed, "the link is closed"};
   }
   lock.lock();
-  if (stopping_ && !graceful_) session.abandon();
+  if (!stopping_ || graceful_) return ending;
+  lock.unlock();
+  // Give the last messages a moment, because they say that this is a clean stop.
+  const Instant deadline = steady_now() + std::chrono::seconds(1);
+  if (ending.held) session.close([deadline] { return steady_now() >= deadline; });
+  session.abandon();
   return ending;
 }
 

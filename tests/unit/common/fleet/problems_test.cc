@@ -38,21 +38,71 @@ TEST(ManageProblems, ARuleFiresForTheReportedSeriesUntilTheDeviceBeginsAnew) {
   EXPECT_EQ(shop.alert_bytes, 0U);
 }
 
-TEST(ManageProblems, AFailedUpdateStopsTheRolloutWithAWarning) {
+TEST(ManageProblems, AStoppedRolloutLeavesNoProblem) {
   const Moment now{Instant(), kEarliestPlausibleUtc};
   Plan plan;
   Plan::Rollout& rollout = plan.rollouts.emplace_back(Plan::Rollout{{"r1"}, "fleet", "pi", "0.3"});
+  rollout.time = now.utc;
   Device pump{{{1}}, "pump", "north", "pi", "0.2.0", true, true};
-  const auto step = [&] { return plan_rollout(plan, rollout, {{pump.node, pump}}, now); };
-  EXPECT_FALSE(rollout_problem(rollout, step()));
-  rollout.state = fleet::RolloutState::decode("paused by ada");
-  EXPECT_EQ(rollout_problem(rollout, step())->code, "rollout_paused");
-  rollout.state = {};
-  rollout.state = fleet::RolloutState::decode("stopped by hand");
-  EXPECT_EQ(rollout_problem(rollout, step())->severity, Problem::Severity::notice);
+  EXPECT_FALSE(rollout_problem(rollout, now.utc));
   pump.hear({"update", "r1", "failed", "no room"}, 1, now);
-  EXPECT_EQ(rollout_problem(rollout, step())->severity, Problem::Severity::warning);
   EXPECT_EQ(device_problems(plan, pump, now).at(0).code, "update_failed");
+  rollout.state = RolloutState::decode("paused by ada");
+  EXPECT_EQ(rollout_problem(rollout, now.utc)->code, "rollout_paused");
+  rollout.state = RolloutState::decode("the update failed on 1 of 1 device");
+  EXPECT_EQ(rollout_problem(rollout, now.utc)->severity, Problem::Severity::notice);
+  EXPECT_FALSE(rollout_problem(rollout, now.utc + 8 * kUtcDay));
+  EXPECT_TRUE(device_problems(plan, pump, now).empty());
+  rollout.state = RolloutState::decode("stopped by ada");
+  EXPECT_FALSE(rollout_problem(rollout, now.utc));
+}
+
+TEST(ManageProblems, RepeatedCrashesAreAProblemForADayOrUntilARestart) {
+  const Moment now{Instant(), kEarliestPlausibleUtc};
+  std::uint64_t order = static_cast<std::uint64_t>(now.utc / 1000) << 16;
+  Device pump{{{1}}, "pump"};
+  pump.hear({kAbsence, "crashed", "ended", "signal 11", 1, "2"}, ++order, now);
+  EXPECT_TRUE(device_problems({}, pump, now).empty());
+  pump.hear({kAbsence, "crashed", "ended", "signal 11", 2, "3"}, ++order, now);
+  EXPECT_EQ(device_problems({}, pump, now).at(0).code, "crashing");
+  EXPECT_TRUE(device_problems({}, pump, {now.mono, now.utc + 2 * kUtcDay}).empty());
+  pump.hear({kAbsence, "stopped", "ended", "", 3}, ++order, now);
+  EXPECT_TRUE(device_problems({}, pump, now).empty());
+}
+
+TEST(MixedRollout, EachDeviceTakesTheReleaseThatFitsAndTheOthersAreSkipped) {
+  const Moment now{Instant(), kEarliestPlausibleUtc};
+  Plan plan;
+  plan.rollouts = {{{"new", "archive/amd64=A image/pi/u-boot=I package/amd64=P"}, "fleet"},
+                   {{"old", "package/arm64=Q package/amd64=R"}, "fleet"},
+                   {{"oldest", "package/arm64=S"}, "fleet"}};
+  const auto device = [](const char* version, const char* target, const char* device_class = "") {
+    Device made{{{1}}, "pump", "north", device_class, version, true, true};
+    made.target = target;
+    return made;
+  };
+  const auto manifest = [&](const Device& of) {
+    const Plan::Rollout* const rollout = plan.rollout_for(of);
+    return rollout == nullptr ? "" : rollout->update_for(of)->manifest;
+  };
+  EXPECT_EQ(manifest(device("0.5.0", "package/amd64", "any")), "P");
+  EXPECT_EQ(manifest(device("0.5.0", "archive/amd64")), "A");
+  EXPECT_EQ(manifest(device("0.5.0", "package/arm64")), "Q");
+  EXPECT_EQ(manifest(device("0.5.0", "archive/armhf")), "");
+  EXPECT_EQ(manifest(device("0.10.0", "")), "");
+  EXPECT_EQ(manifest(device("0.4.0", "", "pi")), "I");
+  EXPECT_EQ(manifest(device("0.4.0", "")), "A");
+  EXPECT_FALSE(plan.is_superseded(plan.rollouts[1]));
+  EXPECT_TRUE(plan.is_superseded(plan.rollouts[2]));
+
+  // The packages of 0.4.0 refuse the archive. That must not stop the rollout.
+  Device old = device("0.4.0", "");
+  old.hear({"update", "new", "failed",
+            "this device does not run from an image or an archive; update it as you installed it"},
+           1, now);
+  EXPECT_EQ(progress_of(plan.rollouts[0], old, now.mono).phase, Phase::skipped);
+  EXPECT_EQ(plan_rollout(plan, plan.rollouts[0], {{old.node, old}}, now).stop, "");
+  EXPECT_TRUE(device_problems(plan, old, now).empty());
 }
 
 }  // namespace

@@ -58,6 +58,8 @@ TEST_F(ReadingsTest, ShowNumbersAndCountOmittedFields) {
   EXPECT_EQ(left_out_, "old 2 ");
   EXPECT_THAT(shown({{"air", {"*"}}}), ElementsAre("air.t 21.500000", "air.open 1.000000"));
   EXPECT_EQ(left_out_, "old 2 text 2 ");
+  EXPECT_THAT(shown({{"*", {"*"}}, {"air", {"t"}}}),
+              testing::UnorderedElementsAre("air.t 21.500000", "air.open 1.000000"));
   EXPECT_THAT(shown({{"air", {"t", "wind"}}, {"water", {"level"}}}),
               ElementsAre("air.t 21.500000"));
   EXPECT_EQ(left_out_, "old 1 unknown 2 ");
