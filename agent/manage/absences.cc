@@ -125,8 +125,8 @@ void Absences::note_failed_start(const std::string& config_file, const Error& er
   // The lock fails while another agent runs in this directory.
   if (file.get() < 0 || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) return;
   LastRun run = read_record(file);
-  const std::string failure =
-      error.context.substr(0, std::min(error.context.find('\n'), kFailureBytesMax));
+  std::string failure = error.context.substr(0, kFailureBytesMax);
+  std::ranges::replace(failure, '\n', ' ');
   if (std::exchange(run.failure, failure) == failure) return;
   run.failure_cause = error.code == Errc::config ? "misconfigured" : "unstartable";
   write_record(file, run);

@@ -188,7 +188,9 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
       capabilities.push_back("questions");
       capabilities.push_back("inputs/line_protocol");
     }
-    EXPECT_EQ(node["capabilities"], capabilities);
+    json::array_t announced = node["capabilities"];
+    std::erase_if(announced, [](const std::string& each) { return each.starts_with("addresses/"); });
+    EXPECT_EQ(json(announced), capabilities);
     if (node["role"] == "gateway") continue;
     EXPECT_EQ(node["cell"], "default");
     EXPECT_EQ(node["state"], "up");

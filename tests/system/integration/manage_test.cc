@@ -442,7 +442,7 @@ TEST(Commands, RunOnManyDevicesAndLogTheRequesterAndTheResult) {
   EXPECT_THAT(result({"restart-input", "hots"}), HasSubstr("did you mean \"host\""));
   EXPECT_THAT(result({"sh"}), HasSubstr("has only the commands"));
   EXPECT_THAT(result({"slow"}), HasSubstr("did not end in time"));
-  EXPECT_THAT(result({"reboot"}), HasSubstr("add a [[program]] named reboot"));
+  EXPECT_THAT(result({"reboot"}), HasSubstr("may not reboot its machine"));
   const std::string diagnosis = result({"diagnose"}).substr(8, 14);
   EXPECT_THAT(desk.gateway.dunlin({"command", "list", diagnosis}).text, HasSubstr("--output"));
   EXPECT_THAT(desk.gateway.dunlin({"command", "list", diagnosis, "--output"}).text,

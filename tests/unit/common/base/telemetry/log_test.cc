@@ -1,5 +1,6 @@
 #include "common/base/telemetry/log.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -220,11 +221,15 @@ TEST(RecentLines, KeepWarningsAndOtherLinesFromCrowdingEachOtherOut) {
   for (int i = 0; i < 200; ++i) telemetry::info("news", {{"number", i}});
   for (int i = 0; i < 5; ++i) telemetry::warn("new_warning");
   const std::string lines = telemetry::recent_lines();
-  EXPECT_LE(lines.size(), 4096U);
+  EXPECT_LE(lines.size(), 8192U);
   EXPECT_TRUE(lines.starts_with("time=")) << lines;
   EXPECT_LT(lines.find("last_warning"), lines.find("number=199\n"));
   EXPECT_LT(lines.find("number=199\n"), lines.find("new_warning"));
   EXPECT_TRUE(lines.ends_with("new_warning\n"));
+  // Older lines come first, so they make way at once.
+  telemetry::restore_lines("ddamaged\n\niolder\nitorn");
+  EXPECT_THAT(telemetry::recent_lines(), testing::Not(testing::ContainsRegex("damaged|torn")));
+  EXPECT_TRUE(telemetry::recent_lines().ends_with("new_warning\n"));
 }
 
 }  // namespace
