@@ -48,8 +48,8 @@ using replication::TrackPolicy;
 
 // Maximum size of SQLite's write-ahead log (WAL), which counts towards the storage limit.
 constexpr std::uint64_t kWalBytesMax = 4 * 1024 * 1024;
-// Small pages reduce flash wear on agents: even the smallest commit writes about three pages.
-constexpr std::uint64_t kAgentPageBytes = 1024;
+// Small pages reduce flash wear: a small commit of an agent then fits into one block of the disk.
+constexpr std::uint64_t kAgentPageBytes = 512;
 constexpr std::uint64_t kAgentWalBytesMax = 256 * 1024;
 constexpr std::uint64_t kWalShare = 8;
 // Bytes that may be written between two checks of disk usage.
@@ -294,10 +294,8 @@ storage::LogStore::Options file_options(const LogDatabaseOptions& options,
       options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / kWalShare);
   file.history = gateway;
   if (gateway) file.compaction.fan_in = 16;  // a query of the whole fleet pays for each segment
-  if (!gateway) {
-    file.page_bytes = kAgentPageBytes;
-    file.wal_in_place = true;
-  }
+  if (options.role == Role::agent) file.page_bytes = kAgentPageBytes;
+  file.wal_in_place = !gateway;
   return file;
 }
 

@@ -33,14 +33,15 @@ std::int64_t derived_id(const ChunkInfo& chunk, History::Derived what) {
 }
 
 // A leaf page holds the beginnings of several chunks, and its loss costs all of them. The padding
-// makes SQLite keep a 16th of each chunk there, so the two pages of a 4 KiB sector cost at most
-// 64 KiB. No other chunk fits beside the longest beginning.
-std::size_t padding_for(std::size_t bytes) {
-  constexpr std::size_t kUsable = 2048 - kPageTrailerBytes, kRowHeaderMin = 4, kRowHeaderMax = 8;
-  const std::size_t wanted = std::min(bytes / 16, kUsable - 64);
+// makes SQLite keep a 16th of each chunk there, so the pages of a 4 KiB sector cost at most
+// 128 KiB. No other chunk fits beside the longest beginning.
+std::size_t padding_for(std::size_t bytes, std::int64_t page_bytes) {
+  constexpr std::size_t kRowHeaderMin = 4, kRowHeaderMax = 8;
+  const std::size_t usable = static_cast<std::size_t>(page_bytes) - kPageTrailerBytes;
+  const std::size_t wanted = std::min(bytes / 16, usable - 64);
   std::size_t padding = 0;
-  while (local_bytes(bytes + padding + kRowHeaderMin, kUsable) < wanted ||
-         local_bytes(bytes + padding + kRowHeaderMax, kUsable) < wanted)
+  while (local_bytes(bytes + padding + kRowHeaderMin, usable) < wanted ||
+         local_bytes(bytes + padding + kRowHeaderMax, usable) < wanted)
     padding += 8;
   return padding;
 }
@@ -206,8 +207,9 @@ Result<ChunkInfo> History::add(const ChunkRecord& chunk) {
   owner->dirty.extend(chunk.times);
   DUNLIN_TRY(update(*owner));
   const Bytes bytes = encode_record(chunk);
+  DUNLIN_ASSIGN(const std::int64_t page_bytes, db_->query_integer("PRAGMA page_size"));
   DUNLIN_TRY(run("INSERT INTO history_chunks VALUES(NULL, ?1, zeroblob(?2))", bytes,
-                 padding_for(bytes.size())));
+                 padding_for(bytes.size(), page_bytes)));
   ChunkInfo info{chunk, sqlite3_last_insert_rowid(db_->raw()), owner->id, bytes.size()};
   if (chunk.rollup) info.state = ChunkInfo::State::rollup;
   DUNLIN_TRY(update(info));

@@ -26,7 +26,7 @@ class LogStore {
   struct Options {
     std::string path;
     Epoch fresh_epoch;  // a random id for this node's logs, used if the file is new
-    std::uint64_t page_bytes = 2048, cache_bytes = 512 * 1024;  // page size affects only a new file
+    std::uint64_t page_bytes = 1024, cache_bytes = 512 * 1024;  // page size affects only a new file
     std::uint64_t wal_bytes_max = 4 * 1024 * 1024;
     bool wal_in_place = false;  // preallocate the WAL, so that commits need not grow the file
     bool history = false;       // add the tables of history, as a gateway does

@@ -33,7 +33,7 @@ constexpr const char* kSuspect = ".suspect";
 constexpr const char* kRoom = ".room";
 constexpr std::uint64_t kWalIndexBytes = 64 * 1024;  // disk space for SQLite's -shm file
 constexpr std::uint64_t kFrameHeader = 24;           // bytes that a WAL adds to each page
-constexpr std::uint64_t kCommitPages = 16;           // a WAL may exceed its bound by one commit
+constexpr std::uint64_t kCommitBytes = 20 * 1024;    // a WAL may exceed its bound by one commit
 // The database file grows in steps of a quarter of the WAL's size limit, or less.
 constexpr std::uint64_t kGrowShare = 4, kGrowBytesMax = 128 * 1024;
 
@@ -66,7 +66,7 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   DUNLIN_ASSIGN(const std::int64_t page, db.query_integer("PRAGMA page_size"));
   const auto frame = static_cast<std::uint64_t>(page) + kFrameHeader;
   const std::uint64_t wal_pages =
-      std::max(options.wal_bytes_max / frame, 2 * kCommitPages) - kCommitPages;
+      (std::max(options.wal_bytes_max, 2 * kCommitBytes) - kCommitBytes) / frame;
   int grow_by = static_cast<int>(std::min(options.wal_bytes_max / kGrowShare, kGrowBytesMax));
   sqlite3_file_control(db.raw(), "main", SQLITE_FCNTL_CHUNK_SIZE, &grow_by);
   const std::string settings =

@@ -1,5 +1,9 @@
 #include "common/storage/page_checksums.h"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
 #include <atomic>
 #include <cstring>
 #include <map>
@@ -20,6 +24,7 @@ thread_local int page_bytes_of_copy = 0;
 struct alignas(8) CheckedFile : sqlite3_file {
   CheckedFile* database;  // of a WAL; else this file
   int page_bytes;         // 0 without checksums
+  int sector_bytes;       // of a WAL: the size of the file system's blocks
   bool in_checkpoint;
   bool temporary;  // has no checksums, and counts against the running request
   RequestBudget::File room;
@@ -95,6 +100,18 @@ int control_checked(sqlite3_file* handle, int operation, void* argument) {
   return call_inner<&sqlite3_io_methods::xFileControl>(handle, operation, argument);
 }
 
+// A commit would normally begin in the block of the disk where the last one has ended, and write
+// that block again. Without "powersafe overwrite", SQLite pads each durable commit to the end of
+// a block. That writes fewer blocks, and a power cut cannot tear one that holds an earlier commit.
+int characteristics(sqlite3_file* handle) {
+  const int all = call_inner<&sqlite3_io_methods::xDeviceCharacteristics>(handle);
+  return all & ~SQLITE_IOCAP_POWERSAFE_OVERWRITE;
+}
+
+int sector_bytes(sqlite3_file* handle) {
+  return static_cast<CheckedFile*>(handle)->sector_bytes;
+}
+
 // Version 2 has no memory mapping, which would bypass the checks.
 #define DUNLIN_INNER(method)                                       \
   [](sqlite3_file* file, auto... rest) {                           \
@@ -111,8 +128,8 @@ const sqlite3_io_methods kCheckedMethods = {2,
                                             DUNLIN_INNER(xUnlock),
                                             DUNLIN_INNER(xCheckReservedLock),
                                             control_checked,
-                                            DUNLIN_INNER(xSectorSize),
-                                            DUNLIN_INNER(xDeviceCharacteristics),
+                                            sector_bytes,
+                                            characteristics,
                                             DUNLIN_INNER(xShmMap),
                                             DUNLIN_INNER(xShmLock),
                                             DUNLIN_INNER(xShmBarrier),
@@ -138,8 +155,31 @@ int open_checked(sqlite3_vfs* vfs, const char* name, sqlite3_file* handle, int f
   file.page_bytes = is_wal || temporary ? 0 : page_bytes_of_copy;
   file.inner()->pMethods = nullptr;
   const int code = inner->xOpen(inner, name, file.inner(), flags, out);
+  // With large sectors in the database, SQLite would also write the neighbours of each changed
+  // page.
+  struct stat status {};
+  if (is_wal) (void)::stat(name, &status);
+  file.sector_bytes = static_cast<int>(std::clamp<blksize_t>(status.st_blksize, 512, 4096));
   if (file.inner()->pMethods != nullptr) file.pMethods = &kCheckedMethods;
   return code;
+}
+
+// SQLite resolves a link first, and later creates the -wal and -shm files beside its target. The
+// owner of a data directory could so make root create files anywhere. Root therefore resolves only
+// the directory, and SQLite's O_NOFOLLOW then refuses a link in it.
+int full_path(sqlite3_vfs* vfs, const char* name, int size, char* out) {
+  sqlite3_vfs* const inner = static_cast<CheckedVfs*>(vfs)->inner;
+  const std::string_view path = name;
+  const std::string file(path.substr(path.rfind('/') + 1));
+  const std::string folder = std::string(path.substr(0, path.size() - file.size())) + ".";
+  struct stat owner {};
+  if (::geteuid() != 0 || ::stat(folder.c_str(), &owner) != 0 || owner.st_uid == 0)
+    return inner->xFullPathname(inner, name, size, out);
+  const int code = inner->xFullPathname(inner, folder.c_str(), size, out);
+  const std::size_t used = (code & 0xff) == SQLITE_OK ? std::strlen(out) : std::size_t(size);
+  if (used + file.size() + 2 > std::size_t(size)) return SQLITE_CANTOPEN;
+  std::memcpy(out + used, ("/" + file).c_str(), file.size() + 2);
+  return SQLITE_OK;
 }
 
 }  // namespace
@@ -155,6 +195,7 @@ const char* checksum_vfs() {
   vfs.zName = vfs.name.c_str();
   vfs.szOsFile += static_cast<int>(sizeof(CheckedFile));
   vfs.xOpen = open_checked;
+  vfs.xFullPathname = full_path;
   sqlite3_vfs_register(&vfs, 0);
   return vfs.zName;
 }

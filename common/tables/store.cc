@@ -109,13 +109,15 @@ Result<void> Store::create() {
                 storage::read_version(db_, kTablesFile, storage::kTablesFormat));
   // Commits need not be durable. If a crash loses a transaction, it also loses the record that its
   // log entries were applied, so they are applied again.
-  DUNLIN_TRY(db_.execute("PRAGMA auto_vacuum = INCREMENTAL; PRAGMA legacy_alter_table = ON"));
+  // Even one put changes four pages, so a new file gets small ones.
+  DUNLIN_TRY(db_.execute(
+      "PRAGMA page_size = 2048; PRAGMA auto_vacuum = INCREMENTAL; PRAGMA legacy_alter_table = ON"));
   DUNLIN_TRY(db_.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db_.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -8000;"
                   // Writes modify the same pages repeatedly. With a longer WAL, checkpoints copy
                   // those pages into the database less often.
-                  " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
+                  " PRAGMA wal_autocheckpoint = 4096; PRAGMA journal_size_limit = 8388608"));
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));

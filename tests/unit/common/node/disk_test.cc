@@ -139,7 +139,10 @@ class DiskTest : public testing::Test {
     std::size_t found = 0;
     const std::size_t frame = 24 + storage::LogStore::Options().page_bytes;
     for (std::size_t at = 32; at + frame <= wal.size(); at += frame) {
-      if (wal.substr(at + 4, 4) != std::string(4, '\0')) found += 1;
+      // SQLite pads a commit with copies of its last frame.
+      const bool is_copy =
+          at > 32 && wal.compare(at + 24, frame - 24, wal, at + 24 - frame, frame - 24) == 0;
+      if (wal.substr(at + 4, 4) != std::string(4, '\0') && !is_copy) found += 1;
     }
     return found;
   }

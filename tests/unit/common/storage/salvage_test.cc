@@ -14,7 +14,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::size_t kPage = 2048;
+constexpr std::size_t kPage = 1024;
 constexpr Seq kEntries = 2000;
 
 // A store with a hundred segments, whose file the test then damages.

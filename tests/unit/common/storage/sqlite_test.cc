@@ -2,6 +2,9 @@
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
+
+#include <filesystem>
 
 #include "common/base/file_descriptor.h"
 #include "tests/support/temp_dir.h"
@@ -40,6 +43,21 @@ TEST(Sqlite, AReaderOfADeletedDatabaseLeavesTheLockOfTheNewOne) {
   lock.l_type = F_WRLCK;
   ASSERT_EQ(::fcntl64(index.get(), F_OFD_GETLK, &lock), 0);
   EXPECT_EQ(lock.l_type, F_RDLCK);
+}
+
+TEST(SqliteFiles, RootFollowsNoLinkInTheDirectoryOfAnotherUser) {
+  if (::geteuid() != 0) GTEST_SKIP() << "only root can give a directory to another user";
+  const test::TempDir own, foreign;
+  const auto opens = [](const std::string& path) {
+    return Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE).ok();
+  };
+  ASSERT_TRUE(opens(own.file("victim.db")));
+  std::filesystem::create_symlink(own.file("victim.db"), foreign.file("log.db"));
+  std::filesystem::create_symlink(foreign.file(""), own.file("link"));
+  EXPECT_TRUE(opens(foreign.file("log.db")));
+  ASSERT_EQ(::chown(foreign.file("").c_str(), 1, 1), 0);
+  EXPECT_FALSE(opens(foreign.file("log.db")));
+  EXPECT_TRUE(opens(own.file("link/plain.db")));
 }
 
 }  // namespace

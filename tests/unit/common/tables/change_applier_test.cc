@@ -163,7 +163,7 @@ TEST(ChangeApplier, AFullDiskIsNoRefusal) {
   for (const Definition& each : definitions) change.definitions.push_back({each, kNow});
   const Author author{{NodeId{{1}}, Epoch{1}, Track{2}}};
   int full = 0;
-  for (int pages = 0; pages < 20; ++pages) {
+  for (int pages = 0; pages < 40; ++pages) {
     const dunlin::test::TempDir folder;
     const Result<std::unique_ptr<Store>> store = Store::open(folder.file("tables.db"));
     ASSERT_TRUE(store.ok());
@@ -182,7 +182,7 @@ TEST(ChangeApplier, AFullDiskIsNoRefusal) {
     }
   }
   EXPECT_GT(full, 0);
-  EXPECT_LT(full, 20);
+  EXPECT_LT(full, 40);
 }
 
 // ---- Agreed tables, as far as every node knows them. tests/interop/engines has the tests with

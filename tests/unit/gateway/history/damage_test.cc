@@ -17,7 +17,7 @@ class HistoryDamageTest : public testing::Test {
  protected:
   using Readings = std::map<std::int64_t, std::int64_t>;  // by time
   using PageFile = storage::PageFile;
-  static constexpr std::size_t kPage = 2048, kSector = 512;
+  static constexpr std::size_t kPage = 1024, kSector = 512;
   static constexpr Duration kRunning = std::chrono::hours(1000);
 
   HistoryDamageTest() {
@@ -128,7 +128,7 @@ class HistoryDamageTest : public testing::Test {
     EXPECT_EQ(lost->size(), 0U);
     EXPECT_EQ(named, count);
     EXPECT_EQ(expired, 350U);
-    EXPECT_LE(count * 52 / 8, 64U * 1024);
+    EXPECT_LE(count * 52 / 8, 128U * 1024);
     EXPECT_EQ(store_->arrivals().running(), kRunning);
     return count;
   }
@@ -200,16 +200,16 @@ TEST_F(HistoryDamageTest, ShrinkingRepairsAPageThatTheScrubHasNotReached) {
   EXPECT_EQ(expect_repaired(), 0U);
 }
 
-TEST_F(HistoryDamageTest, ASectorOfTwoPagesCostsLittle) {
+TEST_F(HistoryDamageTest, ASectorOfFourPagesCostsLittle) {
   std::set<std::size_t> sectors;
-  for (const std::size_t page : pages()) sectors.insert(page - page % (2 * kPage));
+  for (const std::size_t page : pages()) sectors.insert(page - page % (4 * kPage));
   for (const std::size_t at : sectors) {
     SCOPED_TRACE("page " + std::to_string(at / kPage + 1));
     start_again();
-    overwrite(path_, at, std::string(2 * kPage, '\0'));
+    overwrite(path_, at, std::string(4 * kPage, '\0'));
     open();
     scrub();
-    EXPECT_LE(ask().value_or(written_).size() * 52 / 8, 64U * 1024);
+    EXPECT_LE(ask().value_or(written_).size() * 52 / 8, 128U * 1024);
   }
 }
 
