@@ -142,6 +142,7 @@ Result<int> run(AgentConfig config, inputs::RunningInputs& inputs, const std::st
                                   : !settings.revert(served.error().context);
     const bool reloads =
         served.ok() && stop.stop_requested() && device.config().node.reloading.stop_requested();
+    if (ends) absences.note_stop();
     if (ends && !reloads) device.sampler().stop();
     device.close();
     if (!ends) continue;

@@ -17,10 +17,10 @@ namespace dunlin::agent {
 
 namespace {
 
-constexpr char kRecordFile[] = "last-run", kLogFile[] = "recent-log";
+constexpr char kRecordFile[] = "last-run", kRecentLogFile[] = "recent-log";
 // The record keeps its size and its place on the disk, so that a full disk does not prevent a
 // change.
-constexpr std::size_t kRecordBytes = 512, kFailureBytesMax = 300;
+constexpr std::size_t kRecordBytes = 1024, kFailureBytesMax = 300;
 // The gateway explains shorter stops and outages by itself, which costs the link nothing.
 constexpr Duration kReportedFrom = std::chrono::minutes(1);
 constexpr int kCrashSignals[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT};
@@ -34,6 +34,7 @@ struct LastRun {
   UtcMicros time = 0;     // of the start, or of the clean stop
   int crashes = 0;        // how many runs before this one have crashed, each within a day
   std::string failure_cause = {}, failure = {};  // why a later start has failed
+  std::string outage = {};                       // why the broker was out of reach at the end
 };
 
 std::string boot_id() {
@@ -67,7 +68,8 @@ LastRun read_record(const FileDescriptor& file) {
           std::atoll(lines["time"].c_str()),
           std::atoi(lines["crashes"].c_str()),
           lines["failure_cause"],
-          lines["failure"]};
+          lines["failure"],
+          lines["outage"]};
 }
 
 void write_record(const FileDescriptor& file, const LastRun& run) {
@@ -76,7 +78,8 @@ void write_record(const FileDescriptor& file, const LastRun& run) {
                                                          {"time", std::to_string(run.time)},
                                                          {"crashes", std::to_string(run.crashes)},
                                                          {"failure_cause", run.failure_cause},
-                                                         {"failure", run.failure}});
+                                                         {"failure", run.failure},
+                                                         {"outage", run.outage}});
   text.resize(kRecordBytes, '\n');
   replace_text(file.get(), text);
   (void)::fdatasync(file.get());
@@ -104,11 +107,16 @@ std::string data_dir_despite_errors(const std::string& config_file) {
   return path.starts_with('/') ? path : config_file.substr(0, config_file.rfind('/') + 1) + path;
 }
 
+std::string short_line(std::string text) {
+  std::ranges::replace(text, '\n', ' ');
+  return text.substr(0, kFailureBytesMax);
+}
+
 std::string length_text(Duration length) {
   using namespace std::chrono;
-  return length < hours(2)  ? count_of(round<minutes>(length).count(), "minute")
-         : length < days(2) ? count_of(round<hours>(length).count(), "hour")
-                            : count_of(round<days>(length).count(), "day");
+  return length < hours(2)  ? count_of(floor<minutes>(length).count(), "minute")
+         : length < days(2) ? count_of(floor<hours>(length).count(), "hour")
+                            : count_of(floor<days>(length).count(), "day");
 }
 
 }  // namespace
@@ -117,7 +125,14 @@ Absences::~Absences() {
   if (record_.get() < 0) return;
   for (const int signal : kCrashSignals) ::sigaction(signal, &former_actions[signal], nullptr);
   replace_text(log_.get(), telemetry::saved_lines());
-  write_record(record_, {'s', boot_id(), utc_now(), read_record(record_).crashes});
+}
+
+void Absences::note_stop() {
+  if (record_.get() < 0) return;
+  LastRun run = read_record(record_);
+  run.end = 's';
+  run.time = utc_now();
+  write_record(record_, run);
 }
 
 void Absences::note_failed_start(const std::string& config_file, const Error& error) {
@@ -125,10 +140,9 @@ void Absences::note_failed_start(const std::string& config_file, const Error& er
   // The lock fails while another agent runs in this directory.
   if (file.get() < 0 || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) return;
   LastRun run = read_record(file);
-  std::string failure = error.context.substr(0, kFailureBytesMax);
-  std::ranges::replace(failure, '\n', ' ');
+  const std::string failure = short_line(error.context);
   if (std::exchange(run.failure, failure) == failure) return;
-  run.failure_cause = error.code == Errc::config ? "misconfigured" : "unstartable";
+  run.failure_cause = error.code == Errc::config ? "misconfigured" : "start_failed";
   write_record(file, run);
 }
 
@@ -141,7 +155,7 @@ void Absences::report(const std::string& cause, const std::string& sentence,
 
 void Absences::begin() {
   record_ = open_own(device_.file(kRecordFile), O_CREAT);
-  log_ = open_own(device_.file(kLogFile), O_CREAT);
+  log_ = open_own(device_.file(kRecentLogFile), O_CREAT);
   if (record_.get() < 0) return;
   (void)::flock(record_.get(), LOCK_EX | LOCK_NB);
   static bool restored = false;  // a reload keeps the lines in memory
@@ -153,7 +167,6 @@ void Absences::begin() {
   const Duration since(last.time > kEarliestPlausibleUtc ? run.time - last.time : 0);
   const bool crashed = has_signal || (last.end == 'r' && same_boot);
   if (crashed) run.crashes = 1 + (since < std::chrono::days(1) ? last.crashes : 0);
-  write_record(record_, run);
   record_in_crash = record_.get();
   log_in_crash = log_.get();
   struct sigaction action {};
@@ -164,10 +177,10 @@ void Absences::begin() {
     report("crashed",
            has_signal ? "Dunlin crashed or hung, and ended by the signal " +
                             std::to_string(last.end) + " (" + ::strsignal(last.end) + ")."
-                      : "Dunlin was killed, by a person or for lack of memory.",
+                      : "Dunlin was killed, perhaps for lack of memory.",
            std::to_string(run.crashes));
   } else if (last.end == 'r') {
-    report("reset", "The machine restarted without a shutdown: it lost power, or hung.");
+    report("unclean_shutdown", "The machine restarted without a shutdown: it lost power, or hung.");
   } else if (last.end == 's' && !same_boot) {
     report("rebooted", "The machine was shut down or rebooted.");
   } else if (last.end == 's' && last.failure.empty() && since >= kReportedFrom) {
@@ -176,14 +189,30 @@ void Absences::begin() {
     report("stopped", "Dunlin was restarted.");  // this ends the problem of the crashes
   }
   if (!last.failure.empty()) report(last.failure_cause, "Dunlin could not start: " + last.failure);
+  if (!last.outage.empty())
+    report("disconnected",
+           "Before its restart, the device could not reach the broker: " + last.outage);
+  write_record(record_, run);  // comes last, so that another crash cannot lose the cause
+}
+
+void Absences::note_outage(const node::BrokerState::Outage& outage) {
+  const Duration length = outage.end.value_or(steady_now()) - outage.begin;
+  if (outage.end && std::exchange(outage_end_, outage.end) != outage.end && length >= kReportedFrom)
+    report("disconnected", "The device could not reach the broker for " + length_text(length) +
+                               " or more: " + outage.reason);
+  // People often switch an offline device off and on, so the next start must know of the outage.
+  const bool lasts = !outage.end && length >= std::chrono::seconds(5);
+  if (std::exchange(outage_noted_, lasts) == lasts) return;
+  LastRun run = read_record(record_);
+  run.outage = lasts ? short_line(outage.reason) : "";
+  write_record(record_, run);
 }
 
 void Absences::check() {
   if (!std::exchange(begun_, true)) begin();
-  const node::BrokerState::Outage outage = device_.node().broker().last_outage;
-  if (std::exchange(outage_end_, outage.end) != outage.end && outage.length >= kReportedFrom)
-    report("disconnected", "The device could not reach the broker for " +
-                               length_text(outage.length) + ": " + outage.reason);
+  // A database that has opened anew knows no outage.
+  note_outage(
+      device_.node().broker().last_outage.value_or(node::BrokerState::Outage{{}, Instant()}));
   const std::string lines = telemetry::saved_lines();
   const std::size_t hash = std::hash<std::string>()(lines);
   if (hash == saved_hash_ || !saves_.take(steady_now(), kSecondsForEachSave)) return;

@@ -13,18 +13,20 @@ namespace dunlin::agent {
 class Absences {
  public:
   explicit Absences(Device& device) : device_(device) {}
-  // Notes a clean stop.
   ~Absences();
 
   // Call it when the database is open, and then every ten seconds. The first call reports how the
   // previous process has ended.
   void check();
+  // Call it at the beginning of a clean stop, because some inits kill after a second.
+  void note_stop();
 
   // Notes for the next start why this one has failed. `config_file` may be unreadable.
   static void note_failed_start(const std::string& config_file, const Error& error);
 
  private:
   void begin();
+  void note_outage(const node::BrokerState::Outage& outage);
   void report(const std::string& cause, const std::string& sentence, const std::string& data = {});
 
   Device& device_;
@@ -34,7 +36,8 @@ class Absences {
   // To spare the card, we save the log twenty times at once, and then every 15 minutes.
   static constexpr std::int64_t kSecondsForEachSave = 15 * 60;
   TokenBucket saves_{1, 20 * kSecondsForEachSave};
-  Instant outage_end_{};  // of the latest outage that we have looked at
+  std::optional<Instant> outage_end_;  // of the latest outage that we have looked at
+  bool outage_noted_ = false;          // `record_` has an outage
 };
 
 }  // namespace dunlin::agent

@@ -69,7 +69,7 @@ Result<void> reboot_machine() {
   const fleet::Report ended =
       run_to_its_end({"reboot", {"/bin/sh", "-c", command}, std::chrono::seconds(10)}, {});
   // The shutdown may end the command before it returns.
-  if (ended.state == "done" || ended.detail.find("signal") != std::string::npos) return {};
+  if (ended.state == "done" || ended.detail.starts_with("killed by signal")) return {};
   return {Errc::io, command + ": " + ended.detail};
 }
 
@@ -183,6 +183,7 @@ Result<std::optional<fleet::Report>> Commands::run(const fleet::Command& command
     }
     known += ", " + program.name;
   }
+  if (name == "restart" || name == "reboot") DUNLIN_TRY(device_.check_would_start());
   if (name == "restart") {
     device_.restart();
     return Answer();

@@ -143,6 +143,12 @@ Result<void> Device::restart_input(const std::string& id) {
   return {};
 }
 
+Result<void> Device::check_would_start() const {
+  const Result<AgentConfig> loaded = load_agent_config(config_.node.file, {});
+  if (loaded.ok()) return {};
+  return {Errc::config, fleet::kWouldNotStart + loaded.error().context};
+}
+
 Result<void> Device::start_missing_inputs() {
   DUNLIN_ASSIGN(AgentConfig fresh, load_agent_config(config_.node.file, settings_));
   sampler_.apply(fresh.inputs, config_.node.database.data_dir, false);
@@ -164,7 +170,14 @@ void Device::report_all(std::vector<fleet::Report> reports) {
   for (fleet::Report& each : reports) {
     const bool bad = each.state == "failed" || each.state == "refused" ||
                      each.state == "reverted" || each.state == "interrupted";
-    telemetry::event(bad ? telemetry::Level::warn : telemetry::Level::info, "reported",
+    // These come with each start and each change, and would crowd the recent log.
+    const bool routine =
+        each.kind == "configuration" || (each.kind == "received" && each.state == "ok");
+    using enum telemetry::Level;
+    telemetry::event(bad       ? warn
+                     : routine ? debug
+                               : info,
+                     "reported",
                      {{"kind", each.kind},
                       {"subject", each.subject},
                       {"state", each.state},

@@ -82,6 +82,8 @@ class Device {
     restarts_ = true;
     session_.request_stop();
   }
+  // Returns an error if the agent would not start again with its configuration files.
+  Result<void> check_would_start() const;
   bool restarts() const { return restarts_; }
 
   // Writes a report to the log and waits for the disk. If that fails, keeps the report for later.

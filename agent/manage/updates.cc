@@ -101,7 +101,8 @@ Result<Duration> Updates::advance(const update::Status& status) {
     return status.state == "trying" ? prove_health(status) : switch_over(status);
   }
   const bool running = is_fetching() || progress_.state == "trying";
-  if (running && status.rollout == progress_.rollout && status.state != "planned")
+  const bool was_undone = progress_.state == "kept" && status.state == "failed";
+  if ((running || was_undone) && status.rollout == progress_.rollout && status.state != "planned")
     report(status.state, status.detail);
   if (asked_ == "install" && !has_ended()) {  // it is too late to withdraw the update
     DUNLIN_TRY(check_updater());
@@ -156,6 +157,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   if (next != nullptr) return can_afford(missing) ? download(*next) : kLookAtBudget;
   if (device_.node().revoked(status.signer))
     return {Errc::revoked, "the key that signed the release was revoked"};
+  DUNLIN_TRY(device_.check_would_start());
   end_download();
   // Store the list of working inputs now, because the agent may restart before it learns that the
   // installation has ended.
@@ -232,7 +234,7 @@ Duration Updates::switch_over(const update::Status& status) {
   if (!switch_at_) {
     switch_at_ = now + kReportWithin;
     note_working_inputs(status);
-    report("trying", "the device restarts with the new version");
+    report("trying", "the device tries the new version");
   }
   if (now < *switch_at_ && !device_.reports_delivered()) return kLookAtStatus;
   if (!ServiceManager::from_environment().reboot().ok()) device_.restart();

@@ -21,7 +21,7 @@ class FolderSlots : public Slots {
   // Returns why a newly installed slot must not start.
   virtual Result<void> check(const std::string& /*slot*/) const { return {}; }
   // Returns the folder from which the agent starts outside of a trial.
-  virtual std::string settle() { return top_ + "/current"; }
+  virtual std::string choose_folder() { return top_ + "/current"; }
 
   std::string running() const override { return running_; }
   Result<std::string> target() const override;

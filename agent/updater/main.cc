@@ -147,7 +147,7 @@ int guard(FolderSlots& slots, Installer& installer, std::vector<std::string> arg
     ::unsetenv("DUNLIN_UPDATE_STATUS");  // otherwise the agent would act on an outdated state
   }
   if (stopped) return 0;
-  become_agent(slots.settle(), std::move(arguments));
+  become_agent(slots.choose_folder(), std::move(arguments));
   return 1;
 }
 

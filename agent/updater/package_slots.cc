@@ -49,20 +49,36 @@ Result<void> check_files(const fs::path& folder, const update::Release& release)
   return {Errc::bad_hash, "the slot lacks files of its release"};
 }
 
-// Returns when this machine last changed a file, which for dpkg is the time of the installation.
-std::pair<time_t, long> changed_at(const std::string& path) {
-  struct stat file {};
-  (void)::stat(path.c_str(), &file);
-  return {file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
+// Returns whether a slot was written after dpkg has installed the package. dpkg sets a file's
+// modification time to that of the build, so we take the time of the change of its inode.
+bool is_later(const std::string& manifest, const std::string& program) {
+  struct stat slot {
+  }, package{};
+  if (::stat(manifest.c_str(), &slot) != 0 || ::stat(program.c_str(), &package) != 0) return false;
+  return std::pair(slot.st_mtim.tv_sec, slot.st_mtim.tv_nsec) >
+         std::pair(package.st_ctim.tv_sec, package.st_ctim.tv_nsec);
 }
 
-// An upgrade of the system may have taken away a library that the slot needs.
+// An upgrade of the system may have taken away a library that the slot needs. Ignores a signal and
+// a lack of memory, because these pass.
 Result<void> check_runs(const std::string& folder) {
-  DUNLIN_ASSIGN(const pid_t pid,
-                spawn({{folder + "/bin/dunlin-agent", "version"}, {}, -1, -1, STDERR_FILENO}));
+  const Result<pid_t> pid =
+      spawn({{folder + "/bin/dunlin-agent", "version"}, {}, -1, -1, STDERR_FILENO});
   int status = 0;
-  if (::waitpid(pid, &status, 0) == pid && status == 0) return {};
-  return {Errc::io, "its agent does not run on this system"};
+  const bool fails = pid.ok() ? ::waitpid(*pid, &status, 0) == *pid && WIFEXITED(status) &&
+                                    WEXITSTATUS(status) != 0
+                              : ::access((folder + "/bin/dunlin-agent").c_str(), X_OK) != 0;
+  if (fails) return {Errc::io, "its agent does not run on this system"};
+  return {};
+}
+
+// Deletes a folder, also if a hijacked agent has taken the permissions away.
+void remove_by_force(const fs::path& path, std::error_code& error) {
+  if (fs::is_directory(fs::symlink_status(path, error))) {
+    fs::permissions(path, fs::perms::owner_all, error);
+    for (const auto& each : fs::directory_iterator(path, error)) remove_by_force(each, error);
+  }
+  fs::remove(path, error);
 }
 
 }  // namespace
@@ -90,35 +106,43 @@ Result<void> PackageSlots::check(const std::string& slot) const {
   DUNLIN_ASSIGN(const update::Release release, update::open_release(manifest, trusted));
   if (release.target != target().value())
     return {Errc::untrusted, "the release is for " + release.target};
+  const bool is_older = update::is_older(release.version, package_.version);
   const bool is_wanted =
-      release.downgrade && changed_at(path) > changed_at(package_.prefix + "/bin/dunlin-agent");
-  if (update::is_older(release.version, package_.version) && !is_wanted)
-    return {Errc::untrusted, "the package is newer than version " + release.version};
+      (!is_older || release.downgrade) && is_later(path, package_.prefix + "/bin/dunlin-agent");
+  if (!update::is_older(package_.version, release.version) && !is_wanted)
+    return {Errc::exists, "the package is newer than the update to " + release.version};
   return check_files(folder, release);
 }
 
 // A power cut may leave any part of this. check() then fails again at the next start.
 Result<void> PackageSlots::reset() {
   std::error_code error;
-  fs::create_directory(top(), error);
-  for (const char* const name : {"trial", "b", "a", "current", "current.new"}) {
-    if (!error) fs::remove_all(top() + "/" + name, error);
-  }
+  remove_by_force(top(), error);
+  if (!error) fs::create_directory(top(), error);
   if (!error) fs::create_directory_symlink(package_.prefix, top() + "/a", error);
   if (error) return {Errc::io, top() + ": " + error.message()};
   return choose("a");
 }
 
-std::string PackageSlots::settle() {
+std::string PackageSlots::choose_folder() {
   const fs::path folder = current_in(top());
   std::error_code absent;
   Result<void> usable = check(folder.filename());
   if (usable.ok() && !fs::is_symlink(folder, absent)) usable = check_runs(folder);
+  if (usable.ok() && ::access(top().c_str(), W_OK) != 0) usable = os_error(top());
   if (usable.ok()) return folder;
+  update::Status last = status();
   if (fs::exists(folder, absent))
     std::fprintf(stderr, "updater: the package replaces the update: %s\n",
                  usable.error().context.c_str());
   const Result<void> done = reset();
+  // The rollout must not go on showing the device as updated.
+  if (last.state == "kept" && usable.error().code != Errc::exists) {
+    last.state = "failed";
+    last.detail = "the device has returned to its package: " + usable.error().context;
+  }
+  if (done.ok() && (last.state == "kept" || last.state == "failed"))
+    (void)update::replace_file(top() + "/update-status", update::write_status(last));
   if (done.ok()) return top() + "/a";
   std::fprintf(stderr, "updater: %s\n", done.error().context.c_str());
   return package_.prefix;

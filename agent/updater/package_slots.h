@@ -12,7 +12,7 @@ namespace dunlin::updater {
 class PackageSlots final : public FolderSlots {
  public:
   struct Package {
-    std::string prefix, version;  // such as /usr; only check() and settle() need these
+    std::string prefix, version;  // such as /usr; only check() and choose_folder() need these
     std::string authority_file;   // `dunlin join` writes the authority's id there, as root
   };
   PackageSlots(const Paths& paths, Package package)
@@ -24,11 +24,12 @@ class PackageSlots final : public FolderSlots {
   Result<std::string> target() const override;
   // Falls back to the agent's data directory if the device has joined with a bundle.
   Result<NodeId> authority() const override;
-  // Also refuses a release that is older than the package, unless it is a later downgrade.
+  // Returns `exists` if the package is newer. At the same version, and for a downgrade, the one
+  // that was installed later counts as newer.
   Result<void> check(const std::string& slot) const override;
   // Returns the current slot if it passes check() and runs here. Otherwise puts the package in its
   // place. Returns the package's prefix if even that fails.
-  std::string settle() override;
+  std::string choose_folder() override;
 
  private:
   Result<void> reset();

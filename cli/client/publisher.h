@@ -6,7 +6,8 @@
 
 namespace dunlin::cli {
 
-// Makes a release of its files, signs it as the operator, and uploads it to a gateway.
+// Makes a release of packages, an archive or an image, signs it as the operator, and uploads it to
+// a gateway.
 class Publisher {
  public:
   // Reads the operator's key from the fleet's folder.

@@ -66,9 +66,10 @@ Result<int> print_status(const NodeArguments& args) {
   }
   std::string text = headline_of(status) + "\n";
   json shown = status.at("problems");
-  // These notices explain why times are off, sinks wait or nothing arrives, and how to end that.
+  // These notices explain why times are off, or why sinks, peers or devices wait.
   for (const json& notice : status.value("notices", json::array())) {
-    if (notice.at("code") == "clock_unconfirmed" || notice.at("code") == "no_peers")
+    if (notice.at("code") == "clock_unconfirmed" || notice.at("code") == "no_peers" ||
+        notice.at("code") == "update_failed" || notice.at("code") == "rollout_paused")
       shown.push_back(notice);
   }
   for (const json& problem : shown) {

@@ -145,11 +145,15 @@ Result<int> roll_out(const NodeArguments& args, UpdateArguments given) {
                          {"rollback_after_seconds", Seconds(rollback_after).count()},
                          {"dry_run", true}};
   // The dry run shows a missing right before the long upload.
-  DUNLIN_ASSIGN(const nlohmann::json trial, call_gateway(args, "POST", "/v1/rollouts", rollout));
+  DUNLIN_ASSIGN(const nlohmann::json checked, call_gateway(args, "POST", "/v1/rollouts", rollout));
   DUNLIN_ASSIGN(const std::string folder,
                 find_fleet_folder(given.folder.empty() ? args.node.credentials : given.folder));
   DUNLIN_ASSIGN(const Publisher publisher, Publisher::open(args.node, folder));
-  name_skipped(trial.value("skipped", nlohmann::json::array()));
+  const nlohmann::json skipped = checked.value("skipped", nlohmann::json::array());
+  if (!skipped.empty() && scope.starts_with("device:"))
+    return {Errc::unsupported, skipped[0].at("why").get<std::string>()};
+  name_skipped(skipped);
+  note_empty_scope(args, given.scope);
   releases.clear();
   std::string summary;
   for (const auto& [target, path] : next.files) {
@@ -184,7 +188,7 @@ void add_update_command(CLI::App& app, Command& chosen) {
       ->required();
   given->scope.add_to(options, false);
   options.add_option("--class", given->device_class,
-                     "Update only devices with this [manage] class");
+                     "Update only devices with this [manage] class (default: all)");
   options.add_option("--first", given->first,
                      "This share of the devices tries the update first (default: 5%)");
   options.add_option("--failures", given->failures,

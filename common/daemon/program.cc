@@ -194,9 +194,10 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
       if (received == SIGUSR2) telemetry::set_level(config.log_level);
       if (received != SIGHUP) continue;
       (void)manager.reloading();
-      if (Result<Loaded> anew = load(program, path); anew.ok()) next = *std::move(anew);
+      Result<Loaded> anew = load(program, path);
+      if (anew.ok()) next = *std::move(anew);
       if (next) continue;
-      telemetry::error("not_reloaded", {{"config", path}});
+      telemetry::error("not_reloaded", {{"config", path}, {"error", anew.error().context}});
       reload_refused.request_stop();
       (void)manager.ready();
     }

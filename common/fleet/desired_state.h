@@ -31,7 +31,8 @@ inline constexpr char kClassCapability[] = "class/";
 inline constexpr char kTargetCapability[] = "target/";
 // A managed agent announces some addresses of its machine, separated by commas.
 inline constexpr char kAddressesCapability[] = "addresses/";
-// Returns whether a version is empty, or so old that it announces neither a target nor its stop.
+// Returns whether a version is unknown (empty), or so old that it announces neither a target nor
+// its stop.
 inline bool is_before_0_5(std::string_view version) {
   const std::string_view minor = version.substr(0, version.rfind('.'));
   return minor.size() <= 3 && minor < "0.5";

@@ -225,7 +225,7 @@ std::map<std::string, std::string> Plan::Rollout::releases() const {
   return all;
 }
 
-bool Plan::Rollout::addresses(const Device& device) const {
+bool Plan::Rollout::applies_to(const Device& device) const {
   const bool takes_any_class =
       device_class.empty() && update.manifest.find('=') != std::string::npos;
   return (takes_any_class || device_class == device.device_class) && device.is_in(scope);
@@ -247,8 +247,9 @@ Result<Update> Plan::Rollout::update_for(const Device& device) const {
       if ((target + "/").starts_with(prefix)) fitting.push_back(hash);
     }
   };
-  if (all.contains(device.target) || all.contains("")) {
-    fitting = {all.at(all.contains("") ? "" : device.target)};
+  const bool is_of_0_4 = all.contains("") && !device.target.starts_with("package/");
+  if (all.contains(device.target) || is_of_0_4) {
+    fitting = {all.at(is_of_0_4 ? "" : device.target)};
   } else if (device.target.empty()) {
     take("image/" + device.device_class + "/");
     if (fitting.empty()) take("archive/");
@@ -265,7 +266,7 @@ Result<Update> Plan::Rollout::update_for(const Device& device) const {
 
 const Plan::Rollout* Plan::rollout_for(const Device& device) const {
   const auto found = std::ranges::find_if(rollouts, [&](const Rollout& rollout) {
-    return rollout.addresses(device) && rollout.update_for(device).ok();
+    return rollout.applies_to(device) && rollout.update_for(device).ok();
   });
   return found == rollouts.end() ? nullptr : &*found;
 }
@@ -275,6 +276,7 @@ bool Plan::is_superseded(const Rollout& rollout) const {
   for (const Rollout* newer = rollouts.data(); newer != &rollout; ++newer) {
     if (newer->scope != rollout.scope || newer->device_class != rollout.device_class) continue;
     for (const auto& [target, hash] : newer->releases()) left.erase(target);
+    left.erase("");  // a rollout of 0.4.0 names no target
     if (left.empty()) return true;
   }
   return false;

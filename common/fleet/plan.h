@@ -23,7 +23,7 @@ inline constexpr char kReportConfig[] = "report-config";
 
 // Says why a rollout skips an agent that is too old to name its target.
 inline constexpr char kOldAgentAdvice[] =
-    "the device runs a version before 0.5.0; run the line that installs it once more, or roll out "
+    "the device runs a version before 0.5.0; run the install command on it again, or roll out "
     "only the archive or image that it has";
 
 using series::Label;
@@ -146,7 +146,7 @@ struct Plan {
     // Returns the hash of each release's manifest, by target.
     std::map<std::string, std::string> releases() const;
     // Returns whether the device has the rollout's scope and class.
-    bool addresses(const Device& device) const;
+    bool applies_to(const Device& device) const;
     // Returns the update with the release that fits the device. An error says why none does.
     Result<Update> update_for(const Device& device) const;
   };
@@ -158,7 +158,7 @@ struct Plan {
   std::vector<Label> labels = {};                // the oldest first
 
   bool empty() const;
-  // Returns the newest rollout that addresses the device and has a release for it, or null.
+  // Returns the newest rollout that applies to the device and has a release for it, or null.
   const Rollout* rollout_for(const Device& device) const;
   // Returns whether newer rollouts to the same scope and class cover all targets of one of ours.
   bool is_superseded(const Rollout& rollout) const;

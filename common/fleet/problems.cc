@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::size_t kShownDetailBytesMax = 300, kShownSeriesMax = 5;
 constexpr std::size_t kPlainSentenceBytesMax = 120;
-constexpr UtcMicros kStopShownFor = 7 * kUtcDay;  // from the start of the rollout
+constexpr UtcMicros kStopShownFor = 7 * kUtcDay;  // from the last failure
 
 std::string shown_detail(const std::string& detail) {
   return foreign_text(detail, kShownDetailBytesMax);
@@ -96,7 +96,8 @@ std::optional<Problem> firing_problem(const std::string& rule, const rules::Seri
   return make_problem("rule_firing", std::move(cause), {.since = since});
 }
 
-std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, UtcMicros now) {
+std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step,
+                                       UtcMicros now) {
   if (rollout.state.is_paused())
     return make_notice(
         "rollout_paused",
@@ -104,8 +105,11 @@ std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, UtcMicros n
             rollout.state.text() + ".",
         {.advice = "No further device updates until you run `dunlin rollout resume " +
                    rollout.update.rollout + "`."});
-  // The devices are back on their old version, so this only tells the operator what has happened.
-  if (rollout.state.reason.empty() || now > rollout.time + kStopShownFor) return std::nullopt;
+  // A device that fails returns to its old version, so this only tells the operator what has
+  // happened.
+  if (rollout.state.reason.empty() ||
+      now > std::max(rollout.time, step.last_failure) + kStopShownFor)
+    return std::nullopt;
   return make_notice("update_failed",
                      "The rollout " + rollout.update.rollout + " of version " + rollout.version +
                          " has stopped: " + rollout.state.reason + ".",

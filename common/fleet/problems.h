@@ -21,7 +21,8 @@ using FindWords = std::function<std::string(const std::string& series, const std
 std::optional<Problem> firing_problem(const std::string& rule, const rules::SeriesStates& series,
                                       const FindWords& find_words = {});
 // Returns a notice if the rollout is paused, or if failures have stopped it lately.
-std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, UtcMicros now);
+std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step,
+                                       UtcMicros now);
 // Returns the parts of the plan that a device has not carried out. Each problem names the device.
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now);
 

@@ -20,7 +20,10 @@ inline constexpr char kTablesCapability[] = "tables";
 // The kind of the reports that say why a device was away, and their subjects.
 inline constexpr char kAbsence[] = "absence";
 inline constexpr std::string_view kAbsenceCauses[] = {
-    "crashed", "rebooted", "reset", "stopped", "misconfigured", "unstartable", "disconnected"};
+    "crashed",       "rebooted",     "unclean_shutdown", "stopped",
+    "misconfigured", "start_failed", "disconnected"};
+// Begins the detail of a command or an update that the device refuses for this reason.
+inline constexpr char kWouldNotStart[] = "Dunlin would not start again with its configuration: ";
 inline constexpr int kRepeatedCrashes = 3;  // so many crashes in a row are a problem
 inline constexpr std::size_t kDetailBytesMax = 1024, kDataBytesMax = 32 * 1024;
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "common/base/text.h"
+
 namespace dunlin::fleet {
 
 namespace {
@@ -13,14 +15,20 @@ constexpr Duration kReturnTakes = std::chrono::minutes(5);
 constexpr Duration kOfferLasts = std::chrono::minutes(10);
 // A download that reports nothing for this long no longer keeps other devices waiting.
 constexpr Duration kDownloadCounts = std::chrono::hours(24);
+constexpr std::size_t kNamedMax = 3;  // the reason for a stop names so many devices
 constexpr std::string_view kPhases[] = {"waiting", "downloading", "trying",
                                         "kept",    "failed",      "skipped"};
 
-// Returns whether an agent before 0.5.0 has refused a release that cannot fit it.
-bool is_misfit(const Device& device, const Report& report) {
-  return device.target.empty() && report.state == "failed" &&
-         (report.detail.starts_with("this device does not run from") ||
-          report.detail.starts_with("the release is for "));
+// Returns why a device has refused a release through no fault of the release, or "". Agents of
+// 0.4.0 use most of these words too, so they never change.
+std::string reason_to_skip(const Device& device, const Report& report) {
+  const std::string& said = report.detail;
+  if (report.state != "failed") return "";
+  if (said.starts_with("this device does not run from") || said.starts_with("the release is for "))
+    return device.target.empty() ? kOldAgentAdvice
+                                 : "the device could not take this rollout; start a new one";
+  if (said.starts_with(kWouldNotStart)) return said;
+  return said.starts_with("version ") && said.ends_with("--downgrade if you mean it") ? said : "";
 }
 
 }  // namespace
@@ -35,7 +43,8 @@ Progress progress_of(const Plan::Rollout& rollout, const Device& device, Instant
     const Result<Update> update = rollout.update_for(device);
     return update.ok() ? Progress() : Progress{Phase::skipped, update.error().context};
   }
-  if (is_misfit(device, heard->report)) return {Phase::skipped, kOldAgentAdvice};
+  if (std::string why = reason_to_skip(device, heard->report); !why.empty())
+    return {Phase::skipped, std::move(why)};
   Progress progress{Phase::waiting, heard->report.detail, Duration(heard->report.number)};
   if (const auto* name = std::ranges::find(kPhases, heard->report.state); name != std::end(kPhases))
     progress.phase = static_cast<Phase>(name - std::begin(kPhases));
@@ -52,6 +61,7 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
   RolloutStep step;
   std::vector<NodeId> ready;  // node ids are hashes, so their order is a fair random sample
   std::vector<NodeId> sleeping;
+  std::vector<std::string> failed_on;
   std::size_t own = 0, own_ended = 0, busy = 0, busy_sleeping = 0;
   for (const auto& [node, device] : devices) {
     // A gateway offers the update only to the devices that it hears itself (`is_own`), but it
@@ -63,6 +73,11 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
     const Progress progress = progress_of(rollout, device, now.mono);
     const Phase phase = progress.phase;
     step.counts[phase] += 1;
+    if (phase == Phase::failed) {
+      const UtcMicros at = device.heard("update", rollout.update.rollout)->logged;
+      step.last_failure = std::max(step.last_failure, std::min(at, now.utc));
+      if (failed_on.size() < kNamedMax) failed_on.push_back(device.name);
+    }
     if (!is_own || phase == Phase::skipped) continue;
     own += 1;
     if (progress.over_budget) {
@@ -85,7 +100,8 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
   if (!rollout.state.has_stopped() &&
       static_cast<double>(failed) * 100 > rollout.failures_percent * static_cast<double>(decided))
     step.stop = "the update failed on " + std::to_string(failed) + " of " +
-                std::to_string(decided) + (decided == 1 ? " device" : " devices");
+                std::to_string(decided) + (decided == 1 ? " device" : " devices") + " (" +
+                joined(failed_on, ", ") + (failed > kNamedMax ? " and others)" : ")");
   if (rollout.state.has_stopped() || !step.stop.empty()) {
     step.offered.clear();
     return step;

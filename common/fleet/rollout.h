@@ -29,6 +29,7 @@ struct RolloutStep {
   std::set<NodeId> offered;             // the devices whose desired state has the update
   std::map<Phase, std::size_t> counts;  // the number of devices in each phase
   std::string stop;                     // if not empty: stop the rollout for good, for this reason
+  UtcMicros last_failure = 0;
 };
 
 // Decides which devices may update now. It depends only on the plan and the devices' reports, so a

@@ -20,8 +20,7 @@ void BrokerLink::up() {
   state_.connected = true;
   state_.resting = false;
   if (state_.connects++ == 0) state_.first_connected = steady_now();
-  if (const std::optional<Instant> since = std::exchange(down_since_, {}))
-    state_.last_outage = {steady_now(), steady_now() - *since, last_failure_};
+  if (state_.last_outage && !state_.last_outage->end) state_.last_outage->end = steady_now();
   state_.reason.clear();
   attempts_ = 0;
   told_at_.reset();
@@ -41,8 +40,8 @@ void BrokerLink::down(const Error& reason, Instant now) {
   }
   const std::lock_guard lock(mutex_);
   state_.resting = false;
-  state_.reason = last_failure_ = reason.context;
-  if (!down_since_) down_since_ = now;
+  if (!state_.last_outage || state_.last_outage->end) state_.last_outage = {now};
+  state_.reason = state_.last_outage->reason = reason.context;
   state_.failures[std::string(to_string(reason.code))] += 1;
   if (state_.connected) {
     state_.connected = false;

@@ -21,12 +21,13 @@ struct BrokerState {
   bool resting = false;        // an agent with a schedule has no connection, and nothing has failed
 
   Instant first_connected{};  // when the first connection since startup began
-  // The latest time without a connection that has ended. `reason` is that of its last failure.
+  // The latest time without a connection. `reason` is that of its last failure.
   struct Outage {
-    Instant end{};
-    Duration length{};
+    Instant begin{};
+    std::optional<Instant> end = {};  // nothing while it lasts
     std::string reason = {};
-  } last_outage = {};
+  };
+  std::optional<Outage> last_outage = {};
 
   bool missing() const { return configured && !connected && !resting; }
 };
@@ -51,8 +52,6 @@ class BrokerLink {
   std::uint64_t attempts_ = 0;  // failed attempts in a row
   std::string told_;            // the last logged reason
   std::optional<Instant> told_at_;
-  std::optional<Instant> down_since_;
-  std::string last_failure_;
   Duration silence_{0};  // interval until the same reason is logged again
 };
 

@@ -116,8 +116,10 @@ void FleetView::plan_rollouts(const Moment& now) {
 std::vector<Problem> FleetView::problems(const Moment& now) const {
   std::vector<Problem> all;
   for (const fleet::Plan::Rollout& rollout : plan.rollouts) {
-    if (!rollouts.contains(rollout.update.rollout)) continue;  // a newer one has replaced it
-    if (auto stopped = fleet::rollout_problem(rollout, now.utc)) all.push_back(*stopped);
+    const auto step = rollouts.find(rollout.update.rollout);
+    if (step == rollouts.end()) continue;  // a newer rollout has replaced this one
+    if (auto stopped = fleet::rollout_problem(rollout, step->second, now.utc))
+      all.push_back(*stopped);
   }
   for (const auto& [node, device] : devices) {
     std::ranges::move(fleet::device_problems(plan, device, now), std::back_inserter(all));

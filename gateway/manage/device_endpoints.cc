@@ -163,7 +163,7 @@ SqlResult rollout_report(const FleetView& view, const fleet::Plan::Rollout& roll
   const fleet::RolloutStep step = fleet::plan_rollout(view.plan, rollout, view.devices, now);
   for (const auto& [node, device] : view.devices) {
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
-    if (!took_part && !rollout.addresses(device)) continue;
+    if (!took_part && !rollout.applies_to(device)) continue;
     fleet::Progress progress = fleet::progress_of(rollout, device, now.mono);
     if (!took_part && progress.phase != fleet::Phase::skipped &&
         view.plan.rollout_for(device) != &rollout)

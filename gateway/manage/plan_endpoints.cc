@@ -217,7 +217,7 @@ Result<json> post_rollout(const Context& context, const PlanWriter& plan,
   json answer{{"skipped", json::array()}};
   DUNLIN_TRY(context.find<Controller>()->read_devices([&](const FleetView& view) {
     for (const auto& [node, device] : view.devices) {
-      if (!rollout.addresses(device)) continue;
+      if (!rollout.applies_to(device)) continue;
       const Result<fleet::Update> update = rollout.update_for(device);
       if (!update.ok())
         answer["skipped"].push_back({{"device", device.name}, {"why", update.error().context}});

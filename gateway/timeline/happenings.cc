@@ -106,7 +106,9 @@ std::string HappeningRecorder::return_text(const replication::NodeStatus& node) 
   const auto before = runs_.find(node.node);
   const bool kept_running =
       before != runs_.end() && before->second == node.run && node.run != Nonce();
-  return kept_running ? "Dunlin has not restarted meanwhile, so the link was interrupted." : "";
+  return kept_running
+             ? "Dunlin has not restarted meanwhile, so its link was interrupted, or it hung."
+             : "";
 }
 
 void HappeningRecorder::note_presence(const replication::NodeStatus& node, bool offline) {
@@ -269,6 +271,11 @@ void HappeningRecorder::note_reports(const FleetView& view) {
                  (state == "failed" || state == "expired" || state == "interrupted")) {
         entry.detail.insert(0, commands[report.subject]);
       } else if (report.kind == "update" && (state == "kept" || state == "failed")) {
+        const auto has_id = [&](const auto& each) { return each.update.rollout == report.subject; };
+        const auto rollout = std::ranges::find_if(view.plan.rollouts, has_id);
+        if (rollout == view.plan.rollouts.end() ||
+            fleet::progress_of(*rollout, device, now_.mono).phase == fleet::Phase::skipped)
+          continue;
         if (state == "kept") entry.severity.clear();
       } else if (report.kind == fleet::kAbsence &&
                  std::ranges::count(fleet::kAbsenceCauses, report.subject) > 0) {

@@ -116,9 +116,9 @@ function sentence(entry: Entry, many?: string): Child {
     case "device crashed": return ["Dunlin had crashed on ", device];
     case "device stopped": return ["Dunlin had been stopped on ", device];
     case "device rebooted": return [device, " has rebooted"];
-    case "device reset": return [device, " had lost power, or hung"];
+    case "device unclean_shutdown": return [device, " had lost power, or hung"];
     case "device misconfigured": return [device, " had a bad configuration"];
-    case "device unstartable": return ["Dunlin could not start on ", device];
+    case "device start_failed": return ["Dunlin could not start on ", device];
     case "device disconnected": return [device, " had no connection"];
     case "problem began":
       return [entry.severity === "notice" ? "A note about " : "A problem began on ", device];

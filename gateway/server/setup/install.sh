@@ -14,11 +14,13 @@ has() { command -v "$1" >/dev/null; }
 # offered PACKAGE ENDING prints the name of such a file of the server, or fails.
 offered() { echo "$checksums" | grep -o " $1_[^_]*_$2\$" | cut -c 2- | grep .; }
 
+rank() { echo "${1%%[!0-9.]*}" | { IFS=. read -r a b c _ && echo $(((${a:-0} * 1000 + ${b:-0}) * 1000 + ${c:-0})); }; }
+
 # is_upgrade VERSION FILE succeeds if the file's name has a higher version.
 is_upgrade() {
   new=${2#*_} new=${new%_*}
-  [ "$1" != "$new" ] && [ "$(printf '%s\n' "$1" "$new" | sort -t . -k 1,1n -k 2,2n -k 3,3n | tail -n 1)" = "$new" ] && return
-  [ "$1" = "$new" ] || echo "This device keeps version $1, which is newer than the server's $new."
+  [ "$(rank "$new")" -le "$(rank "$1")" ] || return 0
+  [ "$(rank "$new")" = "$(rank "$1")" ] || echo "This device keeps version $1 installed, which is newer than the server's $new."
   return 1
 }
 
@@ -95,9 +97,11 @@ upgrade_archive() {
   sync
   mv -T /opt/dunlin/current.new /opt/dunlin/current 2>/dev/null || ln -sfn $slot /opt/dunlin/current
   sync
-  for pid in $(grep -ls '/opt/dunlin/[ab]/lib/dunlin/dunlin-agent' /proc/[0-9]*/maps | cut -d / -f 3); do
+  top=$(readlink -f /opt/dunlin)
+  grep -ls "$top/[ab]/lib/dunlin/dunlin-agent" /proc/[0-9]*/maps | cut -d / -f 3 | while read -r pid; do
     kill "$pid" || true
-    while grep -qs /opt/dunlin/ "/proc/$pid/maps"; do sleep 1; done
+    for _ in $(seq 30); do ! grep -qs "$top/" "/proc/$pid/maps" || sleep 1; done
+    ! grep -qs "$top/" "/proc/$pid/maps" || kill -KILL "$pid"
   done
 }
 
@@ -123,6 +127,7 @@ ExecStart=$run
 ExecReload=/bin/sh -c 'kill -HUP \$MAINPID'
 Restart=always
 RestartSec=2s
+WatchdogSec=60s
 NoNewPrivileges=yes
 ProtectSystem=full
 ProtectHome=read-only

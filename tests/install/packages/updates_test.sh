@@ -116,7 +116,7 @@ done
 roll_out "$(next 3)" --first 100% --healthy-for 3s
 patiently count_in kept 3
 all_run "$(next 3)"
-for each in "${devices[@]}"; do has_reported "$each" "subject = 'reset'"; done
+for each in "${devices[@]}"; do has_reported "$each" "subject = 'unclean_shutdown'"; done
 ok "power cuts during the installation and the trial leave working agents, which take the next rollout"
 
 quietly inside dunlin command run archive,bookworm,trixie reboot --timeout 3m
@@ -132,8 +132,10 @@ echo 'intervall = 1' | on trixie tee /etc/dunlin/agent.d/typo.toml >/dev/null
 on trixie sh -ec 'rm /etc/dunlin/agent.d/typo.toml; systemctl reload dunlin-agent'
 on trixie sh -ec 'printf "#!/bin/sh\ntouch /var/lib/dunlin-agent/hijacked\n" >/tmp/evil; chmod +x /tmp/evil
   for each in /var/lib/dunlin-agent/slots/current/bin/*; do cp --remove-destination /tmp/evil "$each"; done
+  chmod -R a-w /var/lib/dunlin-agent/slots
   systemctl reload dunlin-agent; systemctl restart dunlin-agent; test ! -e /var/lib/dunlin-agent/hijacked'
 patiently runs trixie "$version"
+patiently count_in failed 1
 ok "nobody runs a slot that was changed, and the package takes its place"
 
 rerun() { quietly on "$1" sh -ec "$(inside dunlin fleet token --install)"; }

@@ -84,6 +84,29 @@ TEST_F(Absence, ABadConfigurationIsReportedWhenTheDeviceReturns) {
   EXPECT_TRUE(has("/v1/timeline", "\"misconfigured\""));
 }
 
+TEST_F(Absence, ADeviceThatWouldNotStartAgainRefusesToRestart) {
+  std::ofstream(shed_.config(), std::ios::app) << "\n[manage]\nenabeld = true\n";
+  for (const char* const command : {"restart", "reboot"})
+    EXPECT_THAT(desk_.gateway.dunlin({"command", "run", "shed", command}).text,
+                HasSubstr("enabeld"));
+  EXPECT_EQ(shed_.events("started").size(), 1U);
+}
+
+TEST_F(Absence, AnOutageIsReportedAlthoughTheDeviceWasRestartedMeanwhile) {
+  shed_.stop();
+  ASSERT_TRUE(has("/v1/timeline", "\"offline\""));
+  shed_.configure(
+      [](auto& options) { options.environment = {"DUNLIN_BROKER__URL=mqtts://127.0.0.1:1"}; });
+  DUNLIN_ASSERT_OK(shed_.start());
+  ASSERT_TRUE(test::after_replication([&] {
+    return read_small_file(shed_.data_dir() + "/last-run")->find("outage=\n") == std::string::npos;
+  }));
+  shed_.kill();
+  shed_.configure([](auto& options) { options.environment = {}; });
+  DUNLIN_ASSERT_OK(shed_.start());
+  EXPECT_TRUE(has("/v1/timeline", "could not reach the broker"));
+}
+
 TEST_F(Absence, RepeatedCrashesAreAProblemAndTheLogSurvivesThem) {
   ASSERT_EQ(desk_.gateway.dunlin({"command", "run", "shed", "last-words"}).code, 1);
   crash(SIGSEGV);

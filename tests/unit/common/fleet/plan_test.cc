@@ -175,7 +175,7 @@ TEST_F(RolloutTest, DevicesThatNeverBeginOrNeverFinishTheirDownloadPassTheirPlac
 TEST_F(RolloutTest, ADeviceThatFallsSilentCountsAsFailed) {
   reports(1, "trying");
   EXPECT_EQ(step(10min).stop, "");
-  EXPECT_EQ(step(11min).stop, "the update failed on 1 of 2 devices");
+  EXPECT_EQ(step(11min).stop, "the update failed on 1 of 2 devices (pump)");
   EXPECT_THAT(step(11min).offered, ElementsAre());
 }
 
@@ -205,7 +205,7 @@ TEST_F(RolloutTest, APauseLetsNoDeviceBeginAndTheOthersFinish) {
 TEST_F(RolloutTest, FailuresStopAPausedRollout) {
   plan_.rollouts.back().state = fleet::RolloutState::decode("paused by ada");
   reports(1, "failed");
-  EXPECT_EQ(step().stop, "the update failed on 1 of 2 devices");
+  EXPECT_EQ(step().stop, "the update failed on 1 of 2 devices (pump)");
 }
 
 TEST_F(RolloutTest, ANewerRolloutTakesTheDevices) {

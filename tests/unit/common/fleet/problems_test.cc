@@ -44,17 +44,17 @@ TEST(ManageProblems, AStoppedRolloutLeavesNoProblem) {
   Plan::Rollout& rollout = plan.rollouts.emplace_back(Plan::Rollout{{"r1"}, "fleet", "pi", "0.3"});
   rollout.time = now.utc;
   Device pump{{{1}}, "pump", "north", "pi", "0.2.0", true, true};
-  EXPECT_FALSE(rollout_problem(rollout, now.utc));
+  EXPECT_FALSE(rollout_problem(rollout, {}, now.utc));
   pump.hear({"update", "r1", "failed", "no room"}, 1, now);
   EXPECT_EQ(device_problems(plan, pump, now).at(0).code, "update_failed");
   rollout.state = RolloutState::decode("paused by ada");
-  EXPECT_EQ(rollout_problem(rollout, now.utc)->code, "rollout_paused");
+  EXPECT_EQ(rollout_problem(rollout, {}, now.utc)->code, "rollout_paused");
   rollout.state = RolloutState::decode("the update failed on 1 of 1 device");
-  EXPECT_EQ(rollout_problem(rollout, now.utc)->severity, Problem::Severity::notice);
-  EXPECT_FALSE(rollout_problem(rollout, now.utc + 8 * kUtcDay));
+  EXPECT_EQ(rollout_problem(rollout, {}, now.utc)->severity, Problem::Severity::notice);
+  EXPECT_FALSE(rollout_problem(rollout, {}, now.utc + 8 * kUtcDay));
   EXPECT_TRUE(device_problems(plan, pump, now).empty());
   rollout.state = RolloutState::decode("stopped by ada");
-  EXPECT_FALSE(rollout_problem(rollout, now.utc));
+  EXPECT_FALSE(rollout_problem(rollout, {}, now.utc));
 }
 
 TEST(ManageProblems, RepeatedCrashesAreAProblemForADayOrUntilARestart) {
@@ -102,7 +102,11 @@ TEST(MixedRollout, EachDeviceTakesTheReleaseThatFitsAndTheOthersAreSkipped) {
            1, now);
   EXPECT_EQ(progress_of(plan.rollouts[0], old, now.mono).phase, Phase::skipped);
   EXPECT_EQ(plan_rollout(plan, plan.rollouts[0], {{old.node, old}}, now).stop, "");
+  old.target = "package/amd64";  // the operator has followed the advice
   EXPECT_TRUE(device_problems(plan, old, now).empty());
+  old.hear({"update", "new", "failed", "version 1 is older than 2; use --downgrade if you mean it"},
+           2, now);
+  EXPECT_EQ(progress_of(plan.rollouts[0], old, now.mono).phase, Phase::skipped);
 }
 
 }  // namespace
