@@ -12,9 +12,16 @@ import subprocess
 import sys
 from pathlib import Path
 
-RIVALS = {"influxdb": "InfluxDB 1.6", "victoria": "VictoriaMetrics", "pipe": "plain MQTT with an SQLite outbox"}
+RIVALS = {"vmagent": "vmagent 1.79, through an outage of six hours", "influxdb": "InfluxDB 1.6",
+          "victoria": "VictoriaMetrics 1.79", "pipe": "plain MQTT with an SQLite outbox"}
 # The rival, the run, its figure, and the label. More is better only for the unit 1/s.
 ROWS = [
+    ("vmagent", "outage", "outage_newest_after", "on return: time to the newest reading"),
+    ("vmagent", "outage", "outage_backlog_after", "on return: time to the whole backlog"),
+    ("vmagent", "outage", "outage_link_for_a_reading", "on return: bytes sent for a reading"),
+    ("vmagent", "outage", "outage_memory", "offline: memory"),
+    ("vmagent", "outage", "outage_processor_time", "offline: processor time"),
+    ("vmagent", "outage", "outage_written_for_a_reading", "offline: bytes written for a reading"),
     ("influxdb", "home", "home_deleted_dashboard", "a home after a month: dashboard"),
     ("influxdb", "home", "home_disk_for_a_point", "the home: disk for a point"),
     ("influxdb", "home", "home_processor_time_for_a_request", "the home: processor time for a request"),
@@ -39,6 +46,7 @@ def commands(programs):
     replicate = [programs / "dunlin-bench", "replicate", "--against", "pipe"]
     return {**{part: [sys.executable, "-m", "tests.bench.influxdb", programs, part]
                for part in ("home", "fleet", "ingest", "single")},
+            "outage": [sys.executable, "-m", "tests.bench.outage", programs],
             "batches": [*replicate, "--batch", "1000"],
             "trickle": [*replicate, "--mode", "trickle", "--readings", "100"]}
 
@@ -65,9 +73,9 @@ def text(x, line, words, anchor="start", style=""):
 
 
 def draw_row(line, label, ours, theirs):
-    """Draws a bar whose length is the logarithm of the ratio."""
+    """Draws a bar whose length is the logarithm of the ratio, as far as the chart has room."""
     ratio = (theirs["value"] / ours["value"]) ** (-1 if ours["unit"] == "1/s" else 1)
-    length, wins = PER_DOUBLING * math.log2(ratio), ratio >= 1
+    length, wins = min(max(PER_DOUBLING * math.log2(ratio), -100), 180), ratio >= 1
     return [text(24, line, label), text(385, line, amount(ours), "end"), text(470, line, amount(theirs), "end"),
             f'<rect x="{AXIS + min(length, 0):.0f}" y="{line * LINE - 12}" width="{max(abs(length), 1):.0f}" '
             f'height="15" fill="{GOOD if wins else BAD}"/>',

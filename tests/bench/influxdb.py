@@ -358,7 +358,7 @@ def fleet(options):
                 "influxdb", at_most=1.5)
         for each in both:
             figure("fleet_written_for_a_reading", each.name, (each.written_bytes() - before[each][1]) / lone / 1000,
-                   "kB", at_most={"dunlin": 24}.get(each.name))
+                   "kB", at_most={"dunlin": 13}.get(each.name))
         done = threading.Event()
         noise = threading.Thread(target=stations.send_noise, args=[done])
         noise.start()
