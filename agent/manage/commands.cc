@@ -70,7 +70,8 @@ Result<void> reboot_machine() {
       run_to_its_end({"reboot", {"/bin/sh", "-c", command}, std::chrono::seconds(10)}, {});
   // The shutdown may end the command before it returns.
   if (ended.state == "done" || ended.detail.starts_with("killed by signal")) return {};
-  return {Errc::io, command + ": " + ended.detail};
+  return {Errc::io,
+          "the machine does not allow the reboot; `" + command + "` gave: " + ended.detail};
 }
 
 // Returns how far the clocks of all connected gateways are ahead of ours. One gateway with a fast

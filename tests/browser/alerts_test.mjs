@@ -151,7 +151,7 @@ scenario('a paused rollout reaches no device until it is resumed', async (fleet,
   await Promise.all([late.stop(), away.stop()]);
   await connected(1);
   const page = await browser.open(`${gateway.url}#/rollouts`);
-  await shows(page, '.copyable code', /^dunlin rollout start/);
+  await shows(page, '.copyable code', /^sudo dunlin rollout start/);
   const { id } = await post(gateway.port, '/v1/rollouts', { scope: 'fleet', version: '9.0',
     manifest: 'ab'.repeat(32), first_percent: 100, failures_percent: 100 });
   const counts = (failed) => shows(page, '.rollout-legend li',

@@ -29,7 +29,11 @@ said() { grep -qF "$1" "$work/said" || { cat "$work/said" && fail "this is not s
 ok() { printf '%4d s  ok: %s\n' "$SECONDS" "$1"; }
 on() { DUNLIN_CONTAINER=$(init_of "${machines[$1]}") inside "${@:2}"; }  # DEVICE COMMAND...
 sql() { inside dunlin sql --format csv "$1" | tail -n +2 | tr -d '\r'; }
-patiently() { for _ in {1..240}; do "$@" &>"$work/said" && return || sleep 0.5; done; cat "$work/said"; inside dunlin rollout list ${rollout:+"$rollout"}; fail "$*"; }
+patiently() {
+  for _ in {1..240}; do if "$@" &>"$work/said"; then return; else sleep 0.5; fi; done
+  cat "$work/said" && inside dunlin rollout list ${rollout:+"$rollout"}
+  fail "$*"
+}
 runs() { inside dunlin device list "$1" -o csv | grep ",up,.*,$2,"; }  # DEVICE VERSION
 all_run() { for each in "${devices[@]}"; do patiently runs "$each" "$1"; done; }
 count_in() { [[ $(inside dunlin rollout list "$rollout" -o csv | grep -c ",$1,") == "$2" ]]; }  # STATE COUNT
@@ -73,6 +77,7 @@ roll_out() {  # VERSION OPTION...
 
 version=$(dpkg-deb -f build/packages/dunlin_*.deb Version) architecture=$(dpkg --print-architecture)
 next() { echo "${version%.*}.$((${version##*.} + $1))"; }
+# shellcheck disable=SC2016  # the inner shell makes the token
 quietly inside sh -ec 'apt-get update && apt-get install -y ./dunlin_*.deb ./dunlin-agent_*.deb ./dunlin-gateway_*.deb
   mkdir first && cp dunlin_* dunlin-agent_* first && dunlin server && dunlin server offer first/*.tar.gz
   dunlin join "$(dunlin fleet token)" --dir /srv/by-hand --name by-hand'
@@ -130,6 +135,7 @@ ok "the desk reboots them, and they keep their version"
 echo 'intervall = 1' | on trixie tee /etc/dunlin/agent.d/typo.toml >/dev/null
 ! on trixie systemctl reload dunlin-agent 2>/dev/null || fail "a reload hides a wrong configuration"
 on trixie sh -ec 'rm /etc/dunlin/agent.d/typo.toml; systemctl reload dunlin-agent'
+# shellcheck disable=SC2016  # the inner shell expands the variable
 on trixie sh -ec 'printf "#!/bin/sh\ntouch /var/lib/dunlin-agent/hijacked\n" >/tmp/evil; chmod +x /tmp/evil
   for each in /var/lib/dunlin-agent/slots/current/bin/*; do cp --remove-destination /tmp/evil "$each"; done
   chmod -R a-w /var/lib/dunlin-agent/slots

@@ -189,7 +189,8 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
       capabilities.push_back("inputs/line_protocol");
     }
     json::array_t announced = node["capabilities"];
-    std::erase_if(announced, [](const std::string& each) { return each.starts_with("addresses/"); });
+    std::erase_if(announced,
+                  [](const std::string& each) { return each.starts_with("addresses/"); });
     EXPECT_EQ(json(announced), capabilities);
     if (node["role"] == "gateway") continue;
     EXPECT_EQ(node["cell"], "default");

@@ -380,7 +380,7 @@ def a_rollout_skips_a_board_and_another_board_replaces_it(fleet, server):
     for name in "node_disk_free_bytes", "node_bytes_written_total", "node_link_used_bytes":
         same(name, metric(server, name, old), [])
     rollout = server.ask("/v1/rollouts", {"scope": "fleet", "manifest": "0" * 64})["id"]
-    same("states", {each["state"] for each in server.records(f"/v1/rollouts?id={rollout}")}, {"unsupported"})
+    same("states", {each["state"] for each in server.records(f"/v1/rollouts?id={rollout}")}, {"skipped"})
     same("waiting", server.records("/v1/rollouts")[0]["waiting"], 0)
     server.dunlin("device", "replace", "well", "spare")
     fleet.shows(old.select("count(*)"), [[2]])
