@@ -142,6 +142,8 @@ scenario('a list of many alerts is short, and an edit keeps the output', async (
 
 // These agents run from no archive, so each fails as soon as it gets the update.
 scenario('a paused rollout reaches no device until it is resumed', async (fleet, browser) => {
+  // The agents claim to take updates, but have no updater. So each update fails.
+  process.env.DUNLIN_TARGET = 'archive/test';
   const gateway = await fleet.gateway();
   const [, late, away] =
     await Promise.all(['early', 'late', 'away'].map((name) => fleet.agent(name)));
@@ -157,7 +159,7 @@ scenario('a paused rollout reaches no device until it is resumed', async (fleet,
   const counts = (failed) => shows(page, '.rollout-legend li',
     ['0 updated', `${failed} failed`, '0 in progress', `${3 - failed} waiting`]);
   await counts(1);
-  await shows(page, '.rollout-failures li', /does not run from an image.*1 deviceearly$/);
+  await shows(page, '.rollout-failures li', /cannot update itself.*1 deviceearly$/);
   await isAccessible(page);
 
   await click(page, 'Pause');

@@ -77,7 +77,8 @@ scenario('the timeline tells each story once, across restarts', async (fleet, br
     .map(({ action, detail }) => `${action} ${detail}`.trim());
   assert.deepEqual(story('rule'), ['set water.level > 9', 'set water.level > 5', 'removed']);
   assert.deepEqual(story('silence'), ['silenced for 2 hours: rain', 'ended']);
-  assert.deepEqual(story('device'), ['appeared default', 'offline', 'online']);
+  assert.deepEqual(story('device'),
+    ['appeared default', 'offline Dunlin was stopped, or the machine was shut down.', 'online']);
   assert.match(story('alert').join('\n'), /^fired .*\(left\).* 6.*\nended .*$/);
   assert.match(story('setting').join('\n'), /^set loud\nrefused .*\nremoved$/);
   assert.equal(story('program').length, 2);
