@@ -63,7 +63,7 @@ class Edge(Server):
         self.start()
 
     def start(self):
-        self.process = self.agent.start().process if self.name == "dunlin" else self.rig.start(
+        self.process = self.agent.start().process if self.centre.gateway else self.rig.start(
             "edge", "vmagent", f"-httpListenAddr=127.0.0.1:{self.port}", f"-remoteWrite.tmpDataPath={self.data}",
             f"-remoteWrite.url=http://127.0.0.1:{self.link_port}/api/v1/write")
         self.rig.await_port(self.port)
