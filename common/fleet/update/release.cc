@@ -181,6 +181,8 @@ Result<Release> read_release(ByteView manifest) {
   return read_body(envelope.body);
 }
 
+// Gateways skip a device by the first and the last of these texts (rollout.cc), so keep their
+// words.
 Result<void> check_succeeds(const Release& release, const Running& running) {
   if (release.target != running.target)
     return {Errc::untrusted,

@@ -128,7 +128,7 @@ class HistoryDamageTest : public testing::Test {
     EXPECT_EQ(lost->size(), 0U);
     EXPECT_EQ(named, count);
     EXPECT_EQ(expired, 350U);
-    EXPECT_LE(count * 52 / 8, 128U * 1024);
+    EXPECT_LE(count * 52 / 8, 64U * 1024);
     EXPECT_EQ(store_->arrivals().running(), kRunning);
     return count;
   }
@@ -209,7 +209,7 @@ TEST_F(HistoryDamageTest, ASectorOfFourPagesCostsLittle) {
     overwrite(path_, at, std::string(4 * kPage, '\0'));
     open();
     scrub();
-    EXPECT_LE(ask().value_or(written_).size() * 52 / 8, 128U * 1024);
+    EXPECT_LE(ask().value_or(written_).size() * 52 / 8, 64U * 1024);
   }
 }
 
