@@ -142,7 +142,7 @@ Result<std::vector<StoredSeries>> Resolver::related(const Catalog::Log& log,
 
 // ---- where duplicates may be ----
 
-Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
+std::vector<std::uint64_t> Resolver::definitions_with_points(const Catalog::Log& log) const {
   std::vector<std::uint64_t> points;
   const auto& streams = all_.table ? catalog_.tables() : catalog_.streams();
   if (!all_.stream) {
@@ -152,7 +152,12 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
   }
   std::erase_if(points,
                 [&log](std::uint64_t id) { return !log.definitions->at(id)->has_points(); });
-  if (points.empty()) return {};
+  return points;
+}
+
+// On a gateway, this reads only the index, and so lists the segments of all streams.
+Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
+  if (definitions_with_points(log).empty()) return {};
   const auto anchored = [&log](const std::string& extreme) {
     const std::string column = "time_" + extreme;
     if (log.boots->by_number.empty()) return column;
@@ -161,19 +166,40 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
   };
   DUNLIN_ASSIGN(
       storage::Statement select,
-      snapshot_.db->cached("SELECT id, first, last, streams, " + anchored("min") + ", " +
+      snapshot_.db->cached("SELECT id, first, last, " + anchored("min") + ", " +
                            anchored("max") + " FROM segments s INDEXED BY " +
                            (catalog_.has_history() ? "segments_head" : "segments_by_log") +
                            " WHERE compacted = 0 AND log = ?1 AND first <= ?2"));
   select.with(log.id, log.last);
   DUNLIN_FOR_EACH_ROW(select) {
-    DUNLIN_ASSIGN(const bool has, has_stream(select.blob(3), points));
     const Interval entries{storage::loaded(select.integer(1)), storage::loaded(select.integer(2))};
-    if (has)
-      out.mixed.push_back(
-          {{select.integer(4), select.integer(5)}, {&log, select.integer(0), entries}});
+    out.mixed.push_back(
+        {{select.integer(3), select.integer(4)}, {&log, select.integer(0), entries}});
   }
   return {};
+}
+
+// Returns whether a source has points of the stream, and overlaps some times.
+Result<bool> Resolver::overlaps(const Mixed& source, TimeSpan times) {
+  if (!source.times.overlaps(times)) return false;
+  if (!source.chunk && !source.has_points) {
+    DUNLIN_ASSIGN(storage::Statement select,
+                  snapshot_.db->cached("SELECT streams FROM segments WHERE id = ?1"));
+    DUNLIN_TRY(select.with(source.segment.id).step());
+    DUNLIN_ASSIGN(source.has_points,
+                  has_stream(select.blob(0), definitions_with_points(*source.segment.log)));
+  }
+  return source.has_points.value_or(true);
+}
+
+// Does the same for all sources of a device, except the one with the key `own`.
+Result<bool> Resolver::overlaps(const Device& device, TimeSpan times, std::int64_t own) {
+  for (const Mixed& each : device.mixed) {
+    if (each.key() == own) continue;
+    DUNLIN_ASSIGN(const bool found, overlaps(each, times));
+    if (found) return true;
+  }
+  return false;
 }
 
 Result<const Resolver::Device*> Resolver::listed_device(const Catalog::Log& log) {
@@ -219,17 +245,20 @@ Result<void> Resolver::decode_neighbour(const Chunk& chunk, const WantedFields& 
 
 Result<void> Resolver::decode(const Mixed& source, const WantedFields& wanted, SegmentRows& out) {
   if (source.chunk) return decode_neighbour(*source.chunk, wanted, out);
-  const auto& [log, id, entries] = source.segment;
+  auto [log, id, entries, body] = source.segment;
   ScanCache* const cache = wanted.stream ? snapshot_.cache.get() : nullptr;
   if (cache == nullptr || cache->find(id) == nullptr) {
-    DUNLIN_ASSIGN(storage::Statement select,
-                  snapshot_.db->cached("SELECT body FROM segments WHERE id = ?1"));
-    DUNLIN_ASSIGN(const bool found, select.with(id).step());
-    if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
+    storage::Statement select;
+    if (body.empty()) {
+      DUNLIN_ASSIGN(select, snapshot_.db->cached("SELECT body FROM segments WHERE id = ?1"));
+      DUNLIN_ASSIGN(const bool found, select.with(id).step());
+      if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
+      body = select.blob(0);
+    }
     if (cache == nullptr || !cache->wants(id))
-      return out.decode(select.blob(0), *log, entries.first, entries.last, wanted);
+      return out.decode(body, *log, entries.first, entries.last, wanted);
     const auto whole = std::make_shared<SegmentRows>();
-    DUNLIN_TRY(whole->decode(select.blob(0), *log, entries.first, entries.last, {.entries = true}));
+    DUNLIN_TRY(whole->decode(body, *log, entries.first, entries.last, {.entries = true}));
     cache->add(id, whole);
   }
   out.select(cache->find(id), wanted);
@@ -300,7 +329,9 @@ Result<void> Resolver::add_mixed(const Device& device, std::span<const Extent> e
   TimeSpan times;
   for (const Extent& each : extents) times.extend(each.times);
   for (auto other = device.mixed.rbegin(); other != device.mixed.rend(); ++other) {
-    if (other->key() == own || !other->times.overlaps(times)) continue;
+    if (other->key() == own) continue;
+    DUNLIN_ASSIGN(const bool near, overlaps(*other, times));
+    if (!near) continue;
     DUNLIN_ASSIGN(const auto theirs, digest_of(*other));
     const auto is_shared = [&theirs](const Extent& ours) {
       auto same = std::ranges::lower_bound(theirs->extents, ours.series, {}, &Extent::series);
@@ -317,9 +348,8 @@ Result<void> Resolver::add_mixed(const Device& device, std::span<const Extent> e
 Result<void> Resolver::add_mixed(const StoredSeries& series, TimeSpan times, Neighbours& out) {
   if (!head_) return {};
   DUNLIN_ASSIGN(const Device* const device, listed_device(*series.log));
-  if (std::ranges::none_of(device->mixed,
-                           [times](auto& each) { return each.times.overlaps(times); }))
-    return {};
+  DUNLIN_ASSIGN(const bool near, overlaps(*device, times, 0));
+  if (!near) return {};
   DUNLIN_ASSIGN(const std::optional<storage::SeriesInfo> info, history_.series(series.id));
   if (!info) return {Errc::corrupt, "a series of the history is missing"};
   DUNLIN_ASSIGN(const auto outcomes, outcomes_of(*series.log, *series.shape, info->key.tags));
@@ -361,10 +391,9 @@ Result<bool> Resolver::has_unique_times(const HeadSegment& segment, const Segmen
     }
   }
   DUNLIN_ASSIGN(const Device* const device, listed_device(*segment.log));
-  return !device->compacted.overlaps(times) &&
-         std::ranges::none_of(device->mixed, [&](const Mixed& other) {
-           return other.times.overlaps(times) && other.key() != segment.id;
-         });
+  if (device->compacted.overlaps(times)) return false;
+  DUNLIN_ASSIGN(const bool shared, overlaps(*device, times, segment.id));
+  return !shared;
 }
 
 Result<void> Resolver::add_neighbours(const Mixed& own, Neighbours& out) {

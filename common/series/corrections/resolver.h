@@ -15,6 +15,7 @@ struct HeadSegment {
   const Catalog::Log* log = nullptr;
   std::int64_t id = 0;
   Interval entries = {};
+  ByteView body = {};  // empty unless the caller has it at hand
 };
 
 // Turns readings as they were written into readings as queries show them: it leaves out revoked
@@ -69,6 +70,7 @@ class Resolver {
     TimeSpan times;
     HeadSegment segment = {};
     std::shared_ptr<const Chunk> chunk = {};
+    mutable std::optional<bool> has_points = {};  // of the stream; see overlaps()
     std::int64_t key() const { return chunk ? -chunk->info.id : segment.id; }
   };
   struct Device {
@@ -99,7 +101,10 @@ class Resolver {
 
   Device& device_of(const Catalog::Log& log);
   Result<const Device*> listed_device(const Catalog::Log& log);
+  std::vector<std::uint64_t> definitions_with_points(const Catalog::Log& log) const;
   Result<void> list_segments(const Catalog::Log& log, Device& out);
+  Result<bool> overlaps(const Mixed& source, TimeSpan times);
+  Result<bool> overlaps(const Device& device, TimeSpan times, std::int64_t own);
   Result<void> list_joined(Device& device, const Catalog::Stream& stream);
   Result<std::vector<std::uint64_t>> outcomes_of(const Catalog::Log& log,
                                                  const Catalog::Shape& shape,

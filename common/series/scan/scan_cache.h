@@ -1,7 +1,7 @@
 #pragma once
 
-#include <map>
 #include <memory>
+#include <unordered_map>
 
 #include "common/series/scan/head_index.h"
 #include "common/series/scan/segment_rows.h"
@@ -34,7 +34,7 @@ class ScanCache {
     int asked = 0;
     std::shared_ptr<const SegmentRows> rows = {};
   };
-  std::map<std::int64_t, Segment> segments_;
+  std::unordered_map<std::int64_t, Segment> segments_;
   std::size_t bytes_ = 0;
   std::shared_ptr<const HeadIndex> older_heads_;  // null once a scan has asked for the index
   std::optional<HeadIndex> heads_;

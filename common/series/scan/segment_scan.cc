@@ -51,7 +51,9 @@ Result<void> SegmentScan::prepare() {
            " BETWEEN ifnull(pivot, -9223372036854775808) AND ?10 AND" + selected +
            " ORDER BY 5 DESC, first";
   } else {
-    sql += " FROM" + table + " WHERE" + selected + " ORDER BY log, first, last";
+    // A short body lies on the page of its row, and a second query would cost more than its copy.
+    sql += ", iif(length(body) < 400, body, NULL) FROM" + table + " WHERE" + selected +
+           " ORDER BY log, first, last";
   }
   DUNLIN_ASSIGN(segments_, snapshot.db->cached(sql));
   return {};
@@ -176,7 +178,8 @@ Result<bool> SegmentScan::next_segment() {
     const std::int64_t id = segments_.integer(0);
     if (id == source_) return true;
     source_ = 0;
-    DUNLIN_TRY(index_.decode({source_log_, id, entries}, rows_));
+    const ByteView body = enough_ ? ByteView() : segments_.blob(4);
+    DUNLIN_TRY(index_.decode({source_log_, id, entries, body}, rows_));
     source_ = id;
     return true;
   }
