@@ -52,13 +52,13 @@ class HeapWatch::Thread {
   }
 
   void look_at(HeapWatch& watch) {
-    const std::int64_t used = sqlite3_memory_used(), growth = used - watch.began_with_;
-    if (growth <= kGrowthMax) return;
+    if (sqlite3_memory_used() - watch.began_with_ <= kGrowthMax) return;
     watch.exceeded_ = true;
     const bool unresponsive = watch.interrupting_.exchange(true);
-    if (!unresponsive || growth <= kUnresponsiveGrowthMax || hosts_limits_) return;
+    if (!unresponsive || hosts_limits_) return;
     hosts_limits_ = {sqlite3_hard_heap_limit64(-1), sqlite3_soft_heap_limit64(-1)};
-    sqlite3_hard_heap_limit64(used);
+    // The limit lies ahead, so other threads have room until the statement itself runs into it.
+    sqlite3_hard_heap_limit64(watch.began_with_ + kUnresponsiveGrowthMax);
   }
 
   void lift_limit() {

@@ -12,8 +12,8 @@ namespace dunlin::storage {
 //
 // While a HeapWatch exists, a thread compares SQLite's heap with its size at the start. After a
 // growth of 256 MiB, it interrupts the SQL of the watch's own thread. SQLite 3.40 takes no
-// interruption while it compiles. If the heap grows by a further 128 MiB without an answer, the
-// thread therefore makes SQLite's allocations fail for 10 ms.
+// interruption while it compiles. For as long as the thread gets no answer, it therefore limits
+// SQLite's heap to a further 128 MiB.
 class HeapWatch {
  public:
   // Makes all later watches count. Without this call, they do nothing.
