@@ -298,6 +298,11 @@ class TableReader {
       if (column.not_null && !column.key && !made.required) add({Kind::not_null, id_, {id}});
       if (!column.collation.empty()) add({Kind::collate, id_, {id}, column.collation});
       if (column.default_sql.empty() || lower(column.default_sql) == "null") continue;
+      // Its digits would sort before every date, so a DELETE of old rows would take all.
+      if (fresh && made.type == Type::text && lower(column.default_sql) == "now()")
+        return cannot_merge(made.name +
+                            ": now() is a number, so declare INTEGER; or for a text, write "
+                            "DEFAULT CURRENT_TIMESTAMP");
       add({Kind::default_value, id_, {id}, "", column.default_sql});
       if (added && fresh && is_decimal(column.default_sql))
         add({Kind::fill, id_, {id}, "", column.default_sql});

@@ -464,6 +464,16 @@ TEST_F(TableServiceTest, WritesCallTheFunctionsForTimesButChecksDoNot) {
     EXPECT_EQ(tables_->write(sql).error().code, Errc::invalid_argument) << sql;
 }
 
+TEST_F(TableServiceTest, RefusesATextColumnThatWouldGetTheDigitsOfNow) {
+  write("CREATE TABLE t(k TEXT PRIMARY KEY, added INTEGER DEFAULT (now()))");
+  for (const char* sql : {"CREATE TABLE u(k TEXT PRIMARY KEY, added TEXT DEFAULT (now()))",
+                          "ALTER TABLE t ADD COLUMN seen VARCHAR(30) DEFAULT ( NOW() )"}) {
+    const auto written = tables_->write(sql);
+    ASSERT_FALSE(written.ok()) << sql;
+    EXPECT_NE(written.error().context.find("CURRENT_TIMESTAMP"), std::string::npos) << sql;
+  }
+}
+
 TEST_F(TableServiceTest, ADryRunChangesNothing) {
   serve();
   const auto create = "CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER, kg REAL)";
