@@ -1,5 +1,6 @@
 // Uses a node of this machine through its socket alone, because the group `dunlin` may not read the
 // node's files.
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmath>
@@ -16,18 +17,25 @@ namespace dunlin::library {
 
 namespace {
 
+// Returns the folder of the packaged node. A service makes its folder when it first starts, so the
+// answer does not depend on which one happens to run.
+Result<std::string> packaged_folder() {
+  const std::string agent = "/var/lib/dunlin-agent", gateway = "/var/lib/dunlin-gateway";
+  struct stat unused {};
+  if (::lstat(gateway.c_str(), &unused) != 0) return agent;
+  if (::lstat(agent.c_str(), &unused) != 0) return gateway;
+  return {Errc::invalid_argument, "this machine has an agent and a gateway, so give connect() " +
+                                      agent + " or " + gateway};
+}
+
 // A packaged node has its socket in /run, and a link to it in its data directory.
 std::vector<std::string> sockets_of(const std::string& data_dir) {
   const std::string socket = std::string("/") + kCommandSocket;
   std::vector<std::string> sockets;
   for (const std::string program : {"dunlin-agent", "dunlin-gateway"}) {
-    if (data_dir.empty() || data_dir == "/var/lib/" + program)
-      sockets.push_back("/run/" + program + socket);
+    if (data_dir == "/var/lib/" + program) sockets.push_back("/run/" + program + socket);
   }
-  for (const std::string program : {"dunlin-agent", "dunlin-gateway"}) {
-    if (data_dir.empty()) sockets.push_back("/var/lib/" + program + socket);
-  }
-  if (!data_dir.empty()) sockets.push_back(std::filesystem::absolute(data_dir).string() + socket);
+  sockets.push_back(std::filesystem::absolute(data_dir).string() + socket);
   return sockets;
 }
 
@@ -133,7 +141,8 @@ class ConnectedNode final : public Backend {
 Result<std::unique_ptr<Backend>> connect_to(const std::string& data_dir, OnEvent on_event) {
   const std::string name =
       data_dir.empty() ? "this machine's agent or gateway" : "the node in " + data_dir;
-  for (const std::string& socket : sockets_of(data_dir)) {
+  DUNLIN_ASSIGN(const std::string folder, data_dir.empty() ? packaged_folder() : data_dir);
+  for (const std::string& socket : sockets_of(folder)) {
     // Other users cannot look into /var/lib/dunlin-*, whether or not a node runs there.
     const bool hidden = ::access(socket.c_str(), F_OK) != 0;
     if (hidden && (errno != EACCES || socket.starts_with("/var/lib/dunlin-"))) continue;

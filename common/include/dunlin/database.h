@@ -46,8 +46,8 @@ class Database {
   // Does the same with a new folder, which close() deletes. It suits tests.
   static Result<Database> temporary(DatabaseOptions options = {});
   // Uses the agent, gateway or program that runs on this folder. Without one, takes the packaged
-  // agent of this machine, or else its gateway. Errors: `not_connected` if none runs, and
-  // `untrusted` unless the user is root, the node's own, or in the group `dunlin`.
+  // agent or gateway of this machine. Errors: `invalid_argument` if it has both, `not_connected` if
+  // none runs, and `untrusted` unless the user is root, the node's own, or in the group `dunlin`.
   static Result<Database> connect(const std::string& data_dir = {});
 
   Database(Database&&) noexcept;
