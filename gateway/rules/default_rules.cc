@@ -38,6 +38,11 @@ std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
         for (const auto& [alarm, rule] : kAlarms) {
           if (is_flag && field.name == alarm) found[rule] = "*." + field.name + " == true";
         }
+        // A number would be a concentration. In other streams, `gas` may be a valve or a burner.
+        if (field.type == FieldType::boolean && field.name == "carbon_monoxide")
+          found["carbon-monoxide"] = "*.carbon_monoxide == true";
+        if (field.type == FieldType::boolean && field.name == "gas" && name == "zigbee2mqtt")
+          found["gas-leak"] = "zigbee2mqtt.gas == true";
         if (field.name == "battery") battery_units.insert(field.unit);
       }
     }

@@ -67,6 +67,16 @@ def test_default_rules_come_once(rig):
     expect("low-battery-zb" not in home.rules(), "a renamed stream has got a second rule")
 
 
+def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
+    home = Home(rig)
+    home.write("boiler gas=true,carbon_monoxide=1i", "boiler", 1)
+    home.gate.write("zigbee2mqtt,sensor=hall carbon_monoxide=true,gas=true")
+    home.hears("carbon-monoxide", "firing")
+    home.hears("gas-leak", "firing")
+    same("the rules", home.rules("condition"),
+         {"carbon-monoxide": "*.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true"})
+
+
 def test_a_short_leak_says_that_it_fired(rig):
     home = Home(rig)
     home.write("sink wet=false", "sink", 1)
