@@ -21,6 +21,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/feature/server_copies.h"
+#include "common/http/sensor_port.h"
 #include "common/security/private_file.h"
 #include "common/tables/service/table_endpoints.h"
 
@@ -135,7 +136,10 @@ class Serving final : public HttpApi {
     return {};
   }
   Result<void> listen(const std::string& address) override {
-    DUNLIN_ASSIGN(port_, http_->start(address));
+    Result<int> port = http_->start(address);
+    if (!port.ok() && port.error().reason == http::kAddressInUse)
+      return {Errc::io, port.error().context + "; set another `listen` in [http]"};
+    DUNLIN_ASSIGN(port_, std::move(port));
     note_running(*http_);
     const std::lock_guard lock(mutex_);
     http_url_ = "http://" + reachable_address(address, "127.0.0.1", port_);

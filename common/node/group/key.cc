@@ -53,7 +53,8 @@ Result<Key> Key::parse(std::string_view text) {
   if (!text.starts_with(kPrefix))
     return {
         Errc::invalid_argument,
-        "this is no key of a group, and a password will not do; `dunlin group create` makes one"};
+        "this is no key of a group, and the name of a file or a password will not do; "
+        "`dunlin group create` makes one"};
   Secret secret{};
   const Result<Bytes> bytes = from_hex(text.substr(kPrefix.size(), 2 * secret.size()));
   if (bytes.ok()) std::ranges::copy(*bytes, secret.begin());
