@@ -4,11 +4,13 @@
 usage: logger.py FOLDER KEY_FILE ROOM
 """
 import pathlib
+import signal
 import sys
 
 import dunlin
 
 folder, key_file, room = sys.argv[1:]
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # so that a stop keeps the last readings
 
 with dunlin.open(folder, group=pathlib.Path(key_file)) as db:
     for line in sys.stdin:
