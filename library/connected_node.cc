@@ -24,8 +24,8 @@ Result<std::string> packaged_folder() {
   struct stat unused {};
   if (::lstat(gateway.c_str(), &unused) != 0) return agent;
   if (::lstat(agent.c_str(), &unused) != 0) return gateway;
-  return {Errc::invalid_argument, "this machine has an agent and a gateway, so give connect() " +
-                                      agent + " or " + gateway};
+  return {Errc::invalid_argument,
+          "this machine has an agent and a gateway, so give connect() " + agent + " or " + gateway};
 }
 
 // A packaged node has its socket in /run, and a link to it in its data directory.

@@ -51,10 +51,9 @@ Result<Key> Key::parse(std::string_view text) {
   text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
   text = text.substr(0, text.find_last_not_of(kSpace) + 1);
   if (!text.starts_with(kPrefix))
-    return {
-        Errc::invalid_argument,
-        "this is no key of a group, and the name of a file or a password will not do; "
-        "`dunlin group create` makes one"};
+    return {Errc::invalid_argument,
+            "this is no key of a group, and the name of a file or a password will not do; "
+            "`dunlin group create` makes one"};
   Secret secret{};
   const Result<Bytes> bytes = from_hex(text.substr(kPrefix.size(), 2 * secret.size()));
   if (bytes.ok()) std::ranges::copy(*bytes, secret.begin());

@@ -166,8 +166,8 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
   };
   DUNLIN_ASSIGN(
       storage::Statement select,
-      snapshot_.db->cached("SELECT id, first, last, " + anchored("min") + ", " +
-                           anchored("max") + " FROM segments s INDEXED BY " +
+      snapshot_.db->cached("SELECT id, first, last, " + anchored("min") + ", " + anchored("max") +
+                           " FROM segments s INDEXED BY " +
                            (catalog_.has_history() ? "segments_head" : "segments_by_log") +
                            " WHERE compacted = 0 AND log = ?1 AND first <= ?2"));
   select.with(log.id, log.last);
