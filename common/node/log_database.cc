@@ -293,7 +293,7 @@ storage::LogStore::Options file_options(const LogDatabaseOptions& options,
   file.wal_bytes_max =
       options.size_limit() == 0 ? wal : std::min(wal, options.size_limit() / kWalShare);
   file.history = gateway;
-  if (gateway) file.compaction.fan_in = 16;  // a query of the whole fleet pays for each segment
+  if (gateway) file.compaction.fan_in = 8;  // a query of the whole fleet pays for each segment
   if (options.role == Role::agent) file.page_bytes = kAgentPageBytes;
   file.wal_in_place = !gateway;
   return file;
