@@ -102,7 +102,10 @@ Result<Publisher::Published> publish(const NodeArguments& args, const UpdateArgu
                                      const std::vector<std::string>& bases) {
   DUNLIN_ASSIGN(const image::ReleaseFiles files, image::read_release_files(path));
   for (const std::string& each : bases) {
-    DUNLIN_ASSIGN(image::ReleaseFiles base, image::read_release_files(each));
+    Result<image::ReleaseFiles> read = image::read_release_files(each);
+    // Devices with such files take no rollout, so they need no patch.
+    if (!read.ok() && read.error().code == Errc::unsupported) continue;
+    DUNLIN_ASSIGN(image::ReleaseFiles base, std::move(read));
     if (base.target == files.target) publisher.add_base(std::move(base));
   }
   DUNLIN_TRY(add_earlier_releases(args, files.target, publisher));
