@@ -17,7 +17,7 @@ namespace dunlin::series {
 
 namespace {
 
-// Parses a JSON object whose members are texts that are not empty. Sorts them by their keys.
+// Parses a JSON object whose members are texts. Sorts them by their keys.
 std::optional<Tags> text_members_of(std::string_view text) {
   constexpr std::size_t kJsonBytesMax = 8192;
   if (text.size() > kJsonBytesMax) return std::nullopt;
@@ -25,8 +25,8 @@ std::optional<Tags> text_members_of(std::string_view text) {
   if (!object.is_object()) return std::nullopt;
   Tags members;
   for (auto at = object.begin(); at != object.end(); ++at) {
-    if (!at->is_string() || members.emplace_back(at.key(), at->get<std::string>()).second.empty())
-      return std::nullopt;
+    if (!at->is_string()) return std::nullopt;
+    members.emplace_back(at.key(), at->get<std::string>());
   }
   return members;
 }
@@ -342,7 +342,10 @@ std::optional<std::vector<StateName>> states_from_json(std::string_view text) {
   const std::optional<Tags> members = text_members_of(text);
   if (!members) return std::nullopt;
   Field field;
-  for (const auto& [value, name] : *members) field.states.push_back({value, name});
+  for (const auto& [value, name] : *members) {
+    if (name.empty()) return std::nullopt;
+    field.states.push_back({value, name});
+  }
   if (!check_metadata(field).ok()) return std::nullopt;
   return field.states;
 }

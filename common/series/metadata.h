@@ -20,7 +20,7 @@ class Metadata {
     std::string stream = {};
     std::string field = {};   // "" stands for the sensor itself
     std::string device = {};  // a present name; "" stands for all devices
-    Tags tags = {};           // sorted; a series must have all of them
+    Tags tags = {};           // sorted; a series must have them, and lack those with the value ""
 
     bool operator==(const Key&) const = default;
     bool operator<(const Key& other) const;

@@ -2,7 +2,7 @@
 import { Field, States, send } from "./api";
 import { ask, field as labelled, notify, select } from "./dialog";
 import { h } from "./dom";
-import { count, symbol } from "./format";
+import { symbol } from "./format";
 import {
   Entry, entriesOfStream, fieldLabel, knownRooms, loadMetadata, retirementsOf, sensorLabel, sensorRoom,
 } from "./metadata";
@@ -118,10 +118,18 @@ export function editSensor(sensor: Sensor, changed: () => unknown) {
   });
 }
 
-// Retires sensors, or brings them back.
-export async function setRetired(sensors: Sensor[], retired: boolean) {
+// A row of metadata also applies to the series that have further tags, unless it names these as "".
+function exactKeyOf(sensor: Sensor, siblings: Sensor[]) {
+  const key = keyOf(sensor), where = Object.entries(key.tags);
+  const further = siblings.filter(each => meets(each.tags, where))
+    .flatMap(each => Object.keys(keyOf(each).tags));
+  return { ...key, tags: { ...Object.fromEntries(further.map(name => [name, ""])), ...key.tags } };
+}
+
+// Retires sensors, or brings them back. Their `siblings` stay in service.
+export async function setRetired(sensors: Sensor[], retired: boolean, siblings: Sensor[] = []) {
   await loadMetadata();
-  const scopes = retired ? sensors.map(keyOf)
+  const scopes = retired ? sensors.map(each => exactKeyOf(each, siblings))
     : sensors.flatMap(({ stream, node, tags }) => retirementsOf(stream, node, tags));
   for (const { stream, device, tags } of scopes) {
     await save({ stream, device, tags }, "", { retired: retired || null });
@@ -132,17 +140,13 @@ export async function setRetired(sensors: Sensor[], retired: boolean) {
 // `siblings` are the sensors of the same device and stream. Calls `changed` after the retirement,
 // and again after its undo.
 export function retireSensor(sensor: Sensor, siblings: Sensor[], changed: () => unknown) {
-  const name = titleOf(sensor), where = Object.entries(keyOf(sensor).tags);
-  // A row of metadata also applies to the series that have further tags.
-  const more = siblings.filter(each => each.id !== sensor.id && !each.retired && meets(each.tags, where));
+  const name = titleOf(sensor);
   ask({
     title: `Retire ${name}`, action: "Retire the sensor", subject: sensor.id,
-    body: [h("p", {}, "Its alerts end, and it leaves Overview. Its history stays. " +
+    body: h("p", {}, "Its alerts end, and it leaves Overview. Its history stays. " +
       "You find it under Retired on Overview, and can bring it back."),
-    more.length > 0 && h("p", { class: "caution" }, `This also retires ${count(more.length, "sensor")} ` +
-      `with further tags: ${more.slice(0, 5).map(titleOf).join(", ")}.`)],
     async submit() {
-      await setRetired([sensor], true);
+      await setRetired([sensor], true, siblings);
       changed();
       notify(`${name} is retired.`, () => setRetired([sensor], false).then(changed));
     },

@@ -152,7 +152,7 @@ Result<json> post_metadata(const Context& context, const PlanWriter& plan,
   series::Metadata::Key key{body.get<std::string>("stream"), body.get<std::string>("field", ""),
                             body.get<std::string>("device", "")};
   for (const auto& [name, value] : body.get<TagMap>("tags", TagMap())) {
-    body.require(!name.empty() && !value.empty(), "a tag needs a name and a value");
+    body.require(!name.empty(), "a tag needs a name");
     key.tags.emplace_back(name, value);
   }
   body.require(!key.stream.empty(), "name a stream");

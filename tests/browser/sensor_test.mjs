@@ -169,6 +169,21 @@ scenario('a retired sensor leaves Overview, and comes back', async (fleet, brows
   await shows(page, 'h1', /^3 sensors/);
 }, { alone: true });
 
+scenario('retiring a sensor leaves those with a further tag in service', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await gateway.write(['garage,sensor=old t=35', 'garage,sensor=old,topic=box t=20']);
+  await putRule(gateway, 'hot', 'garage.t > 30');
+  const page = await browser.open(gateway.url);
+  await shows(page, 'h1', ['2 sensors; 1 alarm']);
+  await page.locator('.sensor:has-text("35") h3 a').click();
+  await click(page, 'Retire');
+  await confirm(page, 'Retire the sensor');
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await shows(page, 'h1', ['1 sensor; all is well']);
+  await gateway.write(['garage,sensor=old,topic=later t=45']);
+  await shows(page, 'h1', ['2 sensors; 1 alarm']);
+}, { alone: true });
+
 // Starts a device in each of two shops, and labels them.
 async function shops(fleet) {
   const gateway = await fleet.gateway(), devices = [];
