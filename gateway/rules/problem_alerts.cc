@@ -115,6 +115,9 @@ void ProblemAlerts::observe(const node::NodeReport& report, const std::vector<Pr
   }
   for (const auto& [series, problem] : present) {
     Tracked& each = tracked_[series];
+    // Each start misses the other servers for a moment. That is not when a later outage began.
+    constexpr Duration kMoment = std::chrono::seconds(10);
+    if (each.lasted < kMoment && now_.mono > each.seen.mono + passed) each.began = 0;
     each = {fitted_utf8(problem.cause, kCauseBytesMax),
             problem.advice,
             each.began == 0 ? now_.utc : each.began,

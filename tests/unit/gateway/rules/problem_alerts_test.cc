@@ -104,6 +104,18 @@ TEST_F(ProblemAlertsTest, SendsNoShortProblemAndAFlappingOneOnce) {
   EXPECT_EQ(pass(600), "RESOLVED on one; ");
 }
 
+TEST_F(ProblemAlertsTest, AMomentWithoutAServerDoesNotDateItsLaterOutage) {
+  two_.runs = false;
+  pass(5);
+  two_.runs = true;
+  pass(60);
+  const UtcMicros before = report_.now.utc;
+  two_.runs = false;
+  EXPECT_EQ(pass(130), "PROBLEM on two; ");
+  ASSERT_EQ(notified_.size(), 1U);
+  EXPECT_EQ(notified_.begin()->second.episode.began, before + 5'000'000);
+}
+
 TEST_F(ProblemAlertsTest, SendsNeitherNoticesNorTheProblemsOfDevicesAndClients) {
   one_.problems = {make_notice("sink_problem", "a"), make_problem("password_guessing", "b"),
                    make_problem("rule_firing", "c"),
