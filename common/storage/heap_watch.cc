@@ -12,9 +12,11 @@ namespace dunlin::storage {
 namespace {
 
 constexpr std::int64_t kGrowthMax = 256 << 20, kUnresponsiveGrowthMax = kGrowthMax + (128 << 20);
-constexpr std::chrono::milliseconds kLookEvery{10};
+constexpr std::chrono::milliseconds kLookEvery{10}, kWaitMax{10'000};
 
 std::atomic<bool> watches_count = false;
+// Is set while the heap has our limit, or has just had it.
+std::atomic<bool> heap_is_limited = false;
 thread_local HeapWatch* watch_of_thread = nullptr;
 
 }  // namespace
@@ -35,6 +37,7 @@ class HeapWatch::Thread {
     const std::lock_guard lock(mutex_);
     std::erase(watches_, watch);
     lift_limit();
+    if (watch->exceeded_) heap_is_limited = false;
   }
 
  private:
@@ -42,12 +45,15 @@ class HeapWatch::Thread {
 
   // Sleeps before it looks, so that a run of short statements wakes it at most 100 times a second.
   void run() {
-    while (true) {
+    for (std::int64_t limited_looks = 0;;) {
       std::this_thread::sleep_for(kLookEvery);
       std::unique_lock lock(mutex_);
       lift_limit();
       if (watches_.empty()) added_.wait(lock);
       for (HeapWatch* const watch : watches_) look_at(*watch);
+      // The watched thread may itself be waiting for one that waits for room.
+      limited_looks = hosts_limits_ ? limited_looks + 1 : 0;
+      heap_is_limited = limited_looks > 0 && limited_looks * kLookEvery < kWaitMax;
     }
   }
 
@@ -57,7 +63,7 @@ class HeapWatch::Thread {
     const bool unresponsive = watch.interrupting_.exchange(true);
     if (!unresponsive || hosts_limits_) return;
     hosts_limits_ = {sqlite3_hard_heap_limit64(-1), sqlite3_soft_heap_limit64(-1)};
-    // The limit lies ahead, so other threads have room until the statement itself runs into it.
+    // The limit lies ahead, so that the calls which other threads have begun still find room.
     sqlite3_hard_heap_limit64(watch.began_with_ + kUnresponsiveGrowthMax);
   }
 
@@ -95,6 +101,11 @@ HeapWatch::~HeapWatch() {
 bool HeapWatch::interrupts() {
   HeapWatch* const watch = watch_of_thread;
   return watch != nullptr && watch->interrupting_ && watch->interrupting_.exchange(false);
+}
+
+void HeapWatch::await_room() {
+  while (heap_is_limited && (watch_of_thread == nullptr || !watch_of_thread->exceeded_))
+    std::this_thread::sleep_for(kLookEvery);
 }
 
 Result<void> HeapWatch::outcome() {

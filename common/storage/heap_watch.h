@@ -26,6 +26,9 @@ class HeapWatch {
 
   // Returns true once if the calling thread must end its statement. Takes nanoseconds.
   static bool interrupts();
+  // Waits while another thread's SQL may fill the limited heap, for about ten seconds at most. Call
+  // it before SQLite allocates. It usually takes nanoseconds.
+  static void await_room();
   // Returns `too_large` if the calling thread's watch has seen too much growth.
   static Result<void> outcome();
 

@@ -143,6 +143,27 @@ def test_hungry_sql_is_stopped_while_the_hosts_sqlite_has_no_limit(rig, phase):
         "the statement needs more than 256 MiB of memory\nTrue\n(0,) (0,)\n(400000000,) 1\n")
 
 
+def test_hungry_sql_fails_no_write_of_another_thread(rig):
+    assert output_of(start(rig, f"""
+        import threading
+        db, done, appended = dunlin.temporary(), threading.Event(), []
+        def write():
+            while not done.is_set():
+                db.append('air', t=1)
+                db.flush()
+                appended.append(1)
+        writer = threading.Thread(target=write)
+        writer.start()
+        try:
+            db.query({HUNGRY['compiles']!r})
+        except dunlin.Error as error:
+            print(error)
+        done.set()
+        writer.join()
+        print(db.query('SELECT count(*) FROM air').fetchone() == (len(appended),))""")) == (
+        "the statement needs more than 256 MiB of memory\nTrue\n")
+
+
 def test_logs_to_pythons_logger(open_peer, caplog):
     caplog.set_level(logging.INFO, "dunlin")
     open_peer("a")
