@@ -2,6 +2,7 @@
 
 #include <sqlite3.h>
 
+#include <algorithm>
 #include <condition_variable>
 #include <mutex>
 #include <thread>
@@ -37,7 +38,8 @@ class HeapWatch::Thread {
     const std::lock_guard lock(mutex_);
     std::erase(watches_, watch);
     lift_limit();
-    if (watch->exceeded_) heap_is_limited = false;
+    const auto has_exceeded = [](const HeapWatch* each) { return each->exceeded_.load(); };
+    if (std::ranges::none_of(watches_, has_exceeded)) heap_is_limited = false;
   }
 
  private:
@@ -64,7 +66,8 @@ class HeapWatch::Thread {
     if (!unresponsive || hosts_limits_) return;
     hosts_limits_ = {sqlite3_hard_heap_limit64(-1), sqlite3_soft_heap_limit64(-1)};
     // The limit lies ahead, so that the calls which other threads have begun still find room.
-    sqlite3_hard_heap_limit64(watch.began_with_ + kUnresponsiveGrowthMax);
+    const std::int64_t limit = watch.began_with_ + kUnresponsiveGrowthMax;
+    if (hosts_limits_->first == 0 || limit < hosts_limits_->first) sqlite3_hard_heap_limit64(limit);
   }
 
   void lift_limit() {
@@ -103,7 +106,7 @@ bool HeapWatch::interrupts() {
   return watch != nullptr && watch->interrupting_ && watch->interrupting_.exchange(false);
 }
 
-void HeapWatch::await_room() {
+void HeapWatch::await_heap() {
   while (heap_is_limited && (watch_of_thread == nullptr || !watch_of_thread->exceeded_))
     std::this_thread::sleep_for(kLookEvery);
 }

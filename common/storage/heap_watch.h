@@ -28,7 +28,7 @@ class HeapWatch {
   static bool interrupts();
   // Waits while another thread's SQL may fill the limited heap, for about ten seconds at most. Call
   // it before SQLite allocates. It usually takes nanoseconds.
-  static void await_room();
+  static void await_heap();
   // Returns `too_large` if the calling thread's watch has seen too much growth.
   static Result<void> outcome();
 

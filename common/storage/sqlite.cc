@@ -87,7 +87,7 @@ Statement& Statement::bind(int index, ByteView blob) {
 }
 
 Result<bool> Statement::step() {
-  HeapWatch::await_room();
+  HeapWatch::await_heap();
   const int code = sqlite3_step(stmt_.get());
   if (code == SQLITE_ROW) return true;
   if (code == SQLITE_DONE) {
@@ -121,7 +121,7 @@ ByteView Statement::blob(int column) const {
 }
 
 Result<Connection> Connection::open(const std::string& path, int flags) {
-  HeapWatch::await_room();
+  HeapWatch::await_heap();
   const std::shared_lock lock(file_names_mutex());
   Connection connection;
   sqlite3* db = nullptr;
@@ -150,7 +150,7 @@ void Connection::on_progress(std::function<void()> callback) {
 }
 
 Result<void> Connection::execute(const char* sql) {
-  HeapWatch::await_room();
+  HeapWatch::await_heap();
   if (sqlite3_exec(db_.get(), sql, nullptr, nullptr, nullptr) != SQLITE_OK) {
     return sqlite_error(db_.get(), sql);
   }
@@ -158,7 +158,7 @@ Result<void> Connection::execute(const char* sql) {
 }
 
 Result<Statement> Connection::prepare(std::string_view sql) {
-  HeapWatch::await_room();
+  HeapWatch::await_heap();
   Statement statement;
   sqlite3_stmt* stmt = nullptr;
   const char* tail = nullptr;

@@ -29,10 +29,8 @@ bool keeps_silent_sensors(std::string& cause, const series::Metadata& metadata,
   for (const auto& [key, row] : metadata.rows()) {
     if (!key.field.empty() || !row.states || !metadata.sensor(key.stream, device, key.tags).retired)
       continue;
-    Tags present = key.tags;
-    std::erase_if(present, [](const auto& tag) { return tag.second.empty(); });
     const std::string name = ", " + foreign_text(key.stream) + " with " +
-                             foreign_text(tags_text(present), kSilentTagsBytes);
+                             foreign_text(tags_text(key.tags), kSilentTagsBytes);
     if (const std::size_t at = names.find(name); at != names.npos) {
       names.erase(at, name.size());
       if (--count == 0) return false;
