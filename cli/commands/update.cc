@@ -104,7 +104,7 @@ Result<Publisher::Published> publish(const NodeArguments& args, const UpdateArgu
   for (const std::string& each : bases) {
     Result<image::ReleaseFiles> read = image::read_release_files(each);
     // Devices with such files take no rollout, so they need no patch.
-    if (!read.ok() && read.error().code == Errc::unsupported) continue;
+    if (!read.ok() && read.error().reason == image::kNoSlot) continue;
     DUNLIN_ASSIGN(image::ReleaseFiles base, std::move(read));
     if (base.target == files.target) publisher.add_base(std::move(base));
   }

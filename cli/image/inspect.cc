@@ -97,8 +97,8 @@ Result<ReleaseFiles> read_packages(const fs::path& agent, const host::WorkFolder
   if (out.files.contains("bin/dunlin-agent") && out.files.contains("bin/dunlin-updater") &&
       fs::exists(work.file("usr/lib/systemd/system/dunlin-reboot.path")))
     return out;
-  return {Errc::unsupported,
-          name + " cannot run in a slot; packages can do so from version 0.5.0 on"};
+  return Error{Errc::malformed,
+               name + " cannot run in a slot; packages can do so from version 0.5.0 on", kNoSlot};
 }
 
 Result<ReleaseFiles> read_image(const std::string& path, const host::WorkFolder& work) {
