@@ -38,11 +38,12 @@ std::map<std::string, std::string> rules_for(const series::Catalog& catalog) {
         for (const auto& [alarm, rule] : kAlarms) {
           if (is_flag && field.name == alarm) found[rule] = "*." + field.name + " == true";
         }
-        // A number would be a concentration. In other streams, `gas` may be a valve or a burner.
-        if (field.type == FieldType::boolean && field.name == "carbon_monoxide")
-          found["carbon-monoxide"] = "*.carbon_monoxide == true";
-        if (field.type == FieldType::boolean && field.name == "gas" && name == "zigbee2mqtt")
-          found["gas-leak"] = "zigbee2mqtt.gas == true";
+        // In other streams, these names may stand for a burner, a meter or a concentration.
+        if (field.type == FieldType::boolean && name == "zigbee2mqtt") {
+          if (field.name == "gas") found["gas-leak"] = "zigbee2mqtt.gas == true";
+          if (field.name == "carbon_monoxide")
+            found["carbon-monoxide"] = "zigbee2mqtt.carbon_monoxide == true";
+        }
         if (field.name == "battery") battery_units.insert(field.unit);
       }
     }
@@ -134,7 +135,7 @@ Result<bool> DefaultRules::add_due() {
   bool waits = false;
   for (const auto& [name, text] : due) {
     DUNLIN_ASSIGN(const rules::Condition condition, rules::Condition::parse(text));
-    if (!condition.any_stream && count >= kDefaultRulesMax) continue;
+    if (name.starts_with(kBattery) && count >= kDefaultRulesMax) continue;
     // A rule for an imported history would match no series.
     DUNLIN_ASSIGN(const rules::LastValues recent,
                   rules::read_last_values(reader, {.condition = condition,

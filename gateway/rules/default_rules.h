@@ -8,7 +8,7 @@
 
 namespace dunlin::gateway {
 
-// Adds an ordinary rule for smoke, a water leak or a low battery when such a field first has a
+// Adds an ordinary rule for smoke, gas, a water leak or a low battery when such a field first has a
 // recent value (docs/reference/rules.md, "Default rules"). It has one thread.
 class DefaultRules {
  public:
