@@ -68,7 +68,10 @@ bool rename_metadata_key(const Correction& rename, Metadata::Key& key) {
       concerned = concerned || !tag_value(key.tags, column->declared).empty();
       tags[column->declared] = each.value;
     }
-    std::erase_if(tags, [](const auto& tag) { return tag.second.empty(); });
+    // A tag that the key names as absent stays so.
+    std::erase_if(tags, [&key](const auto& tag) {
+      return tag.second.empty() && std::ranges::count(key.tags, Tags::value_type(tag)) == 0;
+    });
     if (!concerned || tags.size() < key.tags.size()) return true;  // fewer tags would match others
   }
   key.tags.assign(tags.begin(), tags.end());

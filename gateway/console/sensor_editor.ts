@@ -121,12 +121,13 @@ export function editSensor(sensor: Sensor, changed: () => unknown) {
 // A row of metadata also applies to the series that have further tags, unless it names these as "".
 function exactKeyOf(sensor: Sensor, siblings: Sensor[]) {
   const key = keyOf(sensor), where = Object.entries(key.tags);
-  const further = siblings.filter(each => meets(each.tags, where))
+  const further = siblings
+    .filter(each => each.stream === sensor.stream && each.node === sensor.node && meets(each.tags, where))
     .flatMap(each => Object.keys(keyOf(each).tags));
   return { ...key, tags: { ...Object.fromEntries(further.map(name => [name, ""])), ...key.tags } };
 }
 
-// Retires sensors, or brings them back. Their `siblings` stay in service.
+// Retires sensors, or brings them back. The `siblings` stay in service.
 export async function setRetired(sensors: Sensor[], retired: boolean, siblings: Sensor[] = []) {
   await loadMetadata();
   const scopes = retired ? sensors.map(each => exactKeyOf(each, siblings))

@@ -74,7 +74,24 @@ def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
     home.hears("carbon-monoxide", "firing")
     home.hears("gas-leak", "firing")
     same("the rules", home.rules("condition"),
-         {"carbon-monoxide": "*.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true"})
+         {"carbon-monoxide": "zigbee2mqtt.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true"})
+    expect("boiler" not in str(home.gate.ask("/v1/alerts")), "the boiler raises an alarm")
+
+
+def test_a_retirement_that_names_an_absent_tag_covers_one_series_and_follows_a_rename(rig):
+    home = Home(rig)
+    home.write("garage,sensor=old t=35\ngarage,sensor=old,topic=box t=36", "garage", 2)
+    home.add("hot", "garage.t > 30")
+
+    def fires_for(*tags):
+        same("alerts", [json.loads(each["tags"]).get("topic") for each in home.gate.records("/v1/alerts?rule=hot")
+                        if each["state"] == "firing"], list(tags))
+    home.gate.ask("/v1/metadata", {"stream": "garage", "tags": {"sensor": "old", "topic": ""}, "retired": True})
+    rig.eventually(fires_for, "box")
+    home.rename(action="rename_tag", streams=["garage"], tags={"sensor": ["old"]}, set={"sensor": "'new'"})
+    rig.eventually(lambda: expect({"sensor": "new", "topic": ""} in [
+        json.loads(each["tags"]) for each in home.gate.records("/v1/metadata") if each["retired"]], "the row stays behind"))
+    rig.eventually(fires_for, "box")
 
 
 def test_a_short_leak_says_that_it_fired(rig):

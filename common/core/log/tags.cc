@@ -92,7 +92,9 @@ Result<Tags> tags_from_json(std::string_view json) {
 
 std::string tags_text(const Tags& tags) {
   std::string text;
-  for (const auto& [key, value] : tags) text += (text.empty() ? "" : ", ") + key + "=" + value;
+  for (const auto& [key, value] : tags) {
+    if (!value.empty()) text += (text.empty() ? "" : ", ") + key + "=" + value;
+  }
   return text;
 }
 

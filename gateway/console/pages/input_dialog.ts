@@ -385,7 +385,7 @@ class InputDialog {
         // Retire only the sensors that the user has ticked in the list.
         const retiring = [...boxes].filter(([box]) => box.checked).map(([, sensor]) => sensor);
         const warnings = await this.post("v1/inputs/remove", targets[from.selectedIndex].scopes, { name });
-        await setRetired(retiring, true);
+        await setRetired(retiring, true, [...boxes.values()]);
         this.dialog.close();
         this.done(`${name} is removed.` +
           (retiring.length ? ` ${count(retiring.length, "sensor is", "sensors are")} retired.` : ""), warnings);

@@ -21,6 +21,7 @@ TEST(Tags, AreSortedAndLeaveOutEmptyValues) {
   const Tags tags = tags_of(fields, rows, 0);
   EXPECT_EQ(tags_json(tags), R"({"floor":"1","room":"hall"})");
   EXPECT_EQ(tags_text(tags), "floor=1, room=hall");
+  EXPECT_EQ(tags_text({{"floor", ""}, {"room", "hall"}}), "room=hall");
   EXPECT_EQ(tag_value(tags, "room"), "hall");
   EXPECT_EQ(tag_value(tags, "bed"), "");
 }
