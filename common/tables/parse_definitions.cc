@@ -130,6 +130,19 @@ Result<std::optional<Value>> read_default(const std::string& text, const ColumnD
   return std::optional(read_value(sqlite3_column_value(select.raw(), 0)));
 }
 
+// Returns whether an expression is now(), perhaps with some arithmetic.
+bool is_now_as_number(const std::string& text) {
+  bool found = false;
+  for (const Word& word : words_of(text)) {
+    const bool is_name = word.quoted || (word.text[0] >= 'a' && word.text[0] <= '|');
+    if (is_name && word.text != "now" && word.text != "days" && word.text != "hours" &&
+        word.text != "minutes")
+      return false;
+    found = found || word.text == "now";
+  }
+  return found;
+}
+
 // Raises `counter`, which is part of `made`, until the definition is a new one.
 template <typename Made>
 void make_fresh(const Schema& schema, Made& made, std::uint64_t& counter) {
@@ -299,7 +312,7 @@ class TableReader {
       if (!column.collation.empty()) add({Kind::collate, id_, {id}, column.collation});
       if (column.default_sql.empty() || lower(column.default_sql) == "null") continue;
       // Its digits would sort before every date, so a DELETE of old rows would take all.
-      if (fresh && made.type == Type::text && lower(column.default_sql) == "now()")
+      if (fresh && made.type == Type::text && is_now_as_number(column.default_sql))
         return cannot_merge(made.name +
                             ": now() is a number, so declare INTEGER; or for a text, write "
                             "DEFAULT CURRENT_TIMESTAMP");

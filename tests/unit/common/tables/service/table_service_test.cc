@@ -466,7 +466,9 @@ TEST_F(TableServiceTest, WritesCallTheFunctionsForTimesButChecksDoNot) {
 
 TEST_F(TableServiceTest, RefusesATextColumnThatWouldGetTheDigitsOfNow) {
   write("CREATE TABLE t(k TEXT PRIMARY KEY, added INTEGER DEFAULT (now()))");
+  write("ALTER TABLE t ADD COLUMN day TEXT DEFAULT (date('now'))");
   for (const char* sql : {"CREATE TABLE u(k TEXT PRIMARY KEY, added TEXT DEFAULT (now()))",
+                          "ALTER TABLE t ADD COLUMN due TEXT DEFAULT ((now( )) + days(1))",
                           "ALTER TABLE t ADD COLUMN seen VARCHAR(30) DEFAULT ( NOW() )"}) {
     const auto written = tables_->write(sql);
     ASSERT_FALSE(written.ok()) << sql;
