@@ -71,8 +71,8 @@ def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
     home = Home(rig)
     home.write("boiler gas=true,carbon_monoxide=1i", "boiler", 1)
     home.gate.write("zigbee2mqtt,sensor=hall carbon_monoxide=true,gas=true")
-    home.hears("carbon-monoxide", "firing")
-    home.hears("gas-leak", "firing")
+    home.hears("carbon-monoxide", "firing hall")
+    home.hears("gas-leak", "firing hall")
     same("the rules", home.rules("condition"),
          {"carbon-monoxide": "zigbee2mqtt.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true"})
     expect("boiler" not in str(home.gate.ask("/v1/alerts")), "the boiler raises an alarm")
@@ -84,8 +84,8 @@ def test_a_retirement_that_names_an_absent_tag_covers_one_series_and_follows_a_r
     home.add("hot", "garage.t > 30")
 
     def fires_for(*tags):
-        same("alerts", [json.loads(each["tags"]).get("topic") for each in home.gate.records("/v1/alerts?rule=hot")
-                        if each["state"] == "firing"], list(tags))
+        same("alerts", [json.loads(each["tags"]).get("topic") for each in home.gate.records("/v1/alerts?rule=hot")],
+             list(tags))
     home.gate.ask("/v1/metadata", {"stream": "garage", "tags": {"sensor": "old", "topic": ""}, "retired": True})
     rig.eventually(fires_for, "box")
     home.rename(action="rename_tag", streams=["garage"], tags={"sensor": ["old"]}, set={"sensor": "'new'"})
