@@ -70,6 +70,7 @@ def test_default_rules_come_once(rig):
 def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
     home = Home(rig)
     home.write("boiler gas=true,carbon_monoxide=1i", "boiler", 1)
+    home.add("silent", "boiler missing for 1d")  # the default rules take over its channel
     home.gate.write("zigbee2mqtt,sensor=hall carbon_monoxide=true,gas=true")
     home.hears("carbon-monoxide", "firing hall")
     home.hears("gas-leak", "firing hall")
