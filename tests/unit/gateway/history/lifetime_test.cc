@@ -9,6 +9,8 @@
 #include <fstream>
 #include <random>
 
+#include "common/base/dated_ahead.h"
+#include "common/base/wall_clock.h"
 #include "gateway/corrections/correction_request.h"
 #include "gateway/history/copier.h"
 #include "gateway/history/scrubber.h"
@@ -468,8 +470,9 @@ class Lifetime : public testing::TestWithParam<bool> {
                              << testing::PrintToString(
                                     test::texts_of(reader.read_set().warnings()));
     }
-    const auto newest = model_.values(sensor, {now_ - 2 * kStep, kAllTimes.last});
-    if (bucket != 1 || newest.empty() || (was_bounded_ && newest.rbegin()->first > now_)) return;
+    // The newest value is not one that is dated ahead.
+    const auto newest = model_.values(sensor, {now_ - 2 * kStep, now_ + kInexactClockMax.count()});
+    if (bucket != 1 || newest.empty()) return;
     const auto latest =
         reader.query("SELECT v FROM " + stream + "('latest')" + rest.substr(0, rest.find(" AND")) +
                      rest.substr(rest.rfind(" AND")));
@@ -547,6 +550,10 @@ class Lifetime : public testing::TestWithParam<bool> {
 };
 
 TEST_P(Lifetime, EachAnswerIsRightOrNamesWhatItLacks) {
+  static const UtcMicros* virtual_now;
+  virtual_now = &now_;
+  replace_utc_clock([] { return *virtual_now; });
+  const std::shared_ptr<void> restore(nullptr, [](void*) { replace_utc_clock(nullptr); });
   for (Device& device : devices_) boot(device);
   for (int i = 0; i < (is_fleet() ? 2 : 1); ++i) add_gateway();
   for (int step = 1; step <= kSteps && !HasFailure(); ++step) {
