@@ -75,7 +75,8 @@ def test_detectors_of_gas_get_rules_and_a_burner_gets_none(rig):
     home.hears("carbon-monoxide", "firing hall")
     home.hears("gas-leak", "firing hall")
     same("the rules", home.rules("condition"),
-         {"carbon-monoxide": "zigbee2mqtt.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true"})
+         {"carbon-monoxide": "zigbee2mqtt.carbon_monoxide == true", "gas-leak": "zigbee2mqtt.gas == true",
+          "silent": "boiler missing for 1d"})
     expect("boiler" not in str(home.gate.ask("/v1/alerts")), "the boiler raises an alarm")
 
 
