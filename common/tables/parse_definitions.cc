@@ -311,7 +311,7 @@ class TableReader {
       if (column.not_null && !column.key && !made.required) add({Kind::not_null, id_, {id}});
       if (!column.collation.empty()) add({Kind::collate, id_, {id}, column.collation});
       if (column.default_sql.empty() || lower(column.default_sql) == "null") continue;
-      // Its digits would sort before every date, so a DELETE of old rows would take all.
+      // As a text, now() sorts before every date, so a DELETE of old rows would take all rows.
       if (fresh && made.type == Type::text && is_now_as_number(column.default_sql))
         return cannot_merge(made.name +
                             ": now() is a number, so declare INTEGER; or for a text, write "

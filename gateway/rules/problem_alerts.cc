@@ -115,7 +115,7 @@ void ProblemAlerts::observe(const node::NodeReport& report, const std::vector<Pr
   }
   for (const auto& [series, problem] : present) {
     Tracked& each = tracked_[series];
-    // Each start misses the other servers for a moment. That is not when a later outage began.
+    // A starting gateway briefly misses other servers. A later outage gets its own start time.
     constexpr Duration kMoment = std::chrono::seconds(10);
     if (each.lasted < kMoment && now_.mono > each.seen.mono + passed) each.began = 0;
     each = {fitted_utf8(problem.cause, kCauseBytesMax),

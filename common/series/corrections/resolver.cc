@@ -179,7 +179,7 @@ Result<void> Resolver::list_segments(const Catalog::Log& log, Device& out) {
   return {};
 }
 
-// Returns whether a source has points of the stream, and overlaps some times.
+// Returns whether a segment or chunk overlaps `times`, and has points of the queried stream.
 Result<bool> Resolver::overlaps(const Mixed& source, TimeSpan times) {
   if (!source.times.overlaps(times)) return false;
   if (!source.chunk && !source.has_points) {
@@ -192,7 +192,7 @@ Result<bool> Resolver::overlaps(const Mixed& source, TimeSpan times) {
   return source.has_points.value_or(true);
 }
 
-// Does the same for all sources of a device, except the one with the key `own`.
+// Returns whether any segment or chunk of a device does so, except the one with the key `own`.
 Result<bool> Resolver::overlaps(const Device& device, TimeSpan times, std::int64_t own) {
   for (const Mixed& each : device.mixed) {
     if (each.key() == own) continue;

@@ -470,7 +470,7 @@ class Lifetime : public testing::TestWithParam<bool> {
                              << testing::PrintToString(
                                     test::texts_of(reader.read_set().warnings()));
     }
-    // The newest value is not one that is dated ahead.
+    // 'latest' ignores values that are dated in the future.
     const auto newest = model_.values(sensor, {now_ - 2 * kStep, now_ + kInexactClockMax.count()});
     if (bucket != 1 || newest.empty()) return;
     const auto latest =
