@@ -68,9 +68,12 @@ ChangeApplier::Outcome ChangeApplier::refuse(const std::string& reason) {
 }
 
 Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
-  if (!change.definitions.empty() && (!author_.may_define || author_.log.track == kManagementTrack))
-    return refuse("the node may not define tables");
   if (change.definitions.empty()) return Outcome::applied;
+  if (!author_.may_define || author_.log.track == kManagementTrack) {
+    // The log of a program keeps the definitions from before it joined. A server has repeated them.
+    if (change.parts.empty()) return Outcome::refused;
+    return refuse("the node may not define tables, so the rows of that script are lost");
+  }
   DUNLIN_TRY(store_.number_of(author_.log));
   if (change.snapshot_of && !moved_from_) DUNLIN_TRY(store_.number_of(*change.snapshot_of));
   // SQLite may still refuse the new schema. The savepoint then undoes the definitions.

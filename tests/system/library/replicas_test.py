@@ -79,16 +79,18 @@ def test_an_agent_without_tables_takes_readings_and_says_what_it_lacks(start_nod
             call()
 
 
-def test_a_programs_tables_come_along_into_a_fleet(rig, server):
+@pytest.mark.parametrize("loses_rows", [False, True])
+def test_a_programs_tables_come_along_into_a_fleet(rig, server, caplog, loses_rows):
     with dunlin.open(rig.folder / "van") as db:
         db.execute(STOCK)
         db.execute("INSERT INTO stock VALUES(1, 'fuse', 5)")
         db.execute("ALTER TABLE stock ADD COLUMN place TEXT; CREATE INDEX by_item ON stock(item)")
         db.documents("todo")["milk"] = {"done": False}
-        db.execute("CREATE TABLE seeded(a PRIMARY KEY); INSERT INTO seeded VALUES(1)")
+        if loses_rows:
+            db.execute("CREATE TABLE seeded(a PRIMARY KEY); INSERT INTO seeded VALUES(1)")
     join = ["join", server.token, "--data-dir", "van"]
     stopped = subprocess.run([BIN / "dunlin", *join], cwd=rig.folder, capture_output=True, text=True)
-    assert stopped.returncode != 0 and "Some rows of seeded will not" in stopped.stderr
+    assert stopped.returncode != 0 and ("Some rows of seeded will not" in stopped.stderr) == loses_rows
     assert not (rig.folder / "van/node.crt").exists()
     server.sql(stopped.stdout)
     rig.dunlin(*join, "--yes")
@@ -105,6 +107,8 @@ def test_a_programs_tables_come_along_into_a_fleet(rig, server):
         db.sync()
         assert server.sql("SELECT t FROM air") == [[1]] and db.statistics().unacked_entries == 0
         rig.eventually(lambda: same("the count", server.sql("SELECT n FROM stock"), [[6]]))
+    for log in caplog.text, (rig.folder / "server.log").read_text():
+        assert ("change_refused" in log) == ("the rows of that script are lost" in log) == loses_rows
 
 
 @pytest.mark.isolated
