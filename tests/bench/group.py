@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Measures groups of dunlin-agent on loopback. It needs root, because it counts the bytes of a network of its own.
+It takes half an hour, because the cost of a write shows only against long windows of idle traffic.
 
 usage: python3 -m tests.bench.group BIN_DIR
 """
@@ -110,14 +111,14 @@ def bytes_on_loopback(seconds, action=lambda: None):
 def traffic(rig):
     """Returns the idle bytes a second that each of 30 peers sends and receives, and the cost of a write."""
     peers = start_group(rig, 30)
-    time.sleep(5)
-    idle_seconds = 300  # the longest period of any message
+    time.sleep(600)  # new links compare more often, until their period has grown to 300 s
+    idle_seconds = 600
     idle = bytes_on_loopback(idle_seconds) / idle_seconds
 
     # The baseline is one TCP packet of TLS for each peer, with only the write's message, and its ACK.
     def messages():
         return peers[0].metric('dunlin_bytes_total{direction="sent",lane="live",message="segments"}')
-    before, writes, pause = messages(), 5, 12  # a comparison follows a write after 10 s
+    before, writes, pause = messages(), 50, 12  # a comparison follows a write after 10 s
     total = sum(bytes_on_loopback(pause, lambda: peers[0].put("key", "x" * 20)) for _ in range(writes))
     once = 29 * ((messages() - before) / writes + 21 + 2 * 52)
     return 2 * idle / 30, (total - idle * pause * writes) / writes / once
