@@ -219,6 +219,7 @@ class Checks:
         alarmed = {device for _, device in self.model.firing()}
         refused = {f'The device "{node.name}" is refused. It is revoked.'
                    for node in self.fleet.nodes if node.retired}
+        crashing = {node.id for node in self.fleet.nodes if node.kills_in_a_row >= 3}
         status = gateway.ask("/v1/status")
         for problem in status["problems"] + status["notices"]:
             expect(problem["code"] in ignored
@@ -226,6 +227,7 @@ class Checks:
                    or problem["cause"] == REWRITTEN
                    or "metered: the device sends only summaries" in problem["cause"]
                    or (problem["code"] == "device_refused" and problem["cause"] in refused)
+                   or (problem["code"] == "crashing" and problem["node"] in crashing)
                    or (problem["code"] == "rule_firing" and problem["name"] in alarmed),
                    f"the status of {gateway.name} has {problem}")
         gaps = gateway.ask("/v1/gaps")["gaps"]

@@ -27,6 +27,7 @@ class Node:
         self.process = None
         self.clock_offset_seconds = 0
         self.disk_full = False
+        self.kills_in_a_row = 0
         self.retired = False  # revoked or replaced
         self.sensors = threading.RLock()  # hold it to pause the node's sensors
         self.disk.mkdir()
@@ -48,6 +49,7 @@ class Node:
 
     def stop(self, how=signal.SIGKILL):
         self.process = None
+        self.kills_in_a_row = self.kills_in_a_row + 1 if how == signal.SIGKILL else 0
         stop(self.fleet.rig, self.name, how)
 
     def ask(self, path, body=None):
