@@ -259,9 +259,12 @@ void PresenceTracker::merge(const Moment& now, const Roster::Item& item, bool co
   if (theirs.role == Role::gateway) {
     ours.role = Role::gateway;
   } else if ((newer || ours.cell.empty()) && !theirs.cell.empty()) {
+    // The Roster may have crossed the node's will. In our own cell, we would hear of a return.
+    const bool crossed = theirs.cell == ours.cell && served_cell(ours) &&
+                         std::abs(theirs.last_seen - ours.last_seen) <= kSameMessageWithin;
     ours.cell = theirs.cell;
     ours.contact = theirs.contact;
-    ours.dropped = theirs.dropped;
+    ours.dropped = theirs.dropped || (crossed && ours.dropped);
   } else if (theirs.last_seen >= ours.last_seen - kSameMessageWithin) {
     ours.dropped = ours.dropped || theirs.dropped;
   }

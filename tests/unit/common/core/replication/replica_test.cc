@@ -473,6 +473,26 @@ TEST_F(PresenceTest, AnotherGatewayCorrectsTheTimesOfAClockThatWasAhead) {
   EXPECT_GE(known(peer_.node())->unknown_for, 100s);
 }
 
+TEST_F(PresenceTest, ARosterThatCrossesAWillDoesNotPutTheNodeToSleep) {
+  start_linked();
+  Peer other(Role::gateway);
+  greet(other, Role::gateway);
+  peer_.capabilities.push_back("paced/3600");
+  greet(peer_, Role::agent);
+  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));
+  const auto told = [&](Roster::Reach reach) {
+    const Roster::Item item{
+        peer_.node(),
+        reach,
+        {.cell = "default", .role = Role::agent, .last_seen = now_.utc, .contact = 1h}};
+    hear(TopicClass::gossip, other.node(), other.wrap(Roster{{item}}));
+    return state(peer_);
+  };
+  EXPECT_EQ(told(Roster::Reach::current), PeerState::down);
+  pass(20s);  // now the other gateway tells of a later connection
+  EXPECT_EQ(told(Roster::Reach::current), PeerState::asleep);
+}
+
 TEST_F(PresenceTest, AGapCountsFromTheFirstNewsOfAHead) {
   start_linked();
   greet(peer_, Role::agent, {{Epoch{5}, kControlTrack, 1}, {Epoch{5}, kSamplesTrack, 4}});
