@@ -16,6 +16,8 @@ namespace dunlin::storage {
 
 namespace {
 
+constexpr int kWalHeader = 32, kFrameHead = 24;
+
 std::atomic<std::uint32_t> last_damaged_page = 0;
 // SQLite writes the header of a copy last, so the header cannot say that the copy has checksums.
 thread_local int page_bytes_of_copy = 0;
@@ -39,9 +41,12 @@ struct alignas(8) CheckedFile : sqlite3_file {
   }
   // A checkpoint moves pages as they are. So damage neither stops it nor gets a valid checksum.
   bool checks(int size, sqlite3_int64 offset) const {
-    constexpr int kWalHeader = 32, kFrameHead = 24;
     return size > 0 && size == database->page_bytes && !database->in_checkpoint &&
            (database == this || (offset - kWalHeader) % (size + kFrameHead) == kFrameHead);
+  }
+  bool is_whole_frame(int size, sqlite3_int64 offset) const {
+    return database != this && database->page_bytes > 0 &&
+           size == database->page_bytes + kFrameHead && (offset - kWalHeader) % size == 0;
   }
 };
 
@@ -64,6 +69,10 @@ int read_checked(sqlite3_file* handle, void* out, int size, sqlite3_int64 offset
   if (code != SQLITE_OK) return code;
   const ByteView bytes(static_cast<const std::uint8_t*>(out), static_cast<std::size_t>(size));
   file.note_header(bytes.data(), size, offset);
+  // A power cut can leave a frame with the trailer of an earlier one. The WAL's own checksum is
+  // blind to trailers, so clear the frame's header. Recovery then ends here, as at any torn frame.
+  if (file.is_whole_frame(size, offset) && !has_valid_checksum(bytes.subspan(kFrameHead)))
+    std::memset(out, 0, kFrameHead);
   if (!file.checks(size, offset) || has_valid_checksum(bytes)) return SQLITE_OK;
   if (file.database == &file) last_damaged_page = static_cast<std::uint32_t>(offset / size + 1);
   return SQLITE_CORRUPT;
