@@ -93,7 +93,9 @@ Result<std::uint64_t> Machine::free_data() const {
   const auto number = [&](const std::string& name) {
     return std::stoull(about.substr(about.find(name) + name.size()));
   };
-  return number("\nFree blocks:") * number("\nBlock size:");
+  // The kernel keeps some blocks for itself (ext4_set_resv_clusters()).
+  const auto kept = std::min(number("\nBlock count:") / 50, 4096ULL);
+  return (std::max(number("\nFree blocks:"), kept) - kept) * number("\nBlock size:");
 }
 
 Result<void> Machine::leave_free(const TempDir& folder, std::uint64_t left) {

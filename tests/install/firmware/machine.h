@@ -34,7 +34,7 @@ class Machine {
   Result<std::int64_t> on_disk(const TempDir& folder, const std::string& query) const;
   // Counts the readings of the inputs, without the reports of the agent.
   Result<std::int64_t> readings_on_disk(const TempDir& folder) const;
-  // Returns the free bytes of the data partition. The machine must be off.
+  // Returns the bytes of the data partition that programs may still use. The machine must be off.
   Result<std::uint64_t> free_data() const;
   // Fills the data partition with a file until only `left` bytes are free. Replaces the file of an
   // earlier call. The machine must be off.
