@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "common/storage/page_checksums.h"
 #include "common/storage/sqlite.h"
 #include "tests/simulation/seeds.h"
 
@@ -87,6 +88,30 @@ int count_losses(std::uint64_t seed, int failures, const char* settings) {
 
 TEST(SimDisk, CommittedTransactionsSurvivePowerFailures) {
   for_seeds(20, [](std::uint64_t seed) { EXPECT_EQ(count_losses(seed, 60, kFull), 0); });
+}
+
+// Small commits repeat the same pages in a reused WAL, so a torn frame resembles a whole one.
+TEST(SimDisk, PagesWithChecksumsSurvivePowerFailures) {
+  for_seeds(5, [](std::uint64_t seed) {
+    SimDisk disk(seed);
+    Random random(seed);
+    for (std::int64_t committed = 0; committed < 3000;) {
+      Connection db = Connection::open(disk.path("log.db"), kFlags).value();
+      if (committed == 0) {
+        ASSERT_TRUE(db.execute("PRAGMA page_size = 1024").ok());
+        storage::enable_page_checksums(db);
+        ASSERT_TRUE(db.execute("PRAGMA journal_mode = WAL; CREATE TABLE t(n, filler)").ok());
+        ASSERT_TRUE(db.execute("INSERT INTO t VALUES(0, zeroblob(900))").ok());
+      }
+      const Result<std::int64_t> found = db.query_integer("SELECT n FROM t");
+      ASSERT_TRUE(found.ok()) << found.error().message();
+      ASSERT_EQ(*found, committed);
+      ASSERT_TRUE(db.execute("PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 20").ok());
+      for (std::uint64_t n = 1 + random.below(60); n > 0; --n, ++committed)
+        ASSERT_TRUE(db.execute("UPDATE t SET n = n + 1").ok());
+      disk.cut_power();
+    }
+  });
 }
 
 // Without syncs the disk does lose data.
