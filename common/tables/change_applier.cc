@@ -70,7 +70,7 @@ ChangeApplier::Outcome ChangeApplier::refuse(const std::string& reason) {
 Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
   if (change.definitions.empty()) return Outcome::applied;
   if (!author_.may_define || author_.log.track == kManagementTrack) {
-    // The log of a program keeps the definitions from before it joined. A server has repeated them.
+    // A node's log keeps its definitions from before it joined the fleet. Warn only of lost rows.
     if (change.parts.empty()) return Outcome::refused;
     return refuse("the node may not define tables, so the rows of that script are lost");
   }

@@ -192,7 +192,7 @@ Result<bool> Resolver::overlaps(const Mixed& source, TimeSpan times) {
   return source.has_points.value_or(true);
 }
 
-// Returns whether any segment or chunk of a device does so, except the one with the key `own`.
+// Applies overlaps() to each segment and chunk of a device, except the one with the key `own`.
 Result<bool> Resolver::overlaps(const Device& device, TimeSpan times, std::int64_t own) {
   for (const Mixed& each : device.mixed) {
     if (each.key() == own) continue;

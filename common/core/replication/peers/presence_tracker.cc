@@ -259,7 +259,7 @@ void PresenceTracker::merge(const Moment& now, const Roster::Item& item, bool co
   if (theirs.role == Role::gateway) {
     ours.role = Role::gateway;
   } else if ((newer || ours.cell.empty()) && !theirs.cell.empty()) {
-    // The Roster may have crossed the node's will. In our own cell, we would hear of a return.
+    // The Roster may be older than the node's last will. In our cell, we would see it reconnect.
     const bool crossed = theirs.cell == ours.cell && served_cell(ours) &&
                          std::abs(theirs.last_seen - ours.last_seen) <= kSameMessageWithin;
     ours.cell = theirs.cell;
