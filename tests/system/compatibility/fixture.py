@@ -11,6 +11,8 @@ import time
 from pathlib import Path
 from unittest import mock
 
+import dunlin
+
 from tests.support.rig import BIN, Client, Node, Rig, expect, same
 
 HERE = Path(__file__).resolve().parent
@@ -26,6 +28,10 @@ MIGRATIONS = {
     "002_fahrenheit.sql": """ALTER TABLE rooms ADD COLUMN fahrenheit REAL;
         UPDATE rooms SET fahrenheit = celsius * 9 / 5 + 32;
         ALTER TABLE rooms DROP COLUMN celsius;"""}
+GROUP_KEY = "group.key"
+CHORE = {"text": "The lock sticks.", "tools": ["oil", {"size": 13}], "done": False}
+HALVES_OF_THE_DAY = {"morning": "door.open > 0 between 00:00 and 12:00 in UTC",
+                     "evening": "door.open > 0 between 12:00 and 00:00 in UTC"}
 
 
 def minute(n):
@@ -46,6 +52,7 @@ def noise(numbers):
 
 JOINED_READINGS = air(range(50))
 METER = [{"time": minute(n), "n": 1000 + 3 * n + n % 2} for n in range(360)]
+RAIN = [{"time": minute(n), "mm": n % 5 / 4} for n in range(120)]
 FLOW = [{"time": minute(0) + n * 10**6, "n": pow(7, n, 10**12 + 39)} for n in range(3000)]
 WIDE = {f"r{k}": {f"f{n}": n for n in range(100 * k, 100 * k + 100)} for k in range(4)}
 
@@ -91,6 +98,18 @@ def join_and_write(server, name):
     rig.eventually(agent.ask, "/v1/status")
     write(agent, "air", JOINED_READINGS)
     answers(server, f"SELECT count(*) FROM air WHERE device = '{name}'", [[len(JOINED_READINGS)]])
+
+
+def open_script(rig):
+    """Opens the folder of the peer that a program embeds."""
+    return dunlin.open(rig.folder / "script", name="script", group=rig.folder / GROUP_KEY, listen="127.0.0.1:0")
+
+
+def has_not_complained(rig):
+    """A node replaces some files that it cannot read, and then gives the right answers."""
+    same("files set aside", [name for _, _, names in os.walk(rig.folder) for name in names if "damaged" in name], [])
+    for log in rig.folder.glob("*.log"):
+        same(log.name, re.findall(r".*(?:level=error|event=\w*(?:damaged|ignored|rebuilt)).*", log.read_text()), [])
 
 
 def same_board():

@@ -1,23 +1,25 @@
-"""Saves the data of a release beside this file, for released_data_test.py and released_backup_test.py.
+"""Saves the data of a release beside this file, for the tests released_*_test.py.
 
-usage: DUNLIN_BIN=build/release/bin python3 -m tests.system.compatibility.make
+usage: DUNLIN_BIN=build/release/bin PYTHONPATH=build/release/python python3 -m tests.system.compatibility.make
 
 The programs fill a fleet, whose folders become VERSION.tar.xz. The backup of a `dunlin server` becomes
-server-VERSION.txz. Run this once for each release. Never replace the files of a published release.
+server-VERSION.txz, and the folders of three peers become group-VERSION.txz. Run this once for each release.
+Never replace the files of a published release.
 
 All keys, tokens and passwords in a fixture are throwaways that this script has made. They protect
 nothing. The certificates last 20 years, which is the most that Dunlin allows.
 """
 import re
 import socket
-import subprocess
 import tarfile
 from pathlib import Path
 
 from tests.support.rig import Rig, Server, expect, same
 from tests.system.compatibility.fixture import (
-    DASHBOARD, FLOW, HERE, IN_BACKLOG, IN_CHUNKS, IN_HEAD, METER, MIGRATIONS, NOISE, PASSWORD, WIDE, Fleet,
-    air, answers, count_stored, join_and_write, line, minute, noise, same_board, write)
+    CHORE, DASHBOARD, FLOW, GROUP_KEY, HALVES_OF_THE_DAY, HERE, IN_BACKLOG, IN_CHUNKS, IN_HEAD, JOINED_READINGS, METER,
+    MIGRATIONS, NOISE, PASSWORD, RAIN, WIDE, Fleet, air, answers, count_stored, join_and_write, line, minute, noise,
+    open_script, same_board, write)
+from tests.system.group.peer import Peer, make_key
 
 
 def set_up():
@@ -147,21 +149,24 @@ def end_with_backlog():
     pond.kill()
 
 
-def save():
+def pack(rig, pattern, names):
     def anonymous(member):
         member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
         return None if member.name.endswith((".pid", "-shm")) else member
 
-    fleet.configure_broker(Path("/usr/bin"))
-    (fleet.folder / "README").write_text(
+    (rig.folder / "README").write_text(
         "tests/system/compatibility/make.py has made this test fixture. All its secrets are throwaways.\n")
-    version = re.search(r"\d+\.\d+\.\d+", fleet.dunlin("--version"))[0]
-    path = HERE / f"{version}.tar.xz"
+    path = HERE / pattern.format(re.search(r"\d+\.\d+\.\d+", rig.dunlin("--version"))[0])
     with tarfile.open(path, "w:xz", preset=9) as archive:
-        for name in ("README fleet gate snapshot pond pump gate.bundle pond.bundle pump.bundle"
-                     " island.dunlin level.csv migrations read.token write.token").split():
-            archive.add(fleet.folder / name, name, filter=anonymous)
+        for name in ["README", *names.split()]:
+            archive.add(rig.folder / name, name, filter=anonymous)
     print(f"{path}: {path.stat().st_size // 1000} kB")
+
+
+def save():
+    fleet.configure_broker(Path("/usr/bin"))
+    pack(fleet, "{}.tar.xz", "fleet gate snapshot pond pump gate.bundle pond.bundle pump.bundle"
+         " island.dunlin level.csv migrations read.token write.token")
 
 
 def save_a_backup(rig):
@@ -173,9 +178,35 @@ def save_a_backup(rig):
     server.ask("/v1/users", {"name": "ada", "role": "administrator", "password": PASSWORD})
     (rig.folder / "garden.token").write_text(server.dunlin("token", "add", "garden", "--read", "--label", "garden"))
     rig.dunlin("server", "backup", "backup", "--dir", server.dir)
-    version = re.search(r"\d+\.\d+\.\d+", rig.dunlin("--version"))[0]
-    subprocess.run(["tar", "-cJf", HERE / f"server-{version}.txz", "--numeric-owner", "--owner=0", "--group=0",
-                    "backup", "garden.token"], cwd=rig.folder, check=True)
+    pack(rig, "server-{}.txz", "backup garden.token")
+
+
+def save_a_group(rig):
+    make_key(rig, GROUP_KEY)
+    agent, gateway = Peer(rig, "pond").start(GROUP_KEY), Peer(rig, "house", "gateway").start(GROUP_KEY)
+    write(agent, "air", JOINED_READINGS)
+    write(gateway, "rain", RAIN)
+    gateway.ask("/v1/metadata", {"stream": "rain", "field": "mm", "kind": "amount"})
+    gateway.dunlin("formula", "add", "litres", "rain.mm * 2")
+    for name, condition in HALVES_OF_THE_DAY.items():
+        gateway.dunlin("rule", "add", name, condition)
+    with open_script(rig) as script:
+        script.append("water", level=1.25)
+        script.flush()
+        script.documents("chores")["gate"] = CHORE
+        script.kv["valve"] = "open"
+        script.execute("CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER COUNTER)")
+        script.execute("INSERT INTO stock VALUES('fuse', 10)")
+        for peer in (agent, gateway):
+            answers(peer, "SELECT (SELECT count(*) FROM air), level, amount FROM water, stock",
+                    [[len(JOINED_READINGS), 1.25, 10]])
+    same("exit code of house", gateway.stop(), 0)
+
+    # Only this peer has these changes, and a crash leaves them in the write-ahead logs.
+    write(agent, "air", air(range(len(JOINED_READINGS), 100)))
+    agent.sql("UPDATE stock SET amount = amount - 1")
+    agent.kill()
+    pack(rig, "group-{}.txz", f"{GROUP_KEY} pond house script")
 
 
 if __name__ == "__main__":
@@ -184,5 +215,6 @@ if __name__ == "__main__":
         for step in (set_up, revoke_a_device, administer, fill_tables, fill_history, fill_head,
                      end_with_backlog, save):
             step()
-    with same_board(), Rig() as made:
-        save_a_backup(made)
+    for save_another in (save_a_backup, save_a_group):
+        with same_board(), Rig() as made:
+            save_another(made)

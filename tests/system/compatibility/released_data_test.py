@@ -3,7 +3,6 @@
 All expectations follow from the inputs. If this test fails, fix the programs.
 """
 # check: medium packages=xz-utils,openssl
-import os
 import re
 import shutil
 import subprocess
@@ -13,7 +12,8 @@ import pytest
 
 from tests.support.rig import ROOT, Client, expect, same
 from tests.system.compatibility.fixture import (
-    DASHBOARD, FLOW, HERE, IN_BACKLOG, IN_HEAD, METER, NOISE, PASSWORD, WIDE, Fleet, air, answers, minute, noise, write)
+    DASHBOARD, FLOW, HERE, IN_BACKLOG, IN_HEAD, METER, NOISE, PASSWORD, WIDE, Fleet, air, answers,
+    has_not_complained, minute, noise, write)
 
 RELEASES = sorted(path.name.removesuffix(".tar.xz") for path in HERE.glob("*.tar.xz"))
 ADDED = range(IN_BACKLOG.stop, IN_BACKLOG.stop + 100)
@@ -147,15 +147,6 @@ def a_renewal_gives_the_gateway_a_certificate_for_browsers(fleet):
                    " -attime 1 -CAfile pond/fleet.crt gate.bundle".split(), cwd=fleet.folder, check=True)
 
 
-def no_node_has_complained(fleet):
-    """A node replaces some files that it cannot read, and then gives the right answers."""
-    same("files set aside", [name for _, _, names in os.walk(fleet.folder) for name in names
-                             if "damaged" in name], [])
-    for log in fleet.folder.glob("*.log"):
-        same(log.name, re.findall(r".*(?:level=error|event=\w*(?:damaged|ignored|rebuilt)).*",
-                                  log.read_text()), [])
-
-
 def newer_tables_stay_intact(fleet):
     """After a crash, only the write-ahead log may show that a newer release has used the file."""
     gate = fleet.gate
@@ -191,4 +182,4 @@ def test_the_data_of_a_release_stays_usable(fleet):
                  a_renewal_gives_the_gateway_a_certificate_for_browsers):
         print(step.__name__)
         step(fleet)
-        no_node_has_complained(fleet)
+        has_not_complained(fleet)
