@@ -16,10 +16,16 @@ for role in agent gateway; do
   [[ -n $file && -x $program ]] || fail "the $role or its example is not installed"
   "$program" check --config "$file"
   # The settings that stand there as comments are right, too. `ca_file` needs TLS.
-  sed 's/^#\([a-z["]\)/\1/' "$file" >"$to/all.toml"
+  sed '/^#\[group]/,/^$/d; s/^#\([a-z["]\)/\1/' "$file" >"$to/all.toml"
   DUNLIN_BROKER__URL=mqtts://localhost DUNLIN_BROKER__PASSWORD_FILE=$to/password "$program" check --config "$to/all.toml"
   echo "ok: ${file#"$to"}"
 done
+
+# A group excludes the settings of a fleet.
+"$DUNLIN_BIN/dunlin" group create "$to/group.key" >/dev/null
+sed '/^\[broker]/,/^$/d; /^#\[group]/,/^$/s/^#//' "$(find "$to" -name agent.example.toml -print -quit)" >"$to/peer.toml"
+DUNLIN_GROUP__KEY_FILE=$to/group.key "$DUNLIN_BIN/dunlin-agent" check --config "$to/peer.toml"
+echo "ok: the example makes a peer"
 
 # systemd-analyze succeeds on unknown keys, so its output counts. It wants the programs in place.
 while IFS= read -r -d '' file; do
