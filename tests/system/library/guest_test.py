@@ -145,7 +145,9 @@ def test_hungry_sql_is_stopped_while_the_hosts_sqlite_has_no_limit(rig, phase):
 
 def test_hungry_sql_fails_no_write_of_another_thread(rig):
     assert output_of(start(rig, f"""
-        import threading
+        import logging, threading
+        # The writer waits for the hungry statement, which takes seconds on a busy machine.
+        logging.getLogger('dunlin').addFilter(lambda record: 'event=flush_late' not in record.getMessage())
         db, done, appended = dunlin.temporary(), threading.Event(), []
         def write():
             while not done.is_set():

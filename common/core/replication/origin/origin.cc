@@ -1053,7 +1053,7 @@ void Origin::on_deadline(const Moment& now) {
     c_.stats.flushes_late += 1;
     c_.notice(
         Notice::Kind::flush_late, c_.self(),
-        "the disk is slow, so a power cut would lose more readings than flush_interval allows");
+        "a write is late, so a power cut would lose more readings than flush_interval allows");
   }
   if (write_failed_ && retry_at_ <= now.mono) {
     write_failed_ = false;
