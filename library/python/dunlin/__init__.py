@@ -24,9 +24,9 @@ import threading
 import time as _time
 import warnings
 import weakref
+from collections.abc import Iterable, Iterator, Mapping, MutableMapping, Sequence
 from datetime import datetime
-from typing import (TYPE_CHECKING, Any, Iterable, Iterator, Mapping, MutableMapping, NamedTuple,
-                    Sequence, Union)
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _c
 from ._c import (BusyError, ClosedError, DeniedError, Error, ExistsError, FullError, InvalidError,
@@ -43,8 +43,8 @@ __all__ = ["open", "connect", "temporary", "make_group_key", "Database", "Result
            "TimedOutError", "ClosedError", "DeniedError", "NotConnectedError", "UnsupportedError"]
 __version__: str = _lib.dunlin_version().decode()
 
-Parameters = Union[Sequence[Any], Mapping[str, Any]]
-Folder = Union[str, "os.PathLike[str]"]
+Parameters = Sequence[Any] | Mapping[str, Any]
+Folder = str | os.PathLike[str]
 
 
 class AnswerWarning(UserWarning):
