@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 project(dunlin VERSION 0.5.0 LANGUAGES C CXX
         DESCRIPTION "A replicated sensor log for fleets")
 

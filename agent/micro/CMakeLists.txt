@@ -4,7 +4,7 @@
 #   dunlin::micro_sockets  adds the transport for BSD sockets
 # DUNLIN_MICRO_LIBRARIES names the targets that provide Mbed TLS and the system's headers. Without
 # it, we take the project's target `mbedtls`, or else an installed Mbed TLS.
-cmake_minimum_required(VERSION 3.16...3.25)
+cmake_minimum_required(VERSION 3.16...4.4)
 
 # A project in C has named its processor only for C. We need no C++ library, so C can link us.
 if(NOT CMAKE_CXX_COMPILER_LOADED)

@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 3.16...4.4)
 project(logger LANGUAGES C CXX)
 find_package(dunlin REQUIRED)
 add_executable(logger logger.cc)

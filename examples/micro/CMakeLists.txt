@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 3.16...4.4)
 project(thermometer C)
 add_subdirectory(../../agent/micro dunlin)
 add_executable(thermometer thermometer.c)

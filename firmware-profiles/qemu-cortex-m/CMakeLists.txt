@@ -1,6 +1,6 @@
 # Builds examples/micro for the board. This is a project of its own, as any firmware would be.
 # -DSOURCES=FOLDER names lwIP and Mbed TLS, as the script `sources` unpacks them.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 set(CMAKE_SYSTEM_NAME Generic)
 set(CMAKE_C_COMPILER arm-none-eabi-gcc)
 set(CMAKE_C_FLAGS "-mcpu=cortex-m3 -mthumb --specs=nano.specs -Os -g -ffunction-sections -fdata-sections")

@@ -1,5 +1,5 @@
 # A project of its own, which board_test.py builds once for each version of Mbed TLS.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 project(linux C CXX)
 if(MBEDTLS_SOURCES)
   option(ENABLE_PROGRAMS "" OFF)
