@@ -122,7 +122,7 @@ function(add_script_test path line)
     list(APPEND packages python3-pytest)
     set(command /usr/bin/python3 -m pytest ${path})  # only Debian's Python sees Debian's modules
   elseif(path MATCHES "\\.mjs$")
-    list(APPEND packages npm chromium libnss3-tools)
+    list(APPEND packages chromium libnss3-tools)
     set(command ${PROJECT_SOURCE_DIR}/tests/browser/run ${path})
   else()
     set(command ${PROJECT_SOURCE_DIR}/${path})

@@ -3,9 +3,10 @@
 # takes the other steps in a browser.
 #
 # check: long root preset=release after=tests/install/firmware/trees_test.sh
-# check:   packages=chromium,libnss3-tools,npm,qemu-system-arm,u-boot-qemu
+# check:   packages=chromium,libnss3-tools,qemu-system-arm,u-boot-qemu
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
+tests/support/require node
 
 # commands FILE HEADING prints the shell blocks of a section.
 commands() {

@@ -4,7 +4,7 @@
 # CONTRIBUTING.md says how to write a page.
 #
 # check: long root preset=package
-# check:   packages=systemd,libnss-systemd,sudo,iproute2,procps,make,npm,openssl,tzdata
+# check:   packages=systemd,libnss-systemd,sudo,iproute2,procps,make,nodejs,openssl,tzdata
 # check:   packages=postgresql,clickhouse-server,prometheus,influxdb,influxdb-client,python3-pandas,python3-requests
 # check:   packages=dropbear-bin,openssh-client,openssh-sftp-server,haproxy,certbot,pebble
 set -euo pipefail

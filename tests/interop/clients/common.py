@@ -15,9 +15,10 @@ URL = "https://localhost:7443"
 
 @functools.cache
 def install(client):
-    done = subprocess.run([HERE / "install", client])
+    done = subprocess.run([HERE / "install", client], stdout=subprocess.PIPE, text=True)
     if done.returncode == 77:
-        pytest.skip("Home Assistant needs micromamba or python3.14")
+        pytest.skip(done.stdout.removeprefix("skipped: "))
+    print(done.stdout, end="")
     done.check_returncode()
 
 

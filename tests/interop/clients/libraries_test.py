@@ -1,5 +1,5 @@
 """InfluxData's libraries, and the plugins of Signal K and ioBroker, over verified HTTPS."""
-# check: long root packages=iproute2,python3-venv,maven,npm,golang-go,default-jdk-headless
+# check: long root packages=iproute2,python3-venv
 import os
 import re
 import subprocess

@@ -2,8 +2,9 @@
 # Checks the generated dashboards against the types that Grafana publishes.
 # Works in build/grafana. Error messages name the line in the dashboard's JSON plus two.
 #
-# check: long targets= packages=npm
+# check: long targets=
 set -euo pipefail
+tests/support/require node
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 to=build/grafana
 mkdir -p "$to"

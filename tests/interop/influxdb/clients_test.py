@@ -3,7 +3,7 @@
 The same tests also run against InfluxDB, which shows that they expect the right answers. Debian has
 no Telegraf or Grafana, so the tests send the requests that their sources describe.
 """
-# check: medium packages=influxdb,influxdb-client,python3-influxdb,python3-pandas,python3-requests,npm
+# check: medium packages=influxdb,influxdb-client,python3-influxdb,python3-pandas,python3-requests
 import gzip
 import json
 import os
@@ -34,6 +34,9 @@ def no_proxy(monkeypatch):
 @pytest.fixture(scope="module")
 def npm_clients():
     """Installs the clients from npm, unless they are there."""
+    found = subprocess.run([HERE / "../../support/require", "node"], stdout=subprocess.PIPE, text=True)
+    if found.returncode == 77:
+        pytest.skip(found.stdout.removeprefix("skipped: "))
     NODE_FOLDER.mkdir(parents=True, exist_ok=True)
     installed = NODE_FOLDER / "node_modules/installed.json"
     if installed.exists() and installed.read_text() == (HERE / "package-lock.json").read_text():

@@ -37,7 +37,7 @@ func main() {
 	batch := must(v1.NewBatchPoints(v1.BatchPointsConfig{Database: "home"}))
 	writer := second.WriteAPI("house", "home")
 	start := time.Now().Add(-3 * time.Hour)
-	for i := 0; i < 10000; i++ {
+	for i := range 10000 {
 		tags := map[string]string{"room": fmt.Sprint("room ", i%100)}
 		fields := map[string]any{"n": i, "t": float64(i) / 4, "on": true, "note": `a "b", c`}
 		at := start.Add(time.Duration(i) * time.Second)

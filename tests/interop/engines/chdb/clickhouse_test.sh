@@ -2,8 +2,9 @@
 # Runs the tests that need only one server of ClickHouse with a current version: chDB, which
 # this script installs into build/chdb.
 #
-# check: long preset=release targets=engine_tests packages=npm,postgresql
+# check: long preset=release targets=engine_tests packages=postgresql
 set -euo pipefail
+tests/support/require node
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 to=$PWD/build/chdb
 mkdir -p "$to"
