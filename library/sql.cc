@@ -247,16 +247,29 @@ Result<std::size_t> Database::execute_many(const std::string& sql,
 Result<std::size_t> Database::delete_many(const std::string& table, const std::string& condition,
                                           const SqlValues& values) {
   DUNLIN_ASSIGN(const State::Use use, State::use(state_));
-  const std::string sql = "DELETE FROM " + double_quoted(table) + " WHERE (" + condition + "\n)";
-  const bool nested = state_->in_transaction();
+  const std::string rows = " FROM " + double_quoted(table) + " WHERE (" + condition + "\n)";
+  // A host may bring an SQLite that lacks DELETE ... LIMIT, so a query chooses the keys of a part.
+  std::string key;
+  if (!state_->in_transaction()) {
+    DUNLIN_ASSIGN(const SqlResult columns,
+                  state_->backend->read_tables(
+                      "SELECT name FROM pragma_table_info(?1, 'tables') WHERE pk", {table}));
+    for (const auto& column : columns.rows)
+      key += (key.empty() ? "" : ", ") + double_quoted(std::get<std::string>(column.at(0)));
+  }
+  if (key.empty()) {  // this also explains a name that is no table
+    DUNLIN_ASSIGN(const SqlResult done, execute("DELETE" + rows, values));
+    return done.changed;
+  }
+  const std::string sql = "DELETE FROM " + double_quoted(table) + " WHERE (" + key +
+                          ") IN (SELECT " + key + rows + " LIMIT ";
   std::size_t deleted = 0;
   for (std::size_t part = kPartRowsMax;;) {
-    const Result<SqlResult> done =
-        execute(nested ? sql : sql + " LIMIT " + std::to_string(part), values);
+    const Result<SqlResult> done = execute(sql + std::to_string(part) + ")", values);
     if (done.ok()) {
       deleted += done->changed;
-      if (nested || done->changed == 0) return deleted;
-    } else if (nested || done.error().code != Errc::too_large || (part /= 2) == 0) {
+      if (done->changed == 0) return deleted;
+    } else if (done.error().code != Errc::too_large || (part /= 2) == 0) {
       return after_parts(done.error(), deleted);
     }
   }

@@ -18,6 +18,9 @@ using Arguments = std::span<sqlite3_value*>;
 
 constexpr double kCallStepsMax = 2e8;   // a step takes up to 5 ns
 constexpr unsigned kJsonSubtype = 'J';  // SQLite marks the results of its JSON functions so
+// SQLITE_RESULT_SUBTYPE. Older headers lack it, but a host may bring a newer library that demands
+// it. Older libraries ignore it.
+constexpr int kResultSubtype = 0x001000000;
 constexpr int kJsonPathBytesMax = 2000;
 constexpr std::size_t kOriginalsMax = 32;  // prepared statements to keep
 
@@ -182,12 +185,8 @@ Result<void> limit_slow_functions(Connection& db, std::function<bool()> expired)
   const auto destroy = [](void* limited) { delete static_cast<LimitedFunction*>(limited); };
   for (const SlowFunction& function : kSlowFunctions) {
     int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS;
-    if (std::string_view(function.name).starts_with("json_")) {
-      flags |= SQLITE_SUBTYPE;
-#ifdef SQLITE_RESULT_SUBTYPE
-      flags |= SQLITE_RESULT_SUBTYPE;
-#endif
-    }
+    if (std::string_view(function.name).starts_with("json_"))
+      flags |= SQLITE_SUBTYPE | kResultSubtype;
     if (sqlite3_create_function_v2(db.raw(), function.name, function.arguments, flags,
                                    new LimitedFunction{function, expired, originals}, call_limited,
                                    nullptr, nullptr, destroy) != SQLITE_OK)

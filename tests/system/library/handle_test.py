@@ -179,6 +179,30 @@ def test_bulk_calls_take_any_number_of_rows_and_say_how_far_they_got(db):
         db.executemany("INSERT INTO t VALUES(?, ?)", rows[4000:6000])
 
 
+def test_deletemany_deletes_what_sqlite_deletes_with_any_key(db):
+    reference = sqlite3.connect(":memory:")
+    rows = [(n % 50, f"K{n // 50}", n) for n in range(2500)]
+    for each in db, reference:
+        each.execute('CREATE TABLE "order"(x INTEGER, "by" TEXT, n INTEGER, PRIMARY KEY(x, "by"))')
+        each.executemany('INSERT INTO "order" VALUES(?, ?, ?)', rows)
+    deleted = reference.execute('DELETE FROM "order" WHERE "order".n % ? > 0', [7]).rowcount
+    assert db.deletemany("ORDER", '"order".n % ? > 0 -- a comment', [7]) == deleted
+    left = 'SELECT * FROM "order" ORDER BY n'
+    assert db.query(left).fetchall() == reference.execute(left).fetchall()
+    reference.close()
+    with db.transaction():
+        assert db.deletemany("order", "n < 8") == 2
+    db.kv.update(a=1, b=2)
+    assert (db.deletemany("kv"), dict(db.kv)) == (2, {})
+    with pytest.raises(dunlin.InvalidError, match="nothing"):
+        db.deletemany("nothing")
+
+
+def test_json_is_edited_with_the_sqlite_that_python_brings(db):
+    db.execute("""INSERT INTO kv VALUES('a', json_patch(json_insert('{}', '$.x', json_set('[]', '$[#]', 1)), '{"y":2}'))""")
+    assert db.query("SELECT json_set(value, '$.y', 3) FROM kv").fetchall() == [('{"x":[1],"y":3}',)]
+
+
 def test_documents_come_back_as_they_were(db):
     draw = random.Random(3)
 
