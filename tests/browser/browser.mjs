@@ -23,7 +23,8 @@ function launchChromium(env) {
 
 // Playwright drives an unpatched Firefox through WebDriver BiDi. The proxy is a closed port, so
 // Firefox reaches nothing beyond this machine.
-const launchFirefox = (env) => playwright._bidiFirefox.launch({
+// package.json has the newest Playwright that sends only commands which Firefox ESR knows.
+const launchFirefox = (env) => playwright.firefox.launch({
   channel: 'moz-firefox', executablePath: installed('firefox-esr'), env,
   firefoxUserPrefs: { 'network.proxy.type': 1, 'network.proxy.socks': '127.0.0.1',
     'network.proxy.socks_port': 1, 'network.proxy.socks5_remote_dns': true },
