@@ -1,5 +1,5 @@
 """Tests what a device says when people ask it for something that only a gateway has."""
-# check: medium
+# check: medium packages=iproute2
 import pytest
 
 from tests.support.rig import Client, Node, Refused

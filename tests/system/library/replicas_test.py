@@ -1,5 +1,5 @@
 """Tests handles that replicate: as peers, and as devices of a fleet."""
-# check: short targets=shipped,example-logger,example-logger-c
+# check: short targets=shipped,example-logger,example-logger-c packages=iproute2
 import concurrent.futures
 import subprocess
 import sys
