@@ -257,7 +257,7 @@ Result<std::size_t> Database::delete_many(const std::string& table, const std::s
     for (const auto& column : columns.rows)
       key += (key.empty() ? "" : ", ") + double_quoted(std::get<std::string>(column.at(0)));
   }
-  if (key.empty()) {  // this also explains a name that is no table
+  if (key.empty()) {  // in a transaction, or to get the error for an unknown table
     DUNLIN_ASSIGN(const SqlResult done, execute("DELETE" + rows, values));
     return done.changed;
   }

@@ -2,7 +2,7 @@
 # Installs the Python package into a new virtual environment, as docs/guides/python.md says, and runs the five lines of
 # README.md without and with pandas. Then runs the package's tests there, because the others use Debian's Python.
 #
-# check: long preset=release targets=shipped,example-logger,example-logger-c packages=python3-venv
+# check: long preset=release targets=shipped,example-logger,example-logger-c packages=iproute2,python3-venv
 # shellcheck disable=SC2016  # the backticks are Markdown
 set -euo pipefail
 source tests/support/shell.sh
