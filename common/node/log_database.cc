@@ -546,6 +546,7 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
   storage::LogStore::Options file = file_options(options, impl->path);
   DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
   bound_storage(options, file, node);
+  if (options.role == Role::agent) file.signer = impl->key.get();
   std::unique_ptr<Transport> transport;
   if (in_group) {
     // The logs of a copied card's original are those of just another peer.

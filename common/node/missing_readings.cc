@@ -257,6 +257,14 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
     DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*log.missing.first(), *log.missing.last()},
                                   at_most(log.complete_until, now)));
     gap.any_stream = any_stream;
+    // Damage may have destroyed the last readings of a log. The gap then ends with the next epoch.
+    const bool at_end =
+        log.sealed && gap.after != MissingReadings::kEver && gap.before == MissingReadings::kOpen;
+    for (const LogStatus& other : node.logs) {
+      if (!at_end || other.log.track != log.log.track) continue;
+      DUNLIN_ASSIGN(const Gap start, gap_of(other.log, {0, 0}, now));
+      if (start.before > gap.after) gap.before = std::min(gap.before, start.before);
+    }
     gaps.push_back(std::move(gap));
   }
   // Answers by time lack the readings whose anchors have not arrived.

@@ -32,6 +32,7 @@ class LogStore {
     bool history = false;       // add the tables of history, as a gateway does
     CompactionPolicy compaction = {};
     std::optional<NodeId> authority = {};  // the only node that may revoke others
+    Signer* signer = nullptr;  // an agent's key, which only a salvage during open() uses
   };
 
   using Salvage = storage::Salvage;

@@ -149,8 +149,27 @@ class Salvager {
         if (interval.last <= state.head()) changes.releases.push_back({log, interval, {}, {}});
       }
       if (!state.acked().empty()) changes.acks.push_back({log, state.acked()});
+      DUNLIN_TRY(mark_end(state, changes));
     }
     DUNLIN_TRY(fresh_.commit(changes));
+    return {};
+  }
+
+  // Appends an empty entry to an own log whose newest readings are destroyed. Gateways then see
+  // them as a gap, because only a segment proves the head of a log.
+  Result<void> mark_end(const LogState& state, Changes& changes) {
+    const LogId& log = state.id();
+    Signer* const signer = fresh_.options().signer;
+    const LogState* const salvaged = fresh_.state(log);
+    const Hash* const hash = state.hash_after(state.head());
+    if (signer == nullptr || log.node != node_ || is_kept_whole(log.track) ||
+        log.track == kWithheldTrack || hash == nullptr || state.acked().contains(state.head()) ||
+        (salvaged != nullptr && salvaged->head() == state.head()))
+      return {};
+    Chain chain;
+    DUNLIN_TRY(chain.add({state.head() + 1, own_clock_, {}}, *hash));
+    DUNLIN_ASSIGN(auto built, build_segments(log, *hash, 1, chain, *signer));
+    changes.segments.push_back(std::move(built.front()));
     return {};
   }
 

@@ -219,9 +219,8 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
     // Salvage can rebuild a destroyed file header, so no entry is lost.
     EXPECT_EQ(expected.size(), 3100u);
     expect_gaps_to_close(gateway, a.node());
-  } else if (GetParam() == Damage::pages) {
-    // The agent still reports how long its old log was, so the gateway sees the destroyed entries
-    // as a gap.
+  } else {
+    // The gateway sees all destroyed entries as gaps, also those at the end of the log.
     const std::int64_t lost = 3100 - static_cast<std::int64_t>(expected.size());
     const auto lag_is = [&](std::int64_t gaps) {
       const json nodes = gateway.get_json("/v1/nodes")["nodes"];
@@ -232,7 +231,9 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
     EXPECT_TRUE(test::eventually([&] {
       const std::int64_t gaps = gap_entries(gateway, a.node());
       return gaps > 0 && gaps >= lost / 10 && lag_is(gaps);
-    })) << gap_entries(gateway, a.node())
+    })) << lost
+        << " readings are lost\n"
+        << gateway.get_json("/v1/gaps") << "\n"
         << gateway.get_json("/v1/nodes");
   }
 }

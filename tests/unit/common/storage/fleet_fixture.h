@@ -30,6 +30,7 @@ class Origin {
 
   std::string node() const { return key_->node().to_string(); }
   const Bytes& public_key() const { return key_->public_key(); }
+  Signer& signer() const { return *key_; }
   LogId log(Track track = kSamplesTrack) const { return {key_->node(), epoch_, track}; }
 
   // Starts a new epoch (a fresh set of logs), as a reflashed node does.

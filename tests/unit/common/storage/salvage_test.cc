@@ -193,6 +193,39 @@ TEST_F(SalvageTest, DamagedPagesAtTheEndHideNoOtherPages) {
   EXPECT_GE(salvaged(), 1700u);
 }
 
+// Salvages a file in which the origin is the node itself.
+class OwnSalvageTest : public SalvageTest {
+ protected:
+  LogState destroy_from(Seq first) {
+    tamper("DELETE FROM segments WHERE first >= " + std::to_string(first));
+    close();
+    LogStore fresh = LogStore::open({.path = folder_.file("fresh.db"), .signer = &origin_.signer()},
+                                    origin_.log().node, *verifier_, nullptr)
+                         .value();
+    LogStore::Salvage report;
+    EXPECT_TRUE(salvage(path_, origin_.log().node, fresh, *verifier_, report).ok());
+    return *fresh.state(origin_.log());
+  }
+};
+
+TEST_F(OwnSalvageTest, AnEmptyEntryFollowsADestroyedEnd) {
+  const LogState state = destroy_from(1901);
+  EXPECT_EQ(state.missing().intervals(), (std::vector<Interval>{{1901, kEntries}}));
+  EXPECT_EQ(state.head(), kEntries + 1);
+  // A gateway that has the destroyed entries must see no fork.
+  EXPECT_EQ(*state.hash_before(kEntries + 1), origin_.hash_of(kEntries));
+}
+
+TEST_F(OwnSalvageTest, NothingFollowsAnIntactEnd) {
+  EXPECT_EQ(destroy_from(kEntries + 1).head(), kEntries);
+}
+
+TEST_F(OwnSalvageTest, NothingFollowsAnEndThatAGatewayHas) {
+  ASSERT_TRUE(
+      store_->commit({.acks = {{origin_.log(), IntervalSet().complement({1, kEntries})}}}).ok());
+  EXPECT_EQ(destroy_from(1901).head(), 1900u);
+}
+
 TEST_F(SalvageTest, AFileThatEndsInTheMiddleGivesItsFirstHalf) {
   close();
   fs::resize_file(path_, pages() / 2 * kPage);
