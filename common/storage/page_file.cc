@@ -119,7 +119,7 @@ void PageFile::read_wal() {
     add(ByteView(frame.bytes).first(8));
     add(ByteView(frame.bytes).subspan(24));
     if (frame.number(8) != header.number(16) || frame.number(16) != sums[0] ||
-        frame.number(20) != sums[1])
+        frame.number(20) != sums[1] || !has_valid_checksum(ByteView(frame.bytes).subspan(24)))
       break;
     uncommitted[frame.number(0)] = at;
     if (frame.number(4) == 0) continue;

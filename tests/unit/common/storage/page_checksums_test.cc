@@ -4,6 +4,7 @@
 
 #include <filesystem>
 
+#include "common/storage/page_file.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::storage {
@@ -30,6 +31,8 @@ TEST(PageChecksums, RecoveryDropsAFrameWhoseTrailerAPowerCutHasLost) {
     fs::resize_file(cut + "-wal", bytes - kPageTrailerBytes);
     fs::resize_file(cut + "-wal", bytes);
 
+    // A salvage reads the WAL without SQLite.
+    EXPECT_TRUE(PageFile::open(cut, PageFile::Mode::read).value().read(2).is_right());
     Connection after = Connection::open(cut, SQLITE_OPEN_READWRITE).value();
     const Result<std::int64_t> found = after.query_integer("SELECT count(*) FROM t");
     ASSERT_TRUE(found.ok()) << found.error().message();
