@@ -89,6 +89,26 @@ std::map<LogId, IntervalSet> valid_but_missing(const NodeStatus& node, const Rev
 constexpr char kSelectLogRow[] =
     "SELECT id FROM logs WHERE node = ?1 AND epoch = ?2 AND track = ?3";
 
+constexpr char kSelectControlSegments[] =
+    "SELECT body FROM logs l JOIN segments s ON s.log = l.id WHERE node = ?1 AND track = 0";
+
+// Returns when the author last sealed a log, or 0. `segments` is kSelectControlSegments.
+Result<UtcMicros> time_of_seal(storage::Statement& segments, const LogId& log) {
+  Hlc sealed;
+  segments.with(ByteView(log.node.bytes));
+  DUNLIN_FOR_EACH_ROW(segments) {
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, storage::entries_of(segments.blob(0)));
+    for (const Entry& entry : entries) {
+      for (const Op& op : entry.ops) {
+        const auto* seal = std::get_if<Seal>(&op);
+        if (seal != nullptr && seal->epoch == log.epoch && seal->track == log.track)
+          sealed = std::max(sealed, entry.hlc);
+      }
+    }
+  }
+  return static_cast<UtcMicros>(sealed.millis()) * 1000;
+}
+
 // Returns a query for the times of one segment of the log with the row id ?1.
 std::string times_of_segment(const std::string& condition_and_order) {
   return "SELECT iif(time_min <= time_max, time_min,"
@@ -257,13 +277,11 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
     DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*log.missing.first(), *log.missing.last()},
                                   at_most(log.complete_until, now)));
     gap.any_stream = any_stream;
-    // Damage may have destroyed the last readings of a log. The gap then ends with the next epoch.
-    const bool at_end =
-        log.sealed && gap.after != MissingReadings::kEver && gap.before == MissingReadings::kOpen;
-    for (const LogStatus& other : node.logs) {
-      if (!at_end || other.log.track != log.log.track) continue;
-      DUNLIN_ASSIGN(const Gap start, gap_of(other.log, {0, 0}, now));
-      if (start.before > gap.after) gap.before = std::min(gap.before, start.before);
+    // If damage has destroyed the last readings of a log, only its Seal tells when they ended.
+    if (log.sealed && log.proven == log.head && gap.before == MissingReadings::kOpen) {
+      DUNLIN_ASSIGN(storage::Statement segments, select(kSelectControlSegments));
+      DUNLIN_ASSIGN(const UtcMicros sealed, time_of_seal(segments, log.log));
+      if (sealed > std::max(gap.after, kEarliestPlausibleUtc)) gap.before = sealed;
     }
     gaps.push_back(std::move(gap));
   }
@@ -397,9 +415,7 @@ Result<std::vector<LostRange>> MissingReadingsWatch::read_lost(const LogId& log,
   arrived.insert(state.released());
 
   // A cumulative record repeats the earlier ones, and a later epoch may report on this one.
-  DUNLIN_ASSIGN(storage::Statement segments,
-                select("SELECT body FROM logs l JOIN segments s ON s.log = l.id"
-                       " WHERE node = ?1 AND track = 0"));
+  DUNLIN_ASSIGN(storage::Statement segments, select(kSelectControlSegments));
   std::vector<LostRange> ranges;
   std::uint64_t most = 0;
   IntervalSet increments;

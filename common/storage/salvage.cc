@@ -149,7 +149,7 @@ class Salvager {
         if (interval.last <= state.head()) changes.releases.push_back({log, interval, {}, {}});
       }
       if (!state.acked().empty()) changes.acks.push_back({log, state.acked()});
-      DUNLIN_TRY(mark_end(state, changes));
+      DUNLIN_TRY(append_empty_entry(state, changes));
     }
     DUNLIN_TRY(fresh_.commit(changes));
     return {};
@@ -157,7 +157,7 @@ class Salvager {
 
   // Appends an empty entry to an own log whose newest readings are destroyed. Gateways then see
   // them as a gap, because only a segment proves the head of a log.
-  Result<void> mark_end(const LogState& state, Changes& changes) {
+  Result<void> append_empty_entry(const LogState& state, Changes& changes) {
     const LogId& log = state.id();
     Signer* const signer = fresh_.options().signer;
     const LogState* const salvaged = fresh_.state(log);
@@ -166,9 +166,12 @@ class Salvager {
         log.track == kWithheldTrack || hash == nullptr || state.acked().contains(state.head()) ||
         (salvaged != nullptr && salvaged->head() == state.head()))
       return {};
+    // The newest segment's `needs` tells which Lineages apply to the log.
+    const LogState* const control = fresh_.state(log.control());
+    const Seq needs = std::max<Seq>(control == nullptr ? 0 : control->complete(), 1);
     Chain chain;
     DUNLIN_TRY(chain.add({state.head() + 1, own_clock_, {}}, *hash));
-    DUNLIN_ASSIGN(auto built, build_segments(log, *hash, 1, chain, *signer));
+    DUNLIN_ASSIGN(auto built, build_segments(log, *hash, needs, chain, *signer));
     changes.segments.push_back(std::move(built.front()));
     return {};
   }

@@ -60,20 +60,21 @@ TEST_F(AnswerCompleteness, MissingEntriesLieBetweenTheirNeighbours) {
   EXPECT_EQ(between(5, 6)["complete"], true);
 }
 
-TEST_F(AnswerCompleteness, TheDestroyedEndOfASealedLogLiesBeforeTheNextEpoch) {
-  origin_.append({storage::fleet::integers(1, {{kStart + 30 * kMinute, {3}}})});
-  origin_.append({});
-  origin_.store(5, 5);
-  device().logs[1].missing.insert(Interval{4, 4});
+TEST_F(AnswerCompleteness, TheDestroyedEndOfALogLiesBeforeItsSeal) {
   origin_.set_epoch(2);
-  origin_.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
-  origin_.append({storage::fleet::integers(1, {{kStart + 40 * kMinute, {4}}})});
-  origin_.flush();
-  device().logs.push_back({.log = origin_.log(), .head = 1, .proven = 1});
-  EXPECT_EQ(between(40, 60)["behind"], 1);
-  device().logs[1].sealed = true;
-  EXPECT_EQ(between(25, 35)["behind"], 1);
-  EXPECT_EQ(between(40, 60)["complete"], true);
+  origin_.clock_ms = (kStart + 40 * kMinute) / 1000;
+  origin_.append(kControlTrack, {Seal{Epoch{1}, kSamplesTrack, 5, {}}});
+  origin_.flush(kControlTrack);
+  replication::LogStatus& log = device().logs[1];
+  log.head = log.proven = 5;
+  for (const Seq first : {Seq{4}, Seq{1}}) {
+    log.missing.insert(Interval{first, 4});
+    log.sealed = false;
+    EXPECT_EQ(between(41, 60)["behind"], 1);
+    log.sealed = true;
+    EXPECT_EQ(between(25, 35)["behind"], 1);
+    EXPECT_EQ(between(41, 60)["complete"], true);
+  }
 }
 
 TEST_F(AnswerCompleteness, CountsEachIncrementalLossOnce) {

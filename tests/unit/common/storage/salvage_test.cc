@@ -204,12 +204,17 @@ class OwnSalvageTest : public SalvageTest {
                          .value();
     LogStore::Salvage report;
     EXPECT_TRUE(salvage(path_, origin_.log().node, fresh, *verifier_, report).ok());
-    return *fresh.state(origin_.log());
+    const LogState state = *fresh.state(origin_.log());
+    newest_ = fresh.read(state.id(), {state.head(), state.head()}, 0).value().at(0).bytes;
+    return state;
   }
+  Bytes newest_;  // the last segment of the salvaged log
 };
 
 TEST_F(OwnSalvageTest, AnEmptyEntryFollowsADestroyedEnd) {
+  origin_.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
   const LogState state = destroy_from(1901);
+  EXPECT_EQ(parse_segment(newest_)->needs, 2u);
   EXPECT_EQ(state.missing().intervals(), (std::vector<Interval>{{1901, kEntries}}));
   EXPECT_EQ(state.head(), kEntries + 1);
   // A gateway that has the destroyed entries must see no fork.
