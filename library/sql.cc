@@ -247,32 +247,24 @@ Result<std::size_t> Database::execute_many(const std::string& sql,
 Result<std::size_t> Database::delete_many(const std::string& table, const std::string& condition,
                                           const SqlValues& values) {
   DUNLIN_ASSIGN(const State::Use use, State::use(state_));
-  const std::string rows = " FROM " + double_quoted(table) + " WHERE (" + condition + "\n)";
-  // A host may bring an SQLite that lacks DELETE ... LIMIT, so a query chooses the keys of a part.
-  std::string key;
-  if (!state_->in_transaction()) {
-    DUNLIN_ASSIGN(const SqlResult columns,
-                  state_->backend->read_tables(
-                      "SELECT name FROM pragma_table_info(?1, 'tables') WHERE pk", {table}));
-    for (const auto& column : columns.rows)
-      key += (key.empty() ? "" : ", ") + double_quoted(std::get<std::string>(column.at(0)));
+  const std::string where = double_quoted(table) + " WHERE (" + condition + "\n)";
+  const Result<SqlResult> whole = execute("DELETE FROM " + where, values);
+  if (whole.ok()) return whole->changed;
+  if (whole.error().code != Errc::too_large || state_->in_transaction()) return whole.error();
+
+  // The condition may read the table, so it must choose all rows before the first part is deleted.
+  DUNLIN_ASSIGN(const SqlResult columns,
+                state_->backend->read_tables(
+                    "SELECT name FROM pragma_table_info(?1, 'tables') WHERE pk", {table}));
+  std::string key, parameters;
+  for (const auto& column : columns.rows) {
+    key += (key.empty() ? "" : ", ") + double_quoted(std::get<std::string>(column.at(0)));
+    parameters += parameters.empty() ? "?" : ", ?";
   }
-  if (key.empty()) {  // in a transaction, or to get the error for an unknown table
-    DUNLIN_ASSIGN(const SqlResult done, execute("DELETE" + rows, values));
-    return done.changed;
-  }
-  const std::string sql = "DELETE FROM " + double_quoted(table) + " WHERE (" + key +
-                          ") IN (SELECT " + key + rows + " LIMIT ";
-  std::size_t deleted = 0;
-  for (std::size_t part = kPartRowsMax;;) {
-    const Result<SqlResult> done = execute(sql + std::to_string(part) + ")", values);
-    if (done.ok()) {
-      deleted += done->changed;
-      if (done->changed == 0) return deleted;
-    } else if (done.error().code != Errc::too_large || (part /= 2) == 0) {
-      return after_parts(done.error(), deleted);
-    }
-  }
+  DUNLIN_ASSIGN(const SqlResult chosen, query("SELECT " + key + " FROM tables." + where, values));
+  return execute_many(
+      "DELETE FROM " + double_quoted(table) + " WHERE (" + key + ") = (" + parameters + ")",
+      chosen.rows);
 }
 
 Result<void> Database::require_schema(std::int64_t version, Timeout timeout) {

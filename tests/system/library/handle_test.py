@@ -179,6 +179,20 @@ def test_bulk_calls_take_any_number_of_rows_and_say_how_far_they_got(db):
         db.executemany("INSERT INTO t VALUES(?, ?)", rows[4000:6000])
 
 
+@pytest.mark.parametrize("condition", ["id IN (SELECT id FROM m ORDER BY id LIMIT 100)",
+                                       "id IN (SELECT id FROM m ORDER BY id LIMIT 1200)",
+                                       "v < (SELECT avg(v) FROM m)"])
+def test_deletemany_evaluates_its_condition_once(db, condition):
+    reference = sqlite3.connect(":memory:")
+    for each in db, reference:
+        each.execute("CREATE TABLE m(id BLOB PRIMARY KEY, v INTEGER)")
+        each.executemany("INSERT INTO m VALUES(?, ?)", [(n.to_bytes(2), n) for n in range(3000)])
+    assert db.deletemany("m", condition) == reference.execute(f"DELETE FROM m WHERE {condition}").rowcount
+    left = "SELECT * FROM m ORDER BY v"
+    assert db.query(left).fetchall() == reference.execute(left).fetchall()
+    reference.close()
+
+
 def test_deletemany_deletes_what_sqlite_deletes_with_any_key(db):
     reference = sqlite3.connect(":memory:")
     rows = [(n % 50, f"K{n // 50}", n) for n in range(2500)]
