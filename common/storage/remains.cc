@@ -53,7 +53,7 @@ void classify_row(const PageFile::Row& row, Remains::Place place, Remains& out) 
 }  // namespace
 
 // The pointer map, the freelist and the trees each tell which pages are in use.
-Result<Remains> Remains::find(const std::string& path) {
+Result<Remains> Remains::find(const std::string& path, bool takes_orphans) {
   using Use = PageFile::Use;
   Remains out;
   Result<PageFile> opened = PageFile::open(path, PageFile::Mode::read);
@@ -68,8 +68,10 @@ Result<Remains> Remains::find(const std::string& path) {
     for (PageNumber root = 3; root <= kFirstRoots; ++root) tops.insert(root);
     for (const auto& [name, root] : out.roots) tops.insert(root);
     free.emplace(pages.pages() + 1, true);
+    bool whole = true;
     for (const PageNumber root : tops)
-      pages.walk(root, [&free](PageNumber number, const auto&) { (*free)[number] = false; });
+      whole &= pages.walk(root, [&](PageNumber number, const auto&) { (*free)[number] = false; });
+    if (!whole && takes_orphans) free->assign(free->size(), false);
   }
   for (PageNumber number = 1; number <= pages.pages(); ++number) {
     const Use::Kind kind = pages.use_of(number).kind;

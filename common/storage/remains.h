@@ -22,7 +22,8 @@ struct Remains {
     std::uint64_t readings;
   };
 
-  static Result<Remains> find(const std::string& path);
+  // If damage hides which pages are free, `takes_orphans` reads those that no tree reaches, too.
+  static Result<Remains> find(const std::string& path, bool takes_orphans);
   Bytes read(const Place& place, std::size_t columns_further = 0);
   // Returns false if all rows of a table were found.
   bool may_lack(const std::string& table);

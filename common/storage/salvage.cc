@@ -203,7 +203,8 @@ class Salvager {
 
 Result<void> salvage(const std::string& path, const NodeId& node, LogStore& fresh,
                      Verifier& verifier, LogStore::Salvage& report) {
-  DUNLIN_ASSIGN(Remains remains, Remains::find(path));
+  // A free page of a gateway may have readings that other chunks hold by now, or that are purged.
+  DUNLIN_ASSIGN(Remains remains, Remains::find(path, !fresh.options().history));
   Result<void> done = Salvager(remains, node, fresh, verifier, report).run();
   if (done.ok() || done.error().code != Errc::storage_full) return done;
   if (fresh.options().history) {

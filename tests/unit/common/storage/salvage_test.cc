@@ -247,6 +247,13 @@ TEST_F(SalvageTest, ALostHeaderCostsNoEntry) {
 
 // The public keys that verify the segments remain only in a table near the start of the file.
 // Salvage must find that table although the file header is destroyed.
+// The first block of an agent's file has the freelist and the root of the table of segments.
+TEST_F(SalvageTest, LostRootsCostNoEntryBelowThem) {
+  close();
+  overwrite(0, 8, '\x5a');
+  EXPECT_EQ(salvaged(), kEntries);
+}
+
 TEST_F(SalvageTest, ALostHeaderOfSmallPagesHidesNoTable) {
   const std::string path = folder_.file("small.db");
   {
