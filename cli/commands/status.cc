@@ -232,6 +232,13 @@ void add_status_commands(CLI::App& app, Command& chosen) {
             query::printable(each.at("name")).c_str(),
             count_of(each.at("readings").get<std::uint64_t>(), "withheld reading").c_str());
       }
+      for (const json& each : report.value("lost", json::array())) {
+        std::fprintf(
+            args.format == "text" ? stdout : stderr,
+            "Neither %s nor a gateway has %s of its readings any more.\n",
+            query::printable(each.at("name")).c_str(),
+            count_of(each.at("entries").get<std::uint64_t>(), "log entry", "log entries").c_str());
+      }
       DUNLIN_TRY(print_gone(report, args.format));
       return kOk;
     };

@@ -186,12 +186,14 @@ Result<void> add_gone(const NodeReport& report, const std::string& log_path, jso
 }
 
 http::Response gaps(const NodeReport& report, const std::string& log_path) {
-  json out = json::array(), reduced = json::array();
+  json out = json::array(), reduced = json::array(), lost = json::array();
   for (const NodeStatus& node : report.nodes) {
     if (const std::uint64_t readings = reduced_readings_of(node); readings > 0)
       reduced.push_back(
           {{"node", node.node.to_string()}, {"name", node.name}, {"readings", readings}});
+    std::uint64_t entries = 0;
     for (const LogStatus& log : node.logs) {
+      entries += log.gone.count();
       for (const Interval& gap : log.missing.intervals()) {
         out.push_back({{"node", node.node.to_string()},
                        {"name", node.name},
@@ -202,8 +204,11 @@ http::Response gaps(const NodeReport& report, const std::string& log_path) {
                        {"age_seconds", to_seconds(lag_of(log, report.now))}});
       }
     }
+    if (entries > 0)
+      lost.push_back({{"node", node.node.to_string()}, {"name", node.name}, {"entries", entries}});
   }
   json all{{"gaps", std::move(out)}, {"reduced", std::move(reduced)}};
+  if (!lost.empty()) all["lost"] = std::move(lost);
   const Result<void> added = add_gone(report, log_path, all);
   if (!added.ok()) all["gone_error"] = added.error().context;
   return answer(all);

@@ -92,21 +92,25 @@ constexpr char kSelectLogRow[] =
 constexpr char kSelectControlSegments[] =
     "SELECT body FROM logs l JOIN segments s ON s.log = l.id WHERE node = ?1 AND track = 0";
 
-// Returns when the author last sealed a log, or 0. `segments` is kSelectControlSegments.
-Result<UtcMicros> time_of_seal(storage::Statement& segments, const LogId& log) {
-  Hlc sealed;
-  segments.with(ByteView(log.node.bytes));
+// Ends a gap that no reading follows at the Seal of its log. `segments` is kSelectControlSegments.
+Result<void> end_at_seal(storage::Statement& segments, const LogStatus& log,
+                         MissingReadings::Gap& gap) {
+  if (!log.sealed || log.proven < log.head || gap.before != MissingReadings::kOpen) return {};
+  Hlc newest;
+  segments.with(ByteView(log.log.node.bytes));
   DUNLIN_FOR_EACH_ROW(segments) {
     DUNLIN_ASSIGN(const std::vector<Entry> entries, storage::entries_of(segments.blob(0)));
     for (const Entry& entry : entries) {
       for (const Op& op : entry.ops) {
         const auto* seal = std::get_if<Seal>(&op);
-        if (seal != nullptr && seal->epoch == log.epoch && seal->track == log.track)
-          sealed = std::max(sealed, entry.hlc);
+        if (seal != nullptr && seal->epoch == log.log.epoch && seal->track == log.log.track)
+          newest = std::max(newest, entry.hlc);
       }
     }
   }
-  return static_cast<UtcMicros>(sealed.millis()) * 1000;
+  const UtcMicros sealed = static_cast<UtcMicros>(newest.millis()) * 1000;
+  if (sealed > std::max(gap.after, kEarliestPlausibleUtc)) gap.before = sealed;
+  return {};
 }
 
 // Returns a query for the times of one segment of the log with the row id ?1.
@@ -277,12 +281,8 @@ Result<void> MissingReadingsWatch::add_awaited(const NodeStatus& node, UtcMicros
     DUNLIN_ASSIGN(Gap gap, gap_of(log.log, {*log.missing.first(), *log.missing.last()},
                                   at_most(log.complete_until, now)));
     gap.any_stream = any_stream;
-    // If damage has destroyed the last readings of a log, only its Seal tells when they ended.
-    if (log.sealed && log.proven == log.head && gap.before == MissingReadings::kOpen) {
-      DUNLIN_ASSIGN(storage::Statement segments, select(kSelectControlSegments));
-      DUNLIN_ASSIGN(const UtcMicros sealed, time_of_seal(segments, log.log));
-      if (sealed > std::max(gap.after, kEarliestPlausibleUtc)) gap.before = sealed;
-    }
+    DUNLIN_ASSIGN(storage::Statement segments, select(kSelectControlSegments));
+    DUNLIN_TRY(end_at_seal(segments, log, gap));
     gaps.push_back(std::move(gap));
   }
   // Answers by time lack the readings whose anchors have not arrived.
@@ -333,6 +333,8 @@ Result<void> MissingReadingsWatch::add_lost(const NodeStatus& node, UtcMicros no
   for (const LogStatus& log : node.logs) {
     for (const Interval& entries : log.gone.intervals()) {
       DUNLIN_ASSIGN(Gap gap, gap_of(log.log, entries, now));
+      DUNLIN_ASSIGN(storage::Statement segments, select(kSelectControlSegments));
+      DUNLIN_TRY(end_at_seal(segments, log, gap));
       gap.kind = Gap::Kind::lost;
       gap.before = std::min(gap.before, now);
       gaps.push_back(std::move(gap));

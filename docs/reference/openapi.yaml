@@ -647,7 +647,7 @@ paths:
     get:
       operationId: listGaps
       tags: [status]
-      summary: Lists the entries that are known but missing here in `gaps`, and the readings that are `gone`.
+      summary: Lists the entries that are known but missing here in `gaps`, those that no node has any more in `lost`, and the readings that are `gone`.
       responses: *object
   /metrics:
     get:

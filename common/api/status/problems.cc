@@ -78,8 +78,9 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
                                                 : " before a gateway had them.")));
   if (std::ranges::any_of(node.logs, [](const auto& log) { return !log.gone.empty(); }))
     out.push_back(make_notice(
-        "lost", "The gateway has lost readings that the device had delivered and then deleted.",
-        {.advice = "Only a newer backup of the gateway may still have them."}));
+        "lost", "The gateway lacks readings that the device has deleted, or lost through damage.",
+        {.advice = "If you restored the gateway, a newer backup may have them. Otherwise check the "
+                   "device's disk."}));
   if (const std::uint64_t reduced = reduced_readings_of(node); reduced > 0)
     out.push_back(make_notice("lost", "The device has reduced " +
                                           count_of(reduced, "withheld reading") +

@@ -90,8 +90,8 @@ Lane lane_of(const Message& message) {
   return std::holds_alternative<Fetch>(message) ? Lane::bulk : Lane::live;
 }
 
-// Tells a gateway which of the readings that it wants we have deleted after an Ack. Leaves out
-// those that are still acknowledged, because then another gateway has them.
+// Tells a gateway which of the readings that it wants we have deleted after an Ack, or lost through
+// damage. Leaves out those that are still acknowledged, because then another gateway has them.
 void name_deleted(Context& c, const NodeId& gateway, const Fetch& fetch) {
   constexpr std::size_t kRangesMax = 64;
   Digest::Leaf leaf{{}, true, {}};
@@ -102,6 +102,7 @@ void name_deleted(Context& c, const NodeId& gateway, const Fetch& fetch) {
       continue;
     const LogState& state = log->state;
     IntervalSet deleted = state.released();
+    deleted.insert(state.missing());
     for (const IntervalSet& other : {state.held(), state.acked(), state.lost()})
       deleted.erase(other);
     if (std::ranges::none_of(want.wanted.intervals(),

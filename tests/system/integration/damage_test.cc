@@ -123,6 +123,7 @@ std::int64_t gap_entries(const Member& gateway, const std::string& node) {
 void expect_gaps_to_close(const Member& gateway, const std::string& node) {
   EXPECT_TRUE(test::eventually([&] { return gap_entries(gateway, node) == 0; }))
       << gateway.get_json("/v1/gaps");
+  EXPECT_FALSE(gateway.get_json("/v1/gaps").contains("lost"));
 }
 
 constexpr const char* kSmallEntries = "flush_interval = \"20ms\"\nflush_readings = 10\n";
@@ -188,7 +189,7 @@ TEST_P(DamageTest, AgentGoesOnInANewEpoch) {
 }
 
 // The gateway was offline before the damage. It receives the salvaged readings and reports the
-// destroyed ones as a gap.
+// destroyed ones as lost.
 TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
@@ -220,21 +221,16 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
     EXPECT_EQ(expected.size(), 3100u);
     expect_gaps_to_close(gateway, a.node());
   } else {
-    // The gateway sees all destroyed entries as gaps, also those at the end of the log.
-    const std::int64_t lost = 3100 - static_cast<std::int64_t>(expected.size());
-    const auto lag_is = [&](std::int64_t gaps) {
-      const json nodes = gateway.get_json("/v1/nodes")["nodes"];
-      return std::ranges::all_of(nodes, [&](const json& node) {
-        return node["lag_entries"] == (node["role"] == "agent" ? gaps : 0);
-      });
-    };
+    // The gateway counts all destroyed entries as lost, also those at the end of the log.
+    const std::int64_t readings = 3100 - static_cast<std::int64_t>(expected.size());
     EXPECT_TRUE(test::eventually([&] {
-      const std::int64_t gaps = gap_entries(gateway, a.node());
-      return gaps > 0 && gaps >= lost / 10 && lag_is(gaps);
-    })) << lost
-        << " readings are lost\n"
-        << gateway.get_json("/v1/gaps") << "\n"
-        << gateway.get_json("/v1/nodes");
+      const json report = gateway.get_json("/v1/gaps");
+      return report.contains("lost") && report["lost"][0]["node"] == a.node() &&
+             report["lost"][0]["entries"] >= readings / 10 && report["gaps"].empty();
+    })) << readings
+        << " readings are destroyed: " << gateway.get_json("/v1/gaps");
+    EXPECT_TRUE(std::ranges::all_of(gateway.get_json("/v1/nodes")["nodes"],
+                                    [](const json& node) { return node["lag_entries"] == 0; }));
   }
 }
 
@@ -256,7 +252,7 @@ TEST_P(DamageTest, GatewayFetchesLostEntriesAgain) {
   EXPECT_EQ(fleet.converge(), "");
   EXPECT_EQ(held(gateway, a.node()).size(), 2000u);
   EXPECT_EQ(held(gateway, b.node()).size(), 1100u);
-  EXPECT_EQ(gap_entries(gateway, a.node()), 0);
+  expect_gaps_to_close(gateway, a.node());
 }
 
 std::string name_of(const testing::TestParamInfo<Damage>& damage) {
