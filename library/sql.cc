@@ -248,20 +248,26 @@ Result<std::size_t> Database::delete_many(const std::string& table, const std::s
                                           const SqlValues& values) {
   DUNLIN_ASSIGN(const State::Use use, State::use(state_));
   const std::string where = double_quoted(table) + " WHERE (" + condition + "\n)";
-  const Result<SqlResult> whole = execute("DELETE FROM " + where, values);
-  if (whole.ok()) return whole->changed;
-  if (whole.error().code != Errc::too_large || state_->in_transaction()) return whole.error();
-
-  // The condition may read the table, so it must choose all rows before the first part is deleted.
+  const auto delete_at_once = [&]() -> Result<std::size_t> {
+    DUNLIN_ASSIGN(const SqlResult done, execute("DELETE FROM " + where, values));
+    return done.changed;
+  };
+  if (state_->in_transaction()) return delete_at_once();
   DUNLIN_ASSIGN(const SqlResult columns,
                 state_->backend->read_tables(
                     "SELECT name FROM pragma_table_info(?1, 'tables') WHERE pk", {table}));
+  if (columns.rows.empty()) return delete_at_once();  // gives the error for an unknown table
   std::string key, parameters;
   for (const auto& column : columns.rows) {
     key += (key.empty() ? "" : ", ") + double_quoted(std::get<std::string>(column.at(0)));
     parameters += parameters.empty() ? "?" : ", ?";
   }
+  // The condition may read the table, so it must choose all rows before the first part is deleted.
   DUNLIN_ASSIGN(const SqlResult chosen, query("SELECT " + key + " FROM tables." + where, values));
+  if (chosen.rows.size() <= kPartRowsMax) {
+    const Result<std::size_t> deleted = delete_at_once();
+    if (deleted.ok() || deleted.error().code != Errc::too_large) return deleted;
+  }
   return execute_many(
       "DELETE FROM " + double_quoted(table) + " WHERE (" + key + ") = (" + parameters + ")",
       chosen.rows);
