@@ -222,7 +222,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
       }
       const SqlResult table = rows_of(report);
       if (table.rows.empty() && args.format == "text") {
-        std::puts(if_empty);
+        if (!report.contains("lost")) std::puts(if_empty);
       } else {
         DUNLIN_TRY(daemon::print_result(table, args.format));
       }
@@ -235,7 +235,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
       for (const json& each : report.value("lost", json::array())) {
         std::fprintf(
             args.format == "text" ? stdout : stderr,
-            "Neither %s nor a gateway has %s of its readings any more.\n",
+            "Readings of %s are lost: no node has %s any more.\n",
             query::printable(each.at("name")).c_str(),
             count_of(each.at("entries").get<std::uint64_t>(), "log entry", "log entries").c_str());
       }
