@@ -229,8 +229,10 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
              report["lost"][0]["entries"] >= readings / 10 && report["gaps"].empty();
     })) << readings
         << " readings are destroyed: " << gateway.get_json("/v1/gaps");
-    EXPECT_TRUE(std::ranges::all_of(gateway.get_json("/v1/nodes")["nodes"],
-                                    [](const json& node) { return node["lag_entries"] == 0; }));
+    EXPECT_TRUE(test::eventually([&] {
+      const json nodes = gateway.get_json("/v1/nodes")["nodes"];
+      return std::ranges::all_of(nodes, [](const json& node) { return node["lag_entries"] == 0; });
+    })) << gateway.get_json("/v1/nodes");
   }
 }
 
