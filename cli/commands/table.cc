@@ -187,7 +187,8 @@ Result<int> print_history(const NodeArguments& args) {
 }
 
 Result<int> print_outbox(const NodeArguments& args) {
-  return print_rows(tables::outbox(args.node.data_dir), args);
+  const std::string& data_dir = args.node.data_dir;
+  return print_rows(tables::outbox(*SharedTables::connect(data_dir), data_dir), args);
 }
 
 Result<int> follow_changes(const NodeArguments& args) {

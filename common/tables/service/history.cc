@@ -250,9 +250,8 @@ Result<void> check_tables_before_join(const std::string& data_dir) {
   return {Errc::exists, text};
 }
 
-Result<SqlResult> outbox(const std::string& data_dir) {
-  const std::unique_ptr<SharedTables> node = SharedTables::connect(data_dir);
-  DUNLIN_TRY(node->gateways_holding({}));
+Result<SqlResult> outbox(SharedTables& node, const std::string& data_dir) {
+  DUNLIN_TRY(node.gateways_holding({}));
   DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const auto key, security::NodeKey::from_pem(pem));
   History history;
@@ -267,7 +266,7 @@ Result<SqlResult> outbox(const std::string& data_dir) {
           for (const Entry& entry : entries) {
             // Ask the running node too, because the acknowledgements on disk lag by some seconds.
             DUNLIN_ASSIGN(const std::size_t holding,
-                          node->gateways_holding(
+                          node.gateways_holding(
                               {0, entry.seq, log.feed.log.epoch.value, log.feed.log.track.value}));
             const Change change = change_of(entry);
             if (holding > 0 || change.snapshot_of) continue;
