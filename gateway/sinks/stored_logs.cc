@@ -17,6 +17,8 @@ namespace {
 
 constexpr int kCatalogRest = 10;
 constexpr std::size_t kSegmentWeight = 10;
+// A decoded segment takes kilobytes even for one reading, so its weight does not bound the memory.
+constexpr std::size_t kBatchSegmentsMax = 2000;
 constexpr std::size_t kFieldsPerWeight = 16;
 constexpr std::size_t kTextBytesPerWeight = 256;
 
@@ -314,6 +316,8 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
     }
     (weight ? batch.entries[request.log.log] : out.unready).insert(segment->fresh);
     out.weight += weight.value_or(kSegmentWeight);
+    if (batch.segments.size() >= kBatchSegmentsMax)
+      out.weight = std::max(out.weight, request.weight_max);
   }
   return out;
 }

@@ -61,6 +61,7 @@ class StoredLogs {
   };
   struct Collected {
     // The work for an output, in readings. A wide reading or a small segment counts as several.
+    // It reaches weight_max early if the batch has no room for more segments.
     std::size_t weight = 0;
     bool more = false;       // the call stopped at weight_max
     IntervalSet unready;     // entries with readings whose time or stream is still unknown
