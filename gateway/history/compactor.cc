@@ -179,14 +179,16 @@ Result<void> Compactor::append(Job& job, const Catalog::Log& known, Log& log) {
     DUNLIN_ASSIGN(const Appended done,
                   append_segments(job, known, {log.resume, counted_, 5 * log.series}));
     if (done.failure) {
-      log.failure = make_problem(
+      log.failure = std::make_unique<Problem>(make_problem(
           "storage_failed",
           "Dunlin cannot compact some readings of this device: " + done.failure->context,
-          {.node = known.log.node});
+          {.node = known.log.node}));
     }
     if (done.crowded) {
-      if (!log.crowded)
-        log.crowded = problem_of(*done.crowded, options_.writer_series, known.log.node);
+      if (!log.crowded) {
+        log.crowded = std::make_unique<Problem>(
+            problem_of(*done.crowded, options_.writer_series, known.log.node));
+      }
       log.crowded_at = now_;
     }
     log.resume = done.next.value_or(1);

@@ -39,8 +39,8 @@ class Compactor {
     Seq resume = 1;                   // where an unfinished pass over the head goes on
     Instant arrived{}, not_before{};  // when the last segment was seen, and the earliest next pass
     std::optional<Instant> tidied = {};
-    std::optional<Problem> failure = {};
-    std::optional<Problem> crowded = {};
+    // These are pointers, because they are large, and few of a fleet's many logs have them.
+    std::unique_ptr<Problem> failure = {}, crowded = {};
     Instant crowded_at{};  // when readings last exceeded the quota of series
 
     std::uint64_t threshold() const;

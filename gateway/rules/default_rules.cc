@@ -79,6 +79,7 @@ void DefaultRules::run(const std::stop_token& stop) {
     lock.unlock();
     const Instant began = steady_now();
     const Result<std::int64_t> count = log->query_integer("SELECT count(*) FROM streams");
+    sqlite3_db_release_memory(log->raw());  // the next commit makes the cache stale anyway
     const Result<bool> waits = !count.ok()                               ? count.error()
                                : *count == definitions                   ? Result(false)
                                : *count == waited_at && began < retry_at ? Result(true)

@@ -14,30 +14,32 @@ namespace dunlin::gateway {
 
 namespace {
 
-// Shows the alerts the gateway's problems every few seconds, until `stop` is requested.
+// Shows the alerts the gateway's problems, and returns the pause before the next call.
+Duration show_problems(Context& context, Alerts& alerts, const OwnInputs& inputs) {
+  const node::NodeReport report = api::in_service(context.node().gaps_report(), context.log_path());
+  std::vector<Problem> problems = api::own_problems(report);
+  const auto self = std::ranges::find(report.nodes, report.self, &replication::NodeStatus::node);
+  if (self != report.nodes.end())
+    std::ranges::move(api::problems_of(*self, false, report), std::back_inserter(problems));
+  std::ranges::move(context.status().problems, std::back_inserter(problems));
+  std::ranges::copy(report.problems, std::back_inserter(problems));
+  // After a restart, only a reading shows that an input works again.
+  std::set<std::string> undecided;
+  for (const fleet::InputState& input : inputs.states()) {
+    if (input.readings == 0) undecided.insert("input " + input.id);
+  }
+  alerts.observe_problems(report, problems, std::move(undecided));
+  return std::chrono::seconds(3) + node::routine_pause(report.nodes.size());
+}
+
+// Repeats show_problems() until `stop` is requested.
 void watch_problems(Context& context, Alerts& alerts, const OwnInputs& inputs,
                     const std::stop_token& stop) {
   std::mutex mutex;
   std::condition_variable_any never;
-  while (!stop.stop_requested()) {
-    const node::NodeReport report =
-        api::in_service(context.node().gaps_report(), context.log_path());
-    std::vector<Problem> problems = api::own_problems(report);
-    const auto self = std::ranges::find(report.nodes, report.self, &replication::NodeStatus::node);
-    if (self != report.nodes.end())
-      std::ranges::move(api::problems_of(*self, false, report), std::back_inserter(problems));
-    std::ranges::move(context.status().problems, std::back_inserter(problems));
-    std::ranges::copy(report.problems, std::back_inserter(problems));
-    // After a restart, only a reading shows that an input works again.
-    std::set<std::string> undecided;
-    for (const fleet::InputState& input : inputs.states()) {
-      if (input.readings == 0) undecided.insert("input " + input.id);
-    }
-    alerts.observe_problems(report, problems, std::move(undecided));
-    std::unique_lock lock(mutex);
-    never.wait_for(lock, stop, std::chrono::seconds(3) + node::routine_pause(report.nodes.size()),
-                   [] { return false; });
-  }
+  std::unique_lock lock(mutex);
+  while (!stop.stop_requested())
+    never.wait_for(lock, stop, show_problems(context, alerts, inputs), [] { return false; });
 }
 
 }  // namespace
