@@ -268,10 +268,10 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
   Queries& queries = api.queries();
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
-  const auto about_nodes = [&node](const auto& make) {
-    return [&node, make](const Request& request) {
+  const auto about_nodes = [&node](NodeReport (NodeView::*report)(), const auto& make) {
+    return [&node, report, make](const Request& request) {
       const Result<OneNode> only = node_parameter(request);
-      return only.ok() ? make(node.report(), *only, request) : http::problem(only.error());
+      return only.ok() ? make((node.*report)(), *only, request) : http::problem(only.error());
     };
   };
   const auto status = [&](NodeReport report, const OneNode& only, const Request& request) {
@@ -297,8 +297,8 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
          return answer({{"alive", true}});
        }},
       {"GET", "/readyz", read, [&](const Request&) { return ready(node); }},
-      {"GET", "/v1/status", read_own, about_nodes(status), {"node"}},
-      {"GET", "/v1/nodes", read, about_nodes(list_nodes), {"node"}},
+      {"GET", "/v1/status", read_own, about_nodes(&NodeView::gaps_report, status), {"node"}},
+      {"GET", "/v1/nodes", read, about_nodes(&NodeView::report, list_nodes), {"node"}},
       {"GET",
        "/v1/inputs",
        read,

@@ -100,6 +100,12 @@ std::optional<Event> event_for(const Notice& notice) {
   }
 }
 
+// Returns whether a log adds nothing to the lag or the problems of its author.
+bool is_complete(const LogStatus& log) {
+  return log.missing_entries == 0 && log.lost_readings == 0 && log.reduced_readings == 0 &&
+         log.gone.empty() && log.cut.empty() && !log.forked;
+}
+
 }  // namespace
 
 Moment Node::now() {
@@ -512,8 +518,8 @@ NodeReport Node::report(Logs logs) {
     if (!report) return {};
     const bool last = report->nodes.size() < kReportNodes;
     for (NodeStatus& node : report->nodes) {
-      if (logs == Logs::with_gaps && node.role == Role::agent)
-        std::erase_if(node.logs, [](const LogStatus& log) { return log.missing_entries == 0; });
+      if (logs == Logs::with_gaps && node.role == Role::agent && node.node != report->self)
+        std::erase_if(node.logs, is_complete);
       node.logs.shrink_to_fit();
       nodes.push_back(std::move(node));
     }

@@ -135,7 +135,7 @@ bool EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   std::map<std::set<std::string>, Update> updates;
   for (const auto& [labels, audience] : audiences_) updates[labels] = {audience.status};
   lock.unlock();
-  node::NodeReport report = context_.node().report();
+  node::NodeReport report = context_.node().gaps_report();
   quotas_.add_to(report);
   report = api::in_service(std::move(report), context_.log_path());
   const feature::Status features = context_.status();

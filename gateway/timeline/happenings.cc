@@ -44,7 +44,7 @@ std::string departure_text(const replication::NodeStatus& node) {
 }  // namespace
 
 Result<Duration> HappeningRecorder::look() {
-  node::NodeReport report = context_.node().report();
+  node::NodeReport report = started_ ? context_.node().gaps_report() : context_.node().report();
   DUNLIN_TRY(controller_.read_view([&report](const FleetView& view) {
     for (replication::NodeStatus& node : report.nodes) {
       if (view.replacements.renamed.empty()) return;

@@ -62,6 +62,7 @@ void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   }
 }
 
+// A report may leave out the logs that is_complete() in node/node.cc accepts.
 void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
   const bool self = node.node == report.self;
   std::uint64_t lost = 0;

@@ -463,6 +463,38 @@ TEST_F(NodeTest, StoresSegmentsThatWereReadAhead) {
   EXPECT_EQ(node_->report().stats.refused.size(), 0u);
 }
 
+TEST_F(NodeTest, TheCheaperReportKeepsTheLogsWithGapsOrLosses) {
+  start_gateway();
+  wire_->events().on_connected();
+  test::Peer whole, behind, lossy;
+  for (test::Peer* agent : {&whole, &behind, &lossy}) {
+    std::vector<SegmentRecord> segments{agent->open(), agent->define(1)};
+    if (agent != &whole) (void)agent->samples(3);
+    if (agent == &lossy) {
+      segments.push_back(
+          agent->control({Lost{agent->log().epoch, kSamplesTrack, {{1, 3, {}, {}, 30}}}}));
+    }
+    segments.push_back(agent->samples());
+    wire_->deliver("cell/hello/" + agent->node().to_string(), agent->hello());
+    wire_->deliver("cell/live/" + agent->node().to_string(), agent->segments(segments));
+  }
+  using Logs = std::map<LogId, std::pair<std::uint64_t, std::uint64_t>>;  // missing, and lost
+  const auto readings_in = [](const NodeReport& report) {
+    Logs logs;
+    for (const replication::NodeStatus& node : report.nodes) {
+      for (const replication::LogStatus& log : node.logs) {
+        if (log.log.track == kSamplesTrack && log.held_entries > 0)
+          logs[log.log] = {log.missing_entries, log.lost_readings};
+      }
+    }
+    return logs;
+  };
+  Logs expected{{whole.log(), {0, 0}}, {behind.log(), {3, 0}}, {lossy.log(), {0, 30}}};
+  ASSERT_TRUE(eventually([&] { return readings_in(node_->report()) == expected; }));
+  expected.erase(whole.log());
+  EXPECT_EQ(readings_in(node_->gaps_report()), expected);
+}
+
 TEST_F(NodeTest, TheBulkLaneLeavesRoomForLiveMessages) {
   options_.mailbox_bytes_max = 32'000;
   start();
