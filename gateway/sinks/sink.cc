@@ -38,6 +38,8 @@ constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
 constexpr Duration kLiveFor = 10s;
 constexpr std::size_t kBacklogShare = 4, kReplayShare = 10;
 constexpr int kReplayRest = 4, kTableRest = 10;
+// Bounds the memory of a batch, because a decoded segment takes kilobytes even for one reading.
+constexpr std::size_t kBatchSegmentsMax = 5000;
 
 const Error kSinkStarts{Errc::backpressure, "the sink is starting; try again"};
 
@@ -440,7 +442,8 @@ void Sink::review() {
 Result<void> Sink::send(Lane lane, std::size_t weight_max) {
   Batch batch;
   std::set<LogId> seen;
-  for (std::size_t weight = 0; weight < weight_max;) {
+  std::size_t weight = 0;
+  while (weight < weight_max) {
     auto request = locked([&](Backlog& backlog) { return backlog.next(lane); });
     if (!request) break;
     const LogId& log = request->log.log;
@@ -451,6 +454,7 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
       break;
     }
     request->weight_max = weight_max - weight;
+    request->segments_max = kBatchSegmentsMax;
     request->provisional = config_.output.live && !node::process_clock::now().synchronised();
     if (!request->overdue.empty()) {
       DUNLIN_ASSIGN(request->awaits_anchors, logs_->awaits_anchors(log, steady_now()));
@@ -467,7 +471,13 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
     if (alone) break;
   }
   if (quota_) hold_back(batch);
-  return batch.entries.empty() ? Result<void>() : write(batch, lane);
+  if (batch.entries.empty()) return {};
+  const Result<void> written = write(batch, lane);
+  if (lane == Lane::live) {
+    last_live_ = steady_now();
+    next_live_ = last_live_ + (weight < weight_max ? config_.output.gather : Duration());
+  }
+  return written;
 }
 
 void Sink::hold_back(Batch& batch) {
@@ -489,10 +499,6 @@ void Sink::hold_back(Batch& batch) {
 
 Result<void> Sink::write(const Batch& batch, Lane lane) {
   const Result<Output::Refused> refused = output_->write(batch);
-  if (lane == Lane::live) {
-    last_live_ = steady_now();
-    next_live_ = last_live_ + config_.output.gather;
-  }
   std::vector<LogId> logs;
   for (const auto& [log, entries] : batch.entries) logs.push_back(log);
   if (refused.ok()) {

@@ -17,8 +17,6 @@ namespace {
 
 constexpr int kCatalogRest = 10;
 constexpr std::size_t kSegmentWeight = 10;
-// A decoded segment takes kilobytes even for one reading, so its weight does not bound the memory.
-constexpr std::size_t kBatchSegmentsMax = 2000;
 constexpr std::size_t kFieldsPerWeight = 16;
 constexpr std::size_t kTextBytesPerWeight = 256;
 
@@ -316,7 +314,7 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
     }
     (weight ? batch.entries[request.log.log] : out.unready).insert(segment->fresh);
     out.weight += weight.value_or(kSegmentWeight);
-    if (batch.segments.size() >= kBatchSegmentsMax)
+    if (batch.segments.size() >= request.segments_max)
       out.weight = std::max(out.weight, request.weight_max);
   }
   return out;

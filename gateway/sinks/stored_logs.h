@@ -58,10 +58,11 @@ class StoredLogs {
     bool shared = false;          // another gateway may deliver the entries whole
     bool awaits_anchors = false;  // readings without a time wait, even if they are overdue
     bool provisional = false;     // readings with provisional times do not wait
+    std::size_t segments_max = std::numeric_limits<std::size_t>::max();  // of the whole batch
   };
   struct Collected {
     // The work for an output, in readings. A wide reading or a small segment counts as several.
-    // It reaches weight_max early if the batch has no room for more segments.
+    // It is at least weight_max once the batch has segments_max.
     std::size_t weight = 0;
     bool more = false;       // the call stopped at weight_max
     IntervalSet unready;     // entries with readings whose time or stream is still unknown

@@ -104,6 +104,20 @@ TEST_F(FilesSink, WritesWhatExportPrintsIntoTheFileOfEachDay) {
   EXPECT_SOON(folder_.sh("find . -name 'table_stock*'"), "");
 }
 
+TEST_F(FilesSink, DoesNotWaitForItsIntervalAfterAFullBatch) {
+  constexpr int kEach = 60'000;  // more than a batch
+  std::ofstream(folder_.path) << "This file blocks the sink until both devices have delivered.";
+  start_fleet("type = \"files\"\ninterval = \"1h\"\nfolder = \"" + folder_.path + "\"\n");
+  Member& south = fleet_->add_agent("south");
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(0, kEach);
+  count(0, kEach, &south);
+  EXPECT_SOON(gateway_->dunlin({"sql", "SELECT count(*) AS n FROM air", "--format", "csv"}).text,
+              "n\r\n120000\r\n");
+  std::filesystem::remove(folder_.path);
+  EXPECT_TRUE(await_metric("readings_total", 2 * kEach));
+}
+
 TEST_F(FilesSink, WritesLineProtocolWithZstdIntoItsOwnFolder) {
   start_fleet("type = \"files\"\ninterval = \"50ms\"\nformat = \"line\"\ncompression = \"zstd\"\n");
   const std::string first = "air,name=north n=1i,ok=true 1780272000000000000\n",

@@ -45,8 +45,8 @@ TEST_F(StoredLogsTest, OverdueReadingsWaitADayForAnAnchorThatMayBeInAGap) {
   EXPECT_EQ(readings_at(125), 1U);
 }
 
-TEST_F(StoredLogsTest, ManyLoneReadingsComeInSeveralBatchesWhateverTheirWeight) {
-  constexpr std::int64_t kReadings = 2100;
+TEST_F(StoredLogsTest, ABatchIsFullAtItsLimitOfSegments) {
+  constexpr std::int64_t kReadings = 8;
   Origin origin(*store_, 1);
   origin.define(1, 1, {"air", {{"n", FieldType::int64}}});
   for (std::int64_t n = 0; n < kReadings; ++n) {
@@ -55,9 +55,11 @@ TEST_F(StoredLogsTest, ManyLoneReadingsComeInSeveralBatchesWhateverTheirWeight) 
   }
   const auto logs = *gateway::StoredLogs::open(path_, {});
   const gateway::StoredLog log = logs->changed(true)->at(0);
-  gateway::StoredLogs::Request request{.log = log, .wanted = log.held, .weight_max = 1'000'000};
+  gateway::StoredLogs::Request request{
+      .log = log, .wanted = log.held, .weight_max = 1000, .segments_max = 5};
   gateway::Batch first, second;
   const auto full = logs->collect(request, first).value();
+  EXPECT_EQ(first.segments.size(), 5U);
   EXPECT_TRUE(full.more);
   EXPECT_GE(full.weight, request.weight_max) << "the caller must not add another log";
   request.wanted.erase(first.entries[log.log]);
