@@ -124,7 +124,7 @@ bool EventStream::add_changes() {
   return added;
 }
 
-// Recomputes the status of each audience. Releases the lock meanwhile to avoid a deadlock: report()
+// Recomputes the status of each audience. Releases the lock meanwhile to avoid a deadlock: a report
 // waits for the node's event loop, which takes this lock when it reports a change.
 bool EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   struct Update {

@@ -14,7 +14,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-// Shows the alerts the gateway's problems, and returns the pause before the next call.
+// Passes the gateway's problems to the alerts, and returns the pause before the next call.
 Duration show_problems(Context& context, Alerts& alerts, const OwnInputs& inputs) {
   const node::NodeReport report = api::in_service(context.node().gaps_report(), context.log_path());
   std::vector<Problem> problems = api::own_problems(report);

@@ -24,7 +24,8 @@ Result<SqlResult> row_history(const std::string& data_dir, const std::string& ta
 Result<void> check_tables_before_join(const std::string& data_dir);
 
 // Returns this node's writes that no gateway stores yet, in the columns `time`, `table`, `key` and
-// `change`. `node` reaches the node of `data_dir`. Returns `closed` if that is not running.
+// `change`. `node` must be connected to the node in `data_dir`. Returns `closed` if that node is
+// not running.
 Result<SqlResult> outbox(SharedTables& node, const std::string& data_dir);
 
 }  // namespace dunlin::tables
