@@ -1,8 +1,14 @@
 #pragma once
 
 #include <gtest/gtest.h>
+
+// RapidCheck uses std::aligned_storage, which C++23 deprecates. Clang 19 reports that even in a
+// system header, so include RapidCheck only here.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
+#pragma GCC diagnostic pop
 
 #include <algorithm>
 #include <bit>

@@ -2,7 +2,6 @@
 
 #include <gmock/gmock.h>
 #include <malloc.h>
-#include <rapidcheck/gtest.h>
 
 #include "common/base/random.h"
 #include "common/node/new_rows.h"
