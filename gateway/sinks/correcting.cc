@@ -766,6 +766,11 @@ std::vector<std::string> Correcting::failures() const {
   return texts;
 }
 
+bool Correcting::has_followed(const Corrections& corrections) const {
+  const std::lock_guard lock(mutex_);
+  return std::ranges::none_of(corrections, std::bind_front(&Correcting::is_due, this));
+}
+
 Correcting::Outcomes Correcting::outcomes() const {
   const std::lock_guard lock(mutex_);
   return outcomes_;

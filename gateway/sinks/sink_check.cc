@@ -1,6 +1,7 @@
 #include "gateway/sinks/sink_check.h"
 
 #include <algorithm>
+#include <thread>
 
 namespace dunlin::gateway {
 
@@ -32,6 +33,20 @@ Result<std::int64_t> count_readings_of(StoredLogs& logs, const series::FollowedL
   return readings;
 }
 
+// Returns the corrections once the sink has applied them. Until then, the output's rows differ.
+Result<std::shared_ptr<const series::Corrections>> await_corrections(const Sink& sink,
+                                                                     const std::string& log_path,
+                                                                     const std::stop_token& stop) {
+  const Instant deadline = steady_now() + std::chrono::seconds(20);
+  series::CorrectionWatch watch(log_path);
+  for (;; std::this_thread::sleep_for(std::chrono::milliseconds(50))) {
+    DUNLIN_ASSIGN(auto corrections, watch.get());
+    if (sink.correcting().has_followed(*corrections)) return corrections;
+    if (stop.stop_requested() || steady_now() >= deadline)
+      return {Errc::backpressure, "the sink is still applying a correction; try again"};
+  }
+}
+
 SqlResult table_of(const std::map<NodeId, DeviceCounts>& devices, const StoredLogs& logs,
                    bool counted) {
   SqlResult out{{"device", "delivered", "waiting", "skipped", "missing", "surplus", "lost_entries",
@@ -50,9 +65,9 @@ SqlResult table_of(const std::map<NodeId, DeviceCounts>& devices, const StoredLo
 
 Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcMicros from,
                              const std::stop_token& stop) {
+  DUNLIN_ASSIGN(const auto corrections, await_corrections(sink, log_path, stop));
   DUNLIN_ASSIGN(const std::unique_ptr<Output> output, sink.connect(stop));
   DUNLIN_ASSIGN(const auto logs, StoredLogs::open(log_path, sink.config().filter));
-  DUNLIN_ASSIGN(const auto corrections, series::CorrectionWatch(log_path).get());
   logs->follow(corrections);
   DUNLIN_ASSIGN(const std::vector<StoredLog> stored, logs->changed(true));
   DUNLIN_ASSIGN(Entries recent, logs->entries_since(from));

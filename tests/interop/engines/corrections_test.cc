@@ -67,6 +67,8 @@ class CorrectedSink : public FedByGateway {
 
     const std::string deletion = correct(
         *gateway_, R"({"action":"delete","streams":["air"],"where":"n % 2 = 1 AND n > 40"})");
+    const auto checked = gateway_->dunlin({"sink", "check"});
+    EXPECT_EQ(checked.code, 0) << "a check waits for the correction: " << checked.text;
     correct(*gateway_, R"({"action":"update","streams":["air"],"set":{"n":"n * 10"},"to":)" +
                            time_of(3) + "}");
     EXPECT_EQ(expect_same(), "r0|17|17|417\nr1|17|17|452\nr2|16|16|428");
