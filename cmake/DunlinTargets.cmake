@@ -41,6 +41,11 @@ target_compile_options(dunlin_options INTERFACE
   # This warning takes sources that are compiled together for headers.
   $<$<AND:$<CXX_COMPILER_ID:GNU>,$<BOOL:${CMAKE_UNITY_BUILD}>>:-Wno-subobject-linkage>
   $<$<BOOL:${DUNLIN_WERROR}>:-Werror>)
+if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15)
+  # Clang 14 takes `if consteval` for true at run time. libstdc++ would then copy a whole string to
+  # append to it. Without this macro, libstdc++ uses a builtin that works.
+  target_compile_options(dunlin_options INTERFACE -U__cpp_if_consteval)
+endif()
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)
   # Supports files above 2 GiB and inodes above 2^32. Do not set _TIME_BITS=64 as well: classes of
   # cpp-httplib hold a time_t, which has 32 bits in the library of Debian 12. We read the clock in
