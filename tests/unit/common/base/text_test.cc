@@ -37,7 +37,9 @@ TEST(Text, FormulasAreEscapedAndRestored) {
 }
 
 // libstdc++ asks this before each change of a string. See `if consteval` in DunlinTargets.cmake.
-constexpr bool is_at_compile_time() { return std::__is_constant_evaluated(); }
+constexpr bool is_at_compile_time() {
+  return std::__is_constant_evaluated();
+}
 
 TEST(Text, StringsDoNotTakeTheirSlowPathForCompileTime) {
   bool (*const volatile at_run_time)() = is_at_compile_time;
