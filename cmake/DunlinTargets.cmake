@@ -42,7 +42,7 @@ target_compile_options(dunlin_options INTERFACE
   $<$<AND:$<CXX_COMPILER_ID:GNU>,$<BOOL:${CMAKE_UNITY_BUILD}>>:-Wno-subobject-linkage>
   $<$<BOOL:${DUNLIN_WERROR}>:-Werror>)
 if(CMAKE_CXX_COMPILER_ID STREQUAL Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15)
-  # Clang 14 takes `if consteval` for true at run time. libstdc++ would then copy a whole string to
+  # Clang 14 evaluates `if consteval` as true at run time. libstdc++ would then copy a whole string to
   # append to it. Without this macro, libstdc++ uses a builtin that works.
   target_compile_options(dunlin_options INTERFACE -U__cpp_if_consteval)
 endif()

@@ -39,7 +39,7 @@ class Compactor {
     Seq resume = 1;                   // where an unfinished pass over the head goes on
     Instant arrived{}, not_before{};  // when the last segment was seen, and the earliest next pass
     std::optional<Instant> tidied = {};
-    // These are pointers, because they are large, and few of a fleet's many logs have them.
+    // A Problem is large, and most logs have none, so these members are allocated on demand.
     std::unique_ptr<Problem> failure = {}, crowded = {};
     Instant crowded_at{};  // when readings last exceeded the quota of series
 

@@ -32,7 +32,7 @@ Duration show_problems(Context& context, Alerts& alerts, const OwnInputs& inputs
   return std::chrono::seconds(3) + node::routine_pause(report.nodes.size());
 }
 
-// Repeats show_problems() until `stop` is requested.
+// Calls show_problems() periodically until `stop` is requested.
 void watch_problems(Context& context, Alerts& alerts, const OwnInputs& inputs,
                     const std::stop_token& stop) {
   std::mutex mutex;

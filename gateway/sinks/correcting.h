@@ -58,7 +58,7 @@ class Correcting {
   Result<bool> step(const Means& means);
 
   std::optional<Instant> due_since() const;
-  // Returns whether no pass is due for these corrections, even if learn() has not got them yet.
+  // Returns whether the sink has finished applying these corrections, successfully or not.
   bool has_followed(const series::Corrections& corrections) const;
   Outcomes outcomes() const;
   // Returns a sentence without subject for each recent correction that the output cannot follow.

@@ -33,7 +33,8 @@ Result<std::int64_t> count_readings_of(StoredLogs& logs, const series::FollowedL
   return readings;
 }
 
-// Returns the corrections once the sink has applied them. Until then, the output's rows differ.
+// Waits until the sink has applied all corrections, and returns them. An earlier check would report
+// uncorrected rows as missing or surplus.
 Result<std::shared_ptr<const series::Corrections>> await_corrections(const Sink& sink,
                                                                      const std::string& log_path,
                                                                      const std::stop_token& stop) {

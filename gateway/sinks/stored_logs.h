@@ -62,7 +62,7 @@ class StoredLogs {
   };
   struct Collected {
     // The work for an output, in readings. A wide reading or a small segment counts as several.
-    // It is at least weight_max once the batch has segments_max.
+    // collect() raises it to Request::weight_max when the batch reaches its limit of segments.
     std::size_t weight = 0;
     bool more = false;       // the call stopped at weight_max
     IntervalSet unready;     // entries with readings whose time or stream is still unknown

@@ -62,7 +62,8 @@ void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   }
 }
 
-// A report may leave out the logs that is_complete() in node/node.cc accepts.
+// If you read another field of a log here, add it to is_complete() in node/node.cc. Otherwise
+// gaps_report() may omit the log.
 void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems& out) {
   const bool self = node.node == report.self;
   std::uint64_t lost = 0;

@@ -36,7 +36,8 @@ TEST(Text, FormulasAreEscapedAndRestored) {
   }
 }
 
-// libstdc++ asks this before each change of a string. See `if consteval` in DunlinTargets.cmake.
+// std::string copies its whole contents on some appends if this function returns true. Clang 14
+// miscompiles it without the workaround in cmake/DunlinTargets.cmake.
 constexpr bool is_at_compile_time() {
   return std::__is_constant_evaluated();
 }
