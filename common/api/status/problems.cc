@@ -72,12 +72,11 @@ void check_logs(const NodeStatus& node, const node::NodeReport& report, Problems
     lost += log.lost_readings;
     forked = forked || log.forked;
   }
-  if (lost > 0 && !report.broker.configured)
-    out.push_back(make_notice("lost", "The device dropped " + count_of(lost, "reading") + "."));
-  if (lost > 0 && report.broker.configured)
-    out.push_back(make_notice("lost", "The device dropped " + count_of(lost, "reading") +
-                                          (self ? " before a gateway had confirmed them."
-                                                : " before a gateway had them.")));
+  // This is the device's own count. Some of these readings may have arrived anyway.
+  if (lost > 0)
+    out.push_back(make_notice(
+        "lost", "The device dropped " + count_of(lost, "reading") +
+                    (report.broker.configured ? " before a gateway had confirmed them." : ".")));
   if (std::ranges::any_of(node.logs, [](const auto& log) { return !log.gone.empty(); }))
     out.push_back(make_notice(
         "lost", "The gateway lacks readings that the device has deleted, or lost through damage.",
