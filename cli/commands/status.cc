@@ -222,7 +222,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
       }
       const SqlResult table = rows_of(report);
       if (table.rows.empty() && args.format == "text") {
-        if (!report.contains("lost")) std::puts(if_empty);
+        if (!report.contains("lost") && !report.contains("dropped")) std::puts(if_empty);
       } else {
         DUNLIN_TRY(daemon::print_result(table, args.format));
       }
@@ -231,6 +231,12 @@ void add_status_commands(CLI::App& app, Command& chosen) {
             args.format == "text" ? stdout : stderr, "%s has reduced %s to summaries.\n",
             query::printable(each.at("name")).c_str(),
             count_of(each.at("readings").get<std::uint64_t>(), "withheld reading").c_str());
+      }
+      for (const json& each : report.value("dropped", json::array())) {
+        std::fprintf(args.format == "text" ? stdout : stderr,
+                     "%s has dropped %s that had not arrived here.\n",
+                     query::printable(each.at("name")).c_str(),
+                     count_of(each.at("readings").get<std::uint64_t>(), "reading").c_str());
       }
       for (const json& each : report.value("lost", json::array())) {
         std::fprintf(

@@ -185,7 +185,20 @@ Result<void> add_gone(const NodeReport& report, const std::string& log_path, jso
   return {};
 }
 
-http::Response gaps(const NodeReport& report, const std::string& log_path) {
+// Adds the readings that devices have dropped, with the same counts as the notes of queries.
+void add_dropped(const node::MissingReadings& missing, json& out) {
+  std::map<std::string, json> devices;
+  for (const node::MissingReadings::Gap& gap : missing.gaps) {
+    if (gap.readings == 0) continue;
+    json& device = devices[gap.node];
+    const std::uint64_t earlier = device.is_null() ? 0 : device.at("readings").get<std::uint64_t>();
+    device = {{"node", gap.node}, {"name", gap.name}, {"readings", earlier + gap.readings}};
+  }
+  for (auto& [id, device] : devices) out["dropped"].push_back(std::move(device));
+}
+
+http::Response gaps(const NodeReport& report, const node::MissingReadings& missing,
+                    const std::string& log_path) {
   json out = json::array(), reduced = json::array(), lost = json::array();
   for (const NodeStatus& node : report.nodes) {
     if (const std::uint64_t readings = reduced_readings_of(node); readings > 0)
@@ -209,6 +222,7 @@ http::Response gaps(const NodeReport& report, const std::string& log_path) {
   }
   json all{{"gaps", std::move(out)}, {"reduced", std::move(reduced)}};
   if (!lost.empty()) all["lost"] = std::move(lost);
+  add_dropped(missing, all);
   const Result<void> added = add_gone(report, log_path, all);
   if (!added.ok()) all["gone_error"] = added.error().context;
   return answer(all);
@@ -307,7 +321,9 @@ std::vector<feature::Route> node_routes(const feature::Context& context, HttpApi
       {"GET", "/v1/lag", read,
        [&](const Request&) { return lag(in_service(node.report(), log_path)); }},
       {"GET", "/v1/gaps", read,
-       [&](const Request&) { return gaps(in_service(node.report(), log_path), log_path); }},
+       [&](const Request&) {
+         return gaps(in_service(node.report(), log_path), *queries.missing_readings(), log_path);
+       }},
       {"POST", "/v1/link/unmetered", write, std::bind_front(mark_free, std::cref(context))},
       {"POST",
        "/v1/sql",

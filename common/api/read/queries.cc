@@ -29,8 +29,7 @@ query::RowWriter::Types place_of_types(const http::Request& request) {
 }  // namespace
 
 node::AssessAnswer Queries::begin_assessment(query::Reader& reader, bool always) {
-  return node::begin_assessment(
-      missing_ ? missing_->get() : std::make_shared<const node::MissingReadings>(), reader, always);
+  return node::begin_assessment(missing_readings(), reader, always);
 }
 
 http::Response Queries::completeness(const http::Request& request) {

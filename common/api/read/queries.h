@@ -44,6 +44,10 @@ class Queries {
   http::Response completeness_snapshot(const http::Request& request);
   // Makes answers say how complete they are. Call it before the first request.
   void watch_completeness(node::NodeView& node, Role role) { missing_.emplace(node, path_, role); }
+  // Returns the readings that this node lacks, or none without watch_completeness(). Never null.
+  std::shared_ptr<const node::MissingReadings> missing_readings() {
+    return missing_ ? missing_->get() : std::make_shared<const node::MissingReadings>();
+  }
   // Call it right before a query, on the query's thread. With `always`, the function also assesses
   // complete answers. `reader` must outlive it.
   node::AssessAnswer begin_assessment(query::Reader& reader, bool always = false);

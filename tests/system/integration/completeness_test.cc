@@ -3,6 +3,7 @@
 
 #include <future>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/client/node_client.h"
 #include "dunlin/database.h"
@@ -262,6 +263,9 @@ TEST(Completeness, CountsTheReadingsThatAnAgentLost) {
       gateway.dunlin({"sql", "SELECT count(*) FROM air", "--wait-complete"});
   EXPECT_THAT(all.text, HasSubstr("pond lost " + std::to_string(lost) + " readings between"));
   EXPECT_EQ(all.code, 0);
+  const std::string gaps = gateway.dunlin({"fleet", "gaps"}).text;
+  EXPECT_THAT(gaps, HasSubstr("pond has dropped " + count_of(lost, "reading")));
+  EXPECT_THAT(gaps, Not(HasSubstr("No entries are missing")));
   for (const std::string& sql :
        {"SELECT count(*) FROM air WHERE time <= " + std::to_string(kStart + 100 * kSecond),
         "SELECT count(*) FROM air WHERE time >= " + std::to_string(kStart + kAll * kSecond),

@@ -2,7 +2,7 @@
 // salvages all readable segments into their original logs.
 //
 // check: medium -- Of/DamageTest.Unrecoverable*
-#include <gtest/gtest.h>
+#include <gmock/gmock.h>
 
 #include <algorithm>
 #include <fstream>
@@ -229,6 +229,8 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
              report["lost"][0]["entries"] >= readings / 10 && report["gaps"].empty();
     })) << readings
         << " readings are destroyed: " << gateway.get_json("/v1/gaps");
+    EXPECT_THAT(gateway.dunlin({"fleet", "gaps"}).text,
+                testing::HasSubstr("Readings of " + a.name() + " are lost"));
     EXPECT_TRUE(test::eventually([&] {
       const json nodes = gateway.get_json("/v1/nodes")["nodes"];
       return std::ranges::all_of(nodes, [](const json& node) { return node["lag_entries"] == 0; });
