@@ -51,7 +51,8 @@ std::string class_of(const replication::NodeStatus& node) {
 
 Departure departure_of(const NodeStatus& node) {
   if (capability_after(node, replication::kStopping)) return Departure::stopped;
-  const bool would_say = node.role == Role::agent &&
+  // We may have missed a clean stop if we have not heard the node since our own start.
+  const bool would_say = node.role == Role::agent && node.last_live != 0 &&
                          !capability_after(node, replication::kSleeps) &&
                          !fleet::is_before_0_5(capability_after(node, "dunlin/").value_or(""));
   return would_say ? Departure::lost : Departure::unknown;

@@ -71,6 +71,14 @@ TEST_F(Absence, ACleanStopDiffersFromALostLinkAlsoAfterARestartOfTheGateway) {
   EXPECT_TRUE(has("/v1/timeline", "\"crashed\"", false));
 }
 
+TEST_F(Absence, AGatewayNamesNoCauseForAStopThatItHasMissed) {
+  desk_.gateway.stop();
+  shed_.stop();
+  DUNLIN_ASSERT_OK(desk_.gateway.start());
+  EXPECT_TRUE(has("/v1/status", "The device is offline.\""));
+  EXPECT_THAT(desk_.gateway.get("/v1/timeline").body, testing::Not(HasSubstr("lost its link")));
+}
+
 TEST_F(Absence, ABadConfigurationIsReportedWhenTheDeviceReturns) {
   for (const auto& [mistake, said] :
        {std::pair{"[manage]\nenabeld = true", "enabeld"}, std::pair{"[log", "shed.toml:"}}) {
