@@ -3,4 +3,4 @@
 #
 # check: long root targets= packages=mmdebstrap,util-linux
 exec tests/install/debian/run trixie bash -c \
-  './check && ./check tests/install/installed_files_test.sh tests/install/units tests/system/quickstart_test.sh'
+  './check && ./check --all tests/install/installed_files_test.sh tests/install/units tests/system/quickstart_test.sh'
