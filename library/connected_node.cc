@@ -5,6 +5,9 @@
 
 #include <cmath>
 #include <filesystem>
+#include <map>
+#include <mutex>
+#include <set>
 
 #include "common/base/data_files.h"
 #include "common/base/json.h"
@@ -110,6 +113,8 @@ class ConnectedNode final : public Backend {
 
   Result<void> append(const nlohmann::json& readings) override {
     DUNLIN_ASSIGN(std::string body, client::request_body(readings));
+    // The node refuses a field with the name of a tag only after it has stored that tag.
+    if (uses_tag_as_field(readings)) DUNLIN_TRY(flush());
     DUNLIN_TRY(node_.send({"POST", "/v1/readings", std::move(body), {{"Dunlin-Flush", "false"}}}));
     appends_ += 1;
     return {};
@@ -131,9 +136,28 @@ class ConnectedNode final : public Backend {
   }
 
  private:
+  // Returns whether a field has the name of a tag of an earlier append, and notes the new tags.
+  bool uses_tag_as_field(const nlohmann::json& readings) {
+    const nlohmann::json tags = readings.value("tags", nlohmann::json::array());
+    const std::lock_guard lock(tags_mutex_);
+    std::set<std::string>& known = tags_[readings.at("stream").get<std::string>()];
+    bool found = false;
+    for (const nlohmann::json& column : readings.at("columns")) {
+      const auto& name = column.get_ref<const std::string&>();
+      if (std::ranges::count(tags, column) > 0) {
+        known.insert(name);
+      } else if (known.erase(name) > 0) {
+        found = true;
+      }
+    }
+    return found;
+  }
+
   const client::NodeClient node_;
   const std::unique_ptr<SharedTables> tables_ = client::remote_tables(node_, "");
   std::atomic<std::uint64_t> appends_ = 0, flushed_ = 0;
+  std::mutex tags_mutex_;
+  std::map<std::string, std::set<std::string>> tags_;  // by stream
 };
 
 }  // namespace

@@ -45,6 +45,13 @@ def test_refuses_a_wrong_reading_whole(db):
     assert db.query("SELECT t, room FROM air").fetchall() == [(1, "hall")]
 
 
+def test_refuses_a_field_right_after_its_first_use_as_a_tag(db):
+    for n in range(40):
+        db.append(f"air{n}", t=1, tags={"room": "hall"})
+        with pytest.raises(dunlin.InvalidError, match="room is a tag"):
+            db.append(f"air{n}", t=1, room="attic")
+
+
 def test_returns_every_value_as_it_was_on_each_route(db):
     db.execute("CREATE TABLE t(id INTEGER PRIMARY KEY, v)")
     changes = db.changes("t", timeout=60)
