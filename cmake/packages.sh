@@ -55,7 +55,7 @@ compile_jobs() {
 # Clang refuses them, but Ninja does not notice, because a package's files keep their old dates.
 drop_stale_headers() {
   local header included
-  for header in build/"$1"/CMakeFiles/*.dir/*.pch; do
+  for header in build/"$1"/{,tests/}CMakeFiles/*.dir/*.pch; do
     [[ -f $header ]] || continue
     mapfile -t included < <(ninja -C "build/$1" -t deps "${header#build/"$1"/}" | grep -o '/usr/.*')
     [[ ${#included[@]} == 0 || -z $(find -H "${included[@]}" -cnewer "$header" -print -quit) ]] || rm "$header"
