@@ -20,7 +20,8 @@ TEST(Hpke, OpensTheVectorOfRfc9180) {  // appendix A.3.1
   const SealContext context{"Ode on a Grecian Urn", as_bytes(std::string_view("Count-0"))};
   EXPECT_EQ(as_text(unseal(*key, context, sealed).value()), "Beauty is truth, truth beauty");
   test::for_each_flip(sealed, [&](ByteView flipped, std::size_t bit) {
-    if (bit % 7 == 0) EXPECT_FALSE(unseal(*key, context, flipped).ok()) << bit;
+    if (bit % 7 != 0) return;
+    EXPECT_FALSE(unseal(*key, context, flipped).ok()) << bit;
   });
 }
 
