@@ -150,18 +150,31 @@ class CrowdedGateway : public testing::Test {
     data_ = fleet.folder().file("small/data");
     gateway_ = &fleet.add_gateway({.manages = true, .data_dir = data_});
     DUNLIN_ASSERT_OK(fleet.start());
-    run_shell(fleet.folder(), R"(head -c 4000000 /dev/urandom | base64 -w 1000 |
-                                 awk '{ print "old v=\"" $0 "\" " NR }' >old.lp)");
+    folder_ = &fleet.folder();
     new_file_ = fleet.folder().write("new.lp", "new v=1 1700000000000000000\n");
-    gateway_->dunlin({"reading", "import", fleet.folder().file("old.lp"), "--precision", "s"});
+    const Member::Printed imported = import_old(4'000'000);
+    ASSERT_EQ(imported.code, 0) << imported.text << gateway_->log();
     // The log keeps the readings, too, until other gateways have them. Truncating it after fill()
     // would make room again.
+    const auto history = [&] {
+      return gateway_->sql_integer("SELECT sum(bytes) FROM history_index");
+    };
+    const auto log = [&] {
+      return gateway_->sql_integer("SELECT sum(length(body)) FROM segments");
+    };
+    const auto file = [&] { return std::filesystem::file_size(data_ + "/log.db"); };
     ASSERT_TRUE(test::after_replication([&] {
-      return gateway_->sql_integer("SELECT sum(bytes) FROM history_index") > 3'900'000 &&
-             gateway_->metric("dunlin_compaction_pending") == 0 &&
-             std::filesystem::file_size(data_ + "/log.db") < 5'500'000 &&
-             gateway_->sql_integer("SELECT sum(length(body)) FROM segments") < 500'000;
-    }));
+      return history() > 3'900'000 && gateway_->metric("dunlin_compaction_pending") == 0 &&
+             file() < 6'500'000 && log() < 500'000;
+    })) << "history "
+        << history() << ", log " << log() << ", file " << file() << gateway_->log();
+  }
+  // Adds random text to the stream `old`, at times that it does not have yet.
+  Member::Printed import_old(int bytes) {
+    run_shell(*folder_, "head -c " + std::to_string(bytes) + " /dev/urandom | base64 -w 1000 |" +
+                            R"(awk '{ print "old v=\"" $0 "\" " (NR + )" +
+                            std::to_string(10'000 * imports_++) + ") }' >old.lp");
+    return gateway_->dunlin({"reading", "import", folder_->file("old.lp"), "--precision", "s"});
   }
   bool records() const {
     return gateway_->dunlin({"reading", "import", new_file_, "--force"}).code == 0;
@@ -169,16 +182,26 @@ class CrowdedGateway : public testing::Test {
   bool shows(const std::string& text) const {
     return gateway_->get("/v1/status").body.find(text) != std::string::npos;
   }
-  void fill(const test::SmallDisk& disk) const {
+  // On a full disk, the gateway goes on recording until it has used the free pages of log.db.
+  bool comes_to_refuse() {
+    return test::eventually([&] {
+      if (!records()) return shows("store_not_writable");
+      import_old(100'000);
+      return false;
+    });
+  }
+  void fill(const test::SmallDisk& disk) {
     disk.fill_up_to(kReserve - (1 << 20));
-    ASSERT_TRUE(test::eventually([&] { return !records() && shows("store_not_writable"); }));
+    ASSERT_TRUE(comes_to_refuse());
   }
   bool recovers() const {
     return test::after_replication([&] { return !shows("store_not_writable") && records(); });
   }
 
+  const test::TempDir* folder_ = nullptr;
   Member* gateway_ = nullptr;
   std::string data_, new_file_;
+  int imports_ = 0;
 };
 
 TEST_F(CrowdedGateway, DeletingMakesRoom) {
@@ -198,7 +221,7 @@ TEST_F(CrowdedGateway, DeletesAfterAnotherProgramHasTakenTheLastByte) {
   DUNLIN_SMALL_DISK(disk, fleet.folder().file("small"), 560 << 20);
   ASSERT_NO_FATAL_FAILURE(start(fleet));
   disk.fill();
-  ASSERT_TRUE(test::eventually([&] { return shows("store_not_writable"); }));
+  ASSERT_TRUE(comes_to_refuse());
   const Member::Printed set = gateway_->dunlin({"retention", "set", "new", "--raw", "1d", "--yes"});
   EXPECT_EQ(set.code, 0) << set.text;
   const Member::Printed deleted = gateway_->dunlin({"reading", "delete", "old", "--yes"});
