@@ -114,9 +114,14 @@ class ConnectedNode final : public Backend {
   Result<void> append(const nlohmann::json& readings) override {
     DUNLIN_ASSIGN(std::string body, client::request_body(readings));
     // The node refuses a field with the name of a tag only after it has stored that tag.
-    if (uses_tag_as_field(readings)) DUNLIN_TRY(flush());
+    const std::vector<std::string> former_tags = former_tags_in(readings);
+    if (!former_tags.empty()) DUNLIN_TRY(flush());
     DUNLIN_TRY(node_.send({"POST", "/v1/readings", std::move(body), {{"Dunlin-Flush", "false"}}}));
     appends_ += 1;
+    // The node has accepted these names, so they need no further flush.
+    const std::lock_guard lock(tags_mutex_);
+    for (const std::string& name : former_tags)
+      tags_[readings.at("stream").get<std::string>()].erase(name);
     return {};
   }
 
@@ -136,18 +141,18 @@ class ConnectedNode final : public Backend {
   }
 
  private:
-  // Returns whether a field has the name of a tag of an earlier append, and notes the new tags.
-  bool uses_tag_as_field(const nlohmann::json& readings) {
+  // Returns the fields that have the name of a tag of an earlier append, and notes the new tags.
+  std::vector<std::string> former_tags_in(const nlohmann::json& readings) {
     const nlohmann::json tags = readings.value("tags", nlohmann::json::array());
     const std::lock_guard lock(tags_mutex_);
     std::set<std::string>& known = tags_[readings.at("stream").get<std::string>()];
-    bool found = false;
+    std::vector<std::string> found;
     for (const nlohmann::json& column : readings.at("columns")) {
       const auto& name = column.get_ref<const std::string&>();
       if (std::ranges::count(tags, column) > 0) {
         known.insert(name);
-      } else if (known.erase(name) > 0) {
-        found = true;
+      } else if (known.contains(name)) {
+        found.push_back(name);
       }
     }
     return found;

@@ -6,6 +6,7 @@ import json
 import random
 import sqlite3
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 
 import pytest
@@ -45,11 +46,19 @@ def test_refuses_a_wrong_reading_whole(db):
     assert db.query("SELECT t, room FROM air").fetchall() == [(1, "hall")]
 
 
-def test_refuses_a_field_right_after_its_first_use_as_a_tag(db):
-    for n in range(40):
-        db.append(f"air{n}", t=1, tags={"room": "hall"})
+@pytest.mark.parametrize("threads", [1, 4])
+def test_refuses_a_field_right_after_its_first_use_as_a_tag(db, threads):
+    together = threading.Barrier(threads, timeout=60)
+
+    def write(stream):
+        together.wait()
+        db.append(stream, t=1, tags={"room": "hall"})
         with pytest.raises(dunlin.InvalidError, match="room is a tag"):
-            db.append(f"air{n}", t=1, room="attic")
+            db.append(stream, t=1, room="attic")
+
+    with ThreadPoolExecutor(threads) as pool:
+        for n in range(40):
+            list(pool.map(write, [f"air{n}"] * threads))
 
 
 def test_returns_every_value_as_it_was_on_each_route(db):
