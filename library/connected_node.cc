@@ -118,7 +118,7 @@ class ConnectedNode final : public Backend {
     if (!former_tags.empty()) DUNLIN_TRY(flush());
     DUNLIN_TRY(node_.send({"POST", "/v1/readings", std::move(body), {{"Dunlin-Flush", "false"}}}));
     appends_ += 1;
-    // The node has accepted these names, so they need no further flush.
+    // The node has accepted these fields, so later appends can skip the flush.
     const std::lock_guard lock(tags_mutex_);
     for (const std::string& name : former_tags)
       tags_[readings.at("stream").get<std::string>()].erase(name);
@@ -141,7 +141,7 @@ class ConnectedNode final : public Backend {
   }
 
  private:
-  // Returns the fields that have the name of a tag of an earlier append, and notes the new tags.
+  // Returns the field names that earlier appends used as tags. Also records this append's tags.
   std::vector<std::string> former_tags_in(const nlohmann::json& readings) {
     const nlohmann::json tags = readings.value("tags", nlohmann::json::array());
     const std::lock_guard lock(tags_mutex_);
