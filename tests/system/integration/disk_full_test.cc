@@ -155,7 +155,7 @@ class CrowdedGateway : public testing::Test {
     const Member::Printed imported = import_old(4'000'000);
     ASSERT_EQ(imported.code, 0) << imported.text << gateway_->log();
     // The log keeps the readings, too, until other gateways have them. Truncating it after fill()
-    // would make room again.
+    // would make room again. The file grows in steps of 128 KiB.
     const auto history = [&] {
       return gateway_->sql_integer("SELECT sum(bytes) FROM history_index");
     };
@@ -165,11 +165,11 @@ class CrowdedGateway : public testing::Test {
     const auto file = [&] { return std::filesystem::file_size(data_ + "/log.db"); };
     ASSERT_TRUE(test::after_replication([&] {
       return history() > 3'900'000 && gateway_->metric("dunlin_compaction_pending") == 0 &&
-             file() < 6'500'000 && log() < 500'000;
+             file() <= 42 * (128 << 10) && log() < 500'000;
     })) << "history "
         << history() << ", log " << log() << ", file " << file() << gateway_->log();
   }
-  // Adds random text to the stream `old`, at times that it does not have yet.
+  // Imports random text into the stream `old`. Each call uses new timestamps.
   Member::Printed import_old(int bytes) {
     run_shell(*folder_, "head -c " + std::to_string(bytes) + " /dev/urandom | base64 -w 1000 |" +
                             R"(awk '{ print "old v=\"" $0 "\" " (NR + )" +
@@ -182,7 +182,7 @@ class CrowdedGateway : public testing::Test {
   bool shows(const std::string& text) const {
     return gateway_->get("/v1/status").body.find(text) != std::string::npos;
   }
-  // On a full disk, the gateway goes on recording until it has used the free pages of log.db.
+  // Writes until the gateway refuses. Even on a full disk, it first fills the free pages of log.db.
   bool comes_to_refuse() {
     return test::eventually([&] {
       if (!records()) return shows("store_not_writable");
