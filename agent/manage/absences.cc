@@ -44,7 +44,7 @@ std::string boot_id() {
 
 // Follows no link, because root may run the agent in a directory of the agent's user.
 FileDescriptor open_own(const std::string& path, int create) {
-  return FileDescriptor(::open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC | create, 0640));
+  return FileDescriptor(::open(path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC | create, 0600));
 }
 
 std::string read_start_of(const FileDescriptor& file, std::size_t size_max) {

@@ -67,7 +67,7 @@ void Updates::report(const std::string& state, const std::string& detail) {
     end_download();
     blobs_.keep_only({});
   }
-  (void)::mkdir(blobs_.folder().c_str(), 0750);
+  (void)::mkdir(blobs_.folder().c_str(), 0700);
   const Result<void> stored =
       update::replace_file(blobs_.folder() + kProgressFile,
                            fleet::settings_text({{"rollout", progress_.rollout},
@@ -289,7 +289,7 @@ Result<Duration> Updates::prove_health(const update::Status& status) {
 }
 
 Result<void> Updates::write_request(const update::Request& request) {
-  (void)::mkdir(blobs_.folder().c_str(), 0750);
+  (void)::mkdir(blobs_.folder().c_str(), 0700);
   return update::replace_file(blobs_.folder() + "/" + update::kRequestFile,
                               update::write_request(request));
 }

@@ -73,8 +73,8 @@ update::Status FolderSlots::status() const {
 
 Result<void> FolderSlots::record(const update::Status& status) {
   const std::string trial = top_ + "/trial";
-  if (status.state == "installed") DUNLIN_TRY(update::replace_file(trial, data_dir_));
-  DUNLIN_TRY(update::replace_file(top_ + "/update-status", update::write_status(status)));
+  if (status.state == "installed") DUNLIN_TRY(update::replace_file(trial, data_dir_, 0644));
+  DUNLIN_TRY(update::replace_file(top_ + "/update-status", update::write_status(status), 0644));
   if (status.state != "installed" && status.state != "trying") (void)::unlink(trial.c_str());
   if (status.state == "failed") (void)prepare({});  // the readings may need the room
   return {};

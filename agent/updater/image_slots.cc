@@ -133,7 +133,7 @@ Result<void> ImageSlots::try_other() {
   DUNLIN_TRY(write_texts(files.of_slot()));
   DUNLIN_TRY(write_texts(files.tried()));
   // Show the state "installed" to the agent last, because the agent reboots as soon as it sees it.
-  return update::replace_file(run("update-status"), update::write_status(status()));
+  return update::replace_file(run("update-status"), update::write_status(status()), 0644);
 }
 
 Result<void> ImageSlots::choose(const std::string& slot) {
@@ -160,7 +160,7 @@ Result<void> ImageSlots::record(const update::Status& status) {
   std::error_code missing;
   if (status.state == "kept") fs::remove(run("trial"), missing);
   if (status.state == "installed") return {};
-  return update::replace_file(run("update-status"), text);
+  return update::replace_file(run("update-status"), text, 0644);
 }
 
 }  // namespace dunlin::updater

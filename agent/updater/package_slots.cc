@@ -142,7 +142,7 @@ std::string PackageSlots::choose_folder() {
     last.detail = "the device has returned to its package: " + usable.error().context;
   }
   if (done.ok() && (last.state == "kept" || last.state == "failed"))
-    (void)update::replace_file(top() + "/update-status", update::write_status(last));
+    (void)update::replace_file(top() + "/update-status", update::write_status(last), 0644);
   if (done.ok()) return top() + "/a";
   std::fprintf(stderr, "updater: %s\n", done.error().context.c_str());
   return package_.prefix;

@@ -12,6 +12,7 @@
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/base/json.h"
+#include "common/base/private_paths.h"
 #include "common/client/remote_node.h"
 #include "common/daemon/node_config.h"
 #include "common/http/json_text.h"
@@ -103,13 +104,18 @@ std::filesystem::path contexts_file() {
 }  // namespace
 
 bool Target::has_files() const {
-  return url.empty() && (::access(data_dir.c_str(), R_OK | X_OK) == 0 || errno != EACCES);
+  const auto is_closed = [](const std::string& path, int wanted) {
+    return ::access(path.c_str(), wanted) != 0 && errno == EACCES;
+  };
+  return url.empty() && !is_closed(data_dir, R_OK | X_OK) &&
+         !is_closed(log_file_in(data_dir), R_OK);
 }
 
 std::string Target::socket() const {
-  const bool service = !has_files() && data_dir.starts_with(kStateFolder);
-  return (service ? "/run/" + data_dir.substr(kStateFolder.size()) : data_dir) + "/" +
-         kCommandSocket;
+  const std::string name = std::string("/") + kCommandSocket;
+  const bool service = !has_files() && data_dir.starts_with(kStateFolder) &&
+                       ::access((data_dir + name).c_str(), F_OK) != 0;
+  return (service ? "/run/" + data_dir.substr(kStateFolder.size()) : data_dir) + name;
 }
 
 std::string Target::describe() const {
@@ -190,8 +196,7 @@ Result<void> Contexts::save() const {
     stored["contexts"][name]["pin"] = *each.pin;
     stored["contexts"][name]["session"] = each.session;
   }
-  std::error_code ignored;  // if this fails, writing the file reports the error
-  std::filesystem::create_directories(contexts_file().parent_path(), ignored);
+  DUNLIN_TRY(make_private_folder(contexts_file().parent_path()));
   return security::write_private_file(contexts_file(), stored.dump(2) + "\n");
 }
 

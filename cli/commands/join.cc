@@ -19,6 +19,7 @@
 #include "common/base/check.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/private_paths.h"
 #include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/health.h"
@@ -241,7 +242,7 @@ class Joining {
     if (data_dir_ == "/var/lib/" + unit() &&
         std::filesystem::exists("/var/lib/private/" + unit(), exists))
       std::filesystem::create_symlink("private/" + unit(), data_dir_, exists);
-    ::mkdir(data_dir_.c_str(), 0750);  // other users could read and lock the database
+    (void)make_socket_folder(data_dir_);  // the enrolment reports a failure
     DUNLIN_ASSIGN(config::Document document, daemon::load_document(config_));
     config::Table& root = document.root();
     if (args_.name.empty()) applicant_.name = root.table("node").text("name", applicant_.name);

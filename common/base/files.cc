@@ -22,8 +22,8 @@ Error os_error(const std::string& path) {
   return {code, path + ": " + last_os_error()};
 }
 
-Result<void> overwrite_small_file(const std::string& path, std::string_view text) {
-  const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
+Result<void> overwrite_small_file(const std::string& path, std::string_view text, unsigned mode) {
+  const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, mode));
   if (file.get() < 0 || ::write(file.get(), text.data(), text.size()) != std::ssize(text))
     return os_error(path);
   return {};

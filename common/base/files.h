@@ -10,8 +10,9 @@ namespace dunlin {
 Result<std::string> read_small_file(const std::string& path);
 // Overwrites a small file in place, without waiting for the disk. A full disk does not prevent it,
 // and a reader never finds the file empty. Does not truncate the file, so the tail of a longer old
-// text remains.
-Result<void> overwrite_small_file(const std::string& path, std::string_view text);
+// text remains. A new file gets `mode`.
+Result<void> overwrite_small_file(const std::string& path, std::string_view text,
+                                  unsigned mode = 0600);
 
 // Returns the error message for the current errno.
 std::string last_os_error();

@@ -11,7 +11,16 @@ namespace dunlin {
 // Returns nothing for other kinds of sockets.
 std::optional<uid_t> user_of_peer(int socket);
 
-// Returns USER@HOST for a user of this machine. USER is the number if the user has no name.
+// Returns the id of the group `dunlin`, or nothing if this machine lacks it.
+std::optional<gid_t> dunlin_group();
+
+// Returns whether the modes of a Unix socket and of its folders let a user connect. The user has
+// the groups that the user database lists. Follows links, and ignores ACLs. May block.
+bool may_connect(uid_t user, const std::string& socket);
+
+// Returns the name of a user of this machine, or the number if the user has no name.
+std::string user_name(uid_t user);
+// Returns USER@HOST with the USER of user_name().
 std::string user_at_host(uid_t user);
 
 }  // namespace dunlin

@@ -16,6 +16,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/private_paths.h"
 #include "common/base/problem_table.h"
 #include "common/base/shared_tables.h"
 #include "common/base/stop_event.h"
@@ -122,8 +123,7 @@ Result<void> prepare_identity(const NodeConfig& config) {
   const security::BoardStart start{.configured_name = config.configured_name,
                                    .name = config.database.name,
                                    .bundle = config.bundle ? &*config.bundle : nullptr};
-  std::error_code ignored;  // opening the database reports it
-  if (agent) std::filesystem::create_directories(data_dir, ignored);
+  DUNLIN_TRY(make_socket_folder(data_dir));
   if (config.bundle) {
     if (agent) DUNLIN_TRY(security::restore_board(data_dir, config.bundle_file));
     Result<void> installed = security::install(*config.bundle, data_dir);
@@ -313,9 +313,7 @@ class PeerCommand {
   // Returns the path of the configuration in the folder, and writes one if it is missing.
   Result<std::string> prepare(Role role) const {
     const std::string path = folder_ + "/" + default_config_paths(role).front();
-    std::error_code error;
-    std::filesystem::create_directories(folder_, error);
-    if (error) return {Errc::io, "cannot create " + folder_ + ": " + error.message()};
+    DUNLIN_TRY(make_socket_folder(folder_));
     const Result<void> written = security::create_private_file(
         path,
         "# This peer's settings. Add an [[input]] for each sensor, and start it again.\n"

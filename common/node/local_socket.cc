@@ -13,6 +13,7 @@
 
 #include "common/base/data_files.h"
 #include "common/base/files.h"
+#include "common/base/local_user.h"
 
 namespace dunlin::node {
 
@@ -31,17 +32,6 @@ sockaddr_un address_in(const FileDescriptor& folder, const std::string& name) {
   std::snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", folder.get(),
                 name.c_str());
   return address;
-}
-
-// Looks the group up in /etc/group. getgrnam() may load libraries that cost an agent memory.
-std::optional<gid_t> dunlin_group() {
-  const Result<std::string> groups = read_small_file("/etc/group");
-  const std::size_t line = groups.ok() ? groups->find("\ndunlin:") : std::string::npos;
-  gid_t group = 0;
-  if (line == std::string::npos ||
-      std::sscanf(groups->c_str() + line, " dunlin:%*[^:]:%u", &group) != 1)
-    return std::nullopt;
-  return group;
 }
 
 }  // namespace

@@ -16,6 +16,7 @@
 #include "common/base/backoff.h"
 #include "common/base/data_files.h"
 #include "common/base/file_descriptor.h"
+#include "common/base/private_paths.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
@@ -209,13 +210,6 @@ Result<bool> check_group(const LogDatabaseOptions& options) {
   if (options.role != Role::gateway && std::ranges::any_of(options.tracks, has_limit))
     return refuse("a peer drops the oldest readings at its size limit, and has no other limits");
   return true;
-}
-
-Result<void> make_data_dir(const std::string& path) {
-  std::error_code error;
-  std::filesystem::create_directories(path, error);
-  if (error) return {Errc::io, "cannot create " + path + ": " + error.message()};
-  return {};
 }
 
 // Locks the data directory, so that two processes cannot append conflicting entries to one log. The
@@ -524,7 +518,8 @@ Result<std::unique_ptr<LogDatabase>> LogDatabase::open(LogDatabaseOptions option
   if (!options.on_progress) options.on_progress = [] {};
   options.on_progress();
   DUNLIN_TRY(storage::check_data_format(options.data_dir));
-  DUNLIN_TRY(make_data_dir(options.data_dir));
+  DUNLIN_TRY(make_private_folder(options.data_dir));
+  close_data_files(options.data_dir);
   options.bytes_max = options.size_limit();
   adopt_membership(options);
   const bool gateway = options.role == Role::gateway;

@@ -6,6 +6,7 @@
 #include <mutex>
 
 #include "common/base/host_port.h"
+#include "common/base/private_paths.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
 #include "dunlin/bytes.h"
@@ -138,9 +139,7 @@ Result<Bundle> read_bundle(std::string_view text) {
 
 Result<void> install(const Bundle& bundle, const std::string& data_dir) {
   DUNLIN_TRY(check_addresses(bundle.membership.addresses));
-  std::error_code failed;
-  std::filesystem::create_directories(data_dir, failed);
-  if (failed) return {Errc::io, "cannot create " + data_dir + ": " + failed.message()};
+  DUNLIN_TRY(make_socket_folder(data_dir));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::from_pem(bundle.key_pem));
   const Result<std::string> there = read_private_file(key_file(data_dir));
   if (!there.ok() && there.error().code != Errc::not_found) return there.error();

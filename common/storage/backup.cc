@@ -9,6 +9,7 @@
 #include "common/base/data_files.h"
 #include "common/base/file_descriptor.h"
 #include "common/base/files.h"
+#include "common/base/private_paths.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
 #include "common/storage/log_store.h"
@@ -90,6 +91,7 @@ Result<void> copy_database(const std::string& from, const std::string& to, bool 
   Connection& db = *opened;
   if (const auto read = db.query_integer("SELECT count(*) FROM sqlite_schema"); !read.ok())
     return {read.error().code, "cannot read " + from + ": " + sqlite3_errmsg(db.raw())};
+  reserve_private_file(to);
   const Result<void> done = vacuum_into(db, to);
   if (done.ok()) return {};
   return {done.error().code, "cannot copy " + from + ": " + done.error().context};

@@ -11,6 +11,7 @@
 #include <tuple>
 
 #include "common/base/files.h"
+#include "common/base/private_paths.h"
 #include "common/base/stop_event.h"
 #include "common/base/wall_clock.h"
 #include "common/storage/history.h"
@@ -224,6 +225,7 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
 }
 
 void LogStore::suspect(const std::string& path) {
+  reserve_private_file(path + kSuspect);
   std::ofstream(path + kSuspect) << "a read or write found damage\n";
 }
 

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "common/base/private_paths.h"
 #include "common/storage/file_version.h"
 #include "common/storage/history.h"
 
@@ -126,6 +127,7 @@ void keep_evidence(const std::string& path, PageNumber number, const Bytes& page
   const bool has_room = std::filesystem::file_size(name, absent) < kEvidenceBytesMax;
   Bytes head;
   append_big_endian(head, number, 4);
+  reserve_private_file(name);
   std::ofstream(name, has_room ? std::ios::app : std::ios::trunc) << as_text(head) << as_text(page);
 }
 

@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "common/base/owned.h"
+#include "common/base/private_paths.h"
 #include "common/storage/heap_watch.h"
 #include "common/storage/page_checksums.h"
 #include "common/storage/sql_words.h"
@@ -124,10 +125,18 @@ Result<Connection> Connection::open(const std::string& path, int flags) {
   HeapWatch::await_heap();
   const std::shared_lock lock(file_names_mutex());
   Connection connection;
+  // SQLite would create the file for all to read. It gives the file's mode to the WAL and its
+  // index.
+  const bool creates = (flags & SQLITE_OPEN_CREATE) != 0 && path != ":memory:";
+  if (creates) reserve_private_file(path);
   sqlite3* db = nullptr;
   const int code = sqlite3_open_v2(path.c_str(), &db, flags | SQLITE_OPEN_NOMUTEX, checksum_vfs());
   connection.db_.reset(db);
   if (code != SQLITE_OK) return sqlite_error(db, "cannot open " + path);
+  if (creates) {
+    const std::string file = sqlite3_db_filename(db, "main");  // `path` may be a link
+    for (const char* const suffix : {"", "-wal", "-shm"}) close_to_others(file + suffix);
+  }
   sqlite3_extended_result_codes(db, 1);
   sqlite3_busy_timeout(db, 5000);
   // The caller's first statement meets any other error again.

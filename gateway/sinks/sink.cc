@@ -4,6 +4,7 @@
 
 #include "common/base/backoff.h"
 #include "common/base/data_files.h"
+#include "common/base/private_paths.h"
 #include "common/base/problem_table.h"
 #include "common/base/telemetry/log.h"
 #include "common/base/text.h"
@@ -135,9 +136,7 @@ void Sink::wait(const std::stop_token& stop) {
 }
 
 Result<void> Sink::open() {
-  std::error_code failed;
-  std::filesystem::create_directories(folder_, failed);
-  if (failed) return {Errc::io, "cannot create " + folder_ + ": " + failed.message()};
+  DUNLIN_TRY(make_private_folder(folder_));
   DUNLIN_ASSIGN(ProgressFile file,
                 ProgressFile::open(folder_ + "/" + kSinkProgressFile, at_start_));
   DUNLIN_ASSIGN(const UtcMicros added, file.time("added"));

@@ -36,8 +36,8 @@ std::uint64_t Blobs::received(const Hash& hash) const {
 Result<void> Blobs::append(const Blob& blob, std::uint64_t offset, ByteView bytes) {
   if (size(blob.hash) || offset != received(blob.hash)) return {};
   const std::string part = path(blob.hash) + kPart;
-  (void)::mkdir(folder_.c_str(), 0750);
-  const FileDescriptor fd(::open(part.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640));
+  (void)::mkdir(folder_.c_str(), 0700);
+  const FileDescriptor fd(::open(part.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
   if (fd.get() < 0) return os_error(part);
   for (ByteView rest = bytes; !rest.empty();) {
     const ssize_t written = ::write(fd.get(), rest.data(), rest.size());

@@ -61,15 +61,15 @@ Result<Bytes> read_part(const std::string& path, Range range) {
   return part;
 }
 
-Result<void> replace_file(const std::string& path, std::string_view text) {
+Result<void> replace_file(const std::string& path, std::string_view text, unsigned mode) {
   const std::string next = path + ".new";
-  DUNLIN_TRY(overwrite(next, as_bytes(text)));
+  DUNLIN_TRY(overwrite(next, as_bytes(text), mode));
   if (::rename(next.c_str(), path.c_str()) != 0) return os_error(path);
   return sync_folder_of(path);
 }
 
-Result<void> overwrite(const std::string& path, ByteView content) {
-  const FileDescriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+Result<void> overwrite(const std::string& path, ByteView content, unsigned mode) {
+  const FileDescriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, mode));
   const int fd = file.get();
   struct stat status {};
   if (fd < 0 || ::fstat(fd, &status) != 0) return os_error(path);

@@ -31,11 +31,11 @@ struct Range {
 // that another user controls.
 Result<Bytes> read_part(const std::string& path, Range range);
 
-// Replaces a file atomically and durably.
-Result<void> replace_file(const std::string& path, std::string_view text);
+// Replaces a file atomically and durably. The new file gets `mode`.
+Result<void> replace_file(const std::string& path, std::string_view text, unsigned mode = 0600);
 // Writes a file or partition in place, waits for the disk, and reads the bytes back from it. Skips
 // blocks that have the right content. This spares the flash, and leaves the tables of a FAT file
-// system alone unless the size changes.
-Result<void> overwrite(const std::string& path, ByteView content);
+// system alone unless the size changes. A new file gets `mode`.
+Result<void> overwrite(const std::string& path, ByteView content, unsigned mode = 0644);
 
 }  // namespace dunlin::update

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/json.h"
+#include "common/base/private_paths.h"
 #include "common/base/wall_clock.h"
 #include "common/client/remote_node.h"
 #include "common/http/json_text.h"
@@ -256,9 +257,7 @@ Result<Membership> enrol(const security::Token& token, const std::string& data_d
     return {Errc::exists,
             "this node is a member of another fleet, " + (*there)->authority.common_name() +
                 "; to leave it, stop the node and move the contents of its data directory away"};
-  std::error_code failed;
-  std::filesystem::create_directories(data_dir, failed);
-  if (failed) return {Errc::io, "cannot create " + data_dir + ": " + failed.message()};
+  DUNLIN_TRY(make_socket_folder(data_dir));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key,
                 NodeKey::load_or_create(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));

@@ -13,6 +13,7 @@
 
 #include "common/base/file_descriptor.h"
 #include "common/base/files.h"
+#include "common/base/private_paths.h"
 #include "common/base/wall_clock.h"
 #include "common/fleet/update/files.h"
 #include "common/query/output/export_format.h"
@@ -86,18 +87,43 @@ std::string day_name(std::optional<UtcMicros> time, UtcMicros now) {
   return utc_text(*time).substr(0, 10);
 }
 
+// Returns the mode for the files of a sink. The owner shares a folder with its group by giving it
+// the set-group-id bit, which new folders in it inherit.
+mode_t file_mode_in(const std::filesystem::path& folder) {
+  struct stat info {};
+  return ::stat(folder.c_str(), &info) == 0 && (info.st_mode & S_ISGID) != 0 ? 0660 : 0600;
+}
+
+Result<void> replace_in_sink(const std::filesystem::path& path, std::string_view text) {
+  return update::replace_file(path, text, file_mode_in(path.parent_path()));
+}
+
+// Closes the files and folders that an older release has left open in the folder of a sink.
+void close_sink_files(const std::string& folder) {
+  const mode_t kept = file_mode_in(folder) == 0660 ? 070 : 0;
+  std::error_code failed;
+  for (std::filesystem::directory_iterator entry(folder, failed), end; entry != end;
+       entry.increment(failed)) {
+    const std::string name = entry->path().filename();
+    if (name == ".dunlin" || name.starts_with("stream_") || name.starts_with("table_"))
+      close_to_others(entry->path(), kept);
+  }
+}
+
 // Creates a folder that survives a power cut.
 Result<void> make_folder(const std::filesystem::path& path) {
   if (::access(path.c_str(), F_OK) == 0) return {};
   if (path.has_parent_path()) DUNLIN_TRY(make_folder(path.parent_path()));
-  if (::mkdir(path.c_str(), 0777) != 0 && errno != EEXIST) return os_error(path);
+  const mode_t mode = file_mode_in(path.parent_path()) == 0660 ? 0770 : 0700;
+  if (::mkdir(path.c_str(), mode) != 0 && errno != EEXIST) return os_error(path);
   return sync_folder(path / "..");
 }
 
 Result<void> append_to_file(const std::filesystem::path& path, std::string_view bytes) {
   DUNLIN_TRY(make_folder(path.parent_path()));
-  const FileDescriptor file(
-      ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666));
+  const FileDescriptor file(::open(path.c_str(),
+                                   O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
+                                   file_mode_in(path.parent_path())));
   if (file.get() < 0) return os_error(path);
   const off_t size = ::lseek(file.get(), 0, SEEK_END);
   // With the space reserved, a full disk cannot leave half of the bytes for a reader to find.
@@ -134,7 +160,9 @@ class Files final : public Output {
       : options_(std::move(options)),
         user_(user),
         folder_((options_.folder.empty() ? user.folder + "/files" : options_.folder) + "/"),
-        own_(folder_ + ".dunlin/") {}
+        own_(folder_ + ".dunlin/") {
+    close_sink_files(folder_);
+  }
 
   // Each gateway writes the time of its last heartbeat into a small file of its own. If ours has
   // another time than we wrote last, the folder was restored from a backup.
@@ -160,8 +188,10 @@ class Files final : public Output {
       }
     }
     if (failed) return {Errc::io, own_ + ": " + failed.message()};
-    DUNLIN_TRY(overwrite_small_file(own_note, std::to_string(now) + (behind ? " 1 " : " 0 ") +
-                                                  user_.filter + " " + user_.writer + "\n"));
+    DUNLIN_TRY(overwrite_small_file(
+        own_note,
+        std::to_string(now) + (behind ? " 1 " : " 0 ") + user_.filter + " " + user_.writer + "\n",
+        file_mode_in(own_)));
     last_heartbeat_ = now;
     return heartbeat;
   }
@@ -197,7 +227,7 @@ class Files final : public Output {
     DUNLIN_ASSIGN(const FileDescriptor locked, lock());
     DUNLIN_ASSIGN(Journal journal, recover());
     journal.erase(entries);
-    return update::replace_file(own_ + "cursors", journal.text());
+    return replace_in_sink(own_ + "cursors", journal.text());
   }
 
   // The text lies in the folder, so a folder that is written anew needs no correction.
@@ -208,7 +238,7 @@ class Files final : public Output {
   }
 
   Result<bool> set_followed(const std::string& text) override {
-    DUNLIN_TRY(update::replace_file(followed_path(), text));
+    DUNLIN_TRY(replace_in_sink(followed_path(), text));
     return true;
   }
 
@@ -217,7 +247,7 @@ class Files final : public Output {
     for (const TableCopy::Column& column : table.columns) text.columns.push_back(column.name);
     const std::string bytes = query::compressed(query::format_csv(text), options_.compression);
     DUNLIN_ASSIGN(const FileDescriptor locked, lock());
-    return update::replace_file(table_path(table.name), bytes);
+    return replace_in_sink(table_path(table.name), bytes);
   }
 
   Result<void> remove_table(const std::string& name) override {
@@ -250,7 +280,8 @@ class Files final : public Output {
 
   Result<FileDescriptor> lock() const {
     DUNLIN_TRY(make_own_folder());
-    FileDescriptor file(::open((own_ + "lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
+    FileDescriptor file(
+        ::open((own_ + "lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, file_mode_in(own_)));
     const Instant deadline = steady_now() + options_.timeout;
     while (file.get() < 0 || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
       if (file.get() < 0 || errno != EWOULDBLOCK) return os_error(own_ + "lock");
@@ -371,12 +402,12 @@ class Files final : public Output {
       DUNLIN_ASSIGN(const std::uintmax_t size, choose_file(addition, taken));
       pending += std::to_string(size) + " " + addition.name + "\n";
     }
-    if (!additions.empty()) DUNLIN_TRY(update::replace_file(own_ + "pending", pending));
+    if (!additions.empty()) DUNLIN_TRY(replace_in_sink(own_ + "pending", pending));
     for (const Addition& addition : additions) {
       if (user_.stop.stop_requested()) return {Errc::closed, "the sink was stopped"};
       DUNLIN_TRY(append_to_file(folder_ + addition.name, addition.bytes));
     }
-    DUNLIN_TRY(update::replace_file(own_ + "cursors", journal.text()));
+    DUNLIN_TRY(replace_in_sink(own_ + "cursors", journal.text()));
     ::unlink((own_ + "pending").c_str());  // if this fails, recover() removes the file
     return {};
   }
