@@ -172,7 +172,7 @@ class Examination {
   void check_broker() {
     if (say_problem("broker", "broker_not_connected")) return;
     if (in_group_) return check_group();
-    if (alone_) return say("broker", "ok", "The gateway runs without a broker.");
+    if (alone_) return say("broker", "ok", "The node runs alone, without a broker.");
     const json link = self_.is_object() ? self_.value("link", json()) : json();
     if (!has_gateway_ && link.is_object() && link.value("sleeps", false))
       return say("broker", "ok",

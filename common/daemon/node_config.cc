@@ -197,11 +197,14 @@ void read_broker(config::Table broker, NodeConfig& out) {
   LogDatabaseOptions& options = out.database;
   std::vector<std::string> urls = broker.text_or_texts("url");
   options.any_server = urls.empty();
-  // Default to the brokers of the fleet, or else to localhost.
   if (urls.empty()) urls = out.addresses.broker_urls();
-  if (urls.empty()) urls = {"mqtt://127.0.0.1:1883"};
-  options.transport.url = options.broker_url = urls.front();
-  options.transport.more_urls.assign(urls.begin() + 1, urls.end());
+  // Without a URL the node runs alone. A guessed broker would get its readings, and manage it.
+  if (!urls.empty()) {
+    options.transport.url = options.broker_url = urls.front();
+    options.transport.more_urls.assign(urls.begin() + 1, urls.end());
+  } else if (!out.member_files.certificate.empty()) {
+    broker.add_error("url", "is missing, and this node's bundle names no broker");
+  }
   options.transport.plain = broker.boolean("plain", false);
   for (const std::string& text : urls) {
     const Result<BrokerUrl> url = BrokerUrl::parse(text);
@@ -514,6 +517,8 @@ NodeConfig read_node_config(config::Table& root, Role role) {
 
   if (options.role == Role::agent) read_archive(root.table("archive"), options);
   if (options.role == Role::agent) read_link(root.table("link"), options);
+  // A device may have its [link] before it joins a fleet.
+  if (options.broker_url.empty()) options.link = {};
 
   config::Table http = root.table("http");
   out.http_listen = http.text("listen", role == Role::gateway ? "127.0.0.1:7380" : "");

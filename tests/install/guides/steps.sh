@@ -13,7 +13,7 @@ installed() {
 
 open_fleet() {
   installed raspberrypi agent gateway
-  save $'[broker]\nurl = "mqtt://127.0.0.1:1883"\n' /etc/dunlin/gateway.d/broker.toml
+  save $'[broker]\nurl = "mqtt://127.0.0.1:1883"\n' /etc/dunlin/conf.d/broker.toml
   inside systemctl enable --now mosquitto dunlin-gateway dunlin-agent
   arrives host
 }
