@@ -36,6 +36,9 @@ RUN apt-get update -q && \
 # The programs look for their configuration in the working directory first.
 WORKDIR /var/lib/dunlin
 STOPSIGNAL SIGTERM
+# Makes `dunlin server --host localhost` listen where the published ports lead, and makes each reader
+# on an HTTP port need a token.
+ENV container=docker
 ARG VERSION=0.5.0
 ARG REVISION=
 LABEL org.opencontainers.image.version="${VERSION}" \
@@ -66,8 +69,6 @@ COPY docker/gateway.toml /etc/dunlin/
 LABEL org.opencontainers.image.title="dunlin-server" \
       org.opencontainers.image.description="A fleet's authority, broker and gateway, or a gateway alone"
 ENV SQLITE_TMPDIR=/var/lib/dunlin/gateway
-# Makes `dunlin server --host localhost` listen where the published ports lead.
-ENV container=docker
 VOLUME /var/lib/dunlin
 EXPOSE 7443 8883
 HEALTHCHECK --interval=10s --timeout=10s --start-period=2m CMD ["dunlin-gateway", "healthcheck"]

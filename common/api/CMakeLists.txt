@@ -3,7 +3,8 @@ dunlin_library(api
     read/result_stream.cc write/posted_body.cc write/posted_columns.cc write/write_endpoints.cc
   COLD
     ballast.cc endpoints.cc http_api.cc auth/credential_endpoints.cc auth/guard.cc
-    auth/recent_writers.cc auth/tokens.cc read/queries.cc read/query_pool.cc read/reading_endpoints.cc
+    auth/recent_writers.cc auth/refused_readers.cc auth/tokens.cc read/queries.cc read/query_pool.cc
+    read/reading_endpoints.cc
     status/fleet_status.cc status/input_list.cc status/metrics.cc status/node_state.cc
     status/problems.cc status/quota_watch.cc status/readings.cc status/replaced_nodes.cc
     tables/change_streams.cc tables/key_value_endpoints.cc write/created_databases.cc

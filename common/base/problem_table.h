@@ -110,6 +110,12 @@ inline constexpr ProblemKind kRows[] = {
     {"writes_refused", warning,
      "If the client is yours, give it a token from `dunlin token add NAME --write` as its "
      "password. If you cannot change the client, add --ask-password or --from ADDRESS."},
+    {"reads_refused", warning,
+     "If the program is yours, give it a token from `dunlin token add NAME --read` as its "
+     "password."},
+    {"tables_not_granted", warning,
+     "If the device may read the tables and the corrections of all customers, run `dunlin table "
+     "grant NODE_ID`. Otherwise remove [tables] from its configuration."},
     {"password_guessing", warning,
      "If that is a stranger, block the address, and replace short passwords."},
     {"share_exceeded", warning, "Make the client send less, or revoke its credential."},

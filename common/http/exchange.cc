@@ -7,6 +7,7 @@
 
 #include "common/base/local_user.h"
 #include "common/base/wall_clock.h"
+#include "common/http/loopback_user.h"
 #include "common/http/poller_mark.h"
 
 namespace dunlin::http {
@@ -77,7 +78,8 @@ Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& 
       wake_(std::move(wake)),
       connection_(std::move(fd)),
       address_(std::move(address)),
-      user_(user_of_peer(connection_.fd())) {
+      user_(user_of_peer(connection_.fd())),
+      loopback_user_(loopback_user_of(connection_.fd())) {
   enter(Phase::proxy_header, options_.handshake_timeout);
   if (!options_.trusted_proxies.contains(address_)) await_client();
 }
@@ -283,6 +285,7 @@ void Exchange::identify() {
   if (!admitted_) {
     asked.client_certificate = certificate_;
     asked.client_user = user_;
+    asked.loopback_user = loopback_user_;
     asked.tls = connection_.has_tls();
   }
   locate();

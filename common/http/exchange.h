@@ -108,6 +108,7 @@ class Exchange {
   Connection connection_;
   const std::string address_;  // the peer's IP address, from address_of_peer()
   const decltype(Request::client_user) user_;
+  const decltype(Request::loopback_user) loopback_user_;
   ProxyHeader proxy_header_;
   std::string client_ = address_;
   Bytes certificate_;  // the client's certificate as DER; empty if it has none

@@ -30,6 +30,8 @@ struct Request {
   std::string client_address;  // the IP address as bytes; see client_address.h
   bool tls = false;
   std::optional<uid_t> client_user = {};  // set only for clients of a Unix socket
+  // Set only for TCP clients on this machine; see loopback_user.h.
+  std::function<std::optional<uid_t>()> loopback_user = {};
   // The name under which the node records what the client writes. Set only for routes that write.
   std::string user = {};
   bool administers = false;  // the client is an administrator; set with `user`

@@ -1,5 +1,7 @@
 #include "common/api/auth/guard.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <condition_variable>
 #include <nlohmann/json.hpp>
@@ -7,6 +9,7 @@
 
 #include "common/api/auth/limited_clients.h"
 #include "common/base/data_files.h"
+#include "common/base/files.h"
 #include "common/base/json.h"
 #include "common/base/local_user.h"
 #include "common/base/telemetry/log.h"
@@ -79,6 +82,17 @@ bool only_prepares_writing(const http::Request& request) {
   });
 }
 
+// An import learns from its answer which of its readings the node had.
+bool may_be_import(const http::Request& request) {
+  return request.path == "/v1/readings";
+}
+
+// A container engine may pass published ports on through a program inside, whose user says nothing
+// about the client. Our image sets the variable.
+bool runs_in_our_image() {
+  return environment_variable("container") == "docker";
+}
+
 bool permits(const Rights& rights, feature::Permission needed, const http::Request& request) {
   switch (needed) {
     case feature::Permission::anybody:
@@ -88,7 +102,8 @@ bool permits(const Rights& rights, feature::Permission needed, const http::Reque
       // The handlers follow the labels that identify() has found.
       if (!rights.labels.empty())
         return needed == feature::Permission::read_own && rights.labels == labels_of(request);
-      return rights.read || (rights.append && only_prepares_writing(request));
+      return rights.read || rights.open_paths.contains(request.path) ||
+             (rights.append && only_prepares_writing(request));
     case feature::Permission::append:
       return rights.append;
     case feature::Permission::write:
@@ -140,6 +155,8 @@ Guard::Guard(node::NodeView& node, const daemon::NodeConfig& config, const std::
                                                    : config.http_allow_loopback),
       anonymous_writes_(config.http_anonymous_writes),
       is_gateway_(config.database.role == Role::gateway),
+      metrics_have_readings_(!config.http_readings.empty()),
+      socket_(folder + "/" + kCommandSocket),
       tokens_(folder + "/" + kTokensFile),
       on_revoked_(std::move(on_revoked)) {}
 
@@ -165,7 +182,7 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
                                           : address_text(request);
     if (!request.client_certificate.empty()) add_certificate(request, ask_node, rights);
     if (local && !request.tls && request.proxy == http::Request::Proxy::none && admits_loopback())
-      add_loopback(request, rights);
+      add_loopback(request, ask_node, rights);
   }
   rights.token = token_of(request, rights, ask_node);
   if (rights.token) {
@@ -175,8 +192,10 @@ Rights Guard::rights_of(const http::Request& request, bool ask_node) const {
     rights.labels = rights.token->labels;
   }
   // Otherwise the revocation of a limited token would give its holder all that loopback may read.
-  if (!rights.token && rights.role.empty() && shows_credential_of_dunlin(request))
+  if (!rights.token && rights.role.empty() && shows_credential_of_dunlin(request)) {
     rights.read = rights.write = false;
+    rights.open_paths.clear();
+  }
   if (rights.account && !rights.account->labels.empty()) rights.labels = rights.account->labels;
   if (!rights.labels.empty()) rights.append = rights.write = rights.admin = false;
   return rights;
@@ -202,7 +221,7 @@ void Guard::add_certificate(const http::Request& request, bool ask_node, Rights&
   }
 }
 
-void Guard::add_loopback(const http::Request& request, Rights& rights) const {
+void Guard::add_loopback(const http::Request& request, bool ask_kernel, Rights& rights) const {
   const bool proxied = is_proxied(request);
   if (proxied && has_credentials()) return;
   // A web page may have pointed its own name at this machine.
@@ -214,9 +233,25 @@ void Guard::add_loopback(const http::Request& request, Rights& rights) const {
     return;
   }
   rights.user = "anonymous";
-  rights.read = true;
   rights.append = !proxied;
-  rights.write = !proxied && anonymous_writes_;
+  rights.read = rights.write = !proxied && anonymous_writes_;
+  rights.open_paths = {"/readyz"};
+  if (!metrics_have_readings_) rights.open_paths.insert("/metrics");
+  if (rights.read || !ask_kernel || shows_credential_of_dunlin(request)) return;
+  // The question to the kernel is too costly for each write and each scrape.
+  const bool reveals = permission_of(request) == feature::Permission::append
+                           ? may_be_import(request)
+                           : !rights.open_paths.contains(request.path);
+  if (reveals) add_local_reader(request, rights);
+}
+
+// Lets a local program read if its user could use the node's socket instead. A proxy's user says
+// nothing about its clients.
+void Guard::add_local_reader(const http::Request& request, Rights& rights) const {
+  const std::optional<uid_t> user = request.loopback_user ? request.loopback_user() : std::nullopt;
+  rights.read = user && !is_proxied(request) && !runs_in_our_image() &&
+                (*user == 0 || *user == ::geteuid() || may_connect(*user, socket_));
+  if (!rights.read) rights.local_stranger = user ? user_name(*user) : "";
 }
 
 bool Guard::has_valid_maker(const AccessToken& token, bool ask_node) const {
@@ -241,13 +276,24 @@ std::optional<AccessToken> Guard::token_of(const http::Request& request, const R
   return token && has_valid_maker(*token, ask_node) ? token : std::nullopt;
 }
 
-Result<bool> Guard::has_customer(const std::string& label) const {
-  const auto is_limited = [&](const auto& each) { return each.labels.contains(label); };
+Result<std::set<std::string>> Guard::labels_of_customers() const {
+  std::set<std::string> labels;
   DUNLIN_ASSIGN(const auto tokens, tokens_.list());
-  if (std::ranges::any_of(tokens, is_limited)) return true;
-  if (users_ == nullptr) return false;
+  for (const AccessToken& each : tokens) labels.insert(each.labels.begin(), each.labels.end());
+  if (users_ == nullptr) return labels;
   DUNLIN_ASSIGN(const auto accounts, users_->list());
-  return std::ranges::any_of(accounts, is_limited);
+  for (const Account& each : accounts) labels.insert(each.labels.begin(), each.labels.end());
+  return labels;
+}
+
+Result<bool> Guard::has_customer(const std::string& label) const {
+  DUNLIN_ASSIGN(const auto labels, labels_of_customers());
+  return labels.contains(label);
+}
+
+Result<bool> Guard::has_customers() const {
+  DUNLIN_ASSIGN(const auto labels, labels_of_customers());
+  return !labels.empty();
 }
 
 std::vector<std::string> Guard::loopback_writers() const {
@@ -399,6 +445,11 @@ Denial Guard::denial_of(const Rights& rights, feature::Permission needed,
     return {
         401, "bad_token",
         is_gateway_ ? "your session has ended; sign in again, as with `dunlin login`" : on_agent};
+  if (rights.local_stranger && needed != feature::Permission::append)
+    return {
+        401, "no_token",
+        "to read, " + std::string(is_gateway_ ? "sign in or " : "") + send_token +
+            "; without one, only the users of the node's socket may read, and through no proxy"};
   if (!secrets_of(request).empty())
     return {401, "bad_token", "the password or token is unknown, or was revoked"};
   if (!is_gateway_) return {401, "no_token", on_agent};
@@ -417,9 +468,15 @@ std::optional<http::Response> Guard::check(const http::Request& request, const R
     if (rights.account) users_->extend_session(*rights.account, rights.session, utc_now());
     if (appends && rights.role.empty() && would_close_loopback())
       loopback_writers_.add(WritingClient(request), {}, utc_now());
+    if (rights.token && rights.read && http::is_loopback(request.client_address))
+      refused_readers_.note_token(request.header("user-agent"));
     return std::nullopt;
   }
   Denial denied = denial_of(rights, needed, request);
+  // A person's browser shows the page for signing in instead.
+  if (const std::string agent = request.header("user-agent");
+      !appends && rights.local_stranger && !rights.token && !agent.starts_with("Mozilla/"))
+    refused_readers_.add(agent, *rights.local_stranger, utc_now());
   if (!appends) return refuse(request, denied);
   if (denied.status == 401 && tokens_.cannot_check(request))
     denied = {503, "tokens_unavailable", "this node cannot check the password or token just now"};
@@ -428,8 +485,8 @@ std::optional<http::Response> Guard::check(const http::Request& request, const R
   return refuse(request, denied);
 }
 
-// The server has called refusal() before it read the body. That is enough, except for two kinds of
-// routes.
+// The server has called refusal() before it read the body. That is enough, except for three kinds
+// of routes.
 void Guard::serve(http::Server& server, const std::vector<feature::Route>& routes) {
   const std::lock_guard lock(mutex_);
   for (const feature::Route& route : routes) {
@@ -443,6 +500,12 @@ void Guard::serve(http::Server& server, const std::vector<feature::Route>& route
         request.administers = rights.admin;
         const std::optional<http::Response> refused = check(request, rights, needed);
         return refused ? *refused : inner(request);
+      };
+    } else if (may_be_import({route.method, route.path})) {
+      handler = [this, inner = handler](http::Request request) {
+        if (request.loopback_user && !request.may_read && !request.authenticated)
+          request.may_read = rights_of(request).read;
+        return inner(request);
       };
     }
     server.route(route.method, route.path, std::move(handler));
@@ -517,6 +580,7 @@ std::map<std::string, std::uint64_t> Guard::refused() const {
 
 std::vector<Problem> Guard::problems() {
   std::vector<Problem> all = refused_writers_.problems(utc_now());
+  std::ranges::copy(refused_readers_.problems(utc_now()), std::back_inserter(all));
   std::ranges::copy(tokens_.problems(), std::back_inserter(all));
   return all;
 }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/api/auth/recent_writers.h"
+#include "common/api/auth/refused_readers.h"
 #include "common/api/auth/tokens.h"
 #include "common/api/auth/users.h"
 #include "common/base/request_budget.h"
@@ -37,7 +38,10 @@ struct Rights {
   std::string session = {};  // the secret of the account's session
   std::optional<AccessToken> token = {};
   std::optional<NodeId> certificate = {};
-  std::optional<Denial> flaw = {};  // why a certificate or a local address gives no rights
+  std::optional<Denial> flaw = {};        // why a certificate or a local address gives no rights
+  std::set<std::string> open_paths = {};  // routes without data, which need no `read`
+  // Set if a local program reads nothing for lack of the socket's right: its user, or "".
+  std::optional<std::string> local_stranger = {};
 };
 
 // Decides who may read and write (docs/reference/http.md, "Access"). A client has the rights of its
@@ -58,9 +62,10 @@ class Guard {
   void recognise(Users& users) { users_ = &users; }
 
   // Works out a request's rights; all other functions rely on this one. Without `ask_node` it never
-  // blocks, but overlooks revoked certificates.
+  // blocks, but overlooks revoked certificates, and that a local user may read.
   Rights rights_of(const http::Request& request, bool ask_node = true) const;
-  // Returns whether programs on this machine may read, and write readings, without credentials.
+  // Returns whether programs on this machine need no credentials to write readings, nor to read
+  // if their user may use the socket.
   bool admits_loopback() const { return allow_loopback_.value_or(!has_credentials()); }
   // Returns whether the next account or token ends those rights.
   bool would_close_loopback() const { return !allow_loopback_.has_value() && !has_credentials(); }
@@ -86,6 +91,8 @@ class Guard {
   AccessTokens& tokens() { return tokens_; }
   // Returns whether a user or a token is limited to this label.
   Result<bool> has_customer(const std::string& label) const;
+  // Returns whether any user or token is limited to labels.
+  Result<bool> has_customers() const;
   // Returns whether the certificate or the administrator that made a token still has that right.
   bool has_valid_maker(const AccessToken& token, bool ask_node = true) const;
 
@@ -97,7 +104,7 @@ class Guard {
   // Returns the number of refused requests and failed handshakes for each reason, such as
   // "revoked".
   std::map<std::string, std::uint64_t> refused() const;
-  // Returns the problems for the status: refused writers, and a damaged file of tokens.
+  // Returns the problems for the status: refused writers and readers, and a damaged file of tokens.
   std::vector<Problem> problems();
 
  private:
@@ -114,7 +121,9 @@ class Guard {
   Denial denial_of(const Rights& rights, feature::Permission needed,
                    const http::Request& request) const;
   void add_certificate(const http::Request& request, bool ask_node, Rights& rights) const;
-  void add_loopback(const http::Request& request, Rights& rights) const;
+  void add_loopback(const http::Request& request, bool ask_kernel, Rights& rights) const;
+  void add_local_reader(const http::Request& request, Rights& rights) const;
+  Result<std::set<std::string>> labels_of_customers() const;
   std::optional<AccessToken> token_of(const http::Request& request, const Rights& others,
                                       bool ask_node) const;
   void end_requests(const std::function<bool(const Running&)>& is_revoked);
@@ -132,9 +141,12 @@ class Guard {
   const std::optional<bool> allow_loopback_;
   const bool anonymous_writes_;
   const bool is_gateway_;
+  const bool metrics_have_readings_;
+  const std::string socket_;
   AccessTokens tokens_;
   Users* users_ = nullptr;
   RecentWriters refused_writers_, loopback_writers_;
+  RefusedReaders refused_readers_;
   RateLimit logged_;
   mutable std::mutex mutex_;
   std::map<std::string, std::uint64_t> refused_;

@@ -1,6 +1,7 @@
 #include "common/api/auth/guard.h"
 
 #include <gmock/gmock.h>
+#include <unistd.h>
 
 #include <nlohmann/json.hpp>
 #include <set>
@@ -139,11 +140,14 @@ TEST_F(GuardTest, PagesOfOtherSitesMayOnlyLinkHere) {
     headers["host"] = "localhost:7380";
     http::Request request{.method = "GET", .path = "/v1/nodes", .headers = headers};
     request.client_address = kHere;
+    request.loopback_user = ::geteuid;
     const bool allowed = !guard_.refusal(request);
     request.client_certificate = der;
     request.tls = true;
-    EXPECT_EQ(!guard_.refusal(request), allowed);
-    return allowed;
+    const bool certified = !guard_.refusal(request);
+    // A page with another origin has come through a proxy, whose user gives no rights.
+    EXPECT_EQ(allowed, certified && headers["origin"].find("proxy") == std::string::npos);
+    return certified;
   };
   EXPECT_TRUE(allows({{"origin", "http://localhost:7380"}, {"sec-fetch-site", "same-origin"}}));
   EXPECT_TRUE(allows({{"sec-fetch-site", "cross-site"}, {"sec-fetch-dest", "document"}}));
@@ -170,6 +174,7 @@ class TokenAccess : public testing::Test {
                                const std::string& token = "") {
     http::Request made{.method = path == "/write" ? "POST" : "GET", .path = path};
     made.client_address = from;
+    if (from == kHere) made.loopback_user = ::geteuid;
     if (!token.empty()) made.headers["authorization"] = "Token " + token;
     return made;
   }
