@@ -16,6 +16,7 @@ set(features
   backup
   console
   users
+  table_grants
 )
 
 # Compaction makes rollups, and the preview of retention tries them. This is compiled for speed.

@@ -85,7 +85,7 @@ Result<void> Device::open() {
     if (listed) options.capabilities.push_back(*listed);
     if (!listed) announced_inputs_.clear();
   }
-  if (options.tables) options.capabilities.emplace_back(fleet::kTablesCapability);
+  if (options.tables) options.capabilities.emplace_back(replication::kKeepsTables);
   DUNLIN_ASSIGN(database_, LogDatabase::open(std::move(options)));
   if (id_.empty()) id_ = database_->node_id();
   session_ = {};

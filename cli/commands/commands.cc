@@ -92,17 +92,17 @@ std::unique_ptr<CLI::App> make_parser(Command& chosen) {
   const std::string version = std::string("dunlin ") + kVersion + " (" + kRevision + ")";
   app->set_version_flag("--version", version, "Print the version");
   for (const auto& [name, help] : kNouns) app->add_subcommand(name, help)->require_subcommand(1);
-  for (const auto add : {add_status_commands,     add_doctor_command,      add_console_command,
-                         add_reading_commands,    add_export_command,      add_import_command,
-                         add_correction_commands, add_retention_commands,  add_table_commands,
-                         add_schema_commands,     add_key_value_commands,  add_settings_commands,
-                         add_rule_commands,       add_update_command,      add_link_commands,
-                         add_run_commands,        add_sink_commands,       add_server_commands,
-                         add_fleet_commands,      add_device_commands,     add_enrol_commands,
-                         add_user_commands,       add_token_commands,      add_image_commands,
-                         add_backup_commands,     add_quarantine_commands, add_context_commands,
-                         add_input_commands,      add_group_commands,      add_formula_commands,
-                         add_shell_commands})
+  for (const auto add : {add_status_commands,     add_doctor_command,       add_console_command,
+                         add_reading_commands,    add_export_command,       add_import_command,
+                         add_correction_commands, add_retention_commands,   add_table_commands,
+                         add_schema_commands,     add_table_grant_commands, add_key_value_commands,
+                         add_settings_commands,   add_rule_commands,        add_update_command,
+                         add_link_commands,       add_run_commands,         add_sink_commands,
+                         add_server_commands,     add_fleet_commands,       add_device_commands,
+                         add_enrol_commands,      add_user_commands,        add_token_commands,
+                         add_image_commands,      add_backup_commands,      add_quarantine_commands,
+                         add_context_commands,    add_input_commands,       add_group_commands,
+                         add_formula_commands,    add_shell_commands})
     add(*app, chosen);
   return app;
 }

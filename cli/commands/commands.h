@@ -40,6 +40,7 @@ void add_console_command(CLI::App& app, Command& chosen);
 void add_image_commands(CLI::App& app, Command& chosen);
 void add_table_commands(CLI::App& app, Command& chosen);
 void add_schema_commands(CLI::App& app, Command& chosen);
+void add_table_grant_commands(CLI::App& app, Command& chosen);
 void add_correction_commands(CLI::App& app, Command& chosen);
 void add_retention_commands(CLI::App& app, Command& chosen);
 void add_import_command(CLI::App& app, Command& chosen);

@@ -54,6 +54,9 @@ dunlin node watch
 dunlin table migrate migrations --dry-run
 dunlin table migrate migrations --yes --wait gateways=2
 dunlin table schema > schema.sql
+dunlin table grant pump,well
+dunlin table revoke well
+dunlin table grants
 dunlin kv put config/interval 10s --wait gateways=1
 dunlin kv get config/interval
 dunlin kv delete config/interval

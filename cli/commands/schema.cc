@@ -7,6 +7,7 @@
 #include "common/base/files.h"
 #include "common/base/ids.h"
 #include "common/base/text.h"
+#include "common/core/replication/send/table_access.h"
 #include "common/daemon/print_sql.h"
 #include "common/fleet/report.h"
 #include "common/query/output/format_table.h"
@@ -182,7 +183,7 @@ Result<nlohmann::json> devices_behind(const Target& target, SharedTables& tables
     // The gateway may lack the capabilities of an agent. Its reports and logs then tell.
     bool has_tables = node.at("capabilities").is_null() && reported.contains(id);
     for (const nlohmann::json& each : node.at("capabilities"))
-      has_tables |= each == fleet::kTablesCapability;
+      has_tables |= each == std::string(replication::kKeepsTables);
     for (const nlohmann::json& log : node.at("logs"))
       has_tables |= log.at("track") == kTablesTrack.value && log.at("sealed") == false;
     const auto its = reported.find(id);

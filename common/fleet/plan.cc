@@ -211,7 +211,9 @@ std::string Plan::ScopedRule::obstacle() const {
 }
 
 bool Plan::empty() const {
-  return settings.empty() && rules.empty() && commands.empty() && rollouts.empty();
+  // A new gateway may record its customers before it has received any other row.
+  return settings.size() == settings.count(kTableGrantsScope) && rules.empty() &&
+         commands.empty() && rollouts.empty();
 }
 
 std::map<std::string, std::string> Plan::Rollout::releases() const {

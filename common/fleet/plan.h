@@ -21,6 +21,9 @@ inline constexpr char kFindSensorReading[] =
 // The command that makes a device report its configuration.
 inline constexpr char kReportConfig[] = "report-config";
 
+// No device is in this scope of fleet_settings. It has the grants of the shared tables.
+inline constexpr char kTableGrantsScope[] = "table_grants";
+
 // Says why a rollout skips an agent that is too old to name its target.
 inline constexpr char kOldAgentAdvice[] =
     "the device runs a version before 0.5.0; run the install command on it again, or roll out "

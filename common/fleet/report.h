@@ -15,8 +15,6 @@ namespace dunlin::fleet {
 
 // The name of the stream of reports, and of its track. No sensor input can make a name with '@'.
 inline constexpr char kReports[] = "@reports";
-// An agent with [tables] announces this capability, and sends reports of the kind "schema".
-inline constexpr char kTablesCapability[] = "tables";
 // The kind of the reports that say why a device was away, and their subjects.
 inline constexpr char kAbsence[] = "absence";
 inline constexpr std::string_view kAbsenceCauses[] = {

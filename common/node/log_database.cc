@@ -304,6 +304,7 @@ Result<node::NodeOptions> node_options(const LogDatabaseOptions& options) {
   replica.role = gateway ? Role::gateway : Role::agent;
   replica.version = kVersion;
   replica.capabilities = options.capabilities;
+  replica.awaits_table_grants = options.awaits_table_grants;
   replica.seed = security::random_u64();
   replica.uplink.pushes = !gateway;
   replica.receiver.archives = gateway;

@@ -30,6 +30,8 @@ struct LogDatabaseOptions : DatabaseOptions {
   std::vector<std::string> capabilities{};
   // Retention by age keeps entries while this returns false. It must not block.
   std::function<bool(const LogId&, const Interval&)> may_expire{};
+  // For a gateway: no device gets the shared tables before the first NodeView::grant_tables().
+  bool awaits_table_grants = false;
 
   // Returns `bytes_max`, or else the default, which is none for a gateway. `data_dir` need not
   // exist yet.

@@ -480,6 +480,24 @@ void Node::announce(const std::string& prefix, const std::string& capability) {
   });
 }
 
+void Node::grant_tables(const replication::TableGrants& grants) {
+  (void)ask([&](const Moment& now) {
+    replica_.grant_tables(now, grants);
+    carry_out(now);
+    return true;
+  });
+}
+
+bool Node::hears_of_customers() {
+  return ask([&](const Moment&) { return replica_.table_access().hears_of_customers(); })
+      .value_or(false);
+}
+
+std::set<NodeId> Node::refused_tables() {
+  return ask([&](const Moment&) { return replica_.table_access().refused(); })
+      .value_or(std::set<NodeId>());
+}
+
 // Returns one page of the status report: up to `nodes` nodes, starting after `after`.
 NodeReport Node::report_after(const Moment& now, const NodeId* after, std::size_t nodes) {
   NodeReport part{.now = now,

@@ -115,6 +115,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool revoked(const NodeId& who) override;
   bool keeps_other_cells() override;
   void announce(const std::string& prefix, const std::string& capability) override;
+  void grant_tables(const replication::TableGrants& grants) override;
+  bool hears_of_customers() override;
+  std::set<NodeId> refused_tables() override;
   BrokerState broker() const override { return link_.state(); }
   DiskState disk_state() const override { return disk_->state(); }
   Disk& disk() { return *disk_; }

@@ -76,6 +76,10 @@ class NodeView {
   virtual ProblemList& problems() = 0;
   // See Replica::announce(). A capability has at most 128 bytes. Blocks on the event loop.
   virtual void announce(const std::string& prefix, const std::string& capability) = 0;
+  // See Replica::grant_tables() and replication::TableAccess. These block on the event loop.
+  virtual void grant_tables(const replication::TableGrants& grants) = 0;
+  virtual bool hears_of_customers() = 0;
+  virtual std::set<NodeId> refused_tables() = 0;
 
   // Sets a callback that runs when entries from other nodes become durable on this node. `latency`
   // is the time since their author appended them. It must not block; see Node.

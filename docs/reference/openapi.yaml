@@ -817,6 +817,25 @@ paths:
                 force: {type: boolean, description: Skips the check of the resulting settings.}
                 confirm: {type: boolean, description: Accepts that devices are unreachable for over a day.}
       responses: *object
+  /v1/table-grants:
+    get: {operationId: listTableGrants, tags: [management, gateway], summary: Lists the devices with a grant of the shared tables and those that lack one., responses: *rows}
+    post:
+      operationId: changeTableGrants
+      tags: [management, gateway]
+      summary: Gives the shared tables to devices of a fleet with customers, or ends that grant.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [granted]
+              properties:
+                granted: {type: boolean}
+                nodes: {$ref: "#/components/schemas/Texts"}
+                fleet: {type: boolean, description: Means all devices in place of `nodes`.}
+                confirm: {type: boolean, description: Accepts that the devices read the corrections of all customers.}
+      responses: *object
   /v1/metadata:
     get: {operationId: listMetadata, tags: [readings, gateway, customers], summary: Lists the metadata that people have set., responses: *rows}
     post:

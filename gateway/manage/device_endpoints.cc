@@ -68,7 +68,7 @@ Answer settings_of(const FleetView& view, const http::Request& request, const Mo
   for (const auto& [node, gateway] : view.gateways) used.insert("device:" + node.to_string());
   for (const auto& [of, setting] : view.plan.settings) {
     if (!setting.value || used.contains(of) || of == series::kFormulaScope ||
-        (scope != "fleet" && scope != of))
+        of == fleet::kTableGrantsScope || (scope != "fleet" && scope != of))
       continue;
     out.rows.push_back({{},
                         setting.key,

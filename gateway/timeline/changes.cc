@@ -102,6 +102,14 @@ void describe_rollout(const WrittenRow& row, TimelineEntry& out) {
   }
 }
 
+// Shows a grant as a setting of its device or of the fleet, and leaves out the record of customers.
+void describe_table_grant(TimelineEntry& out) {
+  const bool of_device = NodeId::from_string(out.subject).ok();
+  if (!of_device && out.subject != "fleet") out.kind = "";
+  out.scope = of_device ? "device:" + out.subject : "fleet";
+  out.subject = "grant of the shared tables";
+}
+
 // Returns an entry without a kind if the timeline leaves the row out.
 TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
   TimelineEntry out{.time = row.time,
@@ -117,6 +125,7 @@ TimelineEntry entry_of_row(const std::string& name, const WrittenRow& row) {
     out.action = removes || (!row.has("value") && row.has("time")) ? "removed" : "set";
     out.subject = row.text("key");
     out.detail = fleet::shown_setting(row.text("value"));
+    if (out.scope == fleet::kTableGrantsScope) describe_table_grant(out);
   } else if (name == "fleet_labels") {
     out.kind = "label";
     out.action = row.deleted || row.text("attached") == "0" ? "removed" : "added";

@@ -21,6 +21,9 @@ class FakeNode final : public node::NodeView {
   node::DiskState disk_state() const override { return {}; }
   ProblemList& problems() override { return listed; }
   void announce(const std::string&, const std::string&) override {}
+  void grant_tables(const replication::TableGrants&) override {}
+  bool hears_of_customers() override { return false; }
+  std::set<NodeId> refused_tables() override { return {}; }
   void on_replicated(OnReplicated) override {}
   void on_readings(OnReadings callback) override { readings = std::move(callback); }
 

@@ -10,5 +10,6 @@ dunlin_library(replication CORE
     peers/hello_requests.cc peers/members.cc peers/peers.cc peers/presence_tracker.cc
     receive/ack_schedule.cc receive/answer_timer.cc receive/anti_entropy.cc receive/fetcher.cc
     receive/subscriber.cc repair/branch_check.cc repair/branch_repair.cc repair/former_logs.cc
-    repair/survey.cc send/ack_ledger.cc send/forwarder.cc send/responder.cc send/uplink.cc
+    repair/survey.cc send/ack_ledger.cc send/forwarder.cc send/responder.cc
+    send/table_access.cc send/uplink.cc
   DEPS dunlin::codec)

@@ -30,7 +30,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
       uplink_(context_, options_.uplink),
       origin_(context_, uplink_, options_.origin),
       branch_repair_(context_, origin_, uplink_),
-      forwarder_(context_),
+      forwarder_(context_, table_access_),
       fetcher_(context_, options_.receiver, [this](const LogId& log) { return wants(log); }),
       receiver_(context_, fetcher_, forwarder_, options_.receiver),
       subscriber_(context_, fetcher_, options_.interest),

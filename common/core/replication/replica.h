@@ -16,6 +16,7 @@
 #include "common/core/replication/receive/subscriber.h"
 #include "common/core/replication/repair/branch_repair.h"
 #include "common/core/replication/send/responder.h"
+#include "common/core/replication/send/table_access.h"
 #include "common/core/replication/status.h"
 
 namespace dunlin::replication {
@@ -41,6 +42,8 @@ struct ReplicaOptions {
   std::set<NodeId> former_nodes = {};
   // Set in a group, to the role that the status shows: `gateway` with history, and else `peer`.
   std::optional<Role> in_group = {};
+  // For a gateway: no device gets the shared tables before the first Replica::grant_tables().
+  bool awaits_table_grants = false;
 
   // Makes the node a member of a group (docs/internals/groups.md). All members replicate as
   // gateways do in the backbone. But each hears only its neighbours, and none is an archive.
@@ -123,6 +126,10 @@ class Replica {
   // Replaces the further capabilities that begin with `prefix` by `capability`, or by none if that
   // is "", and tells the peers. will() keeps the capabilities of the start.
   void announce(const Moment& now, const std::string& prefix, const std::string& capability);
+  // Sets which devices get the shared tables from this gateway. Takes effect at once, also for
+  // running requests.
+  void grant_tables(const Moment& now, TableGrants grants);
+  const TableAccess& table_access() const { return table_access_; }
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }
@@ -223,6 +230,7 @@ class Replica {
 
   ReplicaOptions options_;
   Context context_;
+  TableAccess table_access_{context_.peers, context_.members, options_.awaits_table_grants};
   Uplink uplink_;
   Origin origin_;
   BranchRepair branch_repair_;

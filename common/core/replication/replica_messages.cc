@@ -534,12 +534,28 @@ Result<void> Replica::on_follow(const Moment& now, const Received& received, con
   const bool only_tables = std::ranges::all_of(follow.follows, is_for_tables);
   if (peer == nullptr || !peer->up || !(only_tables || context_.peers.keeps_others(agent)))
     return {Errc::untrusted, "node " + agent.to_string() + " sent a Follow, but is not a mirror"};
-  std::vector<Followed> allowed = follow.follows;  // every member may subscribe to the tables
+  std::vector<Followed> allowed = follow.follows;
   if (!context_.members.may_keep_fleet(agent))
     std::erase_if(allowed, [](const Followed& each) { return !is_for_tables(each); });
-  if (context_.peers.subscribe(now.mono, agent, received.cell, std::move(allowed)))
+  // An answer before the grants are known would tell the agent that it has caught up.
+  if (context_.peers.subscribe(now.mono, agent, received.cell, std::move(allowed)) &&
+      (!table_access_.waits() || table_access_.allows(agent)))
     send_followed(agent, received.cell, follow.follows);
   return {};
+}
+
+void Replica::grant_tables(const Moment& now, TableGrants grants) {
+  const TableAccess before = table_access_;
+  table_access_.set(std::move(grants));
+  for (const NodeId& requester : responder_.requesters()) {
+    if (before.allows(requester) && !table_access_.allows(requester)) responder_.cancel(requester);
+  }
+  for (const NodeId& agent : context_.peers.table_agents()) {
+    if (before.allows(agent) || !(before.waits() || table_access_.allows(agent))) continue;
+    const PeerRecord::Subscription& its = *context_.peers.find(agent)->subscription;
+    send_followed(agent, its.cell, its.follows);
+  }
+  after_step(now);
 }
 
 // Answers an agent's subscription request (Follow) by listing the stored logs that match it and
@@ -666,11 +682,11 @@ bool Replica::may_have(const NodeId& requester, const LogId& log) const {
   const Peers& peers = context_.peers;
   if (!context_.shares(log) || (log.node == self() && !uplink_.may_serve(log))) return false;
   if (peers.is_gateway(requester) || log.node == requester) return true;
-  // Every node of the fleet may fetch table changes, except those that manage the fleet. It may
-  // also fetch their author's metadata log, which holds the key to verify them.
+  // A node with access to the tables may fetch their changes, except those that manage the fleet.
+  // It may also fetch their author's metadata log, which holds the key to verify them.
   const bool manages = log.track == kManagementTrack;
   if (options_.role == Role::gateway && is_kept_whole(log.track) && !tables_of_epoch(log).empty() &&
-      (!manages || context_.members.is_privileged(requester)))
+      (!manages || context_.members.is_privileged(requester)) && table_access_.allows(requester))
     return true;
   if (!peers.keeps_others(requester)) return false;
   if (context_.members.may_keep_fleet(requester)) return true;

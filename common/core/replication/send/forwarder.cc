@@ -70,7 +70,7 @@ void Forwarder::send_to_table_agents(const std::vector<SegmentRecord>& segments,
   const auto is_change = [](const SegmentRecord& s) { return holds_tables(s.info.log.track); };
   if (!c_.link_up || std::ranges::none_of(segments, is_change)) return;
   for (const NodeId& agent : c_.peers.table_agents()) {
-    if (c_.peers.rank(agent, c_.peers.inbox_cell(agent)) > 0) continue;
+    if (c_.peers.rank(agent, c_.peers.inbox_cell(agent)) > 0 || !tables_.allows(agent)) continue;
     Segments message{.lane = lane, .segments = {}};
     std::size_t bytes = 0;
     const auto send = [&] {

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "common/core/replication/context.h"
+#include "common/core/replication/send/table_access.h"
 
 namespace dunlin::replication {
 
@@ -19,7 +20,7 @@ namespace dunlin::replication {
 // forwarded. It therefore does not rank first again until as much time has passed as it slept.
 class Forwarder {
  public:
-  explicit Forwarder(Context& context) : c_(context) {}
+  Forwarder(Context& context, const TableAccess& tables) : c_(context), tables_(tables) {}
 
   // Forwards newly committed segments that arrived in `cell`. If another gateway is responsible for
   // a segment, queues it in case that gateway fails.
@@ -69,6 +70,7 @@ class Forwarder {
   void send_to_table_agents(const std::vector<SegmentRecord>& segments, Lane lane);
 
   Context& c_;
+  const TableAccess& tables_;
   std::map<Key, Waiting> waiting_;
   std::size_t waiting_bytes_ = 0;
   std::set<Key> early_;  // segments that another gateway forwarded while we were storing them

@@ -71,6 +71,12 @@ void Responder::on_deadline() {
   for (auto& [requester, request] : requests_) serve(requester, request);
 }
 
+std::vector<NodeId> Responder::requesters() const {
+  std::vector<NodeId> all;
+  for (const auto& [requester, request] : requests_) all.push_back(requester);
+  return all;
+}
+
 bool Responder::busy() const {
   return std::ranges::any_of(requests_, [](const auto& each) { return each.second.id != 0; });
 }

@@ -22,6 +22,9 @@ class Responder {
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
   void on_link_down() { requests_.clear(); }
+  // Ends the running request of a peer. The peer asks again for what it still lacks.
+  void cancel(const NodeId& requester) { requests_.erase(requester); }
+  std::vector<NodeId> requesters() const;
   void on_deadline();
   bool busy() const;  // a request is running
 
